@@ -1,6 +1,7 @@
 import { parseIncludes } from '../query/include.ts';
 import { type Includable, type PlannedInclude, planIncludes, Relations } from '../query/include-plan.ts';
-import { NamedView } from '../query/named-view.ts';
+import { NamedView, type ViewSettings, viewKeyBytes } from '../query/named-view.ts';
+import { writeLimits } from '../query/write-rule.ts';
 import { type JwtLine, prefixesOf } from '../runtime/access.ts';
 import { includableOf } from './includable.ts';
 import { type TableSettings, takesWrites } from './table-settings.ts';
@@ -16,6 +17,29 @@ export function sizeWarnings(lines: readonly JwtLine[], tables: readonly TableSe
       ({ name }) =>
         `ACCESS_FILE lets JWTs write to table "${name}", so one user can fill the node's memory and stop all writes. Give the table a "sizeMax".`,
     );
+}
+
+/** Returns a warning for each table whose `sizeMax` one end user can reach within the limits of its views. */
+export function shareWarnings(lines: readonly JwtLine[], tables: readonly TableSettings[]): string[] {
+  return tables.flatMap((table) => {
+    const { name, sizeMax, views = [] } = table;
+    if (sizeMax === undefined || !takesWrites(table)) return [];
+    // The access file may not be at hand, but only end users have claims.
+    const growing = views.filter(
+      (view) => shareOf(view) > 0 && (new NamedView(view).hasClaims || usersMayWrite(lines, view.name)),
+    );
+    if (growing.reduce((bytes, view) => bytes + shareOf(view), 0) < sizeMax) return [];
+    const names = growing.map((view) => `"${view.name}"`).join(', ');
+    return `One user can fill table "${name}" through ${names}, and so stop the writes of all others. Give each such view a "bytesMax" far below the table's "sizeMax".`;
+  });
+}
+
+/** Returns the bytes that one user can add to a table through the view. */
+function shareOf(view: ViewSettings): number {
+  const { insert, update, bytesMax = Number.POSITIVE_INFINITY, rowsMax, rowBytesMax } = { ...writeLimits, ...view };
+  if (insert === undefined) return update?.fields === undefined ? 0 : bytesMax;
+  // `rowsMax` does not limit the keys that deleted rows leave behind.
+  return view.delete === undefined ? Math.min(bytesMax, rowsMax * (rowBytesMax + viewKeyBytes)) : bytesMax;
 }
 
 /** Returns a warning for each table that end users may write to, and each view with claims that trusts its fields. */

@@ -21,6 +21,8 @@ export class ClaimFilter {
   readonly claimed: readonly string[];
   /** Lists the fields that equal a claim in every match. */
   readonly pinned: readonly string[];
+  /** The filter with an arbitrary text in place of each claim. */
+  readonly example: Filter;
   readonly #view: string;
   readonly #json: string;
 
@@ -37,6 +39,7 @@ export class ClaimFilter {
     const claimed = filter.fields.filter((field) => hasClaims && field.json.includes(exampleClaim));
     const needed = new Set<unknown>(neededBy(filter.expr));
     const namesOf = (fields: readonly FieldFilter[]): string[] => fields.map(({ path }) => path.name);
+    this.example = filter;
     this.hasClaims = hasClaims;
     this.tested = namesOf(filter.fields);
     this.claimed = namesOf(claimed);

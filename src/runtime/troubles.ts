@@ -83,6 +83,12 @@ export const troubleTable = {
     title: 'A table is empty, because the node has skipped all its records',
     advice: 'Have the producer write records that can be rows, for example by giving each a key.',
   },
+  table_full: {
+    severity: 'error',
+    title: 'A table refuses writes because of its sizeMax',
+    advice:
+      'Delete rows, or raise the table’s "sizeMax" in CONFIG_FILE, which needs no restart. If deleted keys fill the table, lower the topic’s delete.retention.ms.',
+  },
   memory_full: {
     severity: 'error',
     title: 'The node refuses new values, because its memory is full',
@@ -114,7 +120,7 @@ export const troubleTable = {
     severity: 'error',
     title: 'Kafka refuses the writes of a table',
     advice:
-      'Check the node’s rights to the topic, its min.insync.replicas, and the brokers, as "bitacora doctor" does. The trouble ends when a write succeeds, or a minute after the last refusal.',
+      'Check the node’s rights to the topic, its min.insync.replicas and max.message.bytes, and the brokers, as "bitacora doctor" does. The trouble ends when such a write succeeds, or a minute after the last refusal.',
   },
   writes_stopped: {
     severity: 'error',

@@ -388,6 +388,7 @@ export class Table implements Service {
     const all = [
       ...(whyWritesFail === undefined ? [] : [trouble('writes_fail', whyWritesFail)]),
       ...reading,
+      ...(this.writes.isReadOnly ? [] : this.sizeLimit.troubles),
       ...(ready || reading.some(({ severity }) => severity === 'error') ? [] : [trouble('catching_up', reason)]),
       // With SHARD, one node cannot tell whether the whole table is empty.
       ...(ready && values + tombstones === 0 && this.shard === undefined ? emptiness(skipped) : []),

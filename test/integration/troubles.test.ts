@@ -207,6 +207,20 @@ const stories: Record<TroubleCode, (stage: TroubleStage) => Promise<void>> = {
     await stage.seesItGo(node);
   },
 
+  async table_full(stage) {
+    const limit = (sizeMax: string) => stage.configure({ tables: { [stage.topic]: { sizeMax } } });
+    const node = await stage.start(limit('1MiB'));
+    for (let i = 0; i <= 10; i += 1) expect(await put(node, `k${i}`, large)).to.equal(i < 10 ? 200 : 507);
+    expect(await put(node, 'small')).to.equal(200);
+    await stage.sees(node, stage.topic);
+    await remove(node, 1);
+    await stage.seesItGo(node);
+    expect(await put(node, 'k', large + large)).to.equal(507);
+    await stage.sees(node, stage.topic);
+    limit('2MiB');
+    await stage.seesItGo(node);
+  },
+
   async memory_full(stage) {
     const node = await stage.start(small);
     let keys = 0;
@@ -277,6 +291,14 @@ const stories: Record<TroubleCode, (stage: TroubleStage) => Promise<void>> = {
     await grant('read', (status) => status !== 200);
     expect((await stage.sees(node, stage.topic)).problem).to.include('AUTHORIZATION_FAILED');
     await grant('admin', (status) => status === 200);
+    await stage.seesItGo(node);
+    await stage.run('topics', 'alter', stage.topic, '--config', 'max.message.bytes=2000');
+    // A conditional write gives the table owners.
+    await node.fetch('/rpc?key=first&value=v', { method: 'PUT', headers: { 'If-None-Match': '*' } });
+    expect([await put(node, 'k', large), await put(node, 'k')]).to.deep.equal([413, 200]);
+    expect((await stage.sees(node, stage.topic)).problem).to.include('max.message.bytes');
+    await stage.run('topics', 'alter', stage.topic, '--config', 'max.message.bytes=2000000');
+    expect(await put(node, 'k', large)).to.equal(200);
     await stage.seesItGo(node);
   },
 

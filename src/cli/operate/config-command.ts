@@ -1,8 +1,10 @@
 import { readFileSync, statSync } from 'node:fs';
 import { attempt } from '../../formats/codec.ts';
 import { namesIn, type TableSettings } from '../../node/table-settings.ts';
-import { sizeWarnings, trustWarnings } from '../../node/write-warnings.ts';
+import { shareWarnings, sizeWarnings, trustWarnings } from '../../node/write-warnings.ts';
+import { insertWarning } from '../../query/insert-warning.ts';
 import { NamedView } from '../../query/named-view.ts';
+import { writeLimits } from '../../query/write-rule.ts';
 import { AccessList } from '../../runtime/access.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
@@ -84,9 +86,9 @@ export const configCommand = command({
         name: table.name,
         settings: rowsOf(table).filter((row) => row.name === 'topic' || isShown(row)),
       })),
-      views: views.map(({ table, view: { settings, claimed } }) => {
-        const { name, fields, relations } = settings;
-        return { name, table: table.name, fields, relations, claimed };
+      views: views.map(({ table, view }) => {
+        const { name, fields, relations, where } = view.settings;
+        return { name, table: table.name, fields, relations, claimed: view.claimed, where, writes: writesOf(view) };
       }),
       issuers: (config.issuers ?? []).map(({ name, url, audience, audienceClaim, keysFile = 'discovery' }) => {
         const shown = (text: string): string => (mayHaveSecret(text) ? hidden : text);
@@ -94,7 +96,12 @@ export const configCommand = command({
         return { name, url: shown(url), audience: audiences, audienceClaim, keys: shown(keysFile) };
       }),
       unused: unusedIn(file),
-      warnings: [...views.flatMap(({ table, view }) => indexWarning(table, view) ?? []), ...gaps, ...warnings],
+      warnings: [
+        ...views.flatMap(({ table, view }) => indexWarning(table, view) ?? []),
+        ...views.flatMap(({ table, view }) => insertWarning(view, Object.keys(table.types ?? {})) ?? []),
+        ...gaps,
+        ...warnings,
+      ],
     };
     if (flags.json) return output.json(report);
     const cells = ({ name, value, source }: Row): string[] => [name, value, source];
@@ -110,10 +117,14 @@ export const configCommand = command({
       table,
       ...[claimed, fields, relations].map((list) => list.join() || 'none'),
     ]);
+    const ruleRows = report.views.flatMap(({ name, where, writes }) =>
+      Object.entries({ where, ...(writes ?? { writes: 'none' }) }).map((setting) => [name, ...setting]),
+    );
     const parts = [
       ...(report.options.length > 0 ? [textTable(['OPTION', 'VALUE', 'FROM'], report.options.map(cells))] : []),
       textTable(['TABLE', 'SETTING', 'VALUE', 'FROM'], tableRows),
       ...(viewRows.length > 0 ? [textTable(['VIEW', 'TABLE', 'CLAIMS TEST', 'FIELDS', 'RELATIONS'], viewRows)] : []),
+      ...(ruleRows.length > 0 ? [textTable(['VIEW', 'SETTING', 'VALUE'], ruleRows)] : []),
       ...(issuerRows.length > 0 ? [textTable(['ISSUER', 'URL', 'AUDIENCE', 'KEYS'], issuerRows)] : []),
       ...report.unused.map(({ source, reason }) => `${source} is not used: ${reason}.`),
       ...report.warnings,
@@ -122,6 +133,19 @@ export const configCommand = command({
     await output.line(parts.join('\n\n'));
   },
 });
+
+/** Returns the JSON of each of a view's rules and limits for writes, or undefined if the view is read-only. */
+function writesOf({ settings, rules }: NamedView): Record<string, string> | undefined {
+  const ruleTexts = Object.values(rules).map(({ kind }) => {
+    const members = Object.entries(settings[kind]!).map(
+      ([name, value]) => `"${name}":${typeof value === 'string' ? value : JSON.stringify(value)}`,
+    );
+    return [kind, `{${members}}`];
+  });
+  if (ruleTexts.length === 0) return undefined;
+  const { rowBytesMax, rowsMax, bytesMax } = { ...writeLimits, ...settings };
+  return { ...Object.fromEntries(ruleTexts), limits: JSON.stringify({ rowBytesMax, rowsMax, bytesMax }) };
+}
 
 /**
  * Returns a warning if the view filters rows by a JWT claim and no index can speed up that filter, so that queries may
@@ -169,6 +193,7 @@ async function rehearse(
   const warnings = [
     ...warningsOf(jwtLines, issuers, namesIn(tables)),
     ...trustWarnings(jwtLines, tables),
+    ...shareWarnings(jwtLines, tables),
     // With SHARD, a table cannot have `sizeMax`.
     ...(config.shard === undefined ? sizeWarnings(jwtLines, tables) : []),
   ];

@@ -12,7 +12,7 @@ import { type Examination, faultsOf, notesOf, topicsOf } from './doctor-report.t
 import { clusterRightsFaults, rightsFaults } from './doctor-rights.ts';
 import type { Findings, Problem } from './findings.ts';
 import { nodeWarnings } from './status-nodes.ts';
-import { failWith, nodeNotes, noteText, problemsOf, problemsText } from './status-report.ts';
+import { clusterProblems, failWith, nodeNotes, noteText, problemsOf, problemsText } from './status-report.ts';
 import { fromNode, patienceMs, survey } from './survey.ts';
 
 const { env, type } = options.kafkaTopic;
@@ -38,7 +38,7 @@ export const doctorCommand = kafkaCommand({
     'Checks what "bitacora status" checks, and also whether the login has the rights of a node, the settings of topics, partitioners, added partitions, records of nodes in your topics, clocks, memory, and whether the nodes of a cluster have the same version and settings. Nodes without a common topic count as separate clusters. Faults come first, then what gives wrong results, then risks. It changes nothing.',
     'Exit code 0 means that all is well, 1 that there are problems. Finds the nodes like "bitacora status".',
   ],
-  async run({ flags, positionals, connection }, { output }) {
+  async run({ flags, positionals, connection, sources }, { output }) {
     const findings = await survey(connection, positionals, flags.clusterName);
     const examination = await examine(connection, findings, flags);
     const { topics } = examination;
@@ -50,7 +50,15 @@ export const doctorCommand = kafkaCommand({
       ]),
     );
     const faults = faultsOf(findings, { ...examination, readOnly: flags.readOnly });
-    const problems = [...problemsOf(findings), ...rights.flat(), ...nodeWarnings(findings.nodes), ...faults];
+    // Without any node, `faultsOf` reports their absence.
+    const absence = findings.nodes.length > 0 ? clusterProblems(findings, sources?.get('clusterName')) : [];
+    const problems = [
+      ...absence,
+      ...problemsOf(findings),
+      ...rights.flat(),
+      ...nodeWarnings(findings.nodes),
+      ...faults,
+    ];
     const notes = [...nodeNotes(findings), ...notesOf(examination)];
     if (flags.json) await output.json({ problems, ...(notes.length > 0 && { notes }) });
     else await output.line([problemsText(findings, problems), ...notes.map(noteText)].join('\n\n'));

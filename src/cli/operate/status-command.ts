@@ -1,7 +1,7 @@
 import { options } from '../../server/config/options.ts';
 import { kafkaCommand } from '../command.ts';
 import type { NodeState } from './findings.ts';
-import { failWith, problemsOf, reportText, statusNotes } from './status-report.ts';
+import { clusterProblems, failWith, problemsOf, reportText, statusNotes } from './status-report.ts';
 import { swapsOf } from './status-swaps.ts';
 import { survey } from './survey.ts';
 
@@ -12,7 +12,7 @@ export const statusCommand = kafkaCommand({
   flags: {
     clusterName: {
       ...options.clusterName,
-      help: 'Report only the nodes of this cluster, if it has any.',
+      help: 'Report only the nodes of this cluster. It is a problem if none runs.',
       defaultNote: 'all clusters',
     },
     json: { help: 'Print JSON.' },
@@ -24,9 +24,9 @@ export const statusCommand = kafkaCommand({
     'While a table switches to another topic, it shows which nodes have switched.',
     'Finds the nodes by their heartbeats in Kafka. If they use PEERS or ZOOKEEPER_HOST instead, name them by any HOST:PORT or URL that leads to them. A node that is silent for ten minutes is forgotten.',
   ],
-  async run({ flags, positionals, connection }, { output }) {
+  async run({ flags, positionals, connection, sources }, { output }) {
     const findings = await survey(connection, positionals, flags.clusterName);
-    const problems = problemsOf(findings);
+    const problems = [...clusterProblems(findings, sources?.get('clusterName')), ...problemsOf(findings)];
     const swaps = swapsOf(findings.nodes);
     const nodes = findings.nodes.map(nodeJson);
     const notes = statusNotes(findings);

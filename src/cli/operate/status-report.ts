@@ -1,5 +1,6 @@
 import type { Health } from '../../cluster/health.ts';
 import type { BrokerState, ClusterState, ControllerState, PartitionState } from '../../kafka/cluster-state.ts';
+import { membersSuffix } from '../../runtime/access.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { printable } from '../../runtime/terminal-text.ts';
 import { wrap } from '../help.ts';
@@ -33,6 +34,22 @@ export function problemsOf({ kafka, isLoginRefused, loginAdvice, controllers, no
     ...swapProblems(swapsOf(nodes.filter(({ troubles }) => typeof troubles !== 'object'))),
     ...controllerProblems(controllers),
   ];
+}
+
+/**
+ * Returns a problem if no node of the named cluster runs. `source` is the origin of the name. Other programs set the
+ * variable CLUSTER_NAME too, so a name from there does not count if no cluster ever had it and other nodes run.
+ */
+export function clusterProblems(findings: Findings, source: string | undefined): Problem[] {
+  const { kafka, unknownCluster, nodes } = findings;
+  if (unknownCluster === undefined || typeof kafka === 'string' || !hasAllHeartbeats(findings)) return [];
+  // A node that the user has named may belong to the cluster without announcing itself.
+  if (nodes.some(({ heardMs }) => heardMs === undefined)) return [];
+  const hasExisted = kafka.partitions.some(({ topic }) => topic === unknownCluster + membersSuffix);
+  if (source === 'CLUSTER_NAME' && !hasExisted && nodes.length > 0) return [];
+  const advice =
+    'Start one with "bitacora start", or correct the name. If the nodes use PEERS or ZOOKEEPER_HOST, name them: HOST:PORT.';
+  return [{ problem: `The cluster "${unknownCluster}" has no running node.`, advice }];
 }
 
 function partitionProblems({ brokers, partitions }: ClusterState): Problem[] {

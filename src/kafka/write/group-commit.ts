@@ -1,6 +1,7 @@
 import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, outcomeUnknown } from '../../runtime/errors.ts';
 import { Throttled } from '../connection/throttles.ts';
+import { recordsBytesMax } from '../protocol/batch-encoder.ts';
 import { Append, type Appended, type AppendRecord, type OnAppended } from './appends.ts';
 import type { AppendedBatch, Batch, BatchSender, Composer, QueuedWrite, SendOutcome } from './batch.ts';
 import { PendingWrites, type QueueBudget } from './pending-writes.ts';
@@ -89,8 +90,8 @@ export class GroupCommit {
   #pumping: Promise<void> | undefined;
   #failingSinceMs: number | undefined;
   #lastError: unknown;
-  /** The latest refusal by Kafka that has made writes fail, unless a batch was appended since. */
-  #refusal: { readonly error: BitacoraError; readonly atMs: number } | undefined;
+  /** The latest refusal by Kafka that has made writes fail, unless a batch of at least `bytes` was appended since. */
+  #refusal: { readonly error: BitacoraError; readonly atMs: number; readonly bytes: number } | undefined;
   /** The throttle whose end the queue waits for. */
   #throttled: Throttled | undefined;
 
@@ -117,10 +118,11 @@ export class GroupCommit {
     return this.#isDown() ? 'The leader of a partition does not take writes' : undefined;
   }
 
-  #noteRefusal(error: unknown): void {
-    if (error instanceof BitacoraError && error.code === 'log_rejected') {
-      this.#refusal = { error, atMs: this.#options.clock.monotonicMs() };
-    }
+  #noteRefusal(error: unknown, records: Batch['records'] = []): void {
+    if (!(error instanceof BitacoraError)) return;
+    const atMs = this.#options.clock.monotonicMs();
+    if (error.code === 'log_rejected') this.#refusal = { error, atMs, bytes: 0 };
+    if (error.code === 'value_too_large') this.#refusal = { error, atMs, bytes: recordsBytesMax(records) };
   }
 
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended> {
@@ -266,7 +268,7 @@ export class GroupCommit {
     if (outcome.retry === 'split' && writing.length > 1) {
       this.#splitSizes.unshift(Math.ceil(taken.length / 2), Math.floor(taken.length / 2));
     } else {
-      this.#noteRefusal(outcome.error);
+      this.#noteRefusal(outcome.error, batch.records);
       for (const write of writing) writes.settle(write, outcome.error);
     }
     writes.putBack(taken);
@@ -296,7 +298,7 @@ export class GroupCommit {
     const { taken } = writes;
     this.#recovered();
     if (appended !== undefined) {
-      this.#refusal = undefined;
+      if (this.#refusal && recordsBytesMax(batch.records) >= this.#refusal.bytes) this.#refusal = undefined;
       this.#batches += 1;
       this.#appended += batch.records.length;
     }

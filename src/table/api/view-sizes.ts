@@ -27,6 +27,8 @@ export interface Room {
 
 interface Count {
   readonly endedMs: number;
+  /** How long the count serves once the view seems full. */
+  readonly fullForMs: number;
   /** The counted size, with the growth of the writes that the count may have missed. */
   grown: Size;
   /** The negative changes of the writes that began after the count. */
@@ -35,9 +37,11 @@ interface Count {
 
 export const unchanged: Size = { rows: 0, bytes: 0 };
 
-/** A count serves for this long, and for `fullForMs` once the view seems full. */
+/** A count serves for this long at most. */
 const validForMs = 10_000;
-const fullForMs = 1_000;
+const fullForMsMin = 1_000;
+/** A client that keeps writing to a full view makes the node count for this share of the time. */
+const countingShare = 0.05;
 const rowsPerPage = 2_000;
 /** Recent inserts are counted in this many periods, so that their number costs no memory. */
 const insertPeriods = 16;
@@ -78,7 +82,7 @@ export class ViewSize {
     if (wanted.rows === 0 && (wanted.bytes === 0 || this.#bytesMax === undefined)) return this.#hold(unchanged);
     // Only a fresh count may give away freed room, because the freed rows may have come from other nodes after it.
     const seemsFull = this.#count !== undefined && this.#refusalOf(this.#count.grown, wanted) !== undefined;
-    if (this.#ageMs >= (seemsFull ? fullForMs : validForMs)) {
+    if (this.#ageMs >= (seemsFull ? this.#count!.fullForMs : validForMs)) {
       this.#counting ??= this.#countAnew().finally(() => {
         this.#counting = undefined;
       });
@@ -158,8 +162,12 @@ export class ViewSize {
   async #countAnew(): Promise<void> {
     // The count may miss the writes that are under way. No further write takes room until it has ended.
     const held = [...this.#held].map(({ size }) => size);
+    const { clock } = this.#table;
+    const beganMs = clock.monotonicMs();
     const counted = await measure(this.#table, this.#view, this.#bytesMax);
-    this.#count = { endedMs: this.#table.clock.monotonicMs(), grown: held.reduce(sum, counted), shrunk: unchanged };
+    const endedMs = clock.monotonicMs();
+    const fullForMs = Math.min(validForMs, Math.max(fullForMsMin, (endedMs - beganMs) / countingShare));
+    this.#count = { endedMs, fullForMs, grown: held.reduce(sum, counted), shrunk: unchanged };
   }
 }
 

@@ -1,48 +1,89 @@
+import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import type { Store } from '../../store/store.ts';
+import type { MemoryBudget } from '../memory/memory-budget.ts';
 import type { OwnedWrite, Version } from '../protocol/operation.ts';
 import type { Replica } from '../replica/replica.ts';
 
 /** A row takes about this much memory besides its key and its value. */
 const rowOverheadBytes = 60;
-/** Even a full table takes the deletion of a missing key of this size. An inserted row has a shorter key. */
+/** A key takes about this much memory outside its entry, in the hash table and the order of keys. */
+const slotBytes = 32;
+/** The key of an inserted row is shorter than this. */
 const shortKeyBytes = 64;
+/** A content type grows a row only beyond this length. */
+const shortTypeBytes = 64;
+/** A refused write is a trouble for this long, or for as long as the table has `nearlyFullShare` of its limit. */
+const refusalLastsMs = 60_000;
+const nearlyFullShare = 0.9;
+
+interface SizeParts {
+  readonly store: Store;
+  readonly replica: Replica;
+  readonly clock: Clock;
+  readonly memory?: MemoryBudget | undefined;
+  readonly sizeMax?: number | undefined;
+}
 
 /** The setting `sizeMax`, which limits how far this node's writes may grow a table. */
 export class SizeLimit {
   bytesMax: number | undefined;
   /**
-   * Whether a view takes inserts. The tombstones of their keys then do not count, or a user could fill the table by
-   * adding and deleting rows. The memory budget drops tombstones when it needs their room.
+   * Whether a view takes inserts. Each has a new key, so the keys of tombstones then count only as overhead.
    */
   hasInserts = false;
   /** The growth that was admitted, and that the store may not have yet. */
   claimedBytes = 0;
   /** The claims of batches that Kafka has acknowledged, and that the node may not have applied yet. */
   readonly #logged = new Set<{ readonly bytes: number; isApplied(): boolean }>();
-  readonly #store: Store;
-  readonly #replica: Replica;
+  readonly #parts: SizeParts;
+  /** The room that the latest refused write has needed. */
+  #refused = { bytes: 0, atMs: Number.NEGATIVE_INFINITY };
 
-  constructor(parts: { store: Store; replica: Replica; sizeMax?: number | undefined }) {
-    this.#store = parts.store;
-    this.#replica = parts.replica;
+  constructor(parts: SizeParts) {
+    this.#parts = parts;
     this.bytesMax = parts.sizeMax;
   }
 
-  /** The size of the table. The store counts the keys of rows and tombstones together, so it is an estimate. */
+  /** The size of the table. It leaves out the overhead of tombstones that the memory budget can drop. */
   get usedBytes(): number {
-    const { keyBytes, valueBytes, values, tombstones } = this.#store.size;
+    const { store, memory } = this.#parts;
+    const tombstones = memory?.tombstones.get(store);
+    return this.#sizeWithout(tombstones !== undefined && tombstones.whyKept === undefined ? tombstones.bytes : 0);
+  }
+
+  /**
+   * Estimates the size of the keys and values. The store's further memory, as for tombstones and content types, is
+   * overhead, which counts as far as it exceeds `bytesMax`. See docs/adr/0060-one-users-share.md.
+   */
+  #sizeWithout(droppableBytes: number): number {
+    const { size, memory } = this.#parts.store;
+    const { keyBytes, valueBytes, values, tombstones } = size;
     const freeBytes =
       tombstones &&
       Math.floor(tombstones * Math.min(this.hasInserts ? shortKeyBytes : 0, keyBytes / (values + tombstones)));
-    return keyBytes - freeBytes + valueBytes + values * rowOverheadBytes;
+    const memoryBytes = Math.floor(memory.liveBytes + (values + tombstones) * slotBytes - droppableBytes);
+    const contentBytes = keyBytes - freeBytes + valueBytes + values * rowOverheadBytes;
+    return Math.max(contentBytes, memoryBytes - (this.bytesMax ?? memoryBytes));
+  }
+
+  /** The table is full if it has no room for the smallest row, or still none for the latest refused write. */
+  get troubles(): Trouble[] {
+    if (this.bytesMax === undefined) return [];
+    const { bytesMax, usedBytes } = this;
+    const isRecent = this.#parts.clock.monotonicMs() - this.#refused.atMs < refusalLastsMs;
+    const refusedBytes = isRecent || usedBytes >= bytesMax * nearlyFullShare ? this.#refused.bytes : 0;
+    if (usedBytes + Math.max(refusedBytes, rowOverheadBytes + 1) <= bytesMax) return [];
+    return [trouble('table_full', 'the table refuses writes that would grow it beyond its "sizeMax"')];
   }
 
   /** Returns the key's part of `usedBytes`. It looks at the time 0, because expired values count too. */
   bytesOf(key: Buffer): number {
-    const stored = this.#store.view(key, () => 0);
-    if (stored !== undefined) return key.length + stored.valueBytes + rowOverheadBytes;
-    return this.#store.look(key, 0) === undefined ? 0 : key.length;
+    const { store } = this.#parts;
+    const stored = store.view(key, () => 0);
+    if (stored !== undefined) return rowBytesOf(key, stored.valueBytes, stored.copy(false).contentType);
+    return store.look(key, 0) === undefined ? 0 : key.length;
   }
 
   /** Begins to count the growth of one batch. Returns undefined if the table has no limit. */
@@ -50,16 +91,21 @@ export class SizeLimit {
     return this.bytesMax === undefined ? undefined : new Claim(this, this.bytesMax);
   }
 
-  /** Whether the table, with all that is claimed, would still be within `bytesMax` after this growth. */
-  fits(growth: number, bytesMax: number): boolean {
-    const freeBytes = bytesMax - this.usedBytes - growth;
+  /**
+   * Whether the table, with all that is claimed, would still be within `bytesMax` after this growth. All tombstones
+   * count against the deletion of a missing key, or such deletions could take the node's free memory.
+   */
+  fits(growth: number, bytesMax: number, deletesMissingKey: boolean): boolean {
+    const freeBytes = bytesMax - (deletesMissingKey ? this.#sizeWithout(0) : this.usedBytes) - growth;
     if (this.claimedBytes > freeBytes) this.#forgetApplied('all');
-    return this.claimedBytes <= freeBytes;
+    if (this.claimedBytes <= freeBytes) return true;
+    this.#refused = { bytes: bytesMax - freeBytes - this.usedBytes, atMs: this.#parts.clock.monotonicMs() };
+    return false;
   }
 
   /** Stops counting claimed bytes as soon as the node has applied the records, which then count themselves. */
   release(bytes: number, records: readonly Version[]): void {
-    const replica = this.#replica;
+    const { replica } = this.#parts;
     const { topic } = replica;
     const isApplied = (): boolean =>
       replica.topic !== topic || records.every(({ partition, offset }) => replica.position(partition) > offset);
@@ -98,16 +144,19 @@ export class Claim {
     const limit = this.#limit;
     const after = new Map<string, number>();
     let growth = 0;
-    for (const { key, value, restoredAsOfMs } of writes) {
+    let deletesMissingKey = false;
+    for (const { key, value, contentType, restoredAsOfMs } of writes) {
       const name = key.toString('latin1');
       const before = after.get(name) ?? this.#rowBytes.get(name) ?? limit.bytesOf(key);
-      const tombstoneBytes = key.length > shortKeyBytes ? key.length : Math.min(before, key.length);
-      const bytes = value === null ? tombstoneBytes : key.length + value.length + rowOverheadBytes;
+      const bytes = value === null ? key.length : rowBytesOf(key, value.length, contentType);
       after.set(name, bytes);
       // The restore of an overrun is never refused, because it writes a value that another producer had written.
-      if (restoredAsOfMs === undefined) growth += bytes - before;
+      if (restoredAsOfMs !== undefined) continue;
+      const addsTombstone = value === null && before === 0;
+      deletesMissingKey ||= addsTombstone;
+      growth += bytes - before + (addsTombstone ? rowOverheadBytes : 0);
     }
-    if (growth > 0 && !limit.fits(growth, this.#bytesMax)) return tableIsFull();
+    if (growth > 0 && !limit.fits(growth, this.#bytesMax, deletesMissingKey)) return tableIsFull(deletesMissingKey);
     for (const [name, bytes] of after) this.#rowBytes.set(name, bytes);
     this.#bytes += Math.max(0, growth);
     limit.claimedBytes += Math.max(0, growth);
@@ -121,9 +170,15 @@ export class Claim {
   }
 }
 
+function rowBytesOf(key: Buffer, valueBytes: number, contentType = ''): number {
+  return key.length + valueBytes + rowOverheadBytes + Math.max(0, contentType.length - shortTypeBytes);
+}
+
 /** The error has neither sizes nor the table's name, because the client may have only a prefix or a view. */
-function tableIsFull(): BitacoraError {
-  const detail =
-    'This write would grow the table beyond its limit, so nothing was written. Delete rows, write a smaller value, or raise the table\'s "sizeMax" in CONFIG_FILE.';
+function tableIsFull(deletesMissingKey: boolean): BitacoraError {
+  const cure = deletesMissingKey
+    ? 'The deletion of a missing key takes room too. Delete only keys that exist'
+    : 'Delete rows, write a smaller value';
+  const detail = `This write would grow the table beyond its limit, so nothing was written. ${cure}, or raise the table's "sizeMax" in CONFIG_FILE.`;
   return new BitacoraError('memory_full', detail);
 }

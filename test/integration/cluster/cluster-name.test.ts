@@ -122,6 +122,11 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
         .and.include('flights')
         .and.include('sales');
     }
+    const statusOf = (CLUSTER_NAME: string) => runCli(kafka, ['status'], '', { CLUSTER_NAME });
+    await own.end();
+    const { code, stdout } = await statusOf('ours');
+    expect([code, `${stdout}`.split('\n')[0]]).to.deep.equal([1, ' ✗ The cluster "ours" has no running node.']);
+    expect((await statusOf('none')).code).to.equal(0);
   });
 
   it('does not keep a node from starting or stopping while Kafka is away', async () => {

@@ -180,7 +180,7 @@ export class Cluster {
   #tokenOf(name: string): string | undefined {
     const { rights, logins } = this.#options;
     const user = logins?.users[name];
-    return user === undefined ? rights && tokenOf(name) : logins!.issuer.token({ ...user.claims, sub: name });
+    return user === undefined ? rights && tokenOf(name) : logins!.issuer.token({ sub: name, ...user.claims });
   }
 
   async #start(number: number): Promise<void> {

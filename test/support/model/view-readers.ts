@@ -15,6 +15,9 @@ import type { World } from './world.ts';
 export const ownColor = 'red';
 const ownColors = ['green', 'blue'];
 
+/** All rows of the model fit into this, and `rowBytesMax` allows a row that does not. */
+export const viewBytesMax = 16_000;
+
 export function hasViews({ file, tokens, shard }: Scenario): boolean {
   return file && tokens && !shard;
 }
@@ -31,7 +34,12 @@ export function takesInserts({ keys }: Scenario): boolean {
 export function viewsOf(scenario: Scenario, sharedTables?: readonly string[]): object {
   const { include } = scenario;
   const rules = (field: string) =>
-    sharedTables && { update: { fields: [field] }, delete: {}, ...(sharedTables.length > 0 && { sharedTables }) };
+    sharedTables && {
+      update: { fields: [field] },
+      delete: {},
+      bytesMax: viewBytesMax,
+      ...(sharedTables.length > 0 && { sharedTables }),
+    };
   const insert = { fields: ['n'], set: { color: { $claim: 'paint.color' } } };
   const ownRules = sharedTables && { ...rules('n'), ...(takesInserts(scenario) && { insert }) };
   const relations = include && { relations: Object.keys(viewRelations) };
@@ -52,6 +60,9 @@ export const viewer: Login = {
   claims: { paint: { color: ownColor }, colors: ownColors },
   rights: ['mine', 'ours', 'hues'].flatMap((view) => [`read:${view}`, `write:${view}`]),
 };
+
+/** The user of the token `viewer`, logged in for another company. */
+export const viewerElsewhere: Login = { ...viewer, claims: { sub: 'viewer', paint: { color: 'green' } } };
 
 /** The filter and the projection of each view. A row outside the view is undefined. */
 export const shownBy: Readonly<Record<string, (value: Value) => object | undefined>> = {

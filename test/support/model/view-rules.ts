@@ -13,6 +13,10 @@ export interface ViewWrite extends Request {
 /** The row has these fields before the first update, so that its Avro schema has them too. */
 export const writable = { status: 'open', total: 5, tags: ['gift'], address: { city: 'Jerez' } };
 
+/** The shown fields of all rows fit into this, but large hidden fields would not. */
+const bytesMax = 12_000;
+const oversized = { status: 'x'.repeat(bytesMax - 500) };
+
 /** Whether a node refuses a configuration that has rules for this table. */
 export function takesNoWrites(table: Table): boolean {
   return ['debezium', 'kept', 'records'].includes(table);
@@ -24,6 +28,7 @@ export function rulesFor(table: Table, company: unknown): object {
   const fields = ['status', 'total', 'tags', 'address.city'];
   const rule = { fields, nested: ['status', 'tags'], check: { status: { $ne: 'lost' } } };
   return {
+    bytesMax,
     insert: { ...rule, set: { company, author: { $claim: 'sub' } } },
     update: { ...rule, where: { total: { $lt: 100 } } },
     delete: { where: { status: 'sent' } },
@@ -58,6 +63,7 @@ export function updatesOf(table: Table): ViewWrite[] {
     judged({ address: { city: 'Cadiz' } }, 200),
     ...misfits.map((body) => update(body, 'value_mismatch')),
     judged({ tags: ['rush', 'bulk'], total: 0.7 }, 200),
+    judged(oversized, 'view_full'),
     judged({ status: 'lost', total: 1 }, 'rule_failed'),
     judged({ status: ['open'] }, unlessAvro('rule_failed')),
     judged({ status: null, address: { city: null } }, unlessAvro(200)),
@@ -81,6 +87,7 @@ export function insertsOf(table: Table): ViewWrite[] {
     insert({ status: 'lost' }, refusal ?? 'rule_failed'),
     insert({ status: ['open'] }, refusal ?? 'rule_failed'),
     ...misfits.map((body) => insert(body, 'value_mismatch')),
+    insert(oversized, refusal ?? 'view_full'),
     insert(writable, refusal ?? 200),
     insert({ total: 1 }, refusal ?? 'repeated'),
   ];

@@ -4,7 +4,7 @@ import { foreignPut } from './foreign-steps.ts';
 import type { Row } from './key-kinds.ts';
 import { acknowledged, type Step } from './step.ts';
 import type { Value } from './value-kinds.ts';
-import { ownColor, shownBy, takesInserts } from './view-readers.ts';
+import { ownColor, shownBy, takesInserts, viewBytesMax } from './view-readers.ts';
 import { longTtlMs, type World } from './world.ts';
 
 type Outcome = number | string;
@@ -64,6 +64,9 @@ const changes = Object.keys(shownBy).flatMap((table) =>
             : !isInside && 'key_not_found';
         if (refusal) return void (await send(world, 'PATCH', request, refusal));
         const before = await storedValueOf(world, row, old!);
+        if (table === 'hues' && !world.scenario.types) {
+          await send(world, 'PATCH', { ...request, body: { color: 'x'.repeat(viewBytesMax) } }, 'view_full');
+        }
         await send(world, 'PATCH', request, 200);
         const value = { ...old!, ...request.body };
         await acknowledged(world, `${this.name} ${request.query.key}`, {
@@ -119,6 +122,9 @@ const insert: Step = {
     if (refusal) return void (await send(world, 'POST', request, refusal));
     const { key } = await send(world, 'POST', request, 200);
     const again = await send(world, 'POST', { ...request, body: { n: 0 } }, 200);
+    const elsewhere = world.cluster.doors(world.random.pick(world.nodes), 'viewerElsewhere');
+    const { text } = await elsewhere.http('POST', '/rpc/insert', request);
+    deepStrictEqual(JSON.parse(text).code, 'idempotency_key_reused', text);
     const query = { key, consistency: 'linearizable' };
     const { value } = await world.anyNode().ok<{ value: Value }>('GET', '/rpc', { query });
     await send(world, 'DELETE', { query: { table: 'mine', key } }, 200);

@@ -13,7 +13,7 @@ import type { Scenario } from './scenarios.ts';
 import type { Stage } from './stage.ts';
 import { Topic } from './topic.ts';
 import { keptFields, shown, type Value, type ValueKind, valueKinds } from './value-kinds.ts';
-import { hasViews, viewer, viewRelations, viewsOf } from './view-readers.ts';
+import { hasViews, viewer, viewerElsewhere, viewRelations, viewsOf } from './view-readers.ts';
 
 export type Library = TopicTable<Value, unknown>;
 
@@ -113,7 +113,7 @@ export class World {
       shard: scenario.shard,
       environment: { ...this.environment, ...indexes, READ_THREADS: String(scenario.threads) },
       rights: scenario.tokens ? rights : undefined,
-      logins: hasViews(scenario) ? { issuer: stage.issuer, users: { viewer } } : undefined,
+      logins: hasViews(scenario) ? { issuer: stage.issuer, users: { viewer, viewerElsewhere } } : undefined,
     });
   }
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { Findings, NodeState } from '../../../../src/cli/operate/findings.ts';
 import { parseTroubles } from '../../../../src/cli/operate/status-nodes.ts';
-import { problemsOf, reportText } from '../../../../src/cli/operate/status-report.ts';
+import { clusterProblems, problemsOf, reportText } from '../../../../src/cli/operate/status-report.ts';
 import { parseTables } from '../../../../src/cli/operate/status-swaps.ts';
 import type { Health } from '../../../../src/cluster/health.ts';
 import type { BrokerState, PartitionState } from '../../../../src/kafka/cluster-state.ts';
@@ -185,6 +185,17 @@ node2:8082  ready       0`);
     expect(report({ ...empty, kafka: 'connection refused', nodes: named })).not.to.include('No node');
     const others = { ...well, unknownCluster: 'shop', kafka: withPartitions({}) };
     expect(report(others).replace(/\s+/g, ' ')).to.include('"shop" was found, so this report covers all clusters.');
+  });
+
+  it('takes a named cluster without nodes for a problem, unless the name may be that of another program', () => {
+    const isProblem = (more: Partial<Findings>, source = 'CLUSTER_NAME') =>
+      clusterProblems({ ...well, unknownCluster: 'shop', ...more }, source).length > 0;
+    const state = well.kafka as Exclude<Findings['kafka'], string>;
+    const kafka = { ...state, partitions: [{ ...state.partitions[0]!, topic: 'shop-members' }] };
+    expect([isProblem({ nodes: [] }), isProblem({ kafka }), isProblem({}, '--cluster-name')]).not.to.include(false);
+    const named = [{ ...node('shop1:8082'), heardMs: undefined }];
+    const withSilentBroker = { kafka: withPartitions({}), nodes: [] };
+    expect([isProblem({}), isProblem({ kafka, nodes: named }), isProblem(withSilentBroker)]).not.to.include(true);
   });
 
   it('sends clients only to nodes of the same cluster', () => {

@@ -287,7 +287,7 @@ describe('writes through a view', () => {
       await start(Object.fromEntries(rows), { ...limited, bytesMax: 30 * 45_000 });
       expect((await insert('1', {})).outcome).to.equal('view_full');
       await ask(node, 'DELETE', '/rpc?key=0', { headers: root });
-      skip(1_000);
+      skip(10_000);
       expect((await insert('1', {})).outcome).to.equal(200);
     });
 
@@ -359,6 +359,13 @@ describe('writes through a view', () => {
     expect(node.table.sizeLimit.usedBytes).to.equal(0);
     node.table.sizeLimit.bytesMax = 1_000;
     expect((await ask(node, 'DELETE', `/rpc?key=${'k'.repeat(2_000)}`, { headers: root })).status).to.equal(507);
+  });
+
+  it('go on while memory can drop the tombstones that they leave, unlike deletions of missing keys', async () => {
+    await start({});
+    node.table.sizeLimit.bytesMax = 1_000;
+    for (let i = 0; i < 30; i += 1) expect((await remove((await insert(`${i}`, {})).json.key)).outcome).to.equal(200);
+    expect((await ask(node, 'DELETE', '/rpc?key=k', { headers: root })).status).to.equal(507);
   });
 
   it("say nothing of the node's memory when it is full", async () => {

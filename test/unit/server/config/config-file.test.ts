@@ -294,6 +294,61 @@ describe('CONFIG_FILE', () => {
     expect(() => configOf('tables: { t: { sizeMax: 2MiB } }', { SHARD: '1/2' })).to.throw(/sizeMax with SHARD/);
   });
 
+  describe('with a view that takes writes', () => {
+    const firm = { $claim: 'firm' };
+    const insert = { fields: ['text'], set: { firm } };
+    async function check(...changes: object[]): Promise<string> {
+      const view = { table: 'notes', where: { firm }, fields: ['text', 'state'], insert };
+      const views = Object.fromEntries(changes.map((change, i) => [`v${i}`, { ...view, ...change }]));
+      writeFileSync(path, JSON.stringify({ tables: { notes: { sizeMax: '100MiB', types: { n: 'number' } } }, views }));
+      const { stdout, notes } = await run(['config', 'check', path]);
+      expect(stdout, `${notes}`).to.include('The options are valid');
+      return stdout.replace(/ +/g, ' ');
+    }
+
+    it('has its filter and its writes printed by "config check"', async () => {
+      const lines = (await check({ delete: {}, bytesMax: '1KiB' }, { insert: undefined })).split('\n');
+      expect(lines).to.include.members([
+        'v0 where {"firm":{"$claim":"firm"}}',
+        `v0 insert ${JSON.stringify(insert)}`,
+        'v0 delete {}',
+        'v0 limits {"rowBytesMax":16384,"rowsMax":10000,"bytesMax":1024}',
+        'v1 writes none',
+      ]);
+    });
+
+    it('gets a warning if one user can fill the table', async () => {
+      const half = { bytesMax: '50MiB' };
+      const onlyUpdates = { insert: undefined, update: { fields: ['text'] } };
+      for (const views of [[{}], [half, half], [{ rowsMax: 5, delete: {} }], [onlyUpdates]]) {
+        expect(await check(...views)).to.include('One user can fill table "notes" through "v0"');
+      }
+      for (const view of [{ ...half, delete: {} }, { rowsMax: 5 }, { insert: undefined, delete: {} }]) {
+        expect(await check(view)).not.to.include('can fill');
+      }
+    });
+
+    it('gets a warning if no insert can pass', async () => {
+      const setting = (set: object, where: object) => ({ insert: { set }, where });
+      const failing: [object, string][] = [
+        [{ insert: { fields: ['text'] } }, '"where" of the view, because it never writes "firm"'],
+        [
+          { insert: { ...insert, check: { state: { $gt: '' } } } },
+          '"check" of the insert, because it never writes "state"',
+        ],
+        [setting({ 'a.b': 1 }, { 'a.b': { $ne: 1 } }), '"set" gives "a.b" the value 1'],
+        [setting({ firm: null }, { $or: [{ firm }, { open: true }] }), '"set" gives "firm" the value null'],
+      ];
+      for (const [view, warning] of failing) expect(await check(view)).to.include(warning);
+      const passing = [
+        { where: { firm, text: 'x', state: { $ne: 'gone' } } },
+        { where: { $or: [{ firm }, { open: true }] } },
+        setting({ firm: 7, n: '7', 'a.b': 1 }, { firm, n: 7, 'a.b': 1, a: { $exists: true } }),
+      ];
+      for (const view of passing) expect(await check(view)).not.to.include('No insert');
+    });
+  });
+
   it('gets warnings from "config check" about the tables that end users may write to', async () => {
     const lines = { table: 'lines', on: { order: 'id' }, fields: ['sku'] };
     const buyer = { table: 'people', key: 'buyer', fields: ['name'] };

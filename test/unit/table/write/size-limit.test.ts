@@ -64,8 +64,28 @@ for (const way of ['without owners', 'at the owner', 'forwarded to the owner']) 
       ]) {
         codes.push(await write(each));
       }
-      expect(codes).to.deep.equal(['memory_full', 'memory_full', 'ok', 'ok', 'ok', 'ok', 'ok']);
+      expect(codes).to.deep.equal(['memory_full', 'memory_full', 'ok', 'ok', 'memory_full', 'ok', 'ok']);
     });
+
+    const fillers: Record<string, (key: string) => OwnedWrite[]> = {
+      'deletions of missing keys': (key) => [row(key)],
+      'rows that are deleted again': (key) => [row(key, 70), row(key)],
+      'long content types': (key) => [row(key, 70), { ...row(key, 70), contentType: 'x'.repeat(256) }],
+    };
+    for (const [name, writesOf] of Object.entries(fillers)) {
+      it(`keeps the memory of ${name} within twice the limit`, async () => {
+        await start(3);
+        judge.sizeLimit.hasInserts = true;
+        const codes = [];
+        for (let i = 0; i < 100; i += 1) for (const each of writesOf(`${i}`)) codes.push(await write(each));
+        await judge.reads.reach(linearizable);
+        expect(codes.at(-1)).to.equal('memory_full');
+        expect(judge.store.memory.liveBytes).to.be.within(500, 2_000);
+        expect(judge.store.state(Buffer.from('99'), 0)).to.equal(undefined);
+        expect(judge.troubles.map(({ code }) => code)).to.deep.equal(['table_full']);
+        expect(await write(row('0'))).to.equal('ok');
+      });
+    }
 
     it('judges an atomic batch as a whole', async () => {
       await start(1);
