@@ -77,13 +77,16 @@ export class ViewSize {
     this.#view = view;
   }
 
-  /** Holds room for a write. If the view lacks it, an insert gets none, and an update gets the bytes that are left. */
-  async take(wanted: Size): Promise<Room> {
+  /**
+   * Holds room for a write. If the view lacks it, an insert gets none, and an update gets the bytes that are left.
+   * A count takes the turns and the working memory of `user`.
+   */
+  async take(wanted: Size, user: string | undefined): Promise<Room> {
     if (wanted.rows === 0 && (wanted.bytes === 0 || this.#bytesMax === undefined)) return this.#hold(unchanged);
     // Only a fresh count may give away freed room, because the freed rows may have come from other nodes after it.
     const seemsFull = this.#count !== undefined && this.#refusalOf(this.#count.grown, wanted) !== undefined;
     if (this.#ageMs >= (seemsFull ? this.#count!.fullForMs : validForMs)) {
-      this.#counting ??= this.#countAnew().finally(() => {
+      this.#counting ??= this.#countAnew(user).finally(() => {
         this.#counting = undefined;
       });
     }
@@ -159,12 +162,12 @@ export class ViewSize {
     return this.#inserts.reduce((all, { count }) => all + count, 0);
   }
 
-  async #countAnew(): Promise<void> {
+  async #countAnew(user: string | undefined): Promise<void> {
     // The count may miss the writes that are under way. No further write takes room until it has ended.
     const held = [...this.#held].map(({ size }) => size);
     const { clock } = this.#table;
     const beganMs = clock.monotonicMs();
-    const counted = await measure(this.#table, this.#view, this.#bytesMax);
+    const counted = await measure(this.#table, this.#view, user);
     const endedMs = clock.monotonicMs();
     const fullForMs = Math.min(validForMs, Math.max(fullForMsMin, (endedMs - beganMs) / countingShare));
     this.#count = { endedMs, fullForMs, grown: held.reduce(sum, counted), shrunk: unchanged };
@@ -172,17 +175,18 @@ export class ViewSize {
 }
 
 /** Counts a view's rows, and with `bytesMax` their bytes. A view far beyond that limit gets an infinite size. */
-async function measure(table: Table, view: View, bytesMax: number | undefined): Promise<Size> {
+async function measure(table: Table, view: View, user: string | undefined): Promise<Size> {
+  const { bytesMax } = view.declaration!.settings;
   if (bytesMax === undefined) {
-    const { count } = await table.query(view.ask(parseQuery({ count: true })), local);
+    const { count } = await table.query({ ...view.ask(parseQuery({ count: true })), user }, local);
     return { rows: count!, bytes: 0 };
   }
   const query = parseQuery({ limit: rowsPerPage });
-  const pace = paced(table.clock);
+  const pace = paced(table.clock, user);
   const size = { rows: 0, bytes: 0 };
   let after: Place | undefined;
   do {
-    const page = await table.query(view.ask({ ...query, after }), local);
+    const page = await table.query({ ...view.ask(query), after, user }, local);
     for (const [, value] of page.entries) {
       size.rows += 1;
       size.bytes += Buffer.byteLength(shownJson(table.format.value, value, view.shownFields));

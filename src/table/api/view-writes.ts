@@ -61,7 +61,7 @@ export class ViewWriteApi extends ApiGroup {
     await awaitSchema(format.value, stored);
     const bytes = await this.#newKeyOf(key.text);
     const size = { rows: 1, bytes: new RowJudge(format, terms).checkAfter(bytes, stored) };
-    const room = await ViewSize.of(table, rights.readable).take(size);
+    const room = await ViewSize.of(table, rights.readable).take(size, rights.user);
     const args = { value, contentType, headers, hasRoom: room.refusal === undefined };
     const change = { key: bytes, effect: 'put', onlyIf: 'absent' } as const;
     const executed = await this.#execute(table.writes.viewInsert, change, args).catch(settleFailure(room));
@@ -183,7 +183,7 @@ export class ViewWriteApi extends ApiGroup {
       patches === undefined ? ({ effect: 'delete', onlyIf: 'present' } as const) : ({ effect: 'change' } as const);
     // A row grows by about the length of its patches at most. Only the owner knows the true growth.
     const bytes = Buffer.byteLength(patches?.join('') ?? '');
-    const room = await ViewSize.of(table, this.rights.readable).take({ rows: 0, bytes });
+    const room = await ViewSize.of(table, this.rights.readable).take({ rows: 0, bytes }, this.rights.user);
     const args = { onlyIf, terms, reading, patches, written, growthBytesMax: room.refusal && room.size.bytes };
     const executing = this.#execute(table.writes.viewChange, { key: row.key, ...change }, args);
     const executed = await executing.catch(settleFailure(room));
