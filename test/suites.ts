@@ -22,7 +22,7 @@ const nightlyOnly = [
     'several-partitions',
     'embed/stream-faults',
   ),
-  ...named('integration', 'debezium-keep', 'last-epochs', 'client/package'),
+  ...named('integration', 'debezium-keep', 'heavy-user', 'last-epochs', 'client/package'),
   ...named('conformance', 'connect', 'franz-go', 'openapi-clients', 'platformatic', 'redis-libraries', 'redis-py'),
   ...named('conformance', 'streams'),
 ];

@@ -4,6 +4,8 @@ import { getOrAdd } from './maps.ts';
 const waiting: (() => void)[] = [];
 /** The waiting queries of each user. The user who comes next is the first. */
 const waitingQueries = new Map<string | undefined, (() => void)[]>();
+/** Queries have deadlines, so they wait behind at most this many other tasks, however many scans and watches run. */
+const tasksBeforeQueryMax = 2;
 let isScheduled = false;
 
 /**
@@ -11,17 +13,17 @@ let isScheduled = false;
  * do not add up to one long stall.
  */
 export function nextTurn(): Promise<void> {
-  return new Promise(enqueue);
+  return new Promise((resolve) => enqueue(resolve));
 }
 
 /**
  * Lets a query yield, like `nextTurn`. All waiting queries together take only one place in the queue of `nextTurn`. So
- * another task in that queue waits for at most one step of one query, however many queries are running. Users
- * take that place in rotation, so one user's many queries slow another's down no more than a single one.
+ * another task in that queue waits no longer for many queries than for one. Users take that place in rotation, so the
+ * same holds for another user's query.
  */
 export function nextQueryTurn(user?: string): Promise<void> {
   return new Promise((resolve) => {
-    if (waitingQueries.size === 0) enqueue(giveQueryTurn);
+    if (waitingQueries.size === 0) enqueue(giveQueryTurn, tasksBeforeQueryMax);
     getOrAdd(waitingQueries, user, () => []).push(resolve);
   });
 }
@@ -34,8 +36,8 @@ export function isTurnDue(): boolean {
   return waiting.length > 0;
 }
 
-function enqueue(task: () => void): void {
-  waiting.push(task);
+function enqueue(task: () => void, place = waiting.length): void {
+  waiting.splice(place, 0, task);
   if (!isScheduled) setImmediate(giveTurn);
   isScheduled = true;
 }
@@ -52,7 +54,7 @@ function giveQueryTurn(): void {
   queries.shift()!();
   waitingQueries.delete(user);
   if (queries.length > 0) waitingQueries.set(user, queries);
-  if (waitingQueries.size > 0) enqueue(giveQueryTurn);
+  if (waitingQueries.size > 0) enqueue(giveQueryTurn, tasksBeforeQueryMax);
 }
 
 /** How long one task may keep the event loop from others. */

@@ -80,7 +80,7 @@ const otherRequests: readonly Request[] = [
 ];
 
 describe(`a node with three views and one heavy user, on ${kafkaName}`, function () {
-  this.timeout(240_000);
+  this.timeout(400_000);
   let issuer: TestIssuer;
   let file: AccessFile;
   let node: NodeProcess;

@@ -112,7 +112,10 @@ export class PastApi extends ApiGroup {
     const list = listing(request, listener);
     return this.#run(listener, async (parts) => {
       const { past, states } = await this.#trace(parts, request, listener);
-      for await (const change of changes.of(past, states)) await list(change.kind, { change });
+      for await (const change of changes.of(past, states)) {
+        listener.signal.throwIfAborted();
+        await list(change.kind, { change });
+      }
       return summaryOf(past, states.before, changes, request.positionText);
     });
   }
@@ -147,6 +150,7 @@ export class PastApi extends ApiGroup {
       const steps: Step[] = [];
       const hadOwners = table.hasOwners;
       for await (const change of changes.of(past, states)) {
+        listener.signal.throwIfAborted();
         const step = undo.stepFor(change);
         if (writes && (step.action === 'restore' || step.action === 'delete')) steps.push(withoutFields(step));
         else await report(step);

@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
-import { nextTurn } from '../../../src/runtime/turns.ts';
+import { nextQueryTurn, nextTurn } from '../../../src/runtime/turns.ts';
 
 describe('turns of the event loop', () => {
   it('are given one by one, in the order asked, however many wait', async () => {
@@ -25,6 +25,16 @@ describe('turns of the event loop', () => {
     };
     await Promise.all([busy('a'), busy('b')]);
     expect(order).to.deep.equal(['a', 'b', 'a', 'b', 'a', 'b']);
+  });
+
+  it('go to a query after at most two other tasks', async () => {
+    let others = 0;
+    const tasks = Array.from({ length: 50 }, () => nextTurn().then(() => others++));
+    await nextQueryTurn();
+    await nextQueryTurn();
+    const before = others;
+    await Promise.all(tasks);
+    expect(before).to.equal(4);
   });
 
   it('leave room for what else is due', async () => {

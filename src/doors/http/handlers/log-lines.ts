@@ -46,7 +46,7 @@ export function streamLines(call: Call, work: (send: SendLine, ending: Ending) =
       // Stored JSON may have line breaks between its tokens.
       const bytes = Buffer.from(`${line.replace(/[\r\n]+/g, ' ')}\n`);
       for (let at = 0; at < bytes.length && !response.destroyed; at += sliceBytes) {
-        if (response.write(bytes.subarray(at, at + sliceBytes))) continue;
+        if (response.write(bytes.subarray(at, at + sliceBytes)) || signal.aborted) continue;
         const cancel = api.clock.after(stalledMsMax, () => ending.abort());
         await unlessAborted(drainedOrClosed(call, line.length + bytes.length), signal).finally(cancel);
       }

@@ -1,0 +1,93 @@
+import { connect } from 'node:net';
+import { expect } from 'chai';
+import type { BitacoraError } from '../../src/runtime/errors.ts';
+import { nextTurn } from '../../src/runtime/turns.ts';
+import type { Holding, Part } from '../../src/runtime/working-memory.ts';
+import { HeavyUser } from '../support/clients/heavy-user.ts';
+import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
+import { freePort } from '../support/kafka/ports.ts';
+import { freshTopicName } from '../support/kafka/topics.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { until } from '../support/until.ts';
+
+describe(`a node whose working memory fills, on ${kafkaName}`, () => {
+  const body = JSON.stringify({ text: 'x'.repeat(900_000) });
+  let node: InProcessNode;
+  let redisPort: number;
+  let user: HeavyUser;
+  let crowd: Holding[] = [];
+  const bytesOf = (part: Part): number => node.openTables.memory.bytesOf(part);
+
+  /** Fills the account with many users who hold little. */
+  function fillAccount(): Promise<void> {
+    const { memory } = node.openTables;
+    crowd = Array.from({ length: 1_000 }, (_, i) => memory.open('live', { user: () => `${i}`, giveWay: () => {} }));
+    for (const holding of crowd) holding.resize(memory.bytesMax / crowd.length);
+    return nextTurn();
+  }
+
+  before(async function () {
+    const { brokerList } = await sharedKafka(this);
+    redisPort = await freePort();
+    const topic = freshTopicName('working');
+    node = await InProcessNode.start({ BROKER_LIST: brokerList, KAFKA_TOPIC: topic, REDIS_PORT: `${redisPort}` });
+    await node.ready();
+    user = new HeavyUser(node.port, 'none');
+    for (let i = 0; i < 16; i += 1) await node.fetch(`/rpc?key=${i}`, { method: 'PUT', body });
+  });
+  afterEach(() => {
+    user.leave();
+    for (const holding of crowd) holding.release();
+  });
+  after(() => node?.end());
+
+  it('ends a diff whose client does not read', async () => {
+    await user.pause(['POST /rpc/diff', { since: '1h' }], { mark: '{"row"' });
+    expect(await node.metric('bitacora_working_memory_bytes', 'part="log"')).to.be.above(16 * body.length);
+    await fillAccount();
+    const { allowance } = node.openTables.logLimits!.options;
+    const whole = allowance.reserve();
+    await until(() => whole.take(allowance.poolBytes));
+    whole.release();
+    expect(await node.metric('bitacora_working_memory_reclaims_total', 'part="log"')).to.equal(1);
+  });
+
+  it('lists no further row of a diff that has given way', async () => {
+    const ending = new AbortController();
+    let rows = 0;
+    const listener = {
+      signal: ending.signal,
+      cancel: (error: BitacoraError) => ending.abort(error),
+      onWrites: async () => {},
+      onRow: async () => (rows++ === 0 ? fillAccount() : undefined),
+    };
+    const past = node.openTables.named(undefined).past(node.openTables.logLimits!);
+    const request = { since: { timeMs: 0 }, limit: 100, bars: 1, positionText: String };
+    const outcome = await past.diff(request, listener).catch(({ code }: BitacoraError) => code);
+    expect([rows, outcome, bytesOf('log')]).to.deep.equal([1, 'too_many_log_queries', 0]);
+  });
+
+  it('closes a Redis connection that does not read', async () => {
+    const socket = connect(redisPort, '127.0.0.1').on('error', () => {});
+    try {
+      socket.write('GET 1\r\n'.repeat(30));
+      await until(() => bytesOf('connections') > 4 * body.length);
+      await fillAccount();
+      await until(async () => (await node.metric('bitacora_redis_connections')) === 0);
+      expect(bytesOf('connections')).to.equal(0);
+    } finally {
+      socket.destroy();
+    }
+  });
+
+  it('drops the recent changes, and a watcher still gets the next one', async () => {
+    const reader = (await node.fetch('/rpc/watch?key=watched')).body!.getReader();
+    await node.fetch('/rpc?key=1', { method: 'PUT', body });
+    expect(bytesOf('caches')).to.be.above(body.length);
+    await fillAccount();
+    expect(bytesOf('caches')).to.equal(0);
+    await node.fetch('/rpc?key=watched', { method: 'PUT', body: 'news' });
+    await until(async () => Buffer.from((await reader.read()).value!).includes('news'));
+    await reader.cancel();
+  });
+});
