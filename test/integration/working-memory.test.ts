@@ -67,6 +67,22 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
     expect([rows, outcome, bytesOf('log')]).to.deep.equal([1, 'too_many_log_queries', 0]);
   });
 
+  it('keeps a large batch waiting until there is memory', async () => {
+    const taken = [1, 2].map((pools) => {
+      const { pages } = node.openTables.first.working;
+      const reservation = pages.reserve();
+      void reservation.hold(pools * pages.poolBytes);
+      return reservation;
+    });
+    await until(() => bytesOf('connections') === 0);
+    const headers = { 'content-type': 'application/json' };
+    const asking = node.fetch('/rpc/batch', { method: 'POST', headers, body: '{"keys":["1"]}' });
+    await until(() => bytesOf('connections') > 0);
+    for (const reservation of taken) reservation.release();
+    expect((await (await asking).text()).length).to.be.above(body.length);
+    await until(() => bytesOf('connections') + bytesOf('pages') === 0);
+  });
+
   it('closes a Redis connection that does not read', async () => {
     const socket = connect(redisPort, '127.0.0.1').on('error', () => {});
     try {

@@ -1,6 +1,5 @@
-import { type Consistency, timed } from '../consistency.ts';
 import type { OtherTables } from '../include/includes.ts';
-import { PageMemory } from '../memory/page-memory.ts';
+import { PageMemory, type Patience } from '../memory/page-memory.ts';
 import type { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
 
@@ -21,8 +20,8 @@ export class ApiGroup {
   }
 
   /** Makes a response that may be large, within the memory for such responses. */
-  async making<T>(consistency: Consistency, make: (memory: PageMemory) => Promise<T>): Promise<T> {
-    const memory = new PageMemory(this.table.working.pages, this.rights.user, timed(consistency, this.table).deadline);
+  async making<T>(patience: Patience, make: (memory: PageMemory) => Promise<T>): Promise<T> {
+    const memory = new PageMemory(this.table.working.pages, this.rights.user, patience);
     try {
       return await make(memory);
     } finally {

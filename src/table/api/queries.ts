@@ -59,7 +59,7 @@ export class QueryApi extends ApiGroup {
       try {
         const matching = table.query(pinned ? { ...within, pinned } : within, consistency);
         const [result] = await Promise.all([matching, includes?.reach(consistency)]);
-        return await this.making(consistency, (memory) => {
+        return await this.making(deadline, (memory) => {
           const inclusion = includes && new Inclusion(includes, deadline, { memory });
           return inSteps(cutPage(table, within, result, { ...options, deadline, pinned, memory }, inclusion));
         });

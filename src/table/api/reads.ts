@@ -70,7 +70,7 @@ export class ReadApi extends ApiGroup {
     const positions = isLatest ? [...replica.positions] : before;
     const { deadline } = consistency;
     return this.running(() =>
-      this.making(consistency, (memory) =>
+      this.making(deadline, (memory) =>
         inSteps(including(found, new Inclusion(includes, deadline, { memory }), positions)),
       ),
     );
@@ -105,11 +105,13 @@ export class ReadApi extends ApiGroup {
     const { table } = this;
     const view = this.rights.view('read');
     if (view.isScattered && view.isEmpty && keys.length > 0) throw this.rights.refusal('read');
-    const { rows, consistency: left } = await table.keys.rowsToRead(keys, view, timed(consistency, table));
+    const { rows, consistency: begun } = await table.keys.rowsToRead(keys, view, timed(consistency, table));
     const allowed = rows.filter((row) => isWithin(view, row));
     const counting = allowed.map((row) => countingKey(view, row));
     const asked = allowed.map(({ key }, i) => counting[i] ?? key);
-    if (memory !== undefined) await memory.add(Math.min(this.storedBytesOf(asked), valueBytesMax));
+    const room = memory?.add(Math.min(this.storedBytesOf(asked), valueBytesMax));
+    // A wait for memory does not count against the read's timeout.
+    const left = room === undefined ? begun : await room.then(() => timed(consistency, table));
     const readings = await (view.isScattered
       ? this.#ownRecords(asked, left, valueBytesMax)
       : table.readMany(asked, left, valueBytesMax));

@@ -80,7 +80,7 @@ export class ViewReadApi extends ReadApi {
     const [[row]] = await Promise.all([this.#keysOf([{ text }], consistency), includes?.reach(consistency)]);
     const key = orThrow(row);
     const stored = this.#stored(key);
-    return this.making(consistency, async (memory) => {
+    return this.making(consistency.deadline, async (memory) => {
       const inclusion = includes && new Inclusion(includes, consistency.deadline, { memory });
       return (stored && (await inSteps(this.#shown(key!, stored, inclusion)))) ?? this.#missing({ text });
     });

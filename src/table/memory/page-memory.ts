@@ -7,18 +7,21 @@ const lightLengthMax = 128 * 1024;
 /** A character is in memory in its row's text, and again in the text that joins the rows. */
 const bytesPerCharacter = 2;
 
+/** Limits the wait for memory: a deadline, or a function that waits for the promise and rejects if it gives up. */
+export type Patience = Deadline | ((given: Promise<void>) => Promise<void>);
+
 /** The memory of one response while it is made. Its creator must call `release` before it waits for a client. */
 export class PageMemory {
   readonly #allowance: Allowance;
   readonly #user: User;
-  readonly #deadline: Deadline;
+  readonly #patience: Patience;
   #reservation: Reservation | undefined;
   #length = 0;
 
-  constructor(allowance: Allowance, user: User, deadline: Deadline) {
+  constructor(allowance: Allowance, user: User, patience: Patience) {
     this.#allowance = allowance;
     this.#user = user;
-    this.#deadline = deadline;
+    this.#patience = patience;
   }
 
   /**
@@ -30,7 +33,8 @@ export class PageMemory {
     if (this.#length <= lightLengthMax) return undefined;
     this.#reservation ??= this.#allowance.reserve(this.#user);
     const given = this.#reservation.hold(bytesPerCharacter * this.#length);
-    return given && turnWithin(given, this.#deadline);
+    if (given === undefined) return undefined;
+    return typeof this.#patience === 'function' ? this.#patience(given) : turnWithin(given, this.#patience);
   }
 
   release(): void {
