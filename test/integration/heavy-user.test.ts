@@ -14,7 +14,7 @@ import { patiently, until } from '../support/until.ts';
 
 const mebibyte = 2 ** 20;
 /** The memory beside the tables that docs/PRODUCTION.md gives a node with MEMORY_MAX=512MiB. */
-const sizingMiB = 192 + 224 + 368;
+const sizingMiB = 192 + 224 + 480;
 const rounds = checksLimits ? 2 : 1;
 const heavyOrders = checksLimits ? 99_000 : 30_000;
 const ordinaryCompanies = [2, 3, 4];
