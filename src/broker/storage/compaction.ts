@@ -1,12 +1,12 @@
 import { rm } from 'node:fs/promises';
 import { CodecError } from '../../kafka/protocol/codecs.ts';
+import { readMarker } from '../../kafka/protocol/control-batch.ts';
 import { type BatchHeader, batchHeaderBytes, recordBytes, walkRecords } from '../../kafka/protocol/record-batch.ts';
 import { WireError } from '../../kafka/protocol/wire.ts';
 import type { AbortedTransaction } from './aborted-transactions.ts';
 import { type ScannedBatch, scanBatches } from './batch-scan.ts';
 import { CompactionOutput } from './compaction-output.ts';
 import { swapSegments } from './compaction-swap.ts';
-import { readMarker } from './control-batch.ts';
 import type { LogConfig } from './log-types.ts';
 import { OffsetMap } from './offset-map.ts';
 import type { ProducerStates } from './producer-state.ts';

@@ -49,11 +49,7 @@ export interface ProducerIdentity {
   readonly producerEpoch: number;
 }
 
-/** A transaction marker, which commits or aborts a producer's transaction in one partition. */
-export interface Marker extends ProducerIdentity {
-  readonly coordinatorEpoch: number;
-  readonly commit: boolean;
-}
+export type { Marker } from '../../kafka/protocol/control-batch.ts';
 
 export interface ActiveProducer extends ProducerIdentity {
   /** The producer's last sequence number, or -1 if it has written nothing in this epoch. */

@@ -1,11 +1,11 @@
 import { mkdir, rm } from 'node:fs/promises';
+import { writeMarker } from '../../kafka/protocol/control-batch.ts';
 import { KafkaError } from '../../kafka/protocol/errors.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { move } from '../../runtime/files.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { checkBatch, checkCompressedRecords, checkOwnBatch } from './batch-validation.ts';
 import { type CompactionResult, compactSegments, isDirtyEnough } from './compaction.ts';
-import { writeMarker } from './control-batch.ts';
 import { LogFiles } from './log-files.ts';
 import type { ReadOptions, ReadResult, TimestampedOffset } from './log-reader.ts';
 import type {

@@ -1,11 +1,11 @@
 import { appendFile, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { readMarker } from '../../kafka/protocol/control-batch.ts';
 import { readHeader, writeBatch } from '../../kafka/protocol/record-batch.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { type ScannedBatch, scanBatches } from './batch-scan.ts';
 import { finishSwap } from './compaction-swap.ts';
-import { readMarker } from './control-batch.ts';
 import {
   cleanedSuffix,
   deletedSuffix,

@@ -7,7 +7,7 @@ import type { KafkaConnection } from '../../kafka/options.ts';
 import { isRetriable, KafkaError } from '../../kafka/protocol/errors.ts';
 import { WireError } from '../../kafka/protocol/wire.ts';
 import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
-import { batchesAt } from '../../kafka/read/single-fetch.ts';
+import { batchesAt, batchProbe } from '../../kafka/read/single-fetch.ts';
 import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import { keepingAlive } from '../keep-alive.ts';
@@ -312,12 +312,21 @@ export class Reading {
     return true;
   }
 
-  /** Rethrows the error, unless it is an accepted gap. The result is then an empty piece for the rest of the lane. */
-  #skipWithheld({ from, to }: Lane, error: unknown): Piece {
+  /** Rethrows the error, unless it is an accepted gap. The result is then an empty piece for the withheld offsets. */
+  async #skipWithheld({ topic, reader: { partition }, from, to }: Lane, error: unknown): Promise<Piece> {
     const { onGap } = this.#request;
     if (onGap === undefined || !(error instanceof WithheldError)) throw error;
     onGap({ code: 'withheld', problem: error.problem, advice: WithheldError.advice });
-    return { from, to, batches: [], bytes: 0, hasHoles: false, isLost: false };
+    // Tiered storage withholds the oldest records, so bisect for the first offset that Kafka sends.
+    const probe = batchProbe(this.#brokers, { topic: topic.name, partition, offset: from });
+    let sent = to;
+    for (let withheld = from; sent - withheld > 1 && !this.#signal.aborted; ) {
+      const middle = Math.floor((withheld + sent) / 2);
+      if ((await probe(middle, 0)) === undefined) withheld = middle;
+      else sent = middle;
+    }
+    this.#request.note(`bitacora: warning: the offsets ${from} to ${sent - 1} of partition ${partition} are left out`);
+    return { from, to: sent, batches: [], bytes: 0, hasHoles: false, isLost: false };
   }
 
   async #deliver({ topic: { name }, reader, whole }: Lane, piece: Piece): Promise<void> {

@@ -33,7 +33,7 @@ const yieldRecords = 1_000;
  */
 export function applyingHandler(
   lineage: Lineage,
-  { memory, logger, reads, narrow }: Pick<TopicFinderOptions, 'memory' | 'logger' | 'reads' | 'narrow'>,
+  { memory, logger, reads }: Pick<TopicFinderOptions, 'memory' | 'logger' | 'reads'>,
   following: Following,
 ): ReadHandler {
   const { signal, unreadable, isFollowed } = following;
@@ -93,10 +93,7 @@ export function applyingHandler(
     onGap: (partition, nextOffset, leaderEpoch) => {
       if (isNew(partition, nextOffset, leaderEpoch)) advance(partition, nextOffset, leaderEpoch);
     },
-    onHoles: (partition, end) => {
-      // In a table of records, no record stands in for another.
-      if (narrow === undefined) lineage.noteHoles(partition, end);
-    },
+    onHoles: (partition, end) => lineage.noteHoles(partition, end),
     onUnreadable: (partition, reason) => {
       if (isFollowed()) unreadable.set(partition, reason);
     },

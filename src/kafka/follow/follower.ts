@@ -341,7 +341,7 @@ export class Follower implements Service {
   #caughtUp(): void {
     const { memory, logger } = this.#options;
     if (this.#isRereading) logger.info('the topic has been read again');
-    if (this.#lineage?.hasOutlastedTombstones) {
+    if (this.#lineage?.hasOutlastedTombstones && !this.#options.narrow) {
       logger.warn(
         "reading the topic took longer than its delete.retention.ms, so memory may have keys that were deleted; raise that setting, and start again without the table's snapshot",
       );
@@ -450,8 +450,8 @@ export class Follower implements Service {
       const offsets = `offsets ${positions[partition]} to ${offset - 1} of partition ${partition}`;
       if (!this.#options.narrow) {
         logger.warn(`Kafka deleted ${offsets} before this node read them; continuing after them`);
+        lineage.noteHoles(partition, ends[partition]!.end);
       }
-      handler.onHoles?.(partition, ends[partition]!.end);
       handler.onGap(partition, offset, -1);
     }
     this.#reader = log.read(this.#onlyReadPartitions(from), handler);

@@ -163,7 +163,8 @@ export class Lineage {
     const to = Math.max(end, this.#unsettled.get(partition)?.to ?? 0);
     this.#unsettled.set(partition, { from: this.settledPosition(partition), to });
     this.#catchUp.extend(partition, end);
-    if (this.#caughtUp === undefined) this.#hasOutlastedTombstones ||= this.#outlastsTombstones(this.#openedAt);
+    if (this.#caughtUp !== undefined || this.#positions[partition] === this.#logStarts[partition]) return;
+    this.#hasOutlastedTombstones ||= this.#msSince(this.#openedAt) > this.#deleteRetentionMs;
   }
 
   /** Whether the first read of the topic has met holes so late that they may have been tombstones of keys in memory. */
@@ -270,14 +271,11 @@ export class Lineage {
    */
   cutOff(ends: readonly number[]): string | undefined {
     // In the first read, only an interruption counts. A read that is merely slow would be as slow the next time.
-    if (!this.#outlastsTombstones(this.#caughtUp ?? this.#sightedAt!)) return undefined;
+    const behindMs = this.#msSince(this.#caughtUp ?? this.#sightedAt!);
+    if (behindMs <= Math.max(retentionFloorMs, this.#deleteRetentionMs)) return undefined;
     const positions = this.#caughtUp?.positions ?? this.#logStarts;
     if (ends.every((end, partition) => end <= (positions[partition] ?? 0))) return undefined;
     return `the node was behind Kafka for longer than delete.retention.ms (${this.#deleteRetentionMs})`;
-  }
-
-  #outlastsTombstones(since: ClockReading): boolean {
-    return this.#msSince(since) > Math.max(retentionFloorMs, this.#deleteRetentionMs);
   }
 
   setRetention(deleteRetentionMs: number): void {

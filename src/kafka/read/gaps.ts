@@ -27,6 +27,8 @@ const topicResource = 2;
  * storage.
  */
 const versionsMin = { newest: 7, earliestLocal: 8 } as const;
+/** Kafka 3.0 to 3.8, which are known to leave gaps, have these versions of ListOffsets. */
+const versionsWithGaps: readonly number[] = [7, 8];
 /** The topic settings that turn tiered storage on. */
 const tieringSettings = ['remote.storage.enable', 'confluent.tier.enable', 'redpanda.remote.read'];
 /** Some brokers send old records only to a Fetch that may wait. Kafka's own consumers allow this time. */
@@ -41,34 +43,41 @@ export interface GapOptions {
    */
   readonly nextBatchOffset: (offset: number, waitMs: number) => Promise<number | undefined>;
   /**
-   * Whether the caller has retried its empty Fetch until its deadline. A topic that is not compacted should have no
-   * offsets without records, so an empty Fetch is first taken for a passing fault. But the topic may have been
-   * compacted in the past. So after the wait, a gap is accepted there too, unless the topic has tiered storage.
+   * Whether the caller has retried its empty Fetch until its deadline. Only a compacted topic on some versions of Kafka
+   * is expected to have a gap, so elsewhere an empty Fetch is first taken for a passing fault. But the topic may have
+   * been compacted by such a version in the past. So after the wait, a gap is accepted there too, unless the topic is
+   * not compacted and has tiered storage.
    */
-  readonly hasWaited?: boolean;
+  readonly hasWaited: boolean;
+  /** Whether only a compacted topic can have a gap, however long the caller has waited. */
+  readonly needsCompaction?: boolean;
 }
 
 /**
  * Whether the offsets from `offset` up to `end`, for which a Fetch returned nothing, really hold no records. If so, the
  * reader may skip them. An empty Fetch alone is no proof, because with tiered storage the records may still be in the
  * remote store. So this function checks these signs that records exist: the topic's settings, the first offset on the
- * broker's own disk, the offset of the newest record, and two more Fetches.
+ * broker's own disk, the offset of the newest record, and further Fetches.
  */
 export async function isGap(
   brokers: Brokers,
   { topic, led, offset, end }: EmptyRange,
-  { nextBatchOffset, hasWaited = false }: GapOptions,
+  { nextBatchOffset, hasWaited, needsCompaction }: GapOptions,
 ): Promise<boolean> {
   const version = (await brokers.node(led.leader)).version(apis.listOffsets) ?? 0;
+  if (!hasWaited && !versionsWithGaps.includes(version)) return false;
   const offsetAt = async (timestamp: number): Promise<number> => {
     const question = { topic, partitions: [led], timestamp, isolationLevel: readUncommitted };
     return (await listOffsets(brokers, question)).get(led.partition)!;
   };
   const { mayBeCompacted, isTiered } = await storageOf(brokers, topic);
-  if (!mayBeCompacted && (isTiered || !hasWaited)) return false;
+  if (!mayBeCompacted && (needsCompaction || isTiered || !hasWaited)) return false;
   if (version >= versionsMin.earliestLocal && offset < (await offsetAt(places.earliestLocal))) return false;
   const newest = await (version >= versionsMin.newest ? offsetAt(places.newest) : searchNewest(offsetAt, offset));
   if (newest >= offset && newest < end) return false;
+  // Empty responses prove nothing while the broker withholds even a record that it has named.
+  const isNamed = newest < offset && newest >= Math.max(0, await offsetAt(places.earliest));
+  if (isNamed && (await nextBatchOffset(newest, confirmWaitMs)) === undefined) return false;
   const next = await nextBatchOffset(offset, confirmWaitMs);
   if (next !== undefined) return next >= end;
   // A record at or after `end` has just arrived, or is in an open transaction. The Fetch should have brought it.

@@ -5,6 +5,7 @@ import type { Brokers } from '../connection/brokers.ts';
 import type { PartitionMetadata } from '../connection/topic-metadata.ts';
 import { WithheldError } from '../log.ts';
 import type { HeaderList } from '../protocol/batch-encoder.ts';
+import { readMarker } from '../protocol/control-batch.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 import { fingerprintOf } from '../protocol/fingerprint.ts';
 import { type BatchHeader, headerBytesMax, recordBytes, walkRecords } from '../protocol/record-batch.ts';
@@ -166,19 +167,21 @@ export async function nextBatches(
 }
 
 /**
- * Whether the offsets from `place` up to `to` have records outside of any transaction, or of a transaction that ends
- * among them. Otherwise they have only records of transactions that were still open when the partition ended at `to`.
+ * Whether the offsets from `place` up to `to` have records outside of any transaction, or of a transaction that commits
+ * among them. Otherwise they have only records that were aborted, or still open when the partition ended at `to`.
  */
 export async function hasFinishedWrites(brokers: Brokers, place: Place, to: number): Promise<boolean> {
   const writers = new Set<number>();
   for (let { offset } = place; offset < to; ) {
-    const found = (await nextBatches(brokers, { ...place, offset }))?.found;
+    const fetched = await nextBatches(brokers, { ...place, offset });
     // Records that cannot be examined may be finished.
-    if (found === undefined || found.count === 0) return true;
-    for (const { header } of found.batches) {
+    if (fetched === undefined || fetched.found.count === 0) return true;
+    const { bytes, found } = fetched;
+    for (const { at, header } of found.batches) {
       if (header.baseOffset >= to) return false;
-      if (header.isControl ? writers.has(header.producerId) : !header.isTransactional) return true;
+      if (!header.isTransactional) return true;
       if (!header.isControl) writers.add(header.producerId);
+      else if (writers.delete(header.producerId) && readMarker(bytes, at, header)?.commit !== false) return true;
     }
     offset = found.nextOffset;
   }

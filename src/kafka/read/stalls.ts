@@ -96,8 +96,10 @@ export class Stalls {
       return undefined;
     }
     const range = { topic, led, offset, end };
-    if (await isGap(brokers, range, { nextBatchOffset: batchProbe(brokers, place) })) return end;
-    if (!this.#hasReported && clock.monotonicMs() - sinceMs >= reportAfterMs) {
+    const hasWaited = clock.monotonicMs() - sinceMs >= reportAfterMs;
+    const gapOptions = { nextBatchOffset: batchProbe(brokers, place), hasWaited, needsCompaction: true };
+    if (await isGap(brokers, range, gapOptions)) return end;
+    if (!this.#hasReported && hasWaited) {
       this.#hasReported = true;
       const { detail } = new WithheldError(topic, partition, offset, end);
       logger.error(`${detail} Reading continues when Kafka sends them`);

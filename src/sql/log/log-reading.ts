@@ -138,7 +138,7 @@ export class LogReading {
     const { statement, tables, isPinned, hasStarted, ask, onWorking } = this.#parts;
     for (const name of this.#newlyLacking) {
       const fork = await this.#parts.fork(name);
-      this.#lacking.set(name, new LogTable({ fork, range: this.#coverages.get(name)?.range, ask }));
+      this.#lacking.set(name, new LogTable({ fork, range: this.#coverages.get(name)?.range, isPinned, ask }));
       this.#inMemory.set(name, fork.table);
     }
     const others = tables.filter((name) => isPinned || !this.#inMemory.has(name));

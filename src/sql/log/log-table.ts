@@ -18,6 +18,8 @@ export interface LogTableOptions {
   readonly fork: Fork;
   /** The range from --since and --until. */
   readonly range: TimeRange | undefined;
+  /** Whether a transaction has pinned the table, so that no read may go beyond `ends`. */
+  readonly isPinned: boolean;
   ask<T>(ask: LogAsk): Promise<T>;
 }
 
@@ -28,7 +30,7 @@ export const narrowing = 'Let the statement begin later, with a lower bound on _
  * memory, and grow with the records that it reads. No other statement sees its rows or its columns.
  */
 export class LogTable {
-  /** The offsets at which all reads end. */
+  /** The offsets at which all reads end. A read moves them on if compaction may have moved keys beyond them. */
   ends: readonly number[];
   /** The reasons why the last read has missed records. */
   gaps: readonly string[] = [];
@@ -142,17 +144,18 @@ export class LogTable {
     needed: TimeRange | undefined,
     manner: Pick<LogSelection, 'mayStopEarly' | 'needsRecord'>,
   ): AsyncGenerator<LogBatch> {
-    const { ask, range = allTime } = this.#options;
+    const { ask, range = allTime, isPinned } = this.#options;
     const table = this.inMemory.name;
     const bounds = needed === undefined ? allTime : overlapOf([needed, range]);
     const ends = bounds.sinceMs < bounds.untilMs ? this.ends : [];
-    const selection: LogSelection = { ...bounds, ends, ...manner };
+    const selection: LogSelection = { ...bounds, ends, readsOn: !isPinned, ...manner };
     this.gaps = [];
     this.#undecoded = { count: 0 };
     try {
       for (let request: LogAsk = { kind: 'read', table, selection }; ; request = { kind: 'next' }) {
         const reply: LogReply = await ask<LogReply>(request);
         if ('trouble' in reply) throw unreadable(`The log of "${table}" cannot be read. ${reply.trouble}`);
+        if (reply.ends?.length) this.ends = reply.ends;
         yield reply;
         if (reply.gaps === undefined) continue;
         const broken = reply.gaps.find(({ code }) => code === 'unreadable');

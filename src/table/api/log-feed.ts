@@ -20,6 +20,8 @@ export interface LogSelection {
   readonly untilMs: number;
   /** The offset at which each partition ends for the feed. */
   readonly ends: readonly number[];
+  /** See `LogRequest.readsOn`. */
+  readonly readsOn: boolean;
   /** Whether the reader may need only the first rows. Otherwise the feed gives up once it expects too many bytes. */
   readonly mayStopEarly: boolean;
   /** Whether the rows need their member `$record`. Otherwise only rows without fields have it. */
@@ -30,6 +32,8 @@ export interface LogBatch {
   readonly rows: RowBatch;
   /** Set only in the last batch. It lists the reasons why the feed has missed records. */
   readonly gaps?: readonly Gap[];
+  /** Set only in the last batch. It has the selection's ends, or the later ones to which the feed has read on. */
+  readonly ends?: readonly number[];
 }
 
 /** A batch ends at the first of these limits. */
@@ -89,12 +93,12 @@ export class LogFeed {
   }
 
   async #read(limits: LogLimits, name: string, selection: LogSelection): Promise<LogBatch> {
-    const { ends, mayStopEarly, ...bounds } = selection;
+    const { ends, readsOn, mayStopEarly, ...bounds } = selection;
     const { bytesMax, clock } = limits.options;
     const [sinceMs, untilMs] = [bounds.sinceMs, bounds.untilMs].map((ms) => (Number.isFinite(ms) ? ms : undefined));
     // With `readToEnd`, the upper bound only filters. Otherwise it would end the read, and lose late records.
     const usual = parseLogRequest({ oldestFirst: true, readToEnd: true }, clock.nowMs());
-    const request = { ...usual, matchesMax: Number.POSITIVE_INFINITY, sinceMs, untilMs, ends };
+    const request = { ...usual, matchesMax: Number.POSITIVE_INFINITY, sinceMs, untilMs, ends, readsOn };
     const givingUp = new AbortController();
     const onProgress = ({ bytes = 0, bytesEstimate = 0 }: LogProgress): undefined => {
       const isHopeless = bytes > bytesMax * estimateAfterShare && bytesEstimate > bytesMax * estimateMargin;
@@ -107,7 +111,8 @@ export class LogFeed {
       signal: AbortSignal.any([this.#signal, givingUp.signal]),
     });
     const gaps = report.gaps.map((gap): Gap => (gap.code === 'cancelled' ? { ...gap, code: 'bytes_limit' } : gap));
-    return { rows: this.#writer.batch, gaps };
+    const reached = new Map(report.tables[0]?.covered.map(({ partition, to }) => [partition, to]));
+    return { rows: this.#writer.batch, gaps, ends: ends.map((end, i) => Math.max(end, reached.get(i) ?? 0)) };
   }
 
   #newWriter(): BatchWriter {

@@ -161,6 +161,7 @@ class LogRun {
     const parts = {
       request,
       meter: this.#meter,
+      clock: this.#clock,
       nowMs: this.#clock.nowMs(),
       signal: this.#signal,
       row: this.#row,

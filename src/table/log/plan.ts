@@ -2,6 +2,7 @@ import { DamagedBatchError, type PartitionEnds, type TopicDescription } from '..
 import { type OffsetRange, PartitionReader, type ReadableLog } from '../../kafka/read/partition-reader.ts';
 import { neededBy } from '../../query/expr.ts';
 import type { Filter } from '../../query/filter.ts';
+import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { TopicPlan } from './cursor.ts';
@@ -17,6 +18,8 @@ const runLength = 500;
 const lookOffsetsMax = 8 * runLength;
 const earlierRecordsMax = 2 * runLength;
 const lookBytes = 64 * 1024;
+const transactionWaitMs = 5_000;
+const lookAgainMs = 100;
 
 export interface PlanOptions {
   readonly log: LogSource['log'];
@@ -57,6 +60,17 @@ export async function planTopic(options: PlanOptions): Promise<TopicPlan> {
     else stoppedAtUntil = true;
   }
   return { topicId, ranges, hidden, stoppedAtUntil };
+}
+
+/** Waits briefly until all records that the topic has now can be read, and resolves with whether they can. */
+export async function awaitTransactions(log: LogSource['log'], clock: Clock, signal: AbortSignal): Promise<boolean> {
+  const deadlineMs = clock.monotonicMs() + transactionWaitMs;
+  const first = await log.ends();
+  for (let ends = first; ; ends = await log.ends()) {
+    if (ends.every(({ partition, end }) => end >= (first[partition]?.highWatermark ?? 0))) return true;
+    if (signal.aborted || clock.monotonicMs() >= deadlineMs) return false;
+    await pause(clock, lookAgainMs, signal);
+  }
 }
 
 /** Throws `table_unknown` if the topic does not exist. */

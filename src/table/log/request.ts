@@ -29,8 +29,9 @@ export interface LogRequest {
   readonly untilMs: number | undefined;
   readonly readsToEnd: boolean;
   /**
-   * Whether a stream with `isOldestFirst` and `readsToEnd` goes beyond a partition's end after it has met holes. It
-   * then has the records for whose sake compaction has removed others meanwhile.
+   * Whether a stream with `isOldestFirst` goes beyond a partition's end, or beyond `ends`, after it has met holes. It
+   * then has the records for whose sake compaction has removed others meanwhile. Without `ends`, it also waits briefly
+   * for the transactions that are open at its start.
    */
   readonly readsOn?: boolean;
   /** If this is set, the query reads no partition beyond its offset here, and no partition that has none. */

@@ -1,11 +1,12 @@
 import { isCompacted } from '../../kafka/follow/retention.ts';
 import type { TopicDescription } from '../../kafka/log.ts';
 import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
+import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { TopicPlan } from './cursor.ts';
 import type { Meter } from './limits.ts';
 import { PartitionScan } from './partition-scan.ts';
-import { describeTopic, lowerBoundMsOf, planTopic, slackMs } from './plan.ts';
+import { awaitTransactions, describeTopic, lowerBoundMsOf, planTopic, slackMs } from './plan.ts';
 import type { TopicReport } from './report.ts';
 import type { LogRequest } from './request.ts';
 import type { LogSource, NamedSource } from './source.ts';
@@ -14,6 +15,7 @@ import { TopicMatcher, type TopicMatcherOptions } from './topic-matcher.ts';
 export interface TopicScanParts extends Pick<TopicMatcherOptions, 'row' | 'sink'> {
   readonly request: LogRequest;
   readonly meter: Meter;
+  readonly clock: Clock;
   readonly nowMs: number;
   readonly signal: AbortSignal;
 }
@@ -32,6 +34,9 @@ export class TopicScan {
   #ownSinceMs: number | undefined;
   #lost = 0;
   #isCompacted = false;
+  /** The ends beyond which the query may not read, even for the successors of removed records. */
+  #pinnedEnds: readonly number[] | undefined;
+  #isOvertaken = false;
   /** The bytes and the offsets of all pieces so far. */
   readonly #seen = { bytes: 0, offsets: 0 };
 
@@ -51,7 +56,10 @@ export class TopicScan {
   }
 
   /** Opens the topic, and finds the offsets to read, unless `continued` has them from an earlier page. */
-  async open({ request, meter, nowMs, signal, row, sink }: TopicScanParts, continued?: TopicPlan): Promise<void> {
+  async open(
+    { request, meter, clock, nowMs, signal, row, sink }: TopicScanParts,
+    continued?: TopicPlan,
+  ): Promise<void> {
     const source = await this.#named.open(signal);
     const { query, untilMs } = request;
     const askedMs = Math.max(
@@ -64,6 +72,8 @@ export class TopicScan {
     const limited = meter.limited(source.log);
     const topic = await (continued === undefined ? describeTopic(source.log) : checkTopic(source, continued));
     this.#isCompacted = isCompacted(topic);
+    const hidesNoEarlier = request.readsOn && !request.ends && (await awaitTransactions(source.log, clock, signal));
+    this.#pinnedEnds = request.readsOn ? undefined : request.ends;
     const plan =
       continued ??
       (await planTopic({
@@ -79,7 +89,7 @@ export class TopicScan {
     signal.throwIfAborted();
     const isBackward = request.isStream && !request.isOldestFirst;
     this.matcher = new TopicMatcher({ name: this.name, source, query, sinceMs, untilMs, row, sink });
-    this.#plan = plan;
+    this.#plan = hidesNoEarlier ? { ...plan, hidden: 0 } : plan;
     this.partitions = plan.ranges.map(
       ([partition, from, to]) =>
         new PartitionScan(new PartitionReader(limited, partition), { from, to }, isBackward, nowMs + slackMs),
@@ -94,7 +104,7 @@ export class TopicScan {
 
   /** Whether compaction may have replaced records of the plan by some beyond its ends. */
   get mayLackSuccessors(): boolean {
-    return this.error === undefined && this.partitions.some(({ hasHoles }) => hasHoles);
+    return this.error === undefined && !this.#plan?.stoppedAtUntil && this.partitions.some(({ hasHoles }) => hasHoles);
   }
 
   /** Moves the end of each partition that has had holes to the end that it has now. */
@@ -103,9 +113,15 @@ export class TopicScan {
     for (const scan of this.partitions) if (scan.hasHoles) scan.extend(ends[scan.partition]?.end ?? 0);
   }
 
-  /** Rejects if the topic has been replaced since the plan was made. The query may then have read a part of each. */
+  /**
+   * Rejects if the topic has been replaced since the plan was made, because the query may then have read a part of
+   * each. It also finds out whether compaction may have changed what lies before pinned ends.
+   */
   async checkSame(): Promise<void> {
     if (this.matcher !== undefined && this.#seen.offsets > 0) await checkTopic(this.matcher.source, this.#plan!);
+    if (this.#pinnedEnds === undefined || !this.mayLackSuccessors) return;
+    const ends = await this.matcher!.source.log.ends();
+    this.#isOvertaken = this.partitions.some(({ partition, hasHoles, to }) => hasHoles && ends[partition]!.end > to);
   }
 
   /** Returns the plan for the next page, or undefined if nothing is left to read. */
@@ -134,6 +150,7 @@ export class TopicScan {
       lost: this.#lost,
       stoppedAtUntil: this.#plan?.stoppedAtUntil ?? false,
       compacted: this.#isCompacted || undefined,
+      ...(this.#isOvertaken && { overtaken: true }),
       since: this.#ownSinceMs === undefined ? undefined : new Date(this.#ownSinceMs).toISOString(),
       doubts: doubts?.length ? doubts : undefined,
       error: error && { code: error.code, detail: error.detail },

@@ -286,6 +286,21 @@ describe(`the commands that read the log on ${kafkaName}`, function () {
       await expectGap('open transaction hides', topic).finally(transaction.abort);
     });
 
+    it('succeeds although some transaction is always open, if each ends soon', async () => {
+      const topic = await fresh();
+      let open = await openTransaction(kafka, topic, [{ value: 'first' }]);
+      let isOver = false;
+      const replay = search(topic, '--replay').finally(() => (isOver = true));
+      while (!isOver) {
+        const next = await openTransaction(kafka, topic, [{ value: 'later' }]);
+        await open.commit();
+        open = next;
+      }
+      await open.abort();
+      const { code, lines } = await replay;
+      expect([code, JSON.parse(lines[0]!).value]).to.deep.equal([0, 'first']);
+    });
+
     it('has a record from before --until that was written long after it', async () => {
       const topic = await fresh();
       const aged = (hours: number) => ({ value: '1', timestamp: String(Date.now() - hours * 3_600_000) });

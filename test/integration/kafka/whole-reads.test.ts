@@ -158,7 +158,7 @@ describe(`slow readers of a busy topic that ${kafkaName} compacts (TEST_SEED=${t
     for (const all of versions.values()) all.splice(0, all.length - 1);
     const readers = {
       export: await command('export', '--topic', topic),
-      replay: await command('search', '--topics', topic, '--replay'),
+      replay: await command('search', '--topics', topic, '--replay', '--accept-gaps'),
       follower: await follower(),
     };
     for (const way of ['plain', 'commit', 'plain', 'abort', 'plain', 'commit', 'plain'] as const) {

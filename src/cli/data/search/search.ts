@@ -17,11 +17,12 @@ const orAccept = 'To replay the other records, add --accept-gaps';
 /** A replay is usually the last use of its records, so it also fails if it leaves out any that may match. */
 const fatalInReplay = {
   ...fatalGaps,
+  bytes_limit: `${fatalGaps.bytes_limit}. A replay stops at --until only with --accept-gaps`,
   damaged: `some batches are damaged. ${orAccept}`,
   lost: `Kafka deleted records meanwhile. ${orAccept}`,
   undecoded: `some records could not be decoded. ${orAccept}`,
-  hidden: `an open transaction hides records. ${orAccept}`,
 };
+const fatalBelowLimit = { ...fatalInReplay, hidden: `an open transaction hides records. ${orAccept}` };
 
 /** Runs `bitacora search`, whose flags have been checked. */
 export async function search(flags: SearchFlags, words: readonly string[], context: CliContext): Promise<void> {
@@ -47,7 +48,7 @@ async function printMatches(
   const named = flags.fields.length > 0 ? flags.fields.flat() : undefined;
   const isWhole = replay && !flags.acceptGaps;
   const asked = log.request({ where, count, fields: named, oldestFirst: replay });
-  const request = { ...asked, matchesMax: limit, ...(isWhole && { readsToEnd: true, readsOn: true }) };
+  const request = { ...asked, matchesMax: limit, readsToEnd: asked.readsToEnd || isWhole, readsOn: replay };
   const { fields } = request.query;
   const dropped = flags.dropHeader.flat();
   const print = async (match: LogMatch): Promise<void> => {
@@ -60,7 +61,8 @@ async function printMatches(
   else if (matches >= limit && tables.some(({ offsetsLeft }) => offsetsLeft > 0) && !output.closed.aborted) {
     log.note(`Stopped after ${withCommas(limit)}; more records may match. Raise --limit, or write --limit all.`);
   }
-  log.conclude([result], { isEmpty: matches === 0 && !count, fatal: isWhole ? fatalInReplay : fatalGaps });
+  const fatalIfWhole = matches < limit ? fatalBelowLimit : fatalInReplay;
+  log.conclude([result], { isEmpty: matches === 0 && !count, fatal: isWhole ? fatalIfWhole : fatalGaps });
 }
 
 async function lineOf(match: LogMatch, fields: Projection | undefined, zone: Zone | undefined): Promise<string> {

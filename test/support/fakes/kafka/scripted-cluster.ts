@@ -25,7 +25,7 @@ export class ScriptedPartition {
   readonly fetchErrors: number[] = [];
   /** So many of the next fetches get nothing, as while Kafka waits for its remote store. */
   withheldFetches = 0;
-  /** Earlier offsets are only in the remote store. */
+  /** Earlier offsets are only in the remote store. If there are any, no others are withheld. */
   localStartOffset = 0;
   /** The offsets after the last batch and before this one are a gap that compaction has left. */
   gapEnd = 0;
@@ -213,7 +213,7 @@ export class ScriptedCluster {
         topicId: wanted.topicId,
         partitions: wanted.partitions.map((each) => {
           const log = this.partitions[each.partition]!;
-          if (log.withheldFetches > 0) {
+          if (log.withheldFetches > 0 && each.fetchOffset < (log.localStartOffset || Number.POSITIVE_INFINITY)) {
             log.withheldFetches -= 1;
             isUrgent = true;
             const ends = { highWatermark: log.endOffset, lastStableOffset: log.endOffset };

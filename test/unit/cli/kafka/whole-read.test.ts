@@ -134,16 +134,17 @@ describe('a read that has to be whole', function () {
     expect(await read()).to.deep.equal(['de']);
   });
 
-  it('has a gap if Kafka withholds records', async () => {
-    const a = () => (partition.withheldFetches = Number.POSITIVE_INFINITY);
-    expect(await read({ a }))
-      .to.have.length(2)
-      .and.include('withheld');
+  it('has a gap if Kafka withholds records, and goes on behind it', async () => {
+    partition.withheldFetches = Number.POSITIVE_INFINITY;
+    partition.localStartOffset = 3;
+    expect(await read()).to.deep.equal(['de', 'withheld']);
   });
 
-  it('ends before open transactions that hide only their own records', async () => {
+  it('ends before open transactions that hide only their own and aborted records', async () => {
     inTransaction(1, 'x');
     inTransaction(2, 'y');
+    inTransaction(2, '\0\0\0\0', true);
+    inTransaction(2, 'z');
     expect(await read()).to.deep.equal(['abcde']);
   });
 

@@ -84,7 +84,7 @@ describe('a Fetch that is empty below the end of a partition', () => {
       partition.offsetOf = (timestampMs) => (timestampMs === -4 ? 2 : -1);
     },
     'Kafka knows a later record': () => serveListOffsetsUpTo(7),
-    'an old broker finds a later record by its time': () => serveListOffsetsUpTo(4),
+    'the broker cannot be asked for its newest record': () => serveListOffsetsUpTo(4),
     'only a Fetch of the last offset shows a record': () => {
       partition.offsetOf = () => -1;
     },
@@ -94,6 +94,7 @@ describe('a Fetch that is empty below the end of a partition', () => {
   };
   for (const [sign, arrange] of Object.entries(signs)) {
     it(`is repeated until the records come, if ${sign}`, async () => {
+      serveListOffsetsUpTo(8);
       arrange();
       partition.withheldFetches = 2;
       expect(await stretch(0, 2)).to.deep.equal({ records: 2, next: 2, hasHoles: false });
@@ -134,6 +135,12 @@ describe('a Fetch that is empty below the end of a partition', () => {
     serveListOffsetsUpTo(4);
     partition.withheldFetches = Number.POSITIVE_INFINITY;
     expect(await stretch(0, 2).catch(({ detail }: BitacoraError) => detail)).to.match(advice);
+  });
+
+  it('ends in that error too if an earlier record has the latest timestamp', async () => {
+    partition.offsetOf = () => 0;
+    partition.withheldFetches = Number.POSITIVE_INFINITY;
+    expect(await stretch(1, 2).catch(({ detail }: BitacoraError) => detail)).to.include('no records from offset 1');
   });
 
   it('makes a reader log an error, and go on when the records come', async () => {
@@ -184,17 +191,18 @@ describe('a Fetch that is empty below the end of a partition', () => {
 
   describe('because compaction has removed the last batches', () => {
     beforeEach(() => {
+      serveListOffsetsUpTo(8);
       partition.gapEnd = 9;
     });
 
-    it('counts as a gap once two more Fetches have confirmed it, also on an old broker', async () => {
-      serveListOffsetsUpTo(4);
+    it('counts as a gap once three more Fetches have confirmed it', async () => {
       expect(await stretch(2, 9)).to.deep.equal({ records: 0, next: 9, hasHoles: true });
       expect(await log.headersAt(0, 5)).to.equal(undefined);
-      expect(cluster.brokers[0]!.asked(apis.fetch)).to.have.length(6);
+      expect(cluster.brokers[0]!.asked(apis.fetch)).to.have.length(8);
     });
 
-    it('lets a reader reach the end, and read what follows', async () => {
+    it('lets a reader reach the end, and read what follows, also on an old broker', async () => {
+      serveListOffsetsUpTo(4);
       const followed = follow();
       await until(() => followed.position === 9);
       partition.put('c');
@@ -221,7 +229,10 @@ describe('a Fetch that is empty below the end of a partition', () => {
     it('counts as a gap after a while if the topic is no longer compacted, unless it has tiered storage', async () => {
       // The scripted broker would wait in real time.
       const nothing = { partitionIndex: 0, highWatermark: 9, records: Buffer.alloc(0) };
-      cluster.brokers[0]!.on(apis.fetch, () => ({ responses: [{ topic: cluster.topic, partitions: [nothing] }] }));
+      cluster.brokers[0]!.on(apis.fetch, ({ body }) => {
+        const records = partition.batches[body.topics[0]!.partitions[0]!.fetchOffset]?.bytes ?? nothing.records;
+        return { responses: [{ topic: cluster.topic, partitions: [{ ...nothing, records }] }] };
+      });
       cluster.configs = { 'cleanup.policy': 'delete' };
       expect(await stretch(2, 9)).to.deep.equal({ records: 0, next: 9, hasHoles: true });
       cluster.configs['remote.storage.enable'] = 'true';

@@ -1,6 +1,13 @@
-import { type BatchHeader, batchHeaderBytes, walkRecords, writeBatch } from '../../kafka/protocol/record-batch.ts';
-import { WireError } from '../../kafka/protocol/wire.ts';
-import type { Marker } from './log-types.ts';
+import { type BatchHeader, batchHeaderBytes, walkRecords, writeBatch } from './record-batch.ts';
+import { WireError } from './wire.ts';
+
+/** A transaction marker, which commits or aborts a producer's transaction in one partition. */
+export interface Marker {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly coordinatorEpoch: number;
+  readonly commit: boolean;
+}
 
 type Ending = Pick<Marker, 'commit' | 'coordinatorEpoch'>;
 

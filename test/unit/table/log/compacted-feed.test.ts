@@ -1,0 +1,32 @@
+import { expect } from 'chai';
+import { LogFeed } from '../../../../src/table/api/log-feed.ts';
+import { logLimits, recordOf, ScriptedTopic, startMs } from '../../../support/rigs/log-rig.ts';
+
+describe("SQL's feed from a log that was compacted after its ends were fixed", () => {
+  let topic: ScriptedTopic;
+
+  beforeEach(async () => {
+    topic = await ScriptedTopic.start('prices', 1);
+    for (const key of 'aba') await topic.append(0, { records: [recordOf({ key }, startMs, key)] });
+    topic.cluster.partitions[0]!.batches.shift();
+  });
+
+  afterEach(() => topic.stop());
+
+  async function read(end: number, readsOn: boolean) {
+    const manner = { readsOn, mayStopEarly: false, needsRecord: false };
+    const selection = { sinceMs: 0, untilMs: Number.POSITIVE_INFINITY, ends: [end], ...manner };
+    const feed = new LogFeed(logLimits(), topic.name, topic.open(), selection, new AbortController().signal);
+    const { rows, gaps, ends } = await feed.next().finally(() => feed.close());
+    return { rows: rows.ids.length, gaps: gaps!.map(({ code }) => code), ends };
+  }
+
+  it('reads on to the successors', async () => {
+    expect(await read(2, true)).to.deep.equal({ rows: 2, gaps: [], ends: [3] });
+  });
+
+  it('has a gap if the ends are pinned, unless nothing was written since', async () => {
+    expect(await read(2, false)).to.deep.equal({ rows: 1, gaps: ['lost'], ends: [2] });
+    expect(await read(3, false)).to.deep.equal({ rows: 2, gaps: [], ends: [3] });
+  });
+});
