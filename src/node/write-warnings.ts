@@ -19,27 +19,31 @@ export function sizeWarnings(lines: readonly JwtLine[], tables: readonly TableSe
     );
 }
 
-/** Returns a warning for each table whose `sizeMax` one end user can reach within the limits of its views. */
+/** Returns a warning for each table whose `sizeMax` one end user can reach, directly or through its views. */
 export function shareWarnings(lines: readonly JwtLine[], tables: readonly TableSettings[]): string[] {
   return tables.flatMap((table) => {
     const { name, sizeMax, views = [] } = table;
     if (sizeMax === undefined || !takesWrites(table)) return [];
+    if (usersMayWrite(lines, name)) {
+      return `One user can fill table "${name}", even with a prefix in ACCESS_FILE, and so stop the writes of all others. To give each user a share, let them write through a view with "bytesMax" instead.`;
+    }
+    const hasDeletions = views.some((view) => view.delete !== undefined);
     // The access file may not be at hand, but only end users have claims.
     const growing = views.filter(
-      (view) => shareOf(view) > 0 && (new NamedView(view).hasClaims || usersMayWrite(lines, view.name)),
+      (view) => shareOf(view, hasDeletions) > 0 && (new NamedView(view).hasClaims || usersMayWrite(lines, view.name)),
     );
-    if (growing.reduce((bytes, view) => bytes + shareOf(view), 0) < sizeMax) return [];
+    if (growing.reduce((bytes, view) => bytes + shareOf(view, hasDeletions), 0) < sizeMax) return [];
     const names = growing.map((view) => `"${view.name}"`).join(', ');
     return `One user can fill table "${name}" through ${names}, and so stop the writes of all others. Give each such view a "bytesMax" far below the table's "sizeMax".`;
   });
 }
 
 /** Returns the bytes that one user can add to a table through the view. */
-function shareOf(view: ViewSettings): number {
+function shareOf(view: ViewSettings, hasDeletions: boolean): number {
   const { insert, update, bytesMax = Number.POSITIVE_INFINITY, rowsMax, rowBytesMax } = { ...writeLimits, ...view };
   if (insert === undefined) return update?.fields === undefined ? 0 : bytesMax;
   // `rowsMax` does not limit the keys that deleted rows leave behind.
-  return view.delete === undefined ? Math.min(bytesMax, rowsMax * (rowBytesMax + viewKeyBytes)) : bytesMax;
+  return hasDeletions ? bytesMax : Math.min(bytesMax, rowsMax * (rowBytesMax + viewKeyBytes));
 }
 
 /** Returns a warning for each table that end users may write to, and each view with claims that trusts its fields. */

@@ -1,7 +1,7 @@
 import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, outcomeUnknown } from '../../runtime/errors.ts';
 import { Throttled } from '../connection/throttles.ts';
-import { recordsBytesMax } from '../protocol/batch-encoder.ts';
+import { recordBytesMax, recordsBytesMax } from '../protocol/batch-encoder.ts';
 import { Append, type Appended, type AppendRecord, type OnAppended } from './appends.ts';
 import type { AppendedBatch, Batch, BatchSender, Composer, QueuedWrite, SendOutcome } from './batch.ts';
 import { PendingWrites, type QueueBudget } from './pending-writes.ts';
@@ -90,7 +90,7 @@ export class GroupCommit {
   #pumping: Promise<void> | undefined;
   #failingSinceMs: number | undefined;
   #lastError: unknown;
-  /** The latest refusal by Kafka that has made writes fail, unless a batch of at least `bytes` was appended since. */
+  /** The latest refusal by Kafka that has made writes fail, unless a record of at least `bytes` was appended since. */
   #refusal: { readonly error: BitacoraError; readonly atMs: number; readonly bytes: number } | undefined;
   /** The throttle whose end the queue waits for. */
   #throttled: Throttled | undefined;
@@ -298,7 +298,8 @@ export class GroupCommit {
     const { taken } = writes;
     this.#recovered();
     if (appended !== undefined) {
-      if (this.#refusal && recordsBytesMax(batch.records) >= this.#refusal.bytes) this.#refusal = undefined;
+      const refusal = this.#refusal;
+      if (refusal && batch.records.some((each) => recordBytesMax(each) >= refusal.bytes)) this.#refusal = undefined;
       this.#batches += 1;
       this.#appended += batch.records.length;
     }

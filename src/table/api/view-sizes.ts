@@ -56,8 +56,9 @@ export class ViewSize {
   readonly #table: Table;
   readonly #view: View;
   #count: Count | undefined;
-  #counting: Promise<void> | undefined;
-  readonly #held = new Set<Room>();
+  #counting: { readonly user: string | undefined; readonly ended: Promise<void> } | undefined;
+  /** The growth of each write that is under way. */
+  readonly #held = new Set<{ size: Size }>();
   /** The inserts whose keys take memory even if their rows were deleted since, the oldest first. */
   #inserts: { readonly untilMs: number; count: number }[] = [];
 
@@ -85,12 +86,12 @@ export class ViewSize {
     if (wanted.rows === 0 && (wanted.bytes === 0 || this.#bytesMax === undefined)) return this.#hold(unchanged);
     // Only a fresh count may give away freed room, because the freed rows may have come from other nodes after it.
     const seemsFull = this.#count !== undefined && this.#refusalOf(this.#count.grown, wanted) !== undefined;
-    if (this.#ageMs >= (seemsFull ? this.#count!.fullForMs : validForMs)) {
-      this.#counting ??= this.#countAnew(user).finally(() => {
-        this.#counting = undefined;
-      });
+    if (this.#counting !== undefined && this.#counting.user !== user) {
+      // Another user's count may fail because of that user's other requests.
+      await this.#counting.ended.catch(() => this.#joinCount(user));
+    } else if (this.#counting !== undefined || this.#ageMs >= (seemsFull ? this.#count!.fullForMs : validForMs)) {
+      await this.#joinCount(user);
     }
-    await this.#counting;
     const size = sum(this.#count!.grown, this.#count!.shrunk);
     const refusal = this.#refusalOf(size, wanted);
     if (refusal === undefined) return this.#hold(wanted);
@@ -134,16 +135,17 @@ export class ViewSize {
       if (period !== undefined) period.count += growth.rows;
       if (this.#count !== undefined) this.#count.grown = sum(this.#count.grown, growth);
     };
+    const held = { size };
     const settle = (change: Size): void => {
-      this.#held.delete(room);
-      grow({ rows: Math.max(0, change.rows) - size.rows, bytes: Math.max(0, change.bytes) - size.bytes });
+      this.#held.delete(held);
+      held.size = { rows: Math.max(0, change.rows), bytes: Math.max(0, change.bytes) };
+      grow({ rows: held.size.rows - size.rows, bytes: held.size.bytes - size.bytes });
       const hasShrunk = change.rows < 0 || change.bytes < 0;
       if (hasShrunk && countBefore !== undefined) countBefore.shrunk = sum(countBefore.shrunk, change);
     };
-    const room = { size, refusal, settle };
-    this.#held.add(room);
+    this.#held.add(held);
     grow(size);
-    return room;
+    return { size, refusal, settle };
   }
 
   #presentPeriod(): { count: number } {
@@ -162,15 +164,24 @@ export class ViewSize {
     return this.#inserts.reduce((all, { count }) => all + count, 0);
   }
 
+  /** Waits for the running count, or begins one. */
+  #joinCount(user: string | undefined): Promise<void> {
+    const forget = (): void => {
+      this.#counting = undefined;
+    };
+    this.#counting ??= { user, ended: this.#countAnew(user).finally(forget) };
+    return this.#counting.ended;
+  }
+
   async #countAnew(user: string | undefined): Promise<void> {
     // The count may miss the writes that are under way. No further write takes room until it has ended.
-    const held = [...this.#held].map(({ size }) => size);
+    const held = [...this.#held];
     const { clock } = this.#table;
     const beganMs = clock.monotonicMs();
     const counted = await measure(this.#table, this.#view, user);
     const endedMs = clock.monotonicMs();
     const fullForMs = Math.min(validForMs, Math.max(fullForMsMin, (endedMs - beganMs) / countingShare));
-    this.#count = { endedMs, fullForMs, grown: held.reduce(sum, counted), shrunk: unchanged };
+    this.#count = { endedMs, fullForMs, grown: held.map(({ size }) => size).reduce(sum, counted), shrunk: unchanged };
   }
 }
 

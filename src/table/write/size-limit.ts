@@ -14,7 +14,7 @@ const slotBytes = 32;
 const shortKeyBytes = 64;
 /** A content type grows a row only beyond this length. */
 const shortTypeBytes = 64;
-/** A refused write is a trouble for this long, or for as long as the table has `nearlyFullShare` of its limit. */
+/** A refused write is a trouble for this long, or for as long as the table keeps `nearlyFullShare` of its limit. */
 const refusalLastsMs = 60_000;
 const nearlyFullShare = 0.9;
 
@@ -38,8 +38,8 @@ export class SizeLimit {
   /** The claims of batches that Kafka has acknowledged, and that the node may not have applied yet. */
   readonly #logged = new Set<{ readonly bytes: number; isApplied(): boolean }>();
   readonly #parts: SizeParts;
-  /** The room that the latest refused write has needed. */
-  #refused = { bytes: 0, atMs: Number.NEGATIVE_INFINITY };
+  /** The room that the latest refused write has needed, and the table's size with all claims at that time. */
+  #refused = { bytes: 0, usedBytes: 0, atMs: Number.NEGATIVE_INFINITY };
 
   constructor(parts: SizeParts) {
     this.#parts = parts;
@@ -73,7 +73,8 @@ export class SizeLimit {
     if (this.bytesMax === undefined) return [];
     const { bytesMax, usedBytes } = this;
     const isRecent = this.#parts.clock.monotonicMs() - this.#refused.atMs < refusalLastsMs;
-    const refusedBytes = isRecent || usedBytes >= bytesMax * nearlyFullShare ? this.#refused.bytes : 0;
+    const staysNearlyFull = Math.min(usedBytes, this.#refused.usedBytes) >= bytesMax * nearlyFullShare;
+    const refusedBytes = isRecent || staysNearlyFull ? this.#refused.bytes : 0;
     if (usedBytes + Math.max(refusedBytes, rowOverheadBytes + 1) <= bytesMax) return [];
     return [trouble('table_full', 'the table refuses writes that would grow it beyond its "sizeMax"')];
   }
@@ -99,7 +100,12 @@ export class SizeLimit {
     const freeBytes = bytesMax - (deletesMissingKey ? this.#sizeWithout(0) : this.usedBytes) - growth;
     if (this.claimedBytes > freeBytes) this.#forgetApplied('all');
     if (this.claimedBytes <= freeBytes) return true;
-    this.#refused = { bytes: bytesMax - freeBytes - this.usedBytes, atMs: this.#parts.clock.monotonicMs() };
+    const { usedBytes } = this;
+    this.#refused = {
+      bytes: bytesMax - freeBytes - usedBytes,
+      usedBytes: usedBytes + this.claimedBytes,
+      atMs: this.#parts.clock.monotonicMs(),
+    };
     return false;
   }
 

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { settled } from '../../../support/fakes/fake-clock.ts';
 import { appended, notSent, rejected, unknown } from '../../../support/fakes/scripted-sender.ts';
 import { GroupCommitRig, type RigOptions } from '../../../support/rigs/group-commit-rig.ts';
@@ -223,6 +224,18 @@ describe('group commit', () => {
         last: 'offset 5',
       });
     });
+  });
+
+  it('reports a record that was too large until one of its size is taken, however many small ones are', async () => {
+    rig.appendSized('large', 1_000);
+    for (let i = 0; i < 30; i += 1) rig.appendSized(`${i}`, 1);
+    const error = new BitacoraError('value_too_large', 'Too large.');
+    await rig.sender.answer({ kind: 'rejected', retry: 'split', error });
+    await rig.sender.answer(appended(0));
+    expect(rig.commit.whyFailing).to.equal('Too large.');
+    rig.appendSized('again', 1_000);
+    await rig.sender.answer(appended(30));
+    expect(rig.commit.whyFailing).to.equal(undefined);
   });
 
   describe('the bound of what waits', () => {

@@ -5,8 +5,11 @@ import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
 import { NamedView, type ViewSettings } from '../../../../src/query/named-view.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
+import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { type Client, TableApi } from '../../../../src/table/api/table-api.ts';
+import { unchanged, ViewSize } from '../../../../src/table/api/view-sizes.ts';
 import { MemoryBudget } from '../../../../src/table/memory/memory-budget.ts';
+import type { View } from '../../../../src/table/view.ts';
 import { connect } from '../../../../src/web/web.ts';
 import { ask } from '../../../support/clients/http-client.ts';
 import { bearer, TestIssuer } from '../../../support/fakes/issuer.ts';
@@ -305,6 +308,37 @@ describe('writes through a view', () => {
       expect([(await insert('1', sized(2_000))).outcome, second]).to.deep.equal([200, 'view_full']);
     });
 
+    /** Returns the size of a company's empty view. */
+    async function emptySize(): Promise<ViewSize> {
+      await start({}, limited);
+      const { table } = node;
+      const query = table.query.bind(table);
+      let view: View | undefined;
+      table.query = (asked, ...rest) => {
+        view = asked.view;
+        if (asked.user === 'greedy') return Promise.reject(new BitacoraError('query_too_slow', 'No memory is left.'));
+        return query(asked, ...rest);
+      };
+      expect((await insert('1', sized(4_000))).outcome).to.equal('view_full');
+      return ViewSize.of(table, view!);
+    }
+
+    it('get the room of a write that fails while the rows are counted anew', async () => {
+      const size = await emptySize();
+      const failing = await size.take({ rows: 1, bytes: 2_000 }, 'ana');
+      skip(10_000);
+      const next = size.take({ rows: 1, bytes: 2_000 }, 'ana');
+      failing.settle(unchanged);
+      expect((await next).refusal).to.equal(undefined);
+    });
+
+    it("do not fail with a colleague's count", async () => {
+      const size = await emptySize();
+      skip(10_000);
+      const all = await Promise.allSettled(['greedy', 'ana'].map((user) => size.take({ rows: 1, bytes: 1 }, user)));
+      expect(all.map(({ status }) => status)).to.deep.equal(['rejected', 'fulfilled']);
+    });
+
     it('count the keys of deleted rows for as long as tombstones stay, whoever has deleted them', async () => {
       await start({}, limited);
       for (const id of ['1', '2', '3']) {
@@ -329,6 +363,19 @@ describe('writes through a view', () => {
       expect((await insert('1', {}, { company: '7', name: 'Anna' })).json).to.include({ key, repeated: true });
     }
     expect(node.table.rowCount).to.equal(1);
+  });
+
+  it('refuse one Idempotency-Key for two companies that no view tests', async () => {
+    await start({}, { where: '{"author":{"$claim":"sub"}}' });
+    const add = async (company: string) => (await insert('1', {}, { company })).outcome;
+    expect([await add('a'), await add('b'), await add('a')]).to.deep.equal([200, 'idempotency_key_reused', 200]);
+  });
+
+  it('take an insert for a retry after its row was handed to a colleague', async () => {
+    await start({}, { where: '{"author":{"$claim":"sub"}}' });
+    const { key } = (await insert('1', {})).json;
+    await put(key, { ...own, author: 'colleague' });
+    expect((await insert('1', {})).json).to.include({ key, repeated: true });
   });
 
   it('refuse one Idempotency-Key for two companies of a claim with a list', async () => {

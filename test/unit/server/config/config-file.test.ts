@@ -11,7 +11,7 @@ import { dispatch } from '../../../../src/cli/dispatch.ts';
 import { Output } from '../../../../src/cli/print/output.ts';
 import type { KafkaConnection } from '../../../../src/kafka/options.ts';
 import type { TableList } from '../../../../src/node/table-settings.ts';
-import { sizeWarnings } from '../../../../src/node/write-warnings.ts';
+import { shareWarnings, sizeWarnings } from '../../../../src/node/write-warnings.ts';
 import { type JwtLine, parseAccessFile } from '../../../../src/runtime/access.ts';
 import type { Clock } from '../../../../src/runtime/clock.ts';
 import { FatalError } from '../../../../src/runtime/errors.ts';
@@ -323,6 +323,7 @@ describe('CONFIG_FILE', () => {
       for (const views of [[{}], [half, half], [{ rowsMax: 5, delete: {} }], [onlyUpdates]]) {
         expect(await check(...views)).to.include('One user can fill table "notes" through "v0"');
       }
+      expect(await check({ rowsMax: 5 }, { insert: undefined, delete: {} })).to.include('One user can fill');
       for (const view of [{ ...half, delete: {} }, { rowsMax: 5 }, { insert: undefined, delete: {} }]) {
         expect(await check(view)).not.to.include('can fill');
       }
@@ -383,6 +384,14 @@ describe('CONFIG_FILE', () => {
       const named = warnings.flatMap((each) => /write to table "(\w+)".*?"(\w+)"/.exec(each)?.slice(1).join(' ') ?? []);
       expect(named, line).to.deep.equal(pairs);
     }
+  });
+
+  it('warns that a user with the right to a prefix can fill a table', () => {
+    const { tables } = configOf('tables: { t: { sizeMax: 1MiB } }');
+    const warningsFor = (right: string) =>
+      shareWarnings([...parseAccessFile(`users jwt:a/sub ${right}`).values()] as JwtLine[], tables).join();
+    expect(warningsFor('write:t/{sub}:')).to.include('One user can fill table "t"');
+    expect(warningsFor('read:t')).to.equal('');
   });
 
   it('counts a right to a writable view as one to grow its table', () => {

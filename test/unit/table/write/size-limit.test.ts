@@ -87,6 +87,23 @@ for (const way of ['without owners', 'at the owner', 'forwarded to the owner']) 
       });
     }
 
+    it('keeps a refusal as a trouble beyond a minute only if the table was nearly full then', async () => {
+      await start(1);
+      const troublesLater = (): string[] => {
+        const { clock } = judge;
+        const { monotonicMs } = clock;
+        clock.monotonicMs = () => monotonicMs.call(clock) + 60_000;
+        const codes = judge.sizeLimit.troubles.map(({ code }) => code);
+        clock.monotonicMs = monotonicMs;
+        return codes;
+      };
+      expect([await write(row('a', 2_000)), await write(row('a', 900))]).to.deep.equal(['memory_full', 'ok']);
+      await judge.reads.reach(linearizable);
+      expect(troublesLater()).to.deep.equal([]);
+      expect(await write(row('b', 200))).to.equal('memory_full');
+      expect(troublesLater()).to.deep.equal(['table_full']);
+    });
+
     it('judges an atomic batch as a whole', async () => {
       await start(1);
       expect(await together(row('a', 600), row('b', 600))).to.equal('memory_full');
