@@ -45,6 +45,10 @@ export class LogLimits {
     this.options = options;
   }
 
+  get runningCount(): number {
+    return this.#users.length;
+  }
+
   /** Runs one query with a reservation of memory. Rejects with `too_many_log_queries`. */
   async run<Result>({ user, cancel }: LogClient, work: (memory: Reservation) => Promise<Result>): Promise<Result> {
     const users = this.#users;

@@ -35,12 +35,18 @@ export async function whileWanted<T>(call: Call, work: (ending: AbortController)
 
 /**
  * Streams the lines of a read of the log. `work` returns the JSON of the result, which makes the last line. An error
- * after the first line takes its place.
+ * after the first line takes its place. `writes` says that the work would be left half done if its connection closed.
  */
-export function streamLines(call: Call, work: (send: SendLine, ending: Ending) => Promise<string>): Promise<void> {
+export function streamLines(
+  call: Call,
+  work: (send: SendLine, ending: Ending) => Promise<string>,
+  { writes = false } = {},
+): Promise<void> {
   const { api, response } = call;
   return whileWanted(call, async (ending) => {
     const { signal } = ending;
+    // The last line is sent after the read has ended, when nothing limits the number of such lines.
+    let isReading = true;
     const send: SendLine = async (line) => {
       if (!response.headersSent) api.responses.open(response, 200, fields);
       // Stored JSON may have line breaks between its tokens.
@@ -48,11 +54,15 @@ export function streamLines(call: Call, work: (send: SendLine, ending: Ending) =
       for (let at = 0; at < bytes.length && !response.destroyed; at += sliceBytes) {
         if (response.write(bytes.subarray(at, at + sliceBytes)) || signal.aborted) continue;
         const cancel = api.clock.after(stalledMsMax, () => ending.abort());
-        await unlessAborted(drainedOrClosed(call, line.length + bytes.length), signal).finally(cancel);
+        const lineBytes = line.length + bytes.length;
+        const drained = isReading ? awaitClient(call, lineBytes, writes, signal) : drainedOrClosed(call, lineBytes);
+        await unlessAborted(drained, signal).finally(cancel);
       }
     };
     try {
-      await send(`{"result":${await work(send, { signal, cancel: (error) => ending.abort(error) })}}`);
+      const result = await work(send, { signal, cancel: (error) => ending.abort(error) });
+      isReading = false;
+      await send(`{"result":${result}}`);
     } catch (thrown) {
       const error = errorOf(thrown, signal);
       if (!response.headersSent || !(error instanceof BitacoraError)) throw error;
@@ -62,6 +72,18 @@ export function streamLines(call: Call, work: (send: SendLine, ending: Ending) =
     if (signal.aborted && response.writableNeedDrain) response.destroy();
     else response.end();
   });
+}
+
+/**
+ * Waits for the client to read, and counts the line meanwhile. A long line and the rows of its read may together
+ * exceed working memory. That closes no connection if the read is the only one, or if it writes.
+ */
+async function awaitClient(call: Call, lineBytes: number, writes: boolean, signal: AbortSignal): Promise<void> {
+  const { memory, logLimits } = call.api.tables;
+  const isAlone = logLimits!.runningCount === 1;
+  const spared = memory.open('log', { isExempt: isAlone });
+  if (isAlone || writes) spared.resize(lineBytes);
+  await unlessAborted(drainedOrClosed(call, lineBytes - spared.bytes), signal).finally(() => spared.release());
 }
 
 /** Gives a code to the error of work that has ended because of the signal. */

@@ -64,8 +64,10 @@ export function streamUndo(call: TableCall): Promise<void> {
     ifRecords: countIn(given, 'ifRecords', 0, Number.MAX_SAFE_INTEGER),
   };
   const past = call.table.past(limitsOfLog(call.api.tables));
-  return streamLines(call, async (send, ending) =>
-    JSON.stringify(await past.undo(request, listenerOf(call, send, ending))),
+  return streamLines(
+    call,
+    async (send, ending) => JSON.stringify(await past.undo(request, listenerOf(call, send, ending))),
+    { writes: request.writes },
   );
 }
 

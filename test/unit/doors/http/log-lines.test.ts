@@ -1,0 +1,50 @@
+import { PassThrough } from 'node:stream';
+import { expect } from 'chai';
+import { streamLines } from '../../../../src/doors/http/handlers/log-lines.ts';
+import type { Call } from '../../../../src/doors/http/operation.ts';
+import { ConnectionMemory } from '../../../../src/doors/http/transport/connection-memory.ts';
+import { deferred } from '../../../../src/runtime/promises.ts';
+import { nextTurn } from '../../../../src/runtime/turns.ts';
+import { WorkingMemory } from '../../../../src/runtime/working-memory.ts';
+import { Allowance } from '../../../../src/table/memory/allowance.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+import { silentLogger } from '../../../support/rigs/kafka-log.ts';
+import { logLimits } from '../../../support/rigs/log-rig.ts';
+
+describe('a line from the log that is too long for working memory', () => {
+  const cases = [
+    { title: 'is sent if its read is alone', isAlone: true, writes: false, isClosed: false },
+    { title: 'is sent if its read writes', isAlone: false, writes: true, isClosed: false },
+    { title: 'closes its connection otherwise', isAlone: false, writes: false, isClosed: true },
+  ];
+  for (const { title, isAlone, writes, isClosed } of cases) {
+    it(title, async () => {
+      const account = new WorkingMemory(1_000_000);
+      const limits = logLimits({ allowance: new Allowance(0, account, 'log') });
+      const socket = Object.assign(new PassThrough({ highWaterMark: 1_024 }), { headersSent: true });
+      const api = {
+        clock: new FakeClock(),
+        memory: new ConnectionMemory(account, silentLogger),
+        tables: { memory: account, logLimits: limits },
+        watchers: { add: () => {}, remove: () => {} },
+      };
+      const call = { api, tables: {}, request: { socket }, response: socket } as unknown as Call;
+      if (!isAlone) void limits.run({}, () => deferred().promise);
+      const streaming = streamLines(
+        call,
+        (send, ending) =>
+          limits.run(writes ? {} : ending, async (memory) => {
+            await memory.hold(400_000);
+            await send('x'.repeat(400_000));
+            return '{}';
+          }),
+        { writes },
+      );
+      await nextTurn();
+      expect(socket.destroyed).to.equal(isClosed);
+      socket.resume();
+      await streaming;
+      expect(account.bytesOf('log') + account.bytesOf('connections')).to.equal(0);
+    });
+  }
+});
