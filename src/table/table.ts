@@ -29,6 +29,7 @@ import type { WatchedRows } from './keys/row-watch.ts';
 import type { TableKind } from './kind.ts';
 import type { TableLog } from './log/source.ts';
 import { type Allowances, allowancesOf } from './memory/allowance.ts';
+import type { ReserveValues } from './memory/page-memory.ts';
 import type { Basics } from './parts.ts';
 import type { HolderAnswer, HolderQuestion, Peeked, Reading } from './peers.ts';
 import { isOwnHeader } from './protocol/records.ts';
@@ -456,9 +457,14 @@ export class Table implements Service {
    * Reads many keys, and returns a reading or an error for each. All values from this node's memory are read at one
    * moment, so the result never shows a part of an atomic batch. Once the values exceed `valueBytesMax`, further values
    * get `answer_too_large`, but the first value always fits. If `valueBytesMax` is 0, values are returned without their
-   * bytes.
+   * bytes. `reserve` is called after the waits for Kafka and peers, so that they hold no memory that others need.
    */
-  async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
+  async readMany(
+    keys: readonly Buffer[],
+    consistency: Consistency,
+    valueBytesMax: number,
+    reserve?: ReserveValues,
+  ): Promise<Readings> {
     const { store, replica, clock } = this.#parts;
     const reached = new Map<number | undefined, Promise<void>>();
     const waiting = consistency.level === 'local' ? consistency : timed(consistency, this);
@@ -471,6 +477,13 @@ export class Table implements Service {
       }),
     );
     await this.#catchUpWith(asked);
+    const reserving = reserve?.(keys.filter((_, i) => !(asked[i] instanceof BitacoraError)));
+    if (reserving !== undefined) {
+      const { positions } = replica.changes;
+      const { clearedAtMs } = positions;
+      await reserving;
+      if (positions.clearedAtMs !== clearedAtMs) throw notCaughtUp('The read could return old values.');
+    }
     const nowMs = clock.nowMs();
     const room = new ValueRoom(valueBytesMax);
     return keys.map((key, i) => {

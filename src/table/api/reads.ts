@@ -7,7 +7,7 @@ import type { HistoryPage, HistoryRequest } from '../history/history.ts';
 import { Includes } from '../include/includes.ts';
 import { type Included, type IncludedTables, Inclusion } from '../include/inclusion.ts';
 import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
-import type { PageMemory } from '../memory/page-memory.ts';
+import type { PageMemory, ReserveValues } from '../memory/page-memory.ts';
 import type { Reading } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import { inSlices } from '../slices.ts';
@@ -105,16 +105,14 @@ export class ReadApi extends ApiGroup {
     const { table } = this;
     const view = this.rights.view('read');
     if (view.isScattered && view.isEmpty && keys.length > 0) throw this.rights.refusal('read');
-    const { rows, consistency: begun } = await table.keys.rowsToRead(keys, view, timed(consistency, table));
+    const { rows, consistency: left } = await table.keys.rowsToRead(keys, view, timed(consistency, table));
     const allowed = rows.filter((row) => isWithin(view, row));
     const counting = allowed.map((row) => countingKey(view, row));
     const asked = allowed.map(({ key }, i) => counting[i] ?? key);
-    const room = memory?.add(Math.min(this.storedBytesOf(asked), valueBytesMax));
-    // A wait for memory does not count against the read's timeout.
-    const left = room === undefined ? begun : await room.then(() => timed(consistency, table));
+    const reserve: ReserveValues = (read) => memory?.add(Math.min(this.storedBytesOf(read), valueBytesMax));
     const readings = await (view.isScattered
-      ? this.#ownRecords(asked, left, valueBytesMax)
-      : table.readMany(asked, left, valueBytesMax));
+      ? this.#ownRecords(asked, left, valueBytesMax, reserve)
+      : table.readMany(asked, left, valueBytesMax, reserve));
     let at = -1;
     return rows.map((row): EachFound => {
       if (row !== allowed[at + 1]) {
@@ -225,9 +223,14 @@ export class ReadApi extends ApiGroup {
    * as missing. This method applies `bytesMax` only after that, because counting hidden values against the limit would
    * reveal their size.
    */
-  async #ownRecords(keys: readonly Buffer[], consistency: Consistency, bytesMax: number): Promise<Readings> {
+  async #ownRecords(
+    keys: readonly Buffer[],
+    consistency: Consistency,
+    bytesMax: number,
+    reserve?: ReserveValues,
+  ): Promise<Readings> {
     const room = new ValueRoom(bytesMax);
-    return inSlices([...(await this.table.readMany(keys, consistency, 0)).entries()], async ([i, reading]) => {
+    return inSlices([...(await this.table.readMany(keys, consistency, 0, reserve)).entries()], async ([i, reading]) => {
       const own = reading instanceof BitacoraError ? undefined : this.table.recall(keys[i]!);
       return own && this.rights.view('read').seesRecord(own.found) ? room.admit(own) : withoutValue(reading);
     });

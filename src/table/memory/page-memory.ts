@@ -10,6 +10,9 @@ const bytesPerCharacter = 2;
 /** Limits the wait for memory: a deadline, or a function that waits for the promise and rejects if it gives up. */
 export type Patience = Deadline | ((given: Promise<void>) => Promise<void>);
 
+/** Reserves memory for the values of these keys. If it returns a promise, the read waits for that before it copies. */
+export type ReserveValues = (keys: readonly Buffer[]) => Promise<void> | undefined;
+
 /** The memory of one response while it is made. Its creator must call `release` before it waits for a client. */
 export class PageMemory {
   readonly #allowance: Allowance;

@@ -1,6 +1,7 @@
 import { BitacoraError, knownError, orThrow } from '../../runtime/errors.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
+import type { ReserveValues } from '../memory/page-memory.ts';
 import type { HolderAnswer, HolderQuestion, Peeked, Reading } from '../peers.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Scan } from '../read/scan.ts';
@@ -79,7 +80,14 @@ export class ShardedTable extends Table {
   }
 
   /** Reads many keys. Each node answers for up to a thousand keys from one state of its memory. */
-  override async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
+  override async readMany(
+    keys: readonly Buffer[],
+    asked: Consistency,
+    valueBytesMax: number,
+    reserve?: ReserveValues,
+  ): Promise<Readings> {
+    // The values arrive with the nodes' answers, so the wait for memory comes first. The timeout starts after it.
+    const consistency = (await reserve?.(keys)?.then(() => timed({ ...asked, deadline: undefined }, this))) ?? asked;
     const refusals = await Promise.all(keys.map((key) => errorAsAnswer(() => this.check(key))));
     const isSound = (_: Buffer, i: number) => typeof refusals[i] === 'number';
     const found = (await readShards(this.#own, keys.filter(isSound), consistency, valueBytesMax)).values();
