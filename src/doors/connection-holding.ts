@@ -1,7 +1,7 @@
 import type { Logger } from '../runtime/logger.ts';
-import type { Holding, User, WorkingMemory } from '../runtime/working-memory.ts';
+import type { Holder, Holding, User, WorkingMemory } from '../runtime/working-memory.ts';
 
-interface HeldConnection {
+interface HeldConnection extends Pick<Holder, 'isWriting'> {
   readonly port: 'HTTP' | 'Avro' | 'Redis' | 'SQL';
   user(): User;
   address(): string | undefined;
@@ -10,7 +10,7 @@ interface HeldConnection {
 
 /** Returns the holding for a connection's requests and unsent responses. The connection gives way by closing. */
 export function connectionHolding(account: WorkingMemory, logger: Logger, connection: HeldConnection): Holding {
-  const { port, user, address, close } = connection;
+  const { port, user, address, close, isWriting } = connection;
   const giveWay = (): void => {
     logger.warn(
       { name: user(), client: address() },
@@ -19,5 +19,5 @@ export function connectionHolding(account: WorkingMemory, logger: Logger, connec
     );
     close();
   };
-  return account.open('connections', { user, giveWay, mayExceedAlone: true });
+  return account.open('connections', { user, giveWay, isWriting, mayExceedAlone: true });
 }

@@ -32,6 +32,8 @@ export interface Holder {
   readonly giveWay?: (() => void) | undefined;
   /** Whether the holder has a limit of its own, up to which it may exceed an account that nobody else needs. */
   readonly mayExceedAlone?: boolean;
+  /** Whether a write is under way. It would go on without an answer, so all else of its user gives way first. */
+  readonly isWriting?: (() => boolean) | undefined;
   /** Whether the bytes only show in the gauge, and take no room from others. */
   readonly isExempt?: boolean;
 }
@@ -165,6 +167,7 @@ export class WorkingMemory {
           : users.reduce((a, b) => (b.bytes > a.bytes ? b : a), caches);
       const holding = group.holdings.pop();
       if (holding === undefined || this.#isAlone(holding)) return;
+      if (this.#excessBytes <= 0 && holding.holder.isWriting?.()) return;
       group.bytes = group.holdings.length === 0 ? 0 : group.bytes - holding.bytes;
       // An earlier holder may have released this holding too.
       if (holding.bytes === 0) continue;
@@ -181,8 +184,8 @@ export class WorkingMemory {
 
   #groups(): { caches: Group; users: Group[] } {
     const nowMs = this.#clock.monotonicMs();
-    const weightOf = ([{ bytes }, sinceMs]: [Holding, number]): number =>
-      bytes * Math.min(Math.max(nowMs - sinceMs, ageMsMin), ageMsMax);
+    const weightOf = ([{ bytes, holder }, sinceMs]: [Holding, number]): number =>
+      holder.isWriting?.() ? 0 : bytes * Math.min(Math.max(nowMs - sinceMs, ageMsMin), ageMsMax);
     const emptyGroup = (): Group => ({ bytes: 0, holdings: [] });
     const caches = emptyGroup();
     const users = new Map<User, Group>();

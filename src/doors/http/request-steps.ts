@@ -17,6 +17,9 @@ import { LiveSocket } from './transport/live-socket.ts';
 import { checkFraming, checkTarget } from './transport/malformed.ts';
 import type { WebGuard } from './web-guard.ts';
 
+/** The kinds of bodies that may hold writes. */
+const writtenBodies: readonly BodyKind[] = ['value', 'patch', 'row', 'batch', 'groups'];
+
 export interface RequestStepsOptions {
   readonly api: ApiContext;
   readonly routes: ReadonlyMap<string, Route>;
@@ -163,9 +166,10 @@ export class RequestSteps implements RequestHandler {
   }
 
   #holdBody(exchange: Exchange, bytes: number): void {
-    const { request, user } = exchange;
+    const { request, user, operation } = exchange;
     if (bytes < countedBytesMin || request.socket.destroyed) return;
-    exchange.heldBody ??= this.#options.api.memory.open(request, user);
+    const isWriting = (): boolean => request.complete && writtenBodies.includes(operation!.body!);
+    exchange.heldBody ??= this.#options.api.memory.open(request, user, isWriting);
     exchange.heldBody.resize(bytes);
   }
 

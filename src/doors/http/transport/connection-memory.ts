@@ -36,8 +36,8 @@ export class ConnectionMemory {
   }
 
   /** Returns a holding for what a request keeps, such as its body. The caller must release it. */
-  open({ socket }: OnSocket, user: User): Holding {
-    return this.#open(new Set([socket]), user);
+  open({ socket }: OnSocket, user: User, isWriting?: () => boolean): Holding {
+    return this.#open(new Set([socket]), user, isWriting);
   }
 
   /** Counts the bytes that wait in a socket, and the `keptBytes` that wait for them, until it has sent them. */
@@ -82,11 +82,17 @@ export class ConnectionMemory {
     return keys;
   }
 
-  #open(sockets: ReadonlySet<Socket>, user: User): Holding {
+  #open(sockets: ReadonlySet<Socket>, user: User, isWriting?: () => boolean): Holding {
     const close = (): void => {
       for (const socket of sockets) socket.destroy();
     };
     const address = (): string | undefined => [...sockets][0]?.remoteAddress;
-    return connectionHolding(this.#account, this.#logger, { port: 'HTTP', user: () => user, address, close });
+    return connectionHolding(this.#account, this.#logger, {
+      port: 'HTTP',
+      user: () => user,
+      address,
+      close,
+      isWriting,
+    });
   }
 }

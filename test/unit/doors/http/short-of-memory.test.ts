@@ -1,0 +1,65 @@
+import { expect } from 'chai';
+import { deferred } from '../../../../src/runtime/promises.ts';
+import { WorkingMemory } from '../../../../src/runtime/working-memory.ts';
+import { HeavyUser } from '../../../support/clients/heavy-user.ts';
+import { ask } from '../../../support/clients/http-client.ts';
+import { startReadyNode, type TestNode } from '../../../support/nodes/http-node.ts';
+import { until } from '../../../support/until.ts';
+
+describe('an HTTP server that is short of working memory', () => {
+  const headers = { 'content-type': 'application/json' };
+  const body = JSON.stringify({ text: 'x'.repeat(600_000) });
+  let account: WorkingMemory;
+  let node: TestNode;
+
+  beforeEach(async () => {
+    account = new WorkingMemory(1_000_000);
+    node = await startReadyNode({ valueBytesMax: body.length, workingMemory: account });
+  });
+  afterEach(() => node.stop());
+
+  it('closes an unfinished upload, and answers a write that waits for Kafka', async () => {
+    const kafka = deferred();
+    node.log.appendInstead = async (record) => {
+      node.log.appendInstead = undefined;
+      await kafka.promise;
+      return node.log.append(record);
+    };
+    const status = ask(node, 'PUT', '/rpc?key=k', { body }).then((answer) => answer.status, String);
+    await until(() => node.log.appendInstead === undefined);
+    const user = new HeavyUser(node.port, 'none');
+    await user.leaveUnfinished(['PUT /rpc?key=other', body]);
+    await until(() => node.complaints.join().includes('working memory is full'));
+    user.leave();
+    kafka.resolve();
+    expect(await status).to.equal(200);
+  });
+
+  it('reserves nothing for a batch while it waits for Kafka', async () => {
+    await ask(node, 'PUT', '/rpc?key=k', { body });
+    const [asked, kafka] = [deferred(), deferred()];
+    const { reads, working } = node.table;
+    reads.reach = () => {
+      asked.resolve();
+      return kafka.promise;
+    };
+    const answer = ask(node, 'POST', '/rpc/batch?consistency=linearizable', { headers, body: '{"keys":["k"]}' });
+    await asked.promise;
+    const reservedBytes = working.account.bytesOf('pages');
+    kafka.resolve();
+    expect((await answer).text.length).to.be.above(body.length);
+    expect(reservedBytes).to.equal(0);
+  });
+
+  it('refuses a batch if the table was cleared while it waited for memory', async () => {
+    await ask(node, 'PUT', '/rpc?key=k', { body });
+    const { pages } = node.table.working;
+    const taken = [pages.reserve(), pages.reserve()];
+    for (const reservation of taken) void reservation.hold(pages.poolBytes);
+    const answer = ask(node, 'POST', '/rpc/batch', { headers, body: '{"keys":["k"]}' });
+    await until(() => account.bytesOf('connections') > 0);
+    node.table.replica.changes.clear();
+    for (const reservation of taken) reservation.release();
+    expect((await answer).json().code).to.equal('not_caught_up');
+  });
+});
