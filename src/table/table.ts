@@ -156,11 +156,12 @@ export class Table implements Service {
     this.clock = clock;
     this.samples = new Samples({ store, format: this.format, clock });
     const latest = async (key: Buffer) => (await this.read(key, { level: 'linearizable' })).found;
-    this.sizeLimit = new SizeLimit(parts);
+    const keyIndex = () => this.keys.finder?.index;
+    this.sizeLimit = new SizeLimit({ ...parts, keyIndex });
     const writeParts = { ...parts, sizeLimit: this.sizeLimit };
     this.writes = new LimitedWrites(writeParts, {
       read: latest,
-      keyIndex: () => this.keys.finder?.index,
+      keyIndex,
       expire: (tombstone) => this.keys.expire(tombstone),
     });
     this.#lookups = peers && new Lookups({ policy, peers, log, store, replica, clock, metrics });

@@ -2,6 +2,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import type { Store } from '../../store/store.ts';
+import type { KeyIndex } from '../index/key-index.ts';
 import type { MemoryBudget } from '../memory/memory-budget.ts';
 import type { OwnedWrite, Version } from '../protocol/operation.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -24,6 +25,7 @@ interface SizeParts {
   readonly clock: Clock;
   readonly memory?: MemoryBudget | undefined;
   readonly sizeMax?: number | undefined;
+  keyIndex(): KeyIndex | undefined;
 }
 
 /** The setting `sizeMax`, which limits how far this node's writes may grow a table. */
@@ -85,6 +87,11 @@ export class SizeLimit {
     const stored = store.view(key, () => 0);
     if (stored !== undefined) return rowBytesOf(key, stored.valueBytes, stored.copy(false).contentType);
     return store.look(key, 0) === undefined ? 0 : key.length;
+  }
+
+  /** Whether a short key names a row that has a value under some spelling. */
+  spellsLiveRow(key: Buffer): boolean {
+    return key.length <= shortKeyBytes && this.#parts.keyIndex()?.spellingsOf(key)[0]?.copy.isLive === true;
   }
 
   /** Begins to count the growth of one batch. Returns undefined if the table has no limit. */
@@ -159,6 +166,8 @@ export class Claim {
       // The restore of an overrun is never refused, because it writes a value that another producer had written.
       if (restoredAsOfMs !== undefined) continue;
       const addsTombstone = value === null && before === 0;
+      // The deletion of a row by a new spelling frees room, because the old spellings are deleted next.
+      if (addsTombstone && limit.spellsLiveRow(key)) continue;
       deletesMissingKey ||= addsTombstone;
       growth += bytes - before + (addsTombstone ? rowOverheadBytes : 0);
     }

@@ -101,6 +101,16 @@ for (const partitions of [1, 4]) {
       expect([await read(), await kept()]).to.deep.equal([undefined, []]);
     });
 
+    it('is deleted from a full table by one new spelling, and not by further ones', async () => {
+      await start();
+      produce(a, 'old');
+      await read();
+      node.table.sizeLimit.bytesMax = 10;
+      const deletions = [b, c].map((key) => api.writes.one({ key: bytes(key), value: null }, 'applied'));
+      const codes = (await Promise.allSettled(deletions)).map((each) => ('reason' in each ? each.reason.code : 'ok'));
+      expect([codes, await kept()]).to.deep.equal([['ok', 'memory_full'], []]);
+    });
+
     it('keeps the order of writes that follow each other without a wait', async () => {
       await start();
       const random = new Random(partitions);
