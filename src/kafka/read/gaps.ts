@@ -75,8 +75,9 @@ export async function isGap(
   if (version >= versionsMin.earliestLocal && offset < (await offsetAt(places.earliestLocal))) return false;
   const newest = await (version >= versionsMin.newest ? offsetAt(places.newest) : searchNewest(offsetAt, offset));
   if (newest >= offset && newest < end) return false;
-  // Empty responses prove nothing while the broker withholds even a record that it has named.
-  const isNamed = newest < offset && newest >= Math.max(0, await offsetAt(places.earliest));
+  // Empty responses prove nothing while the broker withholds even a record that it has named. Some versions of
+  // Kafka name a segment's first offset if no record is left, so a search by time has to find a record too.
+  const isNamed = newest < offset && newest >= Math.max(0, await offsetAt(places.earliest)) && (await offsetAt(0)) >= 0;
   if (isNamed && (await nextBatchOffset(newest, confirmWaitMs)) === undefined) return false;
   const next = await nextBatchOffset(offset, confirmWaitMs);
   if (next !== undefined) return next >= end;

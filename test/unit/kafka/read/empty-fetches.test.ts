@@ -216,6 +216,13 @@ describe('a Fetch that is empty below the end of a partition', () => {
       await until(() => followed.position === 9);
     });
 
+    it('counts as a gap if the broker names the start of an emptied partition as its newest record', async () => {
+      const offsetOf = partition.offsetOf.bind(partition);
+      partition.batches.length = 0;
+      partition.offsetOf = (timestampMs) => (timestampMs === -3 ? 0 : offsetOf(timestampMs));
+      expect(await stretch(2, 9)).to.deep.equal({ records: 0, next: 9, hasHoles: true });
+    });
+
     it('counts as a gap in front of an open transaction', async () => {
       partition.put('uncommitted');
       const ends = { partitionIndex: 0, highWatermark: 10, lastStableOffset: 9 };
