@@ -319,10 +319,16 @@ export class Reading {
     onGap({ code: 'withheld', problem: error.problem, advice: WithheldError.advice });
     // Tiered storage withholds the oldest records, so bisect for the first offset that Kafka sends.
     const probe = batchProbe(this.#brokers, { topic: topic.name, partition, offset: from });
+    const firstSentFrom = (offset: number): Promise<number | undefined> =>
+      probe(offset, 0).catch((cause: unknown) => {
+        if (cause instanceof KafkaError && cause.error === 'OFFSET_OUT_OF_RANGE') return undefined;
+        throw asLogError(cause, `read topic "${topic.name}"`);
+      });
     let sent = to;
     for (let withheld = from; sent - withheld > 1 && !this.#signal.aborted; ) {
       const middle = Math.floor((withheld + sent) / 2);
-      if ((await probe(middle, 0)) === undefined) withheld = middle;
+      const probed = this.#patiently(() => firstSentFrom(middle));
+      if ((await unlessAborted(probed, this.#signal)) === undefined) withheld = middle;
       else sent = middle;
     }
     this.#request.note(`bitacora: warning: the offsets ${from} to ${sent - 1} of partition ${partition} are left out`);

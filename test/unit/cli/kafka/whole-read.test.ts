@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { Reading } from '../../../../src/cli/kafka/topic-reader.ts';
 import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
+import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { ScriptedCluster, type ScriptedPartition } from '../../../support/fakes/kafka/scripted-cluster.ts';
 import { SkippingClock } from '../../../support/fakes/skipping-clock.ts';
 import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
@@ -139,6 +140,15 @@ describe('a read that has to be whole', function () {
     partition.localStartOffset = 3;
     expect(await read()).to.deep.equal(['de', 'withheld']);
   });
+
+  for (const error of ['NOT_LEADER_OR_FOLLOWER', 'OFFSET_OUT_OF_RANGE'] as const) {
+    it(`outlasts ${error} while it looks for the end of withheld records`, async () => {
+      partition.withheldFetches = Number.POSITIVE_INFINITY;
+      partition.localStartOffset = 3;
+      partition.fetchErrors.push(kafkaErrors[error].code);
+      expect(await read()).to.deep.equal([error === 'OFFSET_OUT_OF_RANGE' ? 'e' : 'de', 'withheld']);
+    });
+  }
 
   it('ends before open transactions that hide only their own and aborted records', async () => {
     inTransaction(1, 'x');
