@@ -1,3 +1,4 @@
+import { isCompacted } from '../../kafka/follow/retention.ts';
 import { DamagedBatchError, type PartitionEnds, type TopicDescription } from '../../kafka/log.ts';
 import { type OffsetRange, PartitionReader, type ReadableLog } from '../../kafka/read/partition-reader.ts';
 import { neededBy } from '../../query/expr.ts';
@@ -41,7 +42,9 @@ export interface PlanOptions {
 /** Finds the offsets to read in each partition. They end at the latest where the partitions end now. */
 export async function planTopic(options: PlanOptions): Promise<TopicPlan> {
   const { log, sinceMs, untilMs, endsMax, nowMs } = options;
-  const { topicId = '' } = options.topic ?? (await describeTopic(log));
+  const topic = options.topic ?? (await describeTopic(log));
+  const { topicId = '' } = topic;
+  const looksBack = endsMax !== undefined && isCompacted(topic);
   const ends = await log.ends();
   const starts = await offsetsSince(log, ends, sinceMs);
   const beyondMs = untilMs !== undefined && untilMs + slackMs < nowMs ? untilMs + slackMs : undefined;
@@ -49,12 +52,14 @@ export async function planTopic(options: PlanOptions): Promise<TopicPlan> {
   const ranges: [number, number, number][] = [];
   let hidden = 0;
   let stoppedAtUntil = false;
-  for (const { partition, end, highWatermark = end } of ends) {
+  for (const { partition, earliest, end, highWatermark = end } of ends) {
     const from = starts[partition]!;
     const late = firstBeyond && { from: Math.max(from, firstBeyond[partition]!), to: end };
     const to = late === undefined ? end : await stopIn(options, partition, late, beyondMs!);
     const last = endsMax === undefined ? to : Math.min(to, endsMax[partition] ?? 0);
-    if (from < last) ranges.push([partition, from, last]);
+    // A search by time skips what compaction has removed since `endsMax` was fixed. The offset before shows that hole.
+    const first = looksBack ? Math.max(earliest, Math.min(from, last) - 1) : from;
+    if (first < last) ranges.push([partition, first, last]);
     // Kafka finds no offset for a time behind an open transaction, so hidden records count even if no range is left.
     if (to === end) hidden += highWatermark - end;
     else stoppedAtUntil = true;

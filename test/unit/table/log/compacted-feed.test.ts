@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { LogFeed } from '../../../../src/table/api/log-feed.ts';
+import { ScriptedPartition } from '../../../support/fakes/kafka/scripted-cluster.ts';
 import { logLimits, recordOf, ScriptedTopic, startMs } from '../../../support/rigs/log-rig.ts';
 
 describe("SQL's feed from a log that was compacted after its ends were fixed", () => {
@@ -13,9 +14,9 @@ describe("SQL's feed from a log that was compacted after its ends were fixed", (
 
   afterEach(() => topic.stop());
 
-  async function read(end: number, readsOn: boolean) {
+  async function read(end: number, readsOn: boolean, sinceMs = 0) {
     const manner = { readsOn, mayStopEarly: false, needsRecord: false };
-    const selection = { sinceMs: 0, untilMs: Number.POSITIVE_INFINITY, ends: [end], ...manner };
+    const selection = { sinceMs, untilMs: Number.POSITIVE_INFINITY, ends: [end], ...manner };
     const feed = new LogFeed(logLimits(), topic.name, topic.open(), selection, new AbortController().signal);
     const { rows, gaps, ends } = await feed.next().finally(() => feed.close());
     return { rows: rows.ids.length, gaps: gaps!.map(({ code }) => code), ends };
@@ -23,6 +24,16 @@ describe("SQL's feed from a log that was compacted after its ends were fixed", (
 
   it('reads on to the successors', async () => {
     expect(await read(2, true)).to.deep.equal({ rows: 2, gaps: [], ends: [3] });
+  });
+
+  it('notices the removal of the first records since a time', async () => {
+    topic.cluster.configs['cleanup.policy'] = 'compact';
+    // The rig's own search by time still finds the removed record.
+    topic.cluster.partitions[0]!.offsetOf = ScriptedPartition.prototype.offsetOf;
+    expect(await read(2, true, startMs)).to.deep.equal({ rows: 2, gaps: [], ends: [3] });
+    expect(await read(1, true, startMs)).to.deep.equal({ rows: 2, gaps: [], ends: [3] });
+    expect(await read(2, false, startMs)).to.deep.equal({ rows: 1, gaps: ['lost'], ends: [2] });
+    expect(await read(3, true, startMs + 1)).to.deep.equal({ rows: 0, gaps: [], ends: [3] });
   });
 
   it('has a gap if the ends are pinned, unless nothing was written since', async () => {
