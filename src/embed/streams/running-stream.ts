@@ -71,8 +71,8 @@ export class RunningStream extends Openable {
   readonly #counts: Counts = { records: 0, failures: 0, deadLetters: 0 };
   #table: TopicTable<unknown> | undefined;
   /** Only a stream with `to` saves its positions. A stream with a table refuses to start without them. */
-  #hasWarnedOfResume = false;
   #saved: SavedPositions | undefined;
+  #hasWarnedOfResume = false;
   #member: GroupMember | undefined;
   #tidying: NodeJS.Timeout | undefined;
   #finish: () => void = () => {};
