@@ -221,6 +221,8 @@ export class ScriptedCluster {
           }
           const fetched = this.#readNear(each, body.rackId, nodeId) ?? this.#read(wanted, each, version, nodeId);
           isUrgent ||= fetched.preferredReadReplica !== undefined;
+          // A wait in real time would exceed the timeout of a client whose clock skips ahead.
+          isUrgent ||= each.fetchOffset < log.gapEnd;
           isUrgent ||= fetched.errorCode !== NONE.code || fetched.records!.length > 0;
           return fetched;
         }),
