@@ -109,10 +109,15 @@ export class ReadApi extends ApiGroup {
     const allowed = rows.filter((row) => isWithin(view, row));
     const counting = allowed.map((row) => countingKey(view, row));
     const asked = allowed.map(({ key }, i) => counting[i] ?? key);
-    const reserve: ReserveValues = (read) => memory?.add(Math.min(this.storedBytesOf(read), valueBytesMax));
+    let waited: Promise<void> | undefined;
+    const reserve: ReserveValues = (read) => {
+      waited = memory?.add(Math.min(this.storedBytesOf(read), valueBytesMax));
+      return waited;
+    };
     const readings = await (view.isScattered
       ? this.#ownRecords(asked, left, valueBytesMax, reserve)
       : table.readMany(asked, left, valueBytesMax, reserve));
+    if (waited !== undefined && this.mayHaveMoved(asked)) return this.getMany(keys, consistency, valueBytesMax);
     let at = -1;
     return rows.map((row): EachFound => {
       if (row !== allowed[at + 1]) {
@@ -121,6 +126,16 @@ export class ReadApi extends ApiGroup {
       at += 1;
       return { key: row.key, reading: counting[at] ? readings[at]! : withoutValue(readings[at]!) };
     });
+  }
+
+  /**
+   * Whether the row of one of these keys may have another spelling by now. A batch that has waited for memory then
+   * begins again, within the memory that it has got.
+   */
+  protected mayHaveMoved(resolved: readonly (Buffer | BitacoraError | undefined)[]): boolean {
+    const { table } = this;
+    const isInPlace = (key: Buffer): boolean => table.view(key) !== undefined && table.keys.isCurrent(key);
+    return table.keys.haveSpellings && !resolved.every((key) => Buffer.isBuffer(key) && isInPlace(key));
   }
 
   /** Returns the size of the values that memory has for these keys, without copying them. */

@@ -54,7 +54,9 @@ export class ViewReadApi extends ReadApi {
     memory?: PageMemory,
   ): Promise<EachFound[]> {
     const rows = await this.#keysOf(keys, timed(asked, this.table));
-    await memory?.add(Math.min(this.storedBytesOf(rows.filter((key) => Buffer.isBuffer(key))), valueBytesMax));
+    const waited = memory?.add(Math.min(this.storedBytesOf(rows.filter((key) => Buffer.isBuffer(key))), valueBytesMax));
+    await waited;
+    if (waited !== undefined && this.mayHaveMoved(rows)) return this.getMany(keys, asked, valueBytesMax);
     const room = new ValueRoom(valueBytesMax);
     const pace = paced(this.table.clock, this.rights.user);
     const copies: (StoredValue | undefined)[] = [];
