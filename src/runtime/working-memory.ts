@@ -9,6 +9,8 @@ export type Part = (typeof parts)[number];
 /** The name of a user. It is undefined for clients without a login and for the node's own work, which count as one. */
 export type User = string | undefined;
 
+/** A user with a name may take this share of a pool, so that others find room. */
+export const userShare = 3 / 4;
 /** Holders that can give way keep this share of the account, however much the others take. */
 const yieldingShareMin = 1 / 4;
 /** Caches give way before any user does, down to this share of the account. */

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { Slab } from '../../client/wire/outbox.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { SocketServer, type SocketServerOptions } from '../socket-server.ts';
+import { CallMemory } from './call-memory.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import { databaseMessages, originalMessages } from './messages.ts';
 import { CallMetrics } from './metrics.ts';
@@ -53,7 +54,7 @@ export class AvroServer extends SocketServer<Connection> {
         idleTimeoutMs,
       },
       memory: tables.memory,
-      calls: tables.memory.open('connections'),
+      calls: new CallMemory(tables.memory),
       slab: new Slab(),
       http,
       clock,

@@ -12,11 +12,12 @@ import type { Logger } from '../../runtime/logger.ts';
 import { tokenOf } from '../../runtime/logins/logins.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { tracedCall } from '../../runtime/tracing.ts';
-import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
+import type { Holding, User, WorkingMemory } from '../../runtime/working-memory.ts';
 import { connectionHolding } from '../connection-holding.ts';
 import { certificateOf } from '../tls.ts';
 import { namedTopic } from '../topic-in-positions.ts';
 import { httpRefusal } from '../wrong-port.ts';
+import type { CallMemory } from './call-memory.ts';
 import type { CallMetrics, CloseReason } from './metrics.ts';
 import { type Handshakes, LongPoll, type Method, type Methods, StartedCall } from './protocols.ts';
 
@@ -53,8 +54,7 @@ export interface ConnectionOptions {
   readonly handshakes: Handshakes;
   readonly limits: ConnectionLimits;
   readonly memory: WorkingMemory;
-  /** Counts the requests in progress of all connections. */
-  readonly calls: Holding;
+  readonly calls: CallMemory;
   readonly slab: Slab;
   /** The node's HTTP server. A client that sends HTTP to the Avro port gets an error that names the HTTP port. */
   readonly http: { readonly port: number };
@@ -113,6 +113,8 @@ export class Connection {
   #methods: Methods | undefined;
   /** The last token that the client has sent, or else its certificate. */
   #credentials: Credentials | undefined;
+  /** The user of the last call that was let in. */
+  #user: User;
   #openCalls = 0;
   #callBytes = 0;
   #waits = 0;
@@ -317,7 +319,7 @@ export class Connection {
       this.#openCalls >= limits.callsMax ||
       this.#waits >= limits.waitsMax ||
       this.#callBytes >= limits.callBytesMax ||
-      calls.bytes >= limits.allCallBytesMax
+      calls.isFullFor(this.#user, limits.allCallBytesMax)
     );
   }
 
@@ -338,7 +340,7 @@ export class Connection {
     }
     this.#unverified = [serial, handshake, walk];
     this.#openCalls += 1;
-    void verifying.then(() => this.#finishCall(0, () => this.#callVerified()));
+    void verifying.then(() => this.#finishCall(undefined, 0, () => this.#callVerified()));
   }
 
   #callVerified(): void {
@@ -396,13 +398,15 @@ export class Connection {
     const requestBytes = body.length + overheadBytesPerValue * walk.values + (mayWait || keepsPage ? pageBytes : 0);
     this.#openCalls += 1;
     this.#callBytes += requestBytes;
-    this.#options.calls.add(requestBytes);
+    const user = tables.client?.entry.name;
+    this.#options.calls.add(user, requestBytes);
     if (mayWait) value = this.#awaitLongPoll(value, requestBytes, tables);
     const sent = handshake;
     const known = method;
     (value as Promise<unknown>).then(
-      (result) => this.#finishCall(requestBytes, () => this.#respondSuccess(serial, sent, known, result)),
-      (error: unknown) => this.#finishCall(requestBytes, () => this.#respondFailure(serial, sent, known, error, topic)),
+      (result) => this.#finishCall(user, requestBytes, () => this.#respondSuccess(serial, sent, known, result)),
+      (error: unknown) =>
+        this.#finishCall(user, requestBytes, () => this.#respondFailure(serial, sent, known, error, topic)),
     );
   }
 
@@ -426,7 +430,9 @@ export class Connection {
     // the request limit of a user. Clients send their handshake with a ping, so refusing a ping could fail the whole
     // connection.
     const isFree = need === 'login';
-    return access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
+    const entered = access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
+    this.#user = entered.client?.entry.name;
+    return entered;
   }
 
   /**
@@ -460,7 +466,7 @@ export class Connection {
       this.#waits -= calls;
       this.#openCalls += calls;
       this.#callBytes += calls * requestBytes;
-      this.#options.calls.add(calls * requestBytes);
+      this.#options.calls.add(client?.entry.name, calls * requestBytes);
     };
     count(-1);
     this.#pumpSoon();
@@ -479,10 +485,10 @@ export class Connection {
     }
   }
 
-  #finishCall(requestBytes: number, respond: () => void): void {
+  #finishCall(user: User, requestBytes: number, respond: () => void): void {
     // Return the request's bytes to the memory budget that all connections share. Do it now and not when the response
     // is sent, so that a client that reads slowly does not block other clients.
-    this.#options.calls.add(-requestBytes);
+    this.#options.calls.add(user, -requestBytes);
     this.#pendingResponses.push(() => {
       this.#openCalls -= 1;
       this.#callBytes -= requestBytes;

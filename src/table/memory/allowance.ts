@@ -3,13 +3,11 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import { queryPoolBytes, workingBytes } from '../../runtime/memory-limits.ts';
 import { deferred } from '../../runtime/promises.ts';
-import { type Part, type User, WorkingMemory } from '../../runtime/working-memory.ts';
+import { type Part, type User, userShare, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { Deadline } from '../consistency.ts';
 
 /** A query that uses at most this much memory never has to wait for memory. */
 const lightBytesMax = 64 * 1024;
-/** A user with a name may take this share of a pool, so that others find room without the turn. */
-const userShare = 3 / 4;
 
 /** Returns whether a query may go on while it holds this many bytes. */
 export type Fits = (bytes: number) => boolean;

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { Slab } from '../../../src/client/wire/outbox.ts';
 import { ownProtocol } from '../../../src/client/wire/protocol.ts';
+import { CallMemory } from '../../../src/doors/avro/call-memory.ts';
 import { Connection, type ConnectionLimits } from '../../../src/doors/avro/connection.ts';
 import { CallMetrics } from '../../../src/doors/avro/metrics.ts';
 import type { Handler, ServedProtocol } from '../../../src/doors/avro/protocols.ts';
@@ -9,7 +10,7 @@ import { Handshakes } from '../../../src/doors/avro/protocols.ts';
 import type { Access } from '../../../src/node/access.ts';
 import type { ClientTables } from '../../../src/node/tables.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
-import { type Holding, WorkingMemory } from '../../../src/runtime/working-memory.ts';
+import { WorkingMemory } from '../../../src/runtime/working-memory.ts';
 import type { TableApi } from '../../../src/table/api/table-api.ts';
 import { FakeClock, settled } from '../fakes/fake-clock.ts';
 import { keepingLogger } from '../rigs/replica-rig.ts';
@@ -111,7 +112,7 @@ export class ConnectionRig {
   readonly lines: string[] = [];
   readonly limits: ConnectionLimits;
   readonly memory: WorkingMemory;
-  readonly calls: Holding;
+  readonly calls: CallMemory;
   readonly handshakes: Handshakes;
   readonly #slab = new Slab();
   readonly #metrics = new Metrics({ process: false });
@@ -129,7 +130,7 @@ export class ConnectionRig {
   }: ConnectionRigOptions = {}) {
     this.limits = { ...smallLimits, ...limits, allCallBytesMax: heldCallBytesMax ?? 1_000_000 };
     this.memory = new WorkingMemory(heldBytesMax, this.clock);
-    this.calls = this.memory.open('connections');
+    this.calls = new CallMemory(this.memory);
     const protocol = ownProtocol('rpc.avpr');
     const named = Object.entries(handlers).map(([name, run]) => [name, { needs: 'read', run }] as const);
     this.handshakes = new Handshakes(

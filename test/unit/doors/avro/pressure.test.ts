@@ -247,6 +247,30 @@ describe('a busy connection of the Avro socket', () => {
     expect(rig.calls.bytes).to.equal(0);
   });
 
+  it('leaves other users a part of the memory for calls', async () => {
+    const held = new HeldCalls();
+    const rig = new ConnectionRig({
+      handlers: { setValue: held.handler, getValue: () => 'v' },
+      heldCallBytesMax: 25_000,
+    });
+    const send = async (name: string, call: Buffer): Promise<ScriptedSocket> => {
+      const tables = { client: { entry: { name } }, named: () => ({ checkHasBytes: () => {} }) };
+      const { socket } = rig.open(rig.handshakes, { verify: () => {}, enter: () => tables } as unknown as Access);
+      void socket.send(Buffer.concat([opening, get(1), call]));
+      await settled();
+      return socket;
+    };
+    for (let i = 0; i < 3; i += 1) await send('ana', set(2, 'x'.repeat(9_900)));
+    expect(serials(await send('bob', get(2)))).to.deep.equal([0, 1, 2]);
+    expect(held.begun).to.have.length(2);
+    held.finish(2);
+    await rig.pass(1_000);
+    expect(held.begun).to.have.length(3);
+    held.finish(1);
+    await settled();
+    expect(rig.calls.bytes).to.equal(0);
+  });
+
   it('does not block others while its responses wait', async () => {
     const answers: ((answer: string | null) => void)[] = [];
     const later = () => new Promise<string | null>((resolve) => answers.push(resolve));
