@@ -206,7 +206,8 @@ export class PastApi extends ApiGroup {
         ended.abort();
       }
     };
-    return this.running(() => limits.run({ user: rights.user, cancel: listener.cancel }, run));
+    const { cancel, isAwaited } = listener;
+    return this.running(() => limits.run({ user: rights.user, cancel, isAwaited }, run));
   }
 }
 

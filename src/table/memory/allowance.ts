@@ -18,6 +18,8 @@ export interface Reservation {
   take(bytes: number): boolean;
   /** Reports that the request holds this many bytes. If it gets a promise, it must wait for that before it goes on. */
   hold(bytes: number): Promise<void> | undefined;
+  /** Whether the request has the turn, and another user waits for it. */
+  delaysOthers(): boolean;
   release(): void;
 }
 
@@ -143,7 +145,8 @@ export class Allowance {
       count(pooledBytes);
       return claim.given;
     };
-    return { take, hold, release: () => void take(0) };
+    const delaysOthers = (): boolean => claim === this.#turn && this.#waiting.some((each) => each.user !== user);
+    return { take, hold, delaysOthers, release: () => void take(0) };
   }
 
   #roomFor(user: User): number {

@@ -11,6 +11,8 @@ export type SendLine = (line: string) => Promise<void>;
 export interface Ending {
   readonly signal: AbortSignal;
   cancel(error: BitacoraError): void;
+  /** Whether the read is waiting for its client to take output. */
+  isAwaited(): boolean;
 }
 
 /** Few reads of the log run at a time, so one whose client reads nothing for this long is cancelled. */
@@ -60,7 +62,8 @@ export function streamLines(
       }
     };
     try {
-      const result = await work(send, { signal, cancel: (error) => ending.abort(error) });
+      const isAwaited = (): boolean => response.writableNeedDrain;
+      const result = await work(send, { signal, cancel: (error) => ending.abort(error), isAwaited });
       isReading = false;
       await send(`{"result":${result}}`);
     } catch (thrown) {
