@@ -8,6 +8,7 @@ import { isValueField } from '../../query/undecoded.ts';
 import { prefixesOf } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
+import type { User } from '../../runtime/working-memory.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { IdSet } from '../../store/id-set.ts';
 import type { Rows } from '../../store/rows.ts';
@@ -134,7 +135,7 @@ export class FeedApi extends ApiGroup {
     // Throws unless the node has caught up and sorted its keys. The caller has waited for that, but a rebuild may have
     // begun since.
     table.keys.scan().check();
-    return earlier?.serves(table, view) ? earlier : new RowFeed(table, view);
+    return earlier?.serves(table, view) ? earlier : new RowFeed(table, view, this.rights.user);
   }
 
   /**
@@ -253,12 +254,13 @@ export class RowFeed {
    */
   #last = { serial: 0, after: 0, ids: [] as number[] };
 
-  constructor(table: Table, view: View) {
+  /** Users with equal rights share a feed. Its saved rows count for `user`, who has opened it. */
+  constructor(table: Table, view: View, user: User) {
     const { finder } = table.keys;
     const close = (): void => this.close();
     this.#table = table;
     this.#view = view;
-    this.#saved = new SavedRows(table.working.account, () => this.#giveUpMoment());
+    this.#saved = new SavedRows(table.working.account, () => this.#giveUpMoment(), user);
     this.#hadMixedKeys = finder?.values.isMixed;
     this.#stopListening = table.store.listeners.add({
       rowChanging: (id) => void (this.#due.delete(id) && this.#save(id, this.#rowOf(id))),

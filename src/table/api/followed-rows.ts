@@ -1,4 +1,5 @@
 import { parseQuery, type QueryTexts, typedQuery } from '../../query/query.ts';
+import type { User } from '../../runtime/working-memory.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { stretchesOf } from '../execute/paths/stretches.ts';
 import { pageBytesMax, type QueryResult } from '../execute/result.ts';
@@ -42,7 +43,7 @@ const takenBytesMax = 128 * 1024;
 export class FollowApi extends ApiGroup {
   /** Call `FeedApi.reach` first. The caller has to close the result. */
   open(): FollowedRows {
-    return new FollowedRows(this.table, this.rights.readable);
+    return new FollowedRows(this.table, this.rights.readable, this.rights.user);
   }
 
   /** Whether `rows` is open, and has the rows that this client may read. */
@@ -67,12 +68,12 @@ export class FollowedRows {
   /** The values that were written and replaced again before `takeChanges` came to them. */
   readonly #replaced: SavedRows<readonly [row: StoredRow, contentType: string | undefined]>;
 
-  constructor(table: Table, view: View) {
+  constructor(table: Table, view: View, user: User) {
     const close = (): void => this.close();
     this.#table = table;
     this.#view = view;
-    this.#replaced = new SavedRows(table.working.account, close);
-    this.#feed = new RowFeed(table, view);
+    this.#replaced = new SavedRows(table.working.account, close, user);
+    this.#feed = new RowFeed(table, view, user);
     this.#stopListening = table.store.listeners.add({
       rowChanging: (id) => void (this.#changed.has(id) && this.#keepReplaced(id)),
       rowChanged: (id) => void (this.#changed.add(id).size > changesMax && close()),
