@@ -16,9 +16,10 @@ let isDue = false;
 
 /**
  * Makes V8 collect garbage sooner, or as usual again. By itself, it lets the heap grow to four times what is in use.
- * This concerns the whole process, so the library never calls it.
+ * This concerns the whole process, so the library never calls it. An operator's own flag stays in force.
  */
 export function keepHeapTight(isTight: boolean): void {
+  if (process.execArgv.some((flag) => /^--?heap[-_]growing[-_]percent\b/.test(flag))) return;
   setFlagsFromString(`--heap-growing-percent=${isTight ? tightGrowthPercent : 0}`);
 }
 

@@ -1,0 +1,25 @@
+import { cachedDataVersionTag } from 'node:v8';
+import { expect } from 'chai';
+import { keepHeapTight } from '../../../src/runtime/garbage.ts';
+
+describe('a tight heap', () => {
+  const { execArgv } = process;
+  afterEach(() => {
+    process.execArgv = execArgv;
+    keepHeapTight(false);
+  });
+
+  for (const [flag, isSet] of [
+    ['--heap-growing-percent=50', false],
+    ['--heap_growing_percent=50', false],
+    ['--enable-source-maps', true],
+  ] as const) {
+    it(`is ${isSet ? 'set' : 'left to the operator'} with ${flag}`, () => {
+      process.execArgv = [flag];
+      // The tag depends on V8's flags.
+      const tag = cachedDataVersionTag();
+      keepHeapTight(true);
+      expect(cachedDataVersionTag() !== tag).to.equal(isSet);
+    });
+  }
+});
