@@ -89,9 +89,10 @@ export class SizeLimit {
     return store.look(key, 0) === undefined ? 0 : key.length;
   }
 
-  /** Whether a short key names a row that has a value under some spelling. */
-  spellsLiveRow(key: Buffer): boolean {
-    return key.length <= shortKeyBytes && this.#parts.keyIndex()?.spellingsOf(key)[0]?.copy.isLive === true;
+  /** Returns the current spelling of the row that a short key names, or undefined if that row has no value. */
+  liveSpellingOf(key: Buffer): string | undefined {
+    const current = key.length <= shortKeyBytes ? this.#parts.keyIndex()?.spellingsOf(key)[0] : undefined;
+    return current?.copy.isLive ? current.key.toString('latin1') : undefined;
   }
 
   /** Begins to count the growth of one batch. Returns undefined if the table has no limit. */
@@ -156,6 +157,7 @@ export class Claim {
   add(writes: readonly OwnedWrite[]): BitacoraError | undefined {
     const limit = this.#limit;
     const after = new Map<string, number>();
+    const deletedRows = new Set<string>();
     let growth = 0;
     let deletesMissingKey = false;
     for (const { key, value, contentType, restoredAsOfMs } of writes) {
@@ -166,8 +168,12 @@ export class Claim {
       // The restore of an overrun is never refused, because it writes a value that another producer had written.
       if (restoredAsOfMs !== undefined) continue;
       const addsTombstone = value === null && before === 0;
-      // The deletion of a row by a new spelling frees room, because the old spellings are deleted next.
-      if (addsTombstone && limit.spellsLiveRow(key)) continue;
+      // The first deletion of a row by a new spelling frees room, because the old spellings are deleted next.
+      const row = addsTombstone ? limit.liveSpellingOf(key) : undefined;
+      if (row !== undefined && !deletedRows.has(row)) {
+        deletedRows.add(row);
+        continue;
+      }
       deletesMissingKey ||= addsTombstone;
       growth += bytes - before + (addsTombstone ? rowOverheadBytes : 0);
     }

@@ -111,6 +111,19 @@ for (const partitions of [1, 4]) {
       expect([codes, await kept()]).to.deep.equal([['ok', 'memory_full'], []]);
     });
 
+    it('is not deleted from a full table by many new spellings in one atomic batch', async () => {
+      await start();
+      produce(a, 'old');
+      await read();
+      node.table.sizeLimit.bytesMax = 10;
+      const homeOf = (key: Buffer): number => partitioners.murmur2(key, partitions);
+      const keys = Array.from({ length: 30 }, (_, i) => bytes(b + ' '.repeat(i)));
+      const deletions = keys.filter((key) => homeOf(key) === homeOf(bytes(a))).map((key) => ({ key, value: null }));
+      expect(await api.writes.all(deletions, 'applied').catch(({ code }) => code)).to.equal('memory_full');
+      await api.writes.all(deletions.slice(0, 1), 'applied');
+      expect(await kept()).to.deep.equal([]);
+    });
+
     it('keeps the order of writes that follow each other without a wait', async () => {
       await start();
       const random = new Random(partitions);
