@@ -25,7 +25,7 @@ interface End {
 
 /** Returns a function that says how a writable field of a view reaches across companies, or undefined if none does. */
 export function reachAmong(views: readonly TableView[], tables: TableList): (view: TableView) => string | undefined {
-  // Of the views that use the same fields for claims, the first stands for all.
+  // Views that compare the same fields with claims give the same result, so the check uses only the first of them.
   const alike = groupBy(views, ({ table, view }) => JSON.stringify([table, view.claimed, view.where.pinned]));
   const distinct = [...alike.values()].map(([first]) => first!);
   const viewsByTable = groupBy(distinct, ({ table }) => table);
