@@ -341,11 +341,6 @@ export class Follower implements Service {
   #caughtUp(): void {
     const { memory, logger } = this.#options;
     if (this.#isRereading) logger.info('the topic has been read again');
-    if (this.#lineage?.hasOutlastedTombstones && !this.#options.narrow) {
-      logger.warn(
-        "reading the topic took longer than its delete.retention.ms, so memory may have keys that were deleted; raise that setting, and start again without the table's snapshot",
-      );
-    }
     this.#isRereading = false;
     memory.caughtUp?.();
   }

@@ -28,6 +28,7 @@ import { Dropper } from './dropper.ts';
 import { ExpiryTimer } from './expiry-timer.ts';
 import { FirstRecords } from './first-records.ts';
 import { registerReplicaMetrics } from './metrics.ts';
+import { hasMissedDeletions } from './missed-deletions.ts';
 import { OffsetWaits } from './offset-waits.ts';
 import { Overruns } from './overruns.ts';
 import { snapshotCoverage } from './resume.ts';
@@ -101,6 +102,8 @@ interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'pre
   readonly share?: Share | undefined;
 }
 
+/** After this many reads that have missed deletions, the node keeps what it has, so that it can serve at all. */
+const slowReadsMax = 3;
 const closed = 'the table was closed';
 const waitsForSchema = 'the node reads no further until the schema registry returns the schema of a record';
 const misled = 'a key may have a later tombstone in another partition, which the node has dropped to save memory';
@@ -161,6 +164,10 @@ export class Replica implements Service {
   #schemaDelay: string | undefined;
   /** Says why memory may have misread records, as when one of their schemas has changed since it was last empty. */
   #outdated: string | undefined;
+  /** How many reads in a row have missed deletions. */
+  #slowReads = 0;
+  /** The read that may have missed deletions, until a check has shown that it has not. */
+  #doubted: Lineage | undefined;
   #sweeping: Promise<void> = Promise.resolve();
 
   constructor(options: ReplicaOptions) {
@@ -245,6 +252,7 @@ export class Replica implements Service {
         caughtUp.resolve();
         this.sorting = this.#orderKeys();
         this.overruns.review();
+        if (window === undefined) void this.#checkDeletions(this.#follower.lineage!);
       },
       dropBefore: (starts, lineage) => {
         this.#snapshots?.startsMoved();
@@ -523,10 +531,34 @@ export class Replica implements Service {
     if (lineage.hasCaughtUp && overruns.hasNew) overruns.review();
   }
 
+  /** Reads the topic again if the first read was so slow that it has missed deletions. Reads are served meanwhile. */
+  async #checkDeletions(lineage: Lineage): Promise<void> {
+    if (!lineage.hasOutlastedTombstones) return;
+    const { shard, logger } = this.#options;
+    this.#doubted = lineage;
+    const hasMissed = await hasMissedDeletions({
+      ...this.#options,
+      positions: lineage.positions.map((position, partition) => (shard?.reads(partition) === false ? 0 : position)),
+      signal: this.#stopping.signal,
+      settledPosition: (partition) => lineage.settledPosition(partition),
+      isCurrent: () => lineage === this.#follower.lineage,
+    });
+    if (this.#hasEnded || lineage !== this.#follower.lineage) return;
+    if (!hasMissed) {
+      this.#slowReads = 0;
+      this.#doubted = undefined;
+      return;
+    }
+    this.#slowReads += 1;
+    const problem = 'reading the topic took longer than its delete.retention.ms, so memory has keys that were deleted';
+    if (this.#slowReads < slowReadsMax) this.#readAgain(problem);
+    else logger.error(`${problem}; raise that setting, and restart the node`);
+  }
+
   /**
-   * Reads the topic again after a schema has changed. The records cannot be decoded again from memory, because their
-   * original bytes are gone: delete events are stored as tombstones, and with `keep: rows` other records are stored as
-   * decoded rows.
+   * Reads the topic again, as after a schema has changed. The records cannot be decoded again from memory, because
+   * their original bytes are gone: delete events are stored as tombstones, and with `keep: rows` other records are
+   * stored as decoded rows.
    */
   #readAgain(reason: string): void {
     this.#outdated = reason;
@@ -626,7 +658,7 @@ export class Replica implements Service {
     if (!lineage?.hasCaughtUp || lineage.loss !== undefined || refusal !== undefined) return undefined;
     // Memory must not be saved if the node may have missed tombstones. The topic's reader also detects that, but only
     // at its next periodic check.
-    return lineage.cutOff(lineage.positions) === undefined ? lineage : undefined;
+    return lineage !== this.#doubted && lineage.cutOff(lineage.positions) === undefined ? lineage : undefined;
   }
 
   /**

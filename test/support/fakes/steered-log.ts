@@ -186,6 +186,11 @@ export class SteeredLog implements Log {
     this.#start();
   }
 
+  /** Lets a test deliver records itself while the reader is held. */
+  get handler(): ReadHandler {
+    return this.#reading!.handler;
+  }
+
   /** The reader reports a gap, whatever its position. */
   reportGap(partition: number, nextOffset: number): void {
     this.#reading?.handler.onGap(partition, nextOffset, -1);

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { readStretch } from '../../../../src/kafka/read/partition-reader.ts';
 import { settled } from '../../../support/fakes/fake-clock.ts';
 import { ReplicaRig } from '../../../support/rigs/replica-rig.ts';
 
@@ -28,6 +29,27 @@ describe('a replica whose unread records are compacted', () => {
     await rig.replica.caughtUp;
     expect(rig.value('a')).to.equal('last');
   });
+
+  for (const value of [null, 'last']) {
+    it(`reads again only for a missed deletion, if a slow first read meets the successor ${value}`, async () => {
+      await rig.log.holdReader();
+      rig.write('a', value);
+      rig.write('b', 'kept');
+      rig.log.describedAs = { deleteRetentionMs: 100 };
+      await rig.run();
+      // The replica reads the first value, and is then held up while Kafka compacts.
+      const { handler } = rig.log;
+      await readStretch(rig.log, { partition: 0, from: 0, to: 1 }, (records) => handler.onBatch(records));
+      await rig.clock.pass(200);
+      rig.log.inner.compact([Number.POSITIVE_INFINITY], Number.POSITIVE_INFINITY);
+      rig.log.releaseReader();
+      await rig.replica.caughtUp;
+      expect(rig.value('a')).to.equal(value ?? 'first');
+      await rig.clock.pass(5_000);
+      expect([rig.value('a'), rig.value('b')]).to.deep.equal([value ?? undefined, 'kept']);
+      expect(rig.lines.filter((line) => line.includes('dropping what'))).to.have.length(value === null ? 1 : 0);
+    });
+  }
 
   for (const consistency of [{ level: 'linearizable' }, { level: 'session', positions: new Map([[0, 2]]) }] as const) {
     it(`gives a ${consistency.level} read no value from before the removed record`, async () => {
