@@ -41,6 +41,7 @@ export class LogTable {
   /** The stored names of the columns whose values are missing from some stored rows. */
   readonly #skipped = new Set<string>();
   #undecoded: { count: number; example?: string } = { count: 0 };
+  #isOvertaken = false;
 
   constructor(options: LogTableOptions) {
     this.#options = options;
@@ -72,7 +73,9 @@ export class LogTable {
     const { reader, table } = this.#options.fork;
     const { count, example } = this.#undecoded;
     const undecoded = count > 0 ? [undecodedNotice(table.name, true, count, example)] : [];
-    return [...this.gaps, ...undecoded, ...reader.noticesFor(table.name)];
+    // This is no gap, because the result has every record that the log still has before the pin.
+    const compacted = this.#isOvertaken ? [overtakenNotice(table.name)] : [];
+    return [...this.gaps, ...compacted, ...undecoded, ...reader.noticesFor(table.name)];
   }
 
   serves({ signature, storedNames }: Wanted): boolean {
@@ -156,6 +159,7 @@ export class LogTable {
         const reply: LogReply = await ask<LogReply>(request);
         if ('trouble' in reply) throw unreadable(`The log of "${table}" cannot be read. ${reply.trouble}`);
         if (reply.ends?.length) this.ends = reply.ends;
+        this.#isOvertaken = reply.overtaken === true;
         yield reply;
         if (reply.gaps === undefined) continue;
         const broken = reply.gaps.find(({ code }) => code === 'unreadable');
@@ -206,6 +210,10 @@ export class LogTable {
   #clearCells(): void {
     for (const { cells } of this.#options.fork.reader.columns) cells.clear();
   }
+}
+
+function overtakenNotice(table: string): string {
+  return `Compaction may have removed records of "${table}" since the transaction began. To see their successors, run the statement outside of REPEATABLE READ.`;
 }
 
 function unreadable(message: string): LogFailure {

@@ -34,6 +34,8 @@ export interface LogBatch {
   readonly gaps?: readonly Gap[];
   /** Set only in the last batch. It has the selection's ends, or the later ones to which the feed has read on. */
   readonly ends?: readonly number[];
+  /** Set only in the last batch. See `TopicReport.overtaken`. */
+  readonly overtaken?: true | undefined;
 }
 
 /** A batch ends at the first of these limits. */
@@ -112,7 +114,8 @@ export class LogFeed {
     });
     const gaps = report.gaps.map((gap): Gap => (gap.code === 'cancelled' ? { ...gap, code: 'bytes_limit' } : gap));
     const reached = new Map(report.tables[0]?.covered.map(({ partition, to }) => [partition, to]));
-    return { rows: this.#writer.batch, gaps, ends: ends.map((end, i) => Math.max(end, reached.get(i) ?? 0)) };
+    const laterEnds = ends.map((end, i) => Math.max(end, reached.get(i) ?? 0));
+    return { rows: this.#writer.batch, gaps, ends: laterEnds, overtaken: report.tables[0]?.overtaken };
   }
 
   #newWriter(): BatchWriter {

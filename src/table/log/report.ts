@@ -90,7 +90,7 @@ export function gapsOf(
     const message = `An earlier page could not read "${table}", so this one leaves it out. Begin again to include it.`;
     gaps.push({ code: 'unreadable', table, message });
   }
-  for (const { table, error, undecoded, damaged, hidden, lost, overtaken, since } of topics) {
+  for (const { table, error, undecoded, damaged, hidden, lost, since } of topics) {
     const add = (code: Gap['code'], message: string): void => void gaps.push({ code, table, message });
     if (error) add('unreadable', `"${table}" could not be read. ${error.detail}`);
     if (undecoded > 0) {
@@ -102,10 +102,6 @@ export function gapsOf(
       add('hidden', `An open transaction hides up to ${counted(hidden, 'record')} of "${table}" until it ends.`);
     }
     if (lost > 0) add('lost', `Kafka deleted up to ${counted(lost, 'record')} of "${table}" before they were read.`);
-    if (overtaken) {
-      const cure = 'Run the statement outside of REPEATABLE READ.';
-      add('lost', `Compaction may have removed records of "${table}" since the transaction began. ${cure}`);
-    }
     if (since !== undefined) add('table_since', `The setting "since" of "${table}" hides its records before ${since}.`);
   }
   if (topics.some(({ stoppedAtUntil }) => stoppedAtUntil)) {

@@ -18,8 +18,8 @@ describe("SQL's feed from a log that was compacted after its ends were fixed", (
     const manner = { readsOn, mayStopEarly: false, needsRecord: false };
     const selection = { sinceMs, untilMs: Number.POSITIVE_INFINITY, ends: [end], ...manner };
     const feed = new LogFeed(logLimits(), topic.name, topic.open(), selection, new AbortController().signal);
-    const { rows, gaps, ends } = await feed.next().finally(() => feed.close());
-    return { rows: rows.ids.length, gaps: gaps!.map(({ code }) => code), ends };
+    const { rows, gaps, ends, overtaken } = await feed.next().finally(() => feed.close());
+    return { rows: rows.ids.length, gaps: gaps!.map(({ code }) => code), ends, ...(overtaken && { overtaken }) };
   }
 
   it('reads on to the successors', async () => {
@@ -32,12 +32,12 @@ describe("SQL's feed from a log that was compacted after its ends were fixed", (
     topic.cluster.partitions[0]!.offsetOf = ScriptedPartition.prototype.offsetOf;
     expect(await read(2, true, startMs)).to.deep.equal({ rows: 2, gaps: [], ends: [3] });
     expect(await read(1, true, startMs)).to.deep.equal({ rows: 2, gaps: [], ends: [3] });
-    expect(await read(2, false, startMs)).to.deep.equal({ rows: 1, gaps: ['lost'], ends: [2] });
+    expect(await read(2, false, startMs)).to.deep.equal({ rows: 1, gaps: [], ends: [2], overtaken: true });
     expect(await read(3, true, startMs + 1)).to.deep.equal({ rows: 0, gaps: [], ends: [3] });
   });
 
-  it('has a gap if the ends are pinned, unless nothing was written since', async () => {
-    expect(await read(2, false)).to.deep.equal({ rows: 1, gaps: ['lost'], ends: [2] });
+  it('says so if the ends are pinned, unless nothing was written since', async () => {
+    expect(await read(2, false)).to.deep.equal({ rows: 1, gaps: [], ends: [2], overtaken: true });
     expect(await read(3, false)).to.deep.equal({ rows: 2, gaps: [], ends: [3] });
   });
 });
