@@ -37,7 +37,7 @@ export const exportCommand = kafkaCommand({
     const output = path === undefined ? stdout : new Output(createWriteStream(path), path);
     const encoder = new ExportEncoder();
     const progress = progressTo(note);
-    await output.write(encoder.header(header));
+    await output.write(encoder.header(acceptGaps ? { ...header, acceptsGaps: true } : header));
 
     const sink = (records: readonly LoggedRecord[]): Promise<void> => {
       for (const { partition } of records) {

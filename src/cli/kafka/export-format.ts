@@ -20,6 +20,8 @@ export interface ExportHeader {
   readonly topic: string;
   readonly partitions: number;
   readonly settings: Readonly<Record<string, string>>;
+  /** This is set if the export was made with --accept-gaps. Earlier releases ignore it. */
+  readonly acceptsGaps?: true;
 }
 
 const format = 'bitacora-export';
@@ -186,7 +188,8 @@ function headerOf(line: Buffer): ExportHeader {
     settings !== null &&
     Object.values(settings).every((value) => typeof value === 'string');
   if (!isValid) throw new FatalError('the export is damaged: its first line is not valid. Export the topic again');
-  return { topic, partitions: partitions as number, settings: settings as Record<string, string> };
+  const header = { topic, partitions: partitions as number, settings: settings as Record<string, string> };
+  return json.acceptsGaps === true ? { ...header, acceptsGaps: true } : header;
 }
 
 function recordOf(line: Buffer, number: number, partitions: number): ExportedRecord {

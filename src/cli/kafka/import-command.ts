@@ -66,6 +66,9 @@ export const importCommand = kafkaCommand({
       }
       decoder.finish();
       await target!.finish();
+      if (decoder.header!.acceptsGaps) {
+        note('bitacora: warning: the export was made with --accept-gaps, so it may lack records or deletions');
+      }
     } catch (error) {
       await target?.close();
       if (error instanceof FatalError) {

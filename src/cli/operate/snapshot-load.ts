@@ -26,7 +26,10 @@ export const snapshotLoadCommand = kafkaCommand({
   path: ['snapshot', 'load'],
   summary: 'write the values of a snapshot back to their topic',
   takes: 'FILE',
-  flags: { topic: { type: anyText, help: 'Write to this topic. Default: the one that the snapshot was made of.' } },
+  flags: {
+    topic: { type: anyText, help: 'Write to this topic. Default: the one that the snapshot was made of.' },
+    acceptGaps: { help: 'Write even if some records of the topic cannot be read. That may overwrite newer values.' },
+  },
   notes: [
     'For a topic that was deleted or has lost records. Creates the topic if it does not exist.',
     'A key stays as it is if the topic has a record of it, or a deletion, that is as new as the value in the snapshot.',
@@ -65,8 +68,8 @@ export const snapshotLoadCommand = kafkaCommand({
       };
       const onGap = ({ code, problem, advice }: ReadGap): void => {
         // The load cannot overwrite a record that Kafka has deleted. The other gaps may hide newer values.
-        if (code === 'lost' || code === 'tombstones') note(`bitacora: warning: ${problem}`);
-        else throw new FatalError(`nothing was written, because ${problem}. ${advice}`);
+        if (flags.acceptGaps || code === 'lost' || code === 'tombstones') note(`bitacora: warning: ${problem}`);
+        else throw new FatalError(`nothing was written, because ${problem}. ${advice}. Or add --accept-gaps`);
       };
       const request = { topics: [topic], start: { kind: 'beginning' }, stopsAtEnd: true, onGap, note } as const;
       await readTopics(connection, request, compare, signal);

@@ -115,6 +115,15 @@ describe(`bitacora export and import on ${kafkaName}`, function () {
     expect(await contents(target)).to.deep.equal(await contents(source));
   });
 
+  it('remember that gaps were accepted', async () => {
+    await produceRaw(kafka, source, numbered(0, 1));
+    for (const flags of [[], ['--accept-gaps']]) {
+      await outputOf(kafka, ['export', '--topic', source, file, ...flags]);
+      const { code, stderr } = await importTo(target, '--append', file);
+      expect([code, stderr.includes('made with --accept-gaps')]).to.deep.equal([0, flags.length > 0]);
+    }
+  });
+
   for (const flags of [[], ['--accept-gaps']]) {
     const goesOn = flags.length > 0;
     it(`${goesOn ? 'warn with --accept-gaps' : 'fail'} if Kafka deletes records before they are exported`, async () => {
