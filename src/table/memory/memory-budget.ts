@@ -194,6 +194,12 @@ export class MemoryBudget {
     return this.#sizes.bytes <= this.bytesMax * roomyShare ? this.#sizes.bytes : this.usedBytes;
   }
 
+  /** Whether the served tables take so much that tombstones have to give way. */
+  get isShort(): boolean {
+    const roomyBytes = this.bytesMax * roomyShare;
+    return this.#estimateUsedBytes() > roomyBytes && bytesOf(this.#servedStores) > roomyBytes;
+  }
+
   #isRoomy(grown: Counted): boolean {
     this.#sizes.measure(grown);
     return this.#estimateUsedBytes() <= this.bytesMax * roomyShare;

@@ -48,26 +48,39 @@ export class SizeLimit {
     this.bytesMax = parts.sizeMax;
   }
 
-  /** The size of the table. It leaves out the overhead of tombstones that the memory budget can drop. */
+  /** The size of the table. Overhead counts only if memory is short, and never for tombstones that can be dropped. */
   get usedBytes(): number {
     const { store, memory } = this.#parts;
     const tombstones = memory?.tombstones.get(store);
-    return this.#sizeWithout(tombstones !== undefined && tombstones.whyKept === undefined ? tombstones.bytes : 0);
+    const bytes = this.#sizeWithout(
+      tombstones !== undefined && tombstones.whyKept === undefined ? tombstones.bytes : 0,
+    );
+    const contentBytes = this.#contentBytes;
+    return bytes > contentBytes && this.#countsOverhead ? bytes : contentBytes;
   }
 
-  /**
-   * Estimates the size of the keys and values. The store's further memory, as for tombstones and content types, is
-   * overhead, which counts as far as it exceeds `bytesMax`. See docs/adr/0060-one-users-share.md.
-   */
-  #sizeWithout(droppableBytes: number): number {
-    const { size, memory } = this.#parts.store;
-    const { keyBytes, valueBytes, values, tombstones } = size;
+  /** Without a budget, nothing else would limit the overhead. */
+  get #countsOverhead(): boolean {
+    return this.#parts.memory?.isShort ?? true;
+  }
+
+  /** Estimates the size of the keys and values. */
+  get #contentBytes(): number {
+    const { keyBytes, valueBytes, values, tombstones } = this.#parts.store.size;
     const freeBytes =
       tombstones &&
       Math.floor(tombstones * Math.min(this.hasInserts ? shortKeyBytes : 0, keyBytes / (values + tombstones)));
-    const memoryBytes = Math.floor(memory.liveBytes + (values + tombstones) * slotBytes - droppableBytes);
-    const contentBytes = keyBytes - freeBytes + valueBytes + values * rowOverheadBytes;
-    return Math.max(contentBytes, memoryBytes - (this.bytesMax ?? memoryBytes));
+    return keyBytes - freeBytes + valueBytes + values * rowOverheadBytes;
+  }
+
+  /**
+   * Returns the size with overhead, which is the store's further memory, as for tombstones and content types. Overhead
+   * counts as far as it exceeds `bytesMax`. See docs/adr/0060-one-users-share.md.
+   */
+  #sizeWithout(droppableBytes: number): number {
+    const { size, memory } = this.#parts.store;
+    const memoryBytes = Math.floor(memory.liveBytes + (size.values + size.tombstones) * slotBytes - droppableBytes);
+    return Math.max(this.#contentBytes, memoryBytes - (this.bytesMax ?? memoryBytes));
   }
 
   /** The table is full if it has no room for the smallest row, or still none for the latest refused write. */
@@ -85,8 +98,13 @@ export class SizeLimit {
   bytesOf(key: Buffer): number {
     const { store } = this.#parts;
     const stored = store.view(key, () => 0);
-    if (stored !== undefined) return rowBytesOf(key, stored.valueBytes, stored.copy(false).contentType);
+    if (stored !== undefined) return this.rowBytesOf(key, stored.valueBytes, stored.copy(false).contentType);
     return store.look(key, 0) === undefined ? 0 : key.length;
+  }
+
+  rowBytesOf(key: Buffer, valueBytes: number, contentType = ''): number {
+    const typeBytes = contentType.length - shortTypeBytes;
+    return key.length + valueBytes + rowOverheadBytes + (typeBytes > 0 && this.#countsOverhead ? typeBytes : 0);
   }
 
   /** Returns the current spelling of the row that a short key names, or undefined if that row has no value. */
@@ -163,7 +181,7 @@ export class Claim {
     for (const { key, value, contentType, restoredAsOfMs } of writes) {
       const name = key.toString('latin1');
       const before = after.get(name) ?? this.#rowBytes.get(name) ?? limit.bytesOf(key);
-      const bytes = value === null ? key.length : rowBytesOf(key, value.length, contentType);
+      const bytes = value === null ? key.length : limit.rowBytesOf(key, value.length, contentType);
       after.set(name, bytes);
       // The restore of an overrun is never refused, because it writes a value that another producer had written.
       if (restoredAsOfMs !== undefined) continue;
@@ -189,10 +207,6 @@ export class Claim {
     if (this.#bytes > 0) this.#limit.release(this.#bytes, records);
     this.#bytes = 0;
   }
-}
-
-function rowBytesOf(key: Buffer, valueBytes: number, contentType = ''): number {
-  return key.length + valueBytes + rowOverheadBytes + Math.max(0, contentType.length - shortTypeBytes);
 }
 
 /** The error has neither sizes nor the table's name, because the client may have only a prefix or a view. */
