@@ -1,6 +1,7 @@
 import { connect } from 'node:net';
 import { expect } from 'chai';
 import type { BitacoraError } from '../../src/runtime/errors.ts';
+import { deferred } from '../../src/runtime/promises.ts';
 import { nextTurn } from '../../src/runtime/turns.ts';
 import type { Holding, Part } from '../../src/runtime/working-memory.ts';
 import { HeavyUser } from '../support/clients/heavy-user.ts';
@@ -66,6 +67,74 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
     const outcome = await past.diff(request, listener).catch(({ code }: BitacoraError) => code);
     expect([rows, outcome, bytesOf('log')]).to.deep.equal([1, 'too_many_log_queries', 0]);
   });
+
+  /** Takes the pool of the log, so that the read which `begin` starts needs the turn. Resolves once it has left that. */
+  async function turnAfter(begin: () => Promise<unknown>): Promise<void> {
+    const { allowance } = node.openTables.logLimits!.options;
+    const [pool, next] = [allowance.reserve(), allowance.reserve('bob')];
+    try {
+      await until(() => pool.take(allowance.poolBytes));
+      await begin();
+      await until(() => next.hold(1) === undefined, { what: 'the turn' });
+    } finally {
+      next.release();
+      pool.release();
+    }
+  }
+
+  /** Returns a listener whose client reads nothing before `reading` resolves. */
+  function pausedListener() {
+    const [ending, begun, reading] = [new AbortController(), deferred(), deferred()];
+    const lines: unknown[] = [];
+    const send = (line: unknown): Promise<void> => {
+      lines.push(line);
+      begun.resolve();
+      return reading.promise;
+    };
+    const cancel = (error: BitacoraError): void => ending.abort(error);
+    const { signal } = ending;
+    return { signal, cancel, isAwaited: () => true, onWrites: send, onRow: send, lines, begun, reading };
+  }
+
+  it('passes the turn on while a diff waits for its client, and then sends all rows', async () => {
+    const listener = pausedListener();
+    const past = node.openTables.named(undefined).past(node.openTables.logLimits!);
+    let diff: Promise<unknown> | undefined;
+    await turnAfter(() => {
+      diff = past.diff({ since: { timeMs: 0 }, limit: 100, bars: 1, positionText: String }, listener);
+      return listener.begun.promise;
+    }).finally(listener.reading.resolve);
+    await diff;
+    expect([listener.lines.length, bytesOf('log')]).to.deep.equal([1 + 16, 0]);
+  });
+
+  for (const isFull of [false, true]) {
+    it(`writes an undo whose client does not read, and ${isFull ? 'gives up' : 'keeps'} its report`, async () => {
+      const path = '/rpc?key=undone';
+      const put = async (value: string) => {
+        await node.fetch(path, { method: 'PUT', body: value });
+        const ends = await node.openTables.first.log.ends();
+        return { positions: new Map(ends.map(({ partition, end }) => [partition, end])) };
+      };
+      const range = { since: await put('good'), until: await put('bad') };
+      const request = { ...range, limit: 100, bars: 1, positionText: String, writes: true, deletesAdded: false };
+      const listener = pausedListener();
+      const past = node.openTables.named(undefined).past(node.openTables.logLimits!);
+      let outcome: Promise<unknown> | undefined;
+      await turnAfter(() => {
+        outcome = past.undo(request, listener).then(
+          () => `${listener.lines.length} lines`,
+          ({ detail }: BitacoraError) => detail,
+        );
+        return listener.begun.promise;
+      });
+      expect(await (await node.fetch(path)).text()).to.include('good');
+      if (isFull) await fillAccount();
+      listener.reading.resolve();
+      expect(await outcome).to.include(isFull ? 'has made its writes' : '2 lines');
+      expect(bytesOf('log')).to.equal(0);
+    });
+  }
 
   it('keeps a large batch waiting until there is memory', async () => {
     const taken = [1, 2].map((pools) => {

@@ -12,11 +12,11 @@ import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { local } from '../consistency.ts';
 import { isWithin } from '../keys/row.ts';
-import type { LogClient, LogLimits } from '../log/limits.ts';
+import { type LogClient, type LogLimits, outOfMemory } from '../log/limits.ts';
 import { Changes } from '../past/changes.ts';
 import type { Moment } from '../past/cut.ts';
+import { Outbox, type OutputClient } from '../past/outbox.ts';
 import { Past, type PastParts, type Selection } from '../past/read-past.ts';
-import type { ReadListener } from '../past/reader.ts';
 import type { PastRecord } from '../past/rows.ts';
 import { liveAt } from '../past/states.ts';
 import { contradictionOf, cutJson, type PositionText, summaryOf } from '../past/summary.ts';
@@ -47,11 +47,13 @@ export interface UndoRequest extends DiffRequest {
 
 export type ChangedRow = Pick<Step, 'change'> & Partial<Step>;
 
-export interface PastListener extends ReadListener, LogClient {
+export interface PastListener extends OutputClient, LogClient {
   /** Is called once, before the whole log is read. */
   onWrites(writes: WritesOverTime): Promise<void>;
   onRow(row: ChangedRow): Promise<void>;
 }
+
+type RunParts = PastParts & { readonly outbox: Outbox };
 
 export interface PastValue {
   readonly record: PastRecord;
@@ -109,13 +111,16 @@ export class PastApi extends ApiGroup {
 
   diff(request: DiffRequest, listener: PastListener): Promise<DiffSummary> {
     const changes = new Changes(this.table.format, this.#filterOf(request.where));
-    const list = listing(request, listener);
+    const isListed = listing(request);
     return this.#run(listener, async (parts) => {
       const { past, states } = await this.#trace(parts, request, listener);
-      for await (const change of changes.of(past, states)) {
-        listener.signal.throwIfAborted();
-        await list(change.kind, { change });
-      }
+      parts.outbox.post(async () => {
+        for await (const change of changes.of(past, states)) {
+          listener.signal.throwIfAborted();
+          if (isListed(change.kind)) await listener.onRow({ change });
+        }
+      });
+      await parts.outbox.finish();
       return summaryOf(past, states.before, changes, request.positionText);
     });
   }
@@ -137,25 +142,38 @@ export class PastApi extends ApiGroup {
     }
     const changes = new Changes(table.format, this.#filterOf(request.where, 'An undo'));
     const actions = Object.fromEntries(undoActions.map((action) => [action, 0])) as Record<UndoAction, number>;
-    const list = listing(request, listener);
-    const report = (step: Step): Promise<void> | undefined => {
+    const isListed = listing(request);
+    /** Counts a step, and returns whether the client gets its row. */
+    const count = (step: Step): boolean => {
       actions[step.action] += 1;
-      return list(`${step.action} ${step.change.kind}`, step);
+      return isListed(`${step.action} ${step.change.kind}`);
     };
-    // An undo that writes does not give way, because it would be left half done.
-    return this.#run(writes ? { ...listener, cancel: undefined } : listener, async (parts) => {
+    return this.#run({ ...listener, writes }, async (parts) => {
+      const { outbox } = parts;
       const { past, states } = await this.#trace(parts, request, listener);
       checkPlannable(past, request);
       const undo = new Undo(rights, past, deletesAdded);
-      const steps: Step[] = [];
       const hadOwners = table.hasOwners;
-      for await (const change of changes.of(past, states)) {
-        listener.signal.throwIfAborted();
-        const step = undo.stepFor(change);
-        if (writes && (step.action === 'restore' || step.action === 'delete')) steps.push(withoutFields(step));
-        else await report(step);
-      }
-      for await (const step of undo.write(steps, listener.signal)) await report(step);
+      const eachStep = async (take: (step: Step) => unknown): Promise<void> => {
+        for await (const change of changes.of(past, states)) {
+          listener.signal.throwIfAborted();
+          await take(undo.stepFor(change));
+        }
+      };
+      if (writes) {
+        const steps: Step[] = [];
+        await eachStep((whole) => {
+          const step = withoutFields(whole);
+          if (step.action === 'restore' || step.action === 'delete') steps.push(step);
+          else if (count(step)) {
+            outbox.post(async () => listener.onRow({ ...step, change: await changes.withFields(step.change) }));
+          }
+        });
+        for await (const step of undo.write(steps, listener.signal)) {
+          if (count(step)) outbox.post(() => listener.onRow(step));
+        }
+      } else outbox.post(() => eachStep((step) => count(step) && listener.onRow(step)));
+      await outbox.finish();
       const writeCount = actions.restore + actions.delete;
       const { written } = undo;
       const range = {
@@ -184,14 +202,19 @@ export class PastApi extends ApiGroup {
     return queryAt(typedQuery(query, format.value.types), clock.nowMs()).filter;
   }
 
-  async #trace(parts: PastParts, request: DiffRequest, listener: PastListener) {
+  async #trace(parts: RunParts, request: DiffRequest, listener: PastListener) {
     const past = await Past.open(parts, request);
     const histogram = await past.select();
-    await listener.onWrites(histogram.result(request.bars, past.since.timeMs !== undefined && past.since.timeMs > 0));
+    const writes = histogram.result(request.bars, past.since.timeMs !== undefined && past.since.timeMs > 0);
+    parts.outbox.post(() => listener.onWrites(writes));
     return { past, states: await past.trace() };
   }
 
-  #run<T>(listener: ReadListener & LogClient, work: (parts: PastParts) => Promise<T>): Promise<T> {
+  #run<T>(
+    listener: OutputClient & LogClient & { writes?: boolean },
+    work: (parts: RunParts) => Promise<T>,
+  ): Promise<T> {
+    const { cancel, writes } = listener;
     const { rights, table } = this;
     const limits = this.#limits;
     const { checkRights = () => {} } = rights.log;
@@ -199,34 +222,44 @@ export class PastApi extends ApiGroup {
     const run = async (memory: PastParts['memory']): Promise<T> => {
       const ended = new AbortController();
       const signal = AbortSignal.any([listener.signal, ended.signal]);
+      const giveWay = (): void => cancel?.(writes ? reportLost() : outOfMemory());
+      const outbox = new Outbox(listener, limits.options.clock, () => memory.stepAside(giveWay));
+      const onProgress = outbox.postProgress;
       try {
-        return await work({ table, limits, memory, view, checkRights, listener: { ...listener, signal } });
+        return await work({ table, limits, memory, view, checkRights, outbox, listener: { signal, onProgress } });
+      } catch (error) {
+        // The client gets the error after the earlier output, which may list written rows.
+        await outbox.finish().catch(() => {});
+        throw error;
       } finally {
         // A piece that was to be fetched ahead may still wait for its turn.
         ended.abort();
       }
     };
-    const { cancel, isAwaited } = listener;
-    return this.running(() => limits.run({ user: rights.user, cancel, isAwaited }, run));
+    // An undo does not give way while it writes, because it would be left half done.
+    return this.running(() => limits.run({ user: rights.user, cancel: writes ? undefined : cancel }, run));
   }
 }
 
-/** Returns a function that passes on the first rows of each sort. */
-function listing(
-  { limit }: DiffRequest,
-  listener: PastListener,
-): (sort: string, row: ChangedRow) => Promise<void> | undefined {
+function reportLost(): BitacoraError {
+  const detail =
+    "The undo has made its writes, but its report was read slowly while the node's working memory was full. Run the undo again to see whether rows are left.";
+  return new BitacoraError('too_many_log_queries', detail);
+}
+
+/** Returns a function that is true for the first rows of each sort. */
+function listing({ limit }: DiffRequest): (sort: string) => boolean {
   const counts = new Map<string, number>();
-  return (sort, row) => {
+  return (sort) => {
     const count = counts.get(sort) ?? 0;
     counts.set(sort, count + 1);
-    return count < limit ? listener.onRow(row) : undefined;
+    return count < limit;
   };
 }
 
 /** The memory of the rows does not include their changed fields, so a step that waits gives them up. */
-function withoutFields({ change, action }: Step): Step {
-  return { change: { ...change, fields: [] }, action };
+function withoutFields(step: Step): Step {
+  return { ...step, change: { ...step.change, fields: [] } };
 }
 
 function checkPlannable({ since, until, earlierRecords }: Past, { ifRecords, positionText }: UndoRequest): void {

@@ -22,12 +22,8 @@ export interface LogClient {
   readonly user?: User;
   /** Ends the read with this error, even while it waits for its client. Without it, the read never gives way. */
   readonly cancel?: ((error: BitacoraError) => void) | undefined;
-  /** Whether the read is waiting for its client to take output. */
-  readonly isAwaited?: (() => boolean) | undefined;
 }
 
-/** A client may keep other users from the turn for this long in all. */
-const delayMsMax = 60_000;
 const queriesMax = 4;
 /** A user who runs no query yet may start one up to this number, so that one user cannot take all places. */
 const firstQueriesMax = 2 * queriesMax;
@@ -62,34 +58,17 @@ export class LogLimits {
       throw new BitacoraError('too_many_log_queries', detail);
     }
     const memory = this.options.allowance.reserve(user, { giveWay: cancel && (() => cancel(outOfMemory())) });
-    const stopWatching = watchDelay(client, memory, this.options.clock);
     users.push(user);
     try {
       return await work(memory);
     } finally {
-      stopWatching();
       memory.release();
       users.splice(users.indexOf(user), 1);
     }
   }
 }
 
-/** Ends a read whose slow client keeps other users waiting for too long. Returns a function that stops watching. */
-function watchDelay({ cancel, isAwaited }: LogClient, memory: Reservation, clock: Clock): () => void {
-  if (cancel === undefined || isAwaited === undefined) return () => {};
-  const detail =
-    'The response was read slowly while other users waited for its memory. Read it faster, or ask for fewer rows.';
-  let delayMs = 0;
-  const look = (): void => {
-    if (isAwaited() && memory.delaysOthers()) delayMs += lookEveryMs;
-    if (delayMs < delayMsMax) stop = clock.after(lookEveryMs, look);
-    else cancel(new BitacoraError('too_many_log_queries', detail));
-  };
-  let stop = clock.after(lookEveryMs, look);
-  return () => stop();
-}
-
-function outOfMemory(): BitacoraError {
+export function outOfMemory(): BitacoraError {
   const detail =
     "The node's working memory is full, and this request held much of it. Try again later, or ask for fewer rows or groups.";
   return new BitacoraError('too_many_log_queries', detail);

@@ -3,7 +3,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import { queryPoolBytes, workingBytes } from '../../runtime/memory-limits.ts';
 import { deferred } from '../../runtime/promises.ts';
-import { type Part, type User, userShare, WorkingMemory } from '../../runtime/working-memory.ts';
+import { type Holding, type Part, type User, userShare, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { Deadline } from '../consistency.ts';
 
 /** A query that uses at most this much memory never has to wait for memory. */
@@ -18,8 +18,8 @@ export interface Reservation {
   take(bytes: number): boolean;
   /** Reports that the request holds this many bytes. If it gets a promise, it must wait for that before it goes on. */
   hold(bytes: number): Promise<void> | undefined;
-  /** Whether the request has the turn, and another user waits for it. */
-  delaysOthers(): boolean;
+  /** Leaves the pool and the turn for good. The bytes stay in the account, which calls `giveWay` if it needs them. */
+  stepAside(giveWay: () => void): void;
   release(): void;
 }
 
@@ -145,8 +145,17 @@ export class Allowance {
       count(pooledBytes);
       return claim.given;
     };
-    const delaysOthers = (): boolean => claim === this.#turn && this.#waiting.some((each) => each.user !== user);
-    return { take, hold, delaysOthers, release: () => void take(0) };
+    let aside: Holding | undefined;
+    const stepAside = (giveWay: () => void): void => {
+      aside = this.account.open(this.#part, { user: () => user, giveWay, mayExceedAlone: true });
+      aside.resize(Math.max(holding.bytes, inTurn.bytes));
+      take(0);
+    };
+    const release = (): void => {
+      aside?.release();
+      take(0);
+    };
+    return { take, hold, stepAside, release };
   }
 
   #roomFor(user: User): number {

@@ -82,6 +82,12 @@ export class Changes {
     }
   }
 
+  /** Returns a change whose `fields` were dropped, with its fields again. */
+  async withFields(change: RowChange): Promise<RowChange> {
+    const { before, after } = change;
+    return { ...change, fields: (before && after && (await this.#fieldsOf(before, after))) ?? [] };
+  }
+
   async #matches(record: PastRecord | undefined): Promise<boolean> {
     const filter = this.#filter;
     if (filter === undefined) return true;
