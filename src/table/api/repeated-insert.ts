@@ -1,34 +1,52 @@
-import { DocumentReader } from '../../formats/documents/documents.ts';
+import { awaitSchema, DocumentReader } from '../../formats/documents/documents.ts';
 import { Path } from '../../formats/documents/path.ts';
 import type { Bytes } from '../../formats/format.ts';
 import { membersOf } from '../../formats/json/text.ts';
 import { Filter } from '../../query/filter.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { local, timed } from '../consistency.ts';
+import type { Row } from '../keys/row.ts';
+import type { Version } from '../protocol/operation.ts';
+import type { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 
-/** These standard claims describe a person or a login. They name no company, and may change before a retry. */
-const personalClaims = new Set([
-  ...['name', 'given_name', 'middle_name', 'family_name', 'nickname', 'preferred_username', 'picture'],
-  ...['email', 'email_verified', 'phone_number', 'locale', 'zoneinfo', 'updated_at'],
-  ...['iat', 'nbf', 'exp', 'jti', 'sid', 'auth_time', 'acr'],
-]);
+/** A search in the log holds about this much memory. */
+const searchBytes = 6 * 1024 * 1024;
 
-/** An insert whose key has a row already. The table must have the schemas of both values. */
+/** An insert whose key has a record already. The table must have the schema of the unwritten value. */
 interface Repetition {
-  readonly key: Buffer;
+  readonly row: Row;
+  /** The key's last record, as its owner knows it. */
+  readonly last: Version;
   /** The row that the insert would have written, as JSON and as bytes. */
   readonly json: string;
   readonly unwritten: Bytes;
-  readonly found: Bytes;
 }
 
 /**
- * Throws `idempotency_key_reused` if the key's row belongs to other claims than the insert's row would. A row that has
- * left the view for another reason, such as its status, still makes the insert a retry.
+ * Rejects with `idempotency_key_reused` unless the key's row belongs, or last belonged, to the insert's claims. A row
+ * that has left the view for another reason, such as its status, still makes the insert a retry. `tables` are all
+ * tables of the node.
  */
-export function checkRepetition(table: Table, view: View, { key, json, unwritten, found }: Repetition): void {
+export async function checkRepetition(rights: Rights, tables: readonly Table[], repetition: Repetition): Promise<void> {
+  const { table, readable: view } = rights;
   const { format } = table;
+  const { json, unwritten } = repetition;
+  const { key } = repetition.row;
+  // The key follows from `sub`, so the first insert had the same one, whoever has the row now.
+  const mayDiffer = (field: string): boolean => claimSetIn(view, field) !== 'sub';
+  const claimed = view.claimedFields.filter(mayDiffer);
+  const owning = owningFields(table, view, tables).filter(mayDiffer);
+  if (claimed.length + owning.length === 0) return;
+  const found = table.view(key)?.copy() ?? (await valueInLog(rights, repetition));
+  if (found === undefined) {
+    throw new BitacoraError(
+      'idempotency_key_reused',
+      'You have used this Idempotency-Key for a row that is gone, and the node cannot tell whose that row was. This request has written nothing. If it is a retry, the first insert has succeeded. For a new row, send a new key.',
+    );
+  }
+  await awaitSchema(format.value, found);
   const differs = (path: Path): boolean => {
     const filter = Filter.equal([path], [path.parts.reduce(memberOf, json)]).typed(format.value.types);
     const matches = (value: Bytes): boolean => {
@@ -37,9 +55,7 @@ export function checkRepetition(table: Table, view: View, { key, json, unwritten
     };
     return matches(unwritten) && !matches(found);
   };
-  const excluding = view.hasValue(format, key, found) === true ? [] : view.claimedFields;
-  // The key follows from `sub`, so the first insert had the same one, whoever has the row now.
-  const fields = [...excluding, ...owningFields(table, view)].filter((field) => claimSetIn(view, field) !== 'sub');
+  const fields = view.hasValue(format, key, found) === true ? owning : [...claimed, ...owning];
   if (!fields.map(Path.of).some(differs)) return;
   throw new BitacoraError(
     'idempotency_key_reused',
@@ -47,17 +63,35 @@ export function checkRepetition(table: Table, view: View, { key, json, unwritten
   );
 }
 
+/** Returns the last value of a row that is deleted, or that this node has not read yet. */
+async function valueInLog({ table, user }: Rights, { row, last }: Repetition): Promise<Bytes | undefined> {
+  const { log: allowance } = table.working;
+  const bytes = Math.min(searchBytes, allowance.poolBytes / 4);
+  const { record } = await allowance.run(
+    timed(local, table).deadline,
+    async (fits) => (fits(bytes) ? { record: await table.history.lastValue(row, last) } : undefined),
+    user,
+  );
+  return record && { latin1: record.value!.toString('latin1'), contentType: record.contentType };
+}
+
 /**
  * Lists the fields by which an insert gives its row to a company for good. A user in several companies may see the rows
- * of all in one view. A personal claim counts only if a view tests its field.
+ * of all in one view. A claim that is merely copied, such as a display name, may change before a retry. So a claim
+ * counts only if a view of any table compares it, or a view of this table compares its field with some claim.
  */
-function owningFields(table: Table, view: View): string[] {
+function owningFields(table: Table, view: View, tables: readonly Table[]): string[] {
   const { rules, where } = view.declaration!;
   const { insert, update } = rules;
-  const isTested = (field: string): boolean => [...table.views.values()].some(({ claimed }) => claimed.includes(field));
+  const filtersOf = ({ views }: Table) => [...views.values()].flatMap(({ filters }) => filters);
+  const decides = (field: string): boolean => {
+    const claim = claimSetIn(view, field)!;
+    if ([...table.views.values()].some(({ claimed }) => claimed.includes(field))) return true;
+    return tables.flatMap(filtersOf).some(({ claims }) => claims.has(claim));
+  };
   const given = [
     ...insert!.fields.filter((field) => where.pinned.includes(field)),
-    ...insert!.claimsSet.filter((field) => isTested(field) || !personalClaims.has(claimSetIn(view, field)!)),
+    ...insert!.claimsSet.filter(decides),
   ];
   return given.filter((field) => !update?.fields.includes(field) && !update?.set.has(field));
 }

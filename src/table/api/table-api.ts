@@ -154,7 +154,7 @@ export class TableApi {
   }
 
   get viewWrites(): ViewWriteApi {
-    return new ViewWriteApi(this.#rights);
+    return new ViewWriteApi(this.#rights, this.#others);
   }
 
   get peers(): PeerApi {

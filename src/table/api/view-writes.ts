@@ -8,7 +8,7 @@ import { overlap, type WriteKind, type WriteRule, writeLimits } from '../../quer
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { linearizable, local, sessionAfter } from '../consistency.ts';
 import type { RowChange } from '../keys/keys.ts';
-import type { Key } from '../keys/row.ts';
+import type { Key, Row } from '../keys/row.ts';
 import type { Condition, Operation } from '../protocol/operation.ts';
 import { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
@@ -59,7 +59,7 @@ export class ViewWriteApi extends ApiGroup {
     const stored = { latin1: value.toString('latin1'), contentType };
     checkSchema({ key: key.text, value }, { writable: [] }, format);
     await awaitSchema(format.value, stored);
-    const bytes = await this.#newKeyOf(key.text);
+    const { key: bytes } = await this.#newRowOf(key.text);
     const size = { rows: 1, bytes: new RowJudge(format, terms).checkAfter(bytes, stored) };
     const room = await ViewSize.of(table, rights.readable).take(size, rights.user);
     const args = { value, contentType, headers, hasRoom: room.refusal === undefined };
@@ -70,13 +70,8 @@ export class ViewWriteApi extends ApiGroup {
     if (records.length > 0) return { ...writtenOf(records[0]!, executed), isRepeated: false };
     if (typeof result !== 'object') throw room.refusal;
     const reached = await errorAsAnswer(async () => table.reads.reach(sessionAfter([result])));
-    const found = table.view(await this.#newKeyOf(key.text))?.copy();
-    // Only the key's row shows whether this is a retry.
-    if (found === undefined && reached instanceof Error) throw reached;
-    if (found !== undefined) {
-      await awaitSchema(format.value, found);
-      checkRepetition(table, rights.readable, { key: bytes, json: text.toString(), unwritten: stored, found });
-    }
+    const repetition = { row: await this.#newRowOf(key.text), last: result, json: text.toString(), unwritten: stored };
+    await checkRepetition(rights, this.others?.all ?? [table], repetition);
     return { ...result, key: bytes, applied: !(reached instanceof Error), isRepeated: true };
   }
 
@@ -156,11 +151,11 @@ export class ViewWriteApi extends ApiGroup {
     return Buffer.from(hash.digest('hex').replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*/, '$1-$2-8$3-8$4-$5'));
   }
 
-  async #newKeyOf(uuid: Buffer): Promise<Buffer> {
+  async #newRowOf(uuid: Buffer): Promise<Row> {
     // The key format `json` takes a text only in quotes.
     for (const text of [uuid, Buffer.from(`"${uuid}"`)]) {
       const rows = await errorAsAnswer(() => this.table.keys.rowsToWrite([{ key: { text }, effect: 'put' }], View.all));
-      if (!hasCode(rows, 'parameter_invalid')) return orThrow(rows)[0]!.key;
+      if (!hasCode(rows, 'parameter_invalid')) return orThrow(rows)[0]!;
     }
     throw invalid(`The keys of the table behind "${this.rights.name}" cannot be texts, so the view takes no inserts.`);
   }

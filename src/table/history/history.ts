@@ -1,5 +1,5 @@
 import { contentBytes } from '../../formats/encodings/gzip.ts';
-import type { PartitionEnds } from '../../kafka/log.ts';
+import type { PartitionEnds, RecordSlices } from '../../kafka/log.ts';
 import { workMs } from '../../runtime/clock.ts';
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { bestOf, rankMs } from '../../store/copies.ts';
@@ -9,11 +9,12 @@ import type { Spelled } from '../index/spelled.ts';
 import type { KeyRules } from '../key-limits.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Row } from '../keys/row.ts';
+import type { Version } from '../protocol/operation.ts';
 import { type Authorship, isOwnHeader } from '../protocol/records.ts';
 import type { ReadParts } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { inSlices } from '../slices.ts';
-import type { View } from '../view.ts';
+import { View } from '../view.ts';
 import { bytesOfHeaders, checkWrittenKey } from '../write/write-checks.ts';
 import { asApplied } from './as-applied.ts';
 import { badCursor, type Cursor, formatCursor, parseCursor, searchName } from './cursor.ts';
@@ -93,6 +94,30 @@ export class History {
     }
     this.#searches += 1;
     return this.#page(request, find, view).finally(() => (this.#searches -= 1));
+  }
+
+  /**
+   * Returns the row's latest record with a value, given its `last` record, which this node need not have read. Returns
+   * undefined if Kafka has removed that value, or if it lies too far back.
+   */
+  async lastValue(row: Row, last: Version): Promise<FoundRecord | undefined> {
+    const { log, finder, homes } = this.#parts;
+    const ends = await log.ends();
+    if (last.offset >= (ends[last.partition]?.end ?? 0)) throw notCaughtUp("It cannot read the key's last record yet.");
+    const ofRow = matchesOf(row, finder?.values, View.all);
+    const matches = async (slices: RecordSlices) => (await ofRow(slices)).filter((i) => slices.valueLengths[i]! >= 0);
+    // Another producer may have put its tombstone outside the key's home.
+    for (const partition of new Set([last.partition, homes.of(row.key, ends.length)])) {
+      const { earliest, end } = ends[partition]!;
+      const place = { below: partition === last.partition ? last.offset + 1 : end, latestMs: 0 };
+      const search = new PartitionSearch({ log, matches, recordsMax: 1 }, partition, earliest, place);
+      while (search.offsetsLeft > 0 && search.bytes < searchBytesMax) {
+        await search.readWindow();
+        const record = search.take();
+        if (record !== undefined) return record;
+      }
+    }
+    return undefined;
   }
 
   async #page(request: HistoryRequest, find: () => Promise<Row>, view: View): Promise<HistoryPage> {

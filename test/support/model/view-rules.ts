@@ -7,6 +7,7 @@ type Table = ViewCase['table'];
 export interface ViewWrite extends Request {
   readonly method: string;
   readonly path?: string;
+  readonly token?: string;
   readonly outcome: number | string;
 }
 
@@ -27,9 +28,10 @@ export function rulesFor(table: Table, company: unknown): object {
   if (takesNoWrites(table)) return {};
   const fields = ['status', 'total', 'tags', 'address.city'];
   const rule = { fields, nested: ['status', 'tags'], check: { status: { $ne: 'lost' } } };
+  const shop = { $claim: 'shop' };
   return {
     bytesMax,
-    insert: { ...rule, set: { company, author: { $claim: 'sub' } } },
+    insert: { ...rule, check: { ...rule.check, shop }, set: { company, shop, author: { $claim: 'sub' } } },
     update: { ...rule, where: { total: { $lt: 100 } } },
     delete: { where: { status: 'sent' } },
   };
@@ -90,6 +92,7 @@ export function insertsOf(table: Table): ViewWrite[] {
     insert(oversized, refusal ?? 'view_full'),
     insert(writable, refusal ?? 200),
     insert({ total: 1 }, refusal ?? 'repeated'),
+    { ...insert(writable, refusal ?? 'idempotency_key_reused'), token: 'userElsewhere' },
   ];
 }
 

@@ -218,13 +218,13 @@ class ViewRun {
     let row = { ...first, order: { ...first.order, ...writable } } as ShownRow;
     const { text: key } = row.key;
     const send = async (
-      { method, path = '/rpc', outcome, ...request }: ViewWrite,
+      { method, path = '/rpc', token = 'user', outcome, ...request }: ViewWrite,
       key?: string,
       node = random.pick(nodes),
     ) => {
       const probe = http(method, path, { ...request, query: { table: ownView, key } });
       const holds = ({ status, body }: Response) => (body.code ?? (body.repeated ? 'repeated' : status)) === outcome;
-      return ((await this.#send('user', [expecting(probe, `${outcome}`, holds)], node)) as Response).body;
+      return ((await this.#send(token, [expecting(probe, `${outcome}`, holds)], node)) as Response).body;
     };
     if (takesNoWrites(table)) {
       for (const write of [updatesOf(table)[0]!, removal(200), insertsOf(table)[0]!]) {
@@ -266,12 +266,21 @@ class ViewRun {
     for (const node of nodes) {
       await this.#send('user', [answered(ownView, mayDelete ? others : [row, ...others])], node);
     }
+    let inserted: string | undefined;
     for (const insert of insertsOf(table)) {
       const { key } = await send(insert);
-      const set = { company: conditions[this.#case.condition].inside[0], author: 'user' };
-      for (const rows of insert.outcome === 200 ? expected : []) rows.set(key as string, { ...insert.body, ...set });
+      if (insert.outcome !== 200) continue;
+      inserted = key as string;
+      const set = { company: conditions[this.#case.condition].inside[0], shop: 'north', author: 'user' };
+      for (const rows of expected) rows.set(inserted, { ...insert.body, ...set });
     }
     await check('the deletion and the inserts');
+    if (inserted === undefined) return;
+    await send({ ...updatesOf(table)[0]!, body: { status: 'sent' } }, inserted);
+    await send(removal(200), inserted);
+    for (const rows of expected) rows.delete(inserted);
+    for (const repetition of insertsOf(table).slice(-2)) await send(repetition);
+    await check('the repeated inserts of a deleted row');
   }
 
   /** Changes what the view shows, by one record that counts. */

@@ -123,11 +123,15 @@ const insert: Step = {
     const { key } = await send(world, 'POST', request, 200);
     const again = await send(world, 'POST', { ...request, body: { n: 0 } }, 200);
     const elsewhere = world.cluster.doors(world.random.pick(world.nodes), 'viewerElsewhere');
-    const { text } = await elsewhere.http('POST', '/rpc/insert', request);
-    deepStrictEqual(JSON.parse(text).code, 'idempotency_key_reused', text);
+    const checkElsewhere = async (): Promise<void> => {
+      const { text } = await elsewhere.http('POST', '/rpc/insert', request);
+      deepStrictEqual(JSON.parse(text).code, 'idempotency_key_reused', text);
+    };
+    await checkElsewhere();
     const query = { key, consistency: 'linearizable' };
     const { value } = await world.anyNode().ok<{ value: Value }>('GET', '/rpc', { query });
     await send(world, 'DELETE', { query: { table: 'mine', key } }, 200);
+    await checkElsewhere();
     deepStrictEqual([again.key, again.repeated, value.n, value.color], [key, true, n, ownColor]);
   },
 };

@@ -102,6 +102,7 @@ function loginsOf({ where }: Condition, { prefixes }: KeySpace): Record<string, 
   const unfit = Object.entries(unfitClaims).map(([name, value]) => [name, { claims: claimsWith(() => value), rights }]);
   return {
     user: { claims, rights: [...rights, `write:${ownView}`, 'sql'] },
+    userElsewhere: { claims: { ...claims, sub: 'user', shop: 'south' }, rights },
     part: { claims, rights: [`read:${ownView}/${prefix}`] },
     rival: { claims: other('rival'), rights },
     nobody: { claims: other('{"$ne":null}'), rights },

@@ -365,10 +365,42 @@ describe('writes through a view', () => {
     expect(node.table.rowCount).to.equal(1);
   });
 
-  it('refuse one Idempotency-Key for two companies that no view tests', async () => {
+  /** Sends one Idempotency-Key for each of the companies in turn. */
+  async function insertIn(...companies: string[]): Promise<unknown[]> {
+    const outcomes = [];
+    for (const company of companies) outcomes.push((await insert('1', {}, { company })).outcome);
+    return outcomes;
+  }
+
+  it('count a copied claim only if some view compares it', async () => {
     await start({}, { where: '{"author":{"$claim":"sub"}}' });
-    const add = async (company: string) => (await insert('1', {}, { company })).outcome;
-    expect([await add('a'), await add('b'), await add('a')]).to.deep.equal([200, 'idempotency_key_reused', 200]);
+    expect(await insertIn('a', 'b')).to.deep.equal([200, 200]);
+    const other = new NamedView({ ...notes, name: 'other', where: '{"buyer":{"$claim":"company"}}' });
+    node.table.views = new Map([...node.table.views, ['other', other]]);
+    expect(await insertIn('b', 'a')).to.deep.equal(['idempotency_key_reused', 200]);
+  });
+
+  it('tell by the log whose a deleted row was, and claim no success once it is compacted', async () => {
+    await start({});
+    const { key } = (await insert('1', {})).json;
+    await remove(key);
+    await ask(node, 'DELETE', `/rpc?key=${key}`, { headers: root });
+    expect(await insertIn('b', 'a')).to.deep.equal(['idempotency_key_reused', 200]);
+    node.log.compact(await node.log.highWatermarks(), 0);
+    expect((await insert('1', {}, { company: 'b' })).json.detail).to.include('cannot tell');
+    node.table.views = new Map([['notes', new NamedView({ ...notes, where: '{"author":{"$claim":"sub"}}' })]]);
+    expect([await insertIn('a'), node.table.rowCount]).to.deep.equal([[200], 0]);
+  });
+
+  it('tell a retry from another company at a node that has not read the row', async () => {
+    await start({});
+    await insertIn('a');
+    node.table.view = () => undefined;
+    node.table.reads.reach = async ({ level }) => {
+      if (level !== 'local') throw new BitacoraError('not_caught_up', 'The node lags.');
+    };
+    expect((await insert('1', {})).json).to.include({ repeated: true, applied: false });
+    expect(await insertIn('b')).to.deep.equal(['idempotency_key_reused']);
   });
 
   it('take an insert for a retry after its row was handed to a colleague', async () => {
@@ -413,6 +445,19 @@ describe('writes through a view', () => {
     node.table.sizeLimit.bytesMax = 1_000;
     for (let i = 0; i < 30; i += 1) expect((await remove((await insert(`${i}`, {})).json.key)).outcome).to.equal(200);
     expect((await ask(node, 'DELETE', '/rpc?key=k', { headers: root })).status).to.equal(507);
+  });
+
+  it("go on beside tombstones that must stay, until the node's memory is short", async () => {
+    const memory = new MemoryBudget(2 ** 22);
+    await start({}, {}, {}, memory);
+    const { sizeLimit, store } = node.table;
+    memory.tombstones.delete(store);
+    sizeLimit.bytesMax = 1_000;
+    for (let i = 0; i < 30; i += 1) expect((await remove((await insert(`${i}`, {})).json.key)).outcome).to.equal(200);
+    expect(sizeLimit.usedBytes).to.equal(0);
+    expect((await ask(node, 'DELETE', '/rpc?key=k', { headers: root })).status).to.equal(507);
+    Object.assign(memory, { bytesMax: memory.usedBytes / 0.76 });
+    expect((await put('k', 1)).text).to.include('sizeMax');
   });
 
   it("say nothing of the node's memory when it is full", async () => {
