@@ -15,8 +15,6 @@ const equalsClaim = /^("\$claim"|\{"\$eq":"\$claim"\}|\{"\$in":\["\$claim"(,"\$c
 /** A filter of a view, in which `{"$claim":NAME}` may stand for a constant. */
 export class ClaimFilter {
   readonly hasClaims: boolean;
-  /** The names of the claims that the filter compares fields with. */
-  readonly claims = new Set<string>();
   /** Lists the fields that the filter names. */
   readonly tested: readonly string[];
   /** Lists the fields that the filter compares with a claim. */
@@ -30,11 +28,11 @@ export class ClaimFilter {
 
   /** `view` is the name of the view. Throws `parameter_invalid`. */
   constructor(view: string, json: string) {
-    const example = withClaims(json, (claim, operator) => {
-      this.claims.add(claim);
+    let hasClaims = false;
+    const example = withClaims(json, (_, operator) => {
+      hasClaims = true;
       return takesList(operator) ? `[${exampleClaim}]` : exampleClaim;
     });
-    const hasClaims = this.claims.size > 0;
     const filter = Filter.parse(example).fixedFor('A view');
     if (filter.hasSearch) throw invalid('The filter of a view cannot have $search. Name a field, and use $contains.');
     filter.fields.forEach(checkConstants);

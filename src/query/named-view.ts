@@ -39,8 +39,6 @@ export class NamedView {
   readonly where: ClaimFilter;
   /** Has a rule for each kind of write that the view takes. */
   readonly rules: WriteRules;
-  /** Lists the view's own filter, and those of its rules. */
-  readonly filters: readonly ClaimFilter[];
   readonly hasClaims: boolean;
   /** Lists the fields that the view's own filter names. */
   readonly tested: readonly string[];
@@ -60,7 +58,6 @@ export class NamedView {
     this.claimed = this.where.claimed;
     this.shown = new Projection(settings.fields, { isQueried: true });
     this.rules = rulesOf(this);
-    this.filters = [this.where, ...Object.values(this.rules).flatMap(({ where, check }) => [where, check])];
   }
 
   /**

@@ -11,6 +11,13 @@ import type { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 
+/** These standard claims describe a person or a login. They name no company, and may change before a retry. */
+const personalClaims = new Set([
+  ...['name', 'given_name', 'middle_name', 'family_name', 'nickname', 'preferred_username', 'picture'],
+  ...['email', 'email_verified', 'phone_number', 'locale', 'zoneinfo', 'updated_at'],
+  ...['iat', 'nbf', 'exp', 'jti', 'sid', 'auth_time', 'acr'],
+]);
+
 /** A search in the log holds about this much memory. */
 const searchBytes = 6 * 1024 * 1024;
 
@@ -26,10 +33,9 @@ interface Repetition {
 
 /**
  * Rejects with `idempotency_key_reused` unless the key's row belongs, or last belonged, to the insert's claims. A row
- * that has left the view for another reason, such as its status, still makes the insert a retry. `tables` are all
- * tables of the node.
+ * that has left the view for another reason, such as its status, still makes the insert a retry.
  */
-export async function checkRepetition(rights: Rights, tables: readonly Table[], repetition: Repetition): Promise<void> {
+export async function checkRepetition(rights: Rights, repetition: Repetition): Promise<void> {
   const { table, readable: view } = rights;
   const { format } = table;
   const { json, unwritten } = repetition;
@@ -37,7 +43,7 @@ export async function checkRepetition(rights: Rights, tables: readonly Table[], 
   // The key follows from `sub`, so the first insert had the same one, whoever has the row now.
   const mayDiffer = (field: string): boolean => claimSetIn(view, field) !== 'sub';
   const claimed = view.claimedFields.filter(mayDiffer);
-  const owning = owningFields(table, view, tables).filter(mayDiffer);
+  const owning = owningFields(table, view).filter(mayDiffer);
   if (claimed.length + owning.length === 0) return;
   const found = table.view(key)?.copy() ?? (await valueInLog(rights, repetition));
   if (found === undefined) {
@@ -77,21 +83,15 @@ async function valueInLog({ table, user }: Rights, { row, last }: Repetition): P
 
 /**
  * Lists the fields by which an insert gives its row to a company for good. A user in several companies may see the rows
- * of all in one view. A claim that is merely copied, such as a display name, may change before a retry. So a claim
- * counts only if a view of any table compares it, or a view of this table compares its field with some claim.
+ * of all in one view. A personal claim counts only if a view tests its field.
  */
-function owningFields(table: Table, view: View, tables: readonly Table[]): string[] {
+function owningFields(table: Table, view: View): string[] {
   const { rules, where } = view.declaration!;
   const { insert, update } = rules;
-  const filtersOf = ({ views }: Table) => [...views.values()].flatMap(({ filters }) => filters);
-  const decides = (field: string): boolean => {
-    const claim = claimSetIn(view, field)!;
-    if ([...table.views.values()].some(({ claimed }) => claimed.includes(field))) return true;
-    return tables.flatMap(filtersOf).some(({ claims }) => claims.has(claim));
-  };
+  const isTested = (field: string): boolean => [...table.views.values()].some(({ claimed }) => claimed.includes(field));
   const given = [
     ...insert!.fields.filter((field) => where.pinned.includes(field)),
-    ...insert!.claimsSet.filter(decides),
+    ...insert!.claimsSet.filter((field) => isTested(field) || !personalClaims.has(claimSetIn(view, field)!)),
   ];
   return given.filter((field) => !update?.fields.includes(field) && !update?.set.has(field));
 }

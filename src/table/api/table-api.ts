@@ -154,7 +154,7 @@ export class TableApi {
   }
 
   get viewWrites(): ViewWriteApi {
-    return new ViewWriteApi(this.#rights, this.#others);
+    return new ViewWriteApi(this.#rights);
   }
 
   get peers(): PeerApi {

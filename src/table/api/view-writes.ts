@@ -71,7 +71,7 @@ export class ViewWriteApi extends ApiGroup {
     if (typeof result !== 'object') throw room.refusal;
     const reached = await errorAsAnswer(async () => table.reads.reach(sessionAfter([result])));
     const repetition = { row: await this.#newRowOf(key.text), last: result, json: text.toString(), unwritten: stored };
-    await checkRepetition(rights, this.others?.all ?? [table], repetition);
+    await checkRepetition(rights, repetition);
     return { ...result, key: bytes, applied: !(reached instanceof Error), isRepeated: true };
   }
 

@@ -9,7 +9,6 @@ import { Source } from './source.ts';
 
 /** The other tables of a node. */
 export interface OtherTables {
-  readonly all?: readonly Table[];
   /** Throws `table_unknown`. */
   find(name: string, mayBeTopic?: boolean, client?: Client): Table;
 }

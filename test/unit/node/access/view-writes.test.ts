@@ -372,12 +372,9 @@ describe('writes through a view', () => {
     return outcomes;
   }
 
-  it('count a copied claim only if some view compares it', async () => {
+  it('refuse one Idempotency-Key for two companies that no view tests', async () => {
     await start({}, { where: '{"author":{"$claim":"sub"}}' });
-    expect(await insertIn('a', 'b')).to.deep.equal([200, 200]);
-    const other = new NamedView({ ...notes, name: 'other', where: '{"buyer":{"$claim":"company"}}' });
-    node.table.views = new Map([...node.table.views, ['other', other]]);
-    expect(await insertIn('b', 'a')).to.deep.equal(['idempotency_key_reused', 200]);
+    expect(await insertIn('a', 'b', 'a')).to.deep.equal([200, 'idempotency_key_reused', 200]);
   });
 
   it('tell by the log whose a deleted row was, and claim no success once it is compacted', async () => {
@@ -388,8 +385,7 @@ describe('writes through a view', () => {
     expect(await insertIn('b', 'a')).to.deep.equal(['idempotency_key_reused', 200]);
     node.log.compact(await node.log.highWatermarks(), 0);
     expect((await insert('1', {}, { company: 'b' })).json.detail).to.include('cannot tell');
-    node.table.views = new Map([['notes', new NamedView({ ...notes, where: '{"author":{"$claim":"sub"}}' })]]);
-    expect([await insertIn('a'), node.table.rowCount]).to.deep.equal([[200], 0]);
+    expect(node.table.rowCount).to.equal(0);
   });
 
   it('tell a retry from another company at a node that has not read the row', async () => {
