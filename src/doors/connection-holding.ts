@@ -1,16 +1,17 @@
 import type { Logger } from '../runtime/logger.ts';
-import type { Holder, Holding, User, WorkingMemory } from '../runtime/working-memory.ts';
+import type { Activity, Holder, Holding, User, WorkingMemory } from '../runtime/working-memory.ts';
 
 interface HeldConnection extends Pick<Holder, 'isWriting'> {
   readonly port: 'HTTP' | 'Avro' | 'Redis' | 'SQL';
   user(): User;
   address(): string | undefined;
+  activity(): Activity;
   close(): void;
 }
 
 /** Returns the holding for a connection's requests and unsent responses. The connection gives way by closing. */
 export function connectionHolding(account: WorkingMemory, logger: Logger, connection: HeldConnection): Holding {
-  const { port, user, address, close, isWriting } = connection;
+  const { port, user, address, activity, close, isWriting } = connection;
   const giveWay = (): void => {
     logger.warn(
       { name: user(), client: address() },
@@ -19,5 +20,5 @@ export function connectionHolding(account: WorkingMemory, logger: Logger, connec
     );
     close();
   };
-  return account.open('connections', { user, giveWay, isWriting, mayExceedAlone: true });
+  return account.open('connections', { user, activity, giveWay, isWriting, mayExceedAlone: true });
 }

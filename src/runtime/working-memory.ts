@@ -17,12 +17,34 @@ const yieldingShareMin = 1 / 4;
 const cachesShareMin = 1 / 8;
 /** A share of the account that is of no consequence. */
 const smallShare = 1 / 32;
-/** A holding counts more the longer it has lasted, within these bounds. So a stalled client goes before a fast one. */
+/** A holding counts more the longer it has lasted, within these bounds. */
 const ageMsMin = 500;
 const ageMsMax = 10_000;
+/** A client has stalled if it has neither sent nor read for this long. */
+export const stalledMs = 5_000;
+/** A stalled holder with less than this share of the account stays, such as an idle connection with a WATCH. */
+const stalledShareMin = 1 / 1_024;
+/** While the account is full, it looks at its holders this often. */
+const reviewMs = 100;
+/** A late timer counts toward a stall only up to this, because a busy node has not looked at its sockets. */
+const reviewGapMsMax = 500;
+/** Requests that have begun may exceed the limit by this much. Beyond it, they give way although none has stalled. */
+export const overdraftBytes = 512 * 1024 * 1024;
 
 /** The account is busy once requests hold this much, and until they hold half of it. */
 const busyBytes = 24 * 1024 * 1024;
+
+/**
+ * Says what a holder's memory waits for:
+ *
+ * - A number: the client. The number changes whenever the client sends or reads.
+ * - `working`: work of the node that ends even if no further request starts.
+ * - `waiting`: anything else, such as a change in a table, or room in this account.
+ */
+export type Activity = number | 'working' | 'waiting';
+
+/** The steps at which a user can be slowed: before a request starts, and before a large response is made. */
+export type Step = 'request' | 'response';
 
 export interface Holder {
   /** Is called only when memory is short. */
@@ -32,9 +54,11 @@ export interface Holder {
    * holder without this method must be limited in another way, such as by an `Allowance`.
    */
   readonly giveWay?: (() => void) | undefined;
+  /** A holder with this method gives way only if its client has stalled. Otherwise its user is slowed. */
+  readonly activity?: (() => Activity) | undefined;
   /** Whether the holder has a limit of its own, up to which it may exceed an account that nobody else needs. */
   readonly mayExceedAlone?: boolean;
-  /** Whether a write is under way. It would go on without an answer, so all else of its user gives way first. */
+  /** Whether a write has arrived whose answer has not been sent. All else of its user gives way first. */
   readonly isWriting?: (() => boolean) | undefined;
   /** Whether the bytes only show in the gauge, and take no room from others. */
   readonly isExempt?: boolean;
@@ -73,17 +97,37 @@ export class Holding {
   }
 }
 
+/** The states of a holding, in the order in which the account turns to them. A `plain` holder reports no activity. */
+const states = ['stalled', 'moving', 'working', 'waiting', 'plain'] as const;
+type State = (typeof states)[number];
+
+/** The account's notes on a holding that has bytes and can give way. */
+interface Yielding {
+  readonly sinceMs: number;
+  /** The holder's activity at the last review. */
+  activity: Activity | undefined;
+  /** When the activity last changed, by the account's `#watchedMs`. */
+  activeMs: number;
+}
+
 /** The holdings of one user, or all caches. The holding that gives way next is the last. */
 interface Group {
   bytes: number;
-  readonly holdings: Holding[];
+  readonly members: { readonly holding: Holding; readonly state: State }[];
+}
+
+interface Waiter {
+  readonly user: User;
+  readonly step: Step;
+  hasLeft(): boolean;
+  resolve(): void;
 }
 
 /**
  * The account of the memory that a node takes for its clients, beside MEMORY_MAX. A node has one for as long as it
- * runs. Holders report their bytes, and are never refused. If the sum exceeds the limit, caches give way, and then the
- * user who holds most. That happens in a microtask, so no holder is interrupted in the middle of a step. See
- * docs/adr/0061-working-memory.md.
+ * runs. Holders report their bytes, and are never refused. If the sum exceeds the limit, caches give way. Then the user
+ * who holds most loses stalled connections, and waits in `room` until the others have drained. Holders give way in a
+ * microtask, so none is interrupted in the middle of a step. See docs/adr/0061-working-memory.md.
  */
 export class WorkingMemory {
   readonly bytesMax: number;
@@ -92,13 +136,21 @@ export class WorkingMemory {
   readonly #clock: Clock;
   readonly #bytesByPart = zeroForEachPart();
   readonly #reclaimsByPart = zeroForEachPart();
-  /** Maps each holding that has bytes and can give way to the time since which it has had bytes. */
-  readonly #yielding = new Map<Holding, number>();
+  readonly #yielding = new Map<Holding, Yielding>();
+  /** The users who have to wait at each step, as of the last review. */
+  readonly #slowed: Record<Step, Set<User>> = { request: new Set(), response: new Set() };
+  readonly #waiters = new Set<Waiter>();
   #yieldingBytes = 0;
   #firmBytes = 0;
   #requestBytes = 0;
   #isBusy = false;
-  #isReclaimDue = false;
+  /** The time for which the account has been full while the node served its sockets. */
+  #watchedMs = 0;
+  #isWaking = false;
+  #isReviewDue = false;
+  /** A review is due at once if the excess grows beyond this. */
+  #toleratedBytes = 0;
+  #hasTimer = false;
 
   constructor(bytesMax = workingBytes(Number.POSITIVE_INFINITY), clock = systemClock) {
     this.bytesMax = bytesMax;
@@ -114,6 +166,16 @@ export class WorkingMemory {
     return this.#bytesByPart[part];
   }
 
+  get isFull(): boolean {
+    return this.#excessBytes > 0;
+  }
+
+  /** Returns a promise if the user has to wait before this step. It also resolves soon after the client has left. */
+  room(user: User, step: Step, hasLeft: () => boolean): Promise<void> | undefined {
+    if (!this.#isSlowed(user, step)) return undefined;
+    return new Promise((resolve) => this.#waiters.add({ user, step, hasLeft, resolve }));
+  }
+
   register({ gauge, counter }: Metrics): void {
     gauge(
       'bitacora_working_memory_bytes',
@@ -122,6 +184,11 @@ export class WorkingMemory {
       'part',
     );
     gauge('bitacora_working_memory_max_bytes', 'The limit of working memory.', () => this.bytesMax);
+    gauge(
+      'bitacora_working_memory_waiting',
+      'Requests that wait because working memory is full, and their user holds most.',
+      () => this.#waiters.size,
+    );
     counter(
       'bitacora_working_memory_reclaims_total',
       'Connections that were closed, requests that were ended and caches that were emptied to free working memory.',
@@ -142,15 +209,54 @@ export class WorkingMemory {
     else {
       this.#yieldingBytes += moreBytes;
       if (holding.bytes === 0) this.#yielding.delete(holding);
-      else if (holding.bytes === moreBytes) this.#yielding.set(holding, this.#clock.monotonicMs());
+      else if (holding.bytes === moreBytes) {
+        const sinceMs = this.#clock.monotonicMs();
+        this.#yielding.set(holding, { sinceMs, activity: undefined, activeMs: 0 });
+      }
     }
-    if (moreBytes < 0 || this.#isReclaimDue || this.#excessBytes <= 0) return;
-    this.#isReclaimDue = true;
-    queueMicrotask(() => {
-      this.#isReclaimDue = false;
-      if (this.#excessBytes > 0) this.#reclaim();
-    });
+    if (this.#waiters.size > 0 && !this.isFull) void this.#wake();
+    if (moreBytes < 0 || this.#isReviewDue || this.#excessBytes <= this.#toleratedBytes) return;
+    this.#isReviewDue = true;
+    queueMicrotask(this.#review);
   };
+
+  #isSlowed(user: User, step: Step): boolean {
+    return this.isFull && this.#slowed[step].has(user);
+  }
+
+  /** Lets waiters go on in their order. Each gets a microtask to report its bytes before the next is judged. */
+  async #wake(): Promise<void> {
+    if (this.#isWaking) return;
+    this.#isWaking = true;
+    for (const waiter of [...this.#waiters]) {
+      if (this.#isSlowed(waiter.user, waiter.step) && !waiter.hasLeft()) continue;
+      this.#waiters.delete(waiter);
+      waiter.resolve();
+      await Promise.resolve();
+    }
+    this.#isWaking = false;
+  }
+
+  readonly #review = (): void => {
+    this.#isReviewDue = false;
+    this.#slowed.request.clear();
+    this.#slowed.response.clear();
+    if (this.isFull) this.#reclaim();
+    this.#toleratedBytes = this.isFull ? this.#excessBytes + this.bytesMax * smallShare : 0;
+    if (this.isFull || this.#waiters.size > 0) this.#reviewLater();
+    void this.#wake();
+  };
+
+  #reviewLater(): void {
+    if (this.#hasTimer) return;
+    this.#hasTimer = true;
+    const setMs = this.#clock.monotonicMs();
+    this.#clock.after(reviewMs, () => {
+      this.#hasTimer = false;
+      this.#watchedMs += Math.min(this.#clock.monotonicMs() - setMs, reviewGapMsMax);
+      this.#review();
+    });
+  }
 
   #noteRequestBytes(moreBytes: number): void {
     this.#requestBytes += moreBytes;
@@ -159,42 +265,81 @@ export class WorkingMemory {
     this.#isBusy = isBusy;
   }
 
-  /** Frees a little more than the excess, so that the holdings are not sorted again for each further byte. */
+  /**
+   * Frees a little more than the excess, so that the holdings are not sorted again for each further byte. A spared
+   * holding counts as freed, so that nobody else gives way for it.
+   */
   #reclaim(): void {
     const { caches, users } = this.#groups();
-    while (this.#excessBytes > -this.bytesMax * smallShare) {
+    const largest = [...this.#yielding.keys()].reduce((a, b) => (b.bytes > a.bytes ? b : a));
+    let sparedBytes = 0;
+    while (this.#excessBytes - sparedBytes > -this.bytesMax * smallShare) {
       const group =
         caches.bytes > this.bytesMax * cachesShareMin
           ? caches
           : users.reduce((a, b) => (b.bytes > a.bytes ? b : a), caches);
-      const holding = group.holdings.pop();
-      if (holding === undefined || this.#isAlone(holding)) return;
-      if (this.#excessBytes <= 0 && holding.holder.isWriting?.()) return;
-      group.bytes = group.holdings.length === 0 ? 0 : group.bytes - holding.bytes;
+      const next = group.members.pop();
+      if (next === undefined) return;
+      const { holding, state } = next;
+      group.bytes = group.members.length === 0 ? 0 : group.bytes - holding.bytes;
       // An earlier holder may have released this holding too.
       if (holding.bytes === 0) continue;
-      this.#reclaimsByPart[holding.part] += 1;
-      holding.release();
-      holding.holder.giveWay!();
+      const isAlone = group !== caches && this.#isAlone(largest, sparedBytes);
+      if (isAlone && largest.holder.activity === undefined) return;
+      const mayEnd = state === 'stalled' || state === 'plain' || this.#excessBytes > overdraftBytes;
+      const isNeeded = this.#excessBytes > sparedBytes || (sparedBytes === 0 && !holding.holder.isWriting?.());
+      if (!mayEnd || (isAlone && this.#waiters.size === 0)) {
+        sparedBytes += holding.bytes;
+        this.#slow(holding.holder.user?.(), state);
+      } else if (!isNeeded) return;
+      else {
+        this.#reclaimsByPart[holding.part] += 1;
+        holding.release();
+        holding.holder.giveWay!();
+      }
     }
   }
 
-  #isAlone({ holder, bytes }: Holding): boolean {
-    const othersBytes = this.#firmBytes + this.#yieldingBytes - this.#bytesByPart.caches - bytes;
-    return holder.mayExceedAlone === true && othersBytes < this.bytesMax * smallShare;
+  /** Makes a holder's user wait at the steps that the holder itself cannot be waiting for. So nothing deadlocks. */
+  #slow(user: User, state: State): void {
+    const awaitsClient = state === 'moving' || state === 'stalled';
+    if (awaitsClient) this.#slowed.response.add(user);
+    if (awaitsClient || state === 'working') this.#slowed.request.add(user);
+  }
+
+  #isAlone({ holder, bytes }: Holding, sparedBytes: number): boolean {
+    const othersBytes = this.#firmBytes + this.#yieldingBytes - this.#bytesByPart.caches - bytes - sparedBytes;
+    return holder.mayExceedAlone === true && bytes > 0 && othersBytes < this.bytesMax * smallShare;
+  }
+
+  /** Notes the holder's activity, and returns its state. */
+  #observe({ holder, bytes }: Holding, notes: Yielding): State {
+    const activity = holder.activity?.();
+    if (activity !== notes.activity) notes.activeMs = this.#watchedMs;
+    notes.activity = activity;
+    if (typeof activity !== 'number') return activity ?? 'plain';
+    if (this.#watchedMs - notes.activeMs < stalledMs) return 'moving';
+    return bytes < this.bytesMax * stalledShareMin ? 'waiting' : 'stalled';
   }
 
   #groups(): { caches: Group; users: Group[] } {
     const nowMs = this.#clock.monotonicMs();
-    const weightOf = ([{ bytes, holder }, sinceMs]: [Holding, number]): number =>
-      holder.isWriting?.() ? 0 : bytes * Math.min(Math.max(nowMs - sinceMs, ageMsMin), ageMsMax);
-    const emptyGroup = (): Group => ({ bytes: 0, holdings: [] });
+    const isOverdrawn = this.#excessBytes > overdraftBytes;
+    const members = [...this.#yielding].map(([holding, notes]) => {
+      const state = this.#observe(holding, notes);
+      const isWriting = holding.holder.isWriting?.();
+      const rank = isWriting && isOverdrawn ? states.length : states.indexOf(state);
+      const weight = isWriting ? 0 : holding.bytes * Math.min(Math.max(nowMs - notes.sinceMs, ageMsMin), ageMsMax);
+      return { holding, state, rank, weight };
+    });
+    const emptyGroup = (): Group => ({ bytes: 0, members: [] });
     const caches = emptyGroup();
     const users = new Map<User, Group>();
-    for (const [holding] of [...this.#yielding].sort((a, b) => weightOf(a) - weightOf(b))) {
-      const group = holding.part === 'caches' ? caches : getOrAdd(users, holding.holder.user?.(), emptyGroup);
-      group.bytes += holding.bytes;
-      group.holdings.push(holding);
+    for (const member of members.sort((a, b) => b.rank - a.rank || a.weight - b.weight)) {
+      const { part, holder, bytes } = member.holding;
+      const group = part === 'caches' ? caches : getOrAdd(users, holder.user?.(), emptyGroup);
+      group.bytes += bytes;
+      group.members.push(member);
     }
     return { caches, users: [...users.values()] };
   }

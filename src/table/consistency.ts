@@ -8,7 +8,7 @@ export class Deadline {
   readonly timeoutMs: number;
   /** Aborts when the client has left, which ends a running query. */
   readonly signal: AbortSignal | undefined;
-  readonly #endMs: number;
+  #endMs: number;
 
   constructor(clock: Clock, timeoutMs: number, signal?: AbortSignal) {
     this.clock = clock;
@@ -20,6 +20,11 @@ export class Deadline {
   /** The time that is left. It is negative once the deadline has passed. */
   get leftMs(): number {
     return this.#endMs - workMs(this.clock);
+  }
+
+  /** Moves the deadline so that this much time is left. */
+  postpone(leftMs: number): void {
+    this.#endMs = workMs(this.clock) + leftMs;
   }
 }
 

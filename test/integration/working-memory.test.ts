@@ -1,4 +1,5 @@
 import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import type { BitacoraError } from '../../src/runtime/errors.ts';
 import { deferred } from '../../src/runtime/promises.ts';
@@ -9,7 +10,7 @@ import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
-import { until } from '../support/until.ts';
+import { patiently, until } from '../support/until.ts';
 
 describe(`a node whose working memory fills, on ${kafkaName}`, () => {
   const body = JSON.stringify({ text: 'x'.repeat(900_000) });
@@ -68,7 +69,7 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
     expect([rows, outcome, bytesOf('log')]).to.deep.equal([1, 'too_many_log_queries', 0]);
   });
 
-  /** Takes the pool of the log, so that the read which `begin` starts needs the turn. Resolves once it has left that. */
+  /** Takes the log's pool, so that the read which `begin` starts needs the turn. Resolves once it has left that. */
   async function turnAfter(begin: () => Promise<unknown>): Promise<void> {
     const { allowance } = node.openTables.logLimits!.options;
     const [pool, next] = [allowance.reserve(), allowance.reserve('bob')];
@@ -143,13 +144,24 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
       void reservation.hold(pools * pages.poolBytes);
       return reservation;
     });
-    await until(() => bytesOf('connections') === 0);
+    const takenBytes = bytesOf('pages');
     const headers = { 'content-type': 'application/json' };
     const asking = node.fetch('/rpc/batch', { method: 'POST', headers, body: '{"keys":["1"]}' });
-    await until(() => bytesOf('connections') > 0);
+    await until(() => bytesOf('pages') > takenBytes);
     for (const reservation of taken) reservation.release();
     expect((await (await asking).text()).length).to.be.above(body.length);
     await until(() => bytesOf('connections') + bytesOf('pages') === 0);
+  });
+
+  it('slows all ports for a user with unread replies, and answers everything once they are read', async () => {
+    const send = (commands: string) => connect(redisPort, '127.0.0.1').end(commands);
+    const first = send('GET 1\r\n'.repeat(30));
+    await until(() => bytesOf('connections') > 4 * body.length);
+    await fillAccount();
+    const later = [text(send('MGET 1 2\r\n')), node.fetch('/rpc?key=1').then((response) => response.text())];
+    await until(async () => (await node.metric('bitacora_working_memory_waiting')) === 2);
+    const answers = await Promise.all([text(first), ...later]);
+    expect(answers.map(({ length }) => Math.floor(length / body.length))).to.deep.equal([30, 2, 1]);
   });
 
   it('closes a Redis connection that does not read', async () => {
@@ -158,7 +170,7 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
       socket.write('GET 1\r\n'.repeat(30));
       await until(() => bytesOf('connections') > 4 * body.length);
       await fillAccount();
-      await until(async () => (await node.metric('bitacora_redis_connections')) === 0);
+      await until(async () => (await node.metric('bitacora_redis_connections')) === 0, patiently);
       expect(bytesOf('connections')).to.equal(0);
     } finally {
       socket.destroy();

@@ -19,8 +19,13 @@ export class CallMemory {
     if (user !== undefined) addToCount(this.#bytesByUser, user, bytes);
   }
 
-  /** Whether all requests have reached `bytesMax`, or those of this user their share of it. */
+  /**
+   * Whether all requests have reached `bytesMax`, or those of this user their share of it. One large call can exceed a
+   * share by the rest of the pool, so a user without calls may start one in up to twice `bytesMax`.
+   */
   isFullFor(user: User, bytesMax: number): boolean {
-    return this.bytes >= bytesMax || (user !== undefined && (this.#bytesByUser.get(user) ?? 0) >= userShare * bytesMax);
+    if (user === undefined) return this.bytes >= bytesMax;
+    const ownBytes = this.#bytesByUser.get(user) ?? 0;
+    return this.bytes >= (ownBytes === 0 ? 2 : 1) * bytesMax || ownBytes >= userShare * bytesMax;
   }
 }

@@ -12,13 +12,16 @@ import type { Logger } from '../../runtime/logger.ts';
 import { tokenOf } from '../../runtime/logins/logins.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { tracedCall } from '../../runtime/tracing.ts';
-import type { Holding, User, WorkingMemory } from '../../runtime/working-memory.ts';
+import type { Activity, Holding, User, WorkingMemory } from '../../runtime/working-memory.ts';
 import { connectionHolding } from '../connection-holding.ts';
+import { RequestGate } from '../request-gate.ts';
+import { progressOf } from '../socket-progress.ts';
 import { certificateOf } from '../tls.ts';
 import { namedTopic } from '../topic-in-positions.ts';
 import { httpRefusal } from '../wrong-port.ts';
 import type { CallMemory } from './call-memory.ts';
 import type { CallMetrics, CloseReason } from './metrics.ts';
+import { PendingResponses } from './pending-responses.ts';
 import { type Handshakes, LongPoll, type Method, type Methods, StartedCall } from './protocols.ts';
 
 export interface ConnectionLimits {
@@ -75,6 +78,8 @@ const refusingMs = 3_000;
 const overheadBytesPerValue = 512;
 /** The memory that is reserved for a call that keeps a page of changes or entries until it is sent. */
 const pageBytes = 256 * 1024;
+/** The estimated memory of a long poll, beside its request. */
+const longPollBytes = 4 * 1024;
 /**
  * A connection yields to the event loop after this many units of work. A failed call counts as 1 unit, because it costs
  * ten times as much as an ordinary successful call, which is not counted. Scans, queries, watches and large responses
@@ -107,23 +112,26 @@ export class Connection {
   readonly #options: ConnectionOptions;
   readonly #reader: FrameReader;
   readonly #outbox: Outbox;
-  /** The queue of responses that are ready to be sent. Each function sends the response of one finished call. */
-  readonly #pendingResponses: (() => void)[] = [];
+  readonly #pendingResponses = new PendingResponses();
   /** The messages of the client's protocol. They are undefined until the handshake has succeeded. */
   #methods: Methods | undefined;
   /** The last token that the client has sent, or else its certificate. */
   #credentials: Credentials | undefined;
-  /** The user of the last call that was let in. */
+  /** The user of the latest call. */
   #user: User;
   #openCalls = 0;
   #callBytes = 0;
   #waits = 0;
+  #waitBytes = 0;
+  /** Whether a write has begun since the last moment at which all calls but long polls were answered. */
+  #isWriting = false;
   /**
    * Aborts the long polls when the connection closes. It is created at the first long poll, because most connections
    * never have one.
    */
   #waitsEnd: AbortController | undefined;
   readonly #held: Holding;
+  readonly #gate: RequestGate;
   #isPumpDue = false;
   #isTurnDue = false;
   /**
@@ -132,10 +140,11 @@ export class Connection {
    */
   #isStarting = false;
   /**
-   * The call whose token is being verified. Its bytes count toward the limit on incomplete messages, because the sender
-   * has not logged in yet.
+   * A call that has arrived, and waits until its token is verified or its user has room among the calls in progress.
+   * Its bytes count as those of an incomplete message do.
    */
-  #unverified: [serial: number, handshake: Buffer | undefined, walk: Walk] | undefined;
+  #parked: [serial: number, handshake: Buffer | undefined, walk: Walk] | undefined;
+  #isVerifying = false;
   /**
    * An estimate of the CPU work since this connection last yielded to the event loop. It grows with failed calls, with
    * scans, queries and watches, and with large responses. The connection yields when it reaches `turnWorkMax`.
@@ -168,8 +177,11 @@ export class Connection {
       port: 'Avro',
       user: () => options.access?.userOf(this.#credentials),
       address: () => socket.remoteAddress,
+      activity: () => this.#activity(),
+      isWriting: () => this.#isWriting,
       close: () => this.#destroy('overloaded'),
     });
+    this.#gate = new RequestGate(options, () => this.#pump());
     this.#openedMs = clock.monotonicMs();
     this.#activeMs = this.#openedMs;
     socket.on('data', (chunk: Buffer) => this.#take(chunk));
@@ -265,7 +277,14 @@ export class Connection {
           respond();
           continue;
         }
+        if (this.#parked !== undefined && !this.#isVerifying && !this.#isPoolFull()) {
+          this.#callParked();
+          continue;
+        }
         if (this.#ending !== undefined || this.#isBusy()) break;
+        // A message that has arrived in part goes on, because only its end frees its memory.
+        isBlocked = !this.#reader.isWithinFrame && !this.#gate.admits(this.#credentials);
+        if (isBlocked) break;
         // Compiling a protocol is slow, so all connections together compile only one in each turn of the event loop.
         const isOthersTurn = this.#methods === undefined && this.#options.handshakes.isBusy;
         if (isOthersTurn || this.#work >= turnWorkMax) {
@@ -312,15 +331,21 @@ export class Connection {
   }
 
   #isBusy(): boolean {
-    const { limits, calls } = this.#options;
+    const { limits } = this.#options;
     return (
       this.#isStarting ||
-      this.#unverified !== undefined ||
+      this.#parked !== undefined ||
       this.#openCalls >= limits.callsMax ||
       this.#waits >= limits.waitsMax ||
       this.#callBytes >= limits.callBytesMax ||
-      calls.isFullFor(this.#user, limits.allCallBytesMax)
+      // The user of a new connection is known only from its first message.
+      (this.#methods !== undefined && this.#isPoolFull())
     );
+  }
+
+  #isPoolFull(): boolean {
+    const { limits, calls } = this.#options;
+    return calls.isFullFor(this.#user, limits.allCallBytesMax);
   }
 
   #handleFrame({ serial, body }: Frame): void {
@@ -333,19 +358,27 @@ export class Connection {
       this.#respondFailure(serial, handshake, undefined, asKnown(error));
       return;
     }
-    const verifying = this.#options.access?.verify(this.#credentials);
-    if (verifying === undefined) {
+    const { access } = this.#options;
+    const verifying = access?.verify(this.#credentials);
+    this.#user = access?.userOf(this.#credentials);
+    if (verifying === undefined && !this.#isPoolFull()) {
       this.#call(serial, handshake, walk);
       return;
     }
-    this.#unverified = [serial, handshake, walk];
+    this.#parked = [serial, handshake, walk];
     this.#openCalls += 1;
-    void verifying.then(() => this.#finishCall(undefined, 0, () => this.#callVerified()));
+    this.#isVerifying = verifying !== undefined;
+    void verifying?.then(() => {
+      this.#isVerifying = false;
+      this.#user = access?.userOf(this.#credentials);
+      this.#pumpSoon();
+    });
   }
 
-  #callVerified(): void {
-    const call = this.#unverified!;
-    this.#unverified = undefined;
+  #callParked(): void {
+    const call = this.#parked!;
+    this.#parked = undefined;
+    this.#openCalls -= 1;
     this.#call(...call);
   }
 
@@ -369,6 +402,7 @@ export class Connection {
       const { handler } = method;
       if (handler.isCostly) this.#work += costlyCallWork + body.length / requestBytesPerWorkUnit;
       tables = this.#enter(handler.needs);
+      this.#isWriting ||= handler.needs === 'write';
       const parameters = method.parametersAt(walk) as { readonly table?: string | null };
       if (this.#drainingSinceMs !== undefined) {
         throw new BitacoraError('shutting_down', 'The node is shutting down; send the call to another one.');
@@ -400,11 +434,11 @@ export class Connection {
     this.#callBytes += requestBytes;
     const user = tables.client?.entry.name;
     this.#options.calls.add(user, requestBytes);
-    if (mayWait) value = this.#awaitLongPoll(value, requestBytes, tables);
+    if (mayWait) value = this.#awaitLongPoll(value, requestBytes, body.length + longPollBytes, tables);
     const sent = handshake;
     const known = method;
     (value as Promise<unknown>).then(
-      (result) => this.#finishCall(user, requestBytes, () => this.#respondSuccess(serial, sent, known, result)),
+      (result) => this.#finishCall(user, requestBytes, () => this.#respondSuccess(serial, sent, known, result), result),
       (error: unknown) =>
         this.#finishCall(user, requestBytes, () => this.#respondFailure(serial, sent, known, error, topic)),
     );
@@ -430,9 +464,7 @@ export class Connection {
     // the request limit of a user. Clients send their handshake with a ping, so refusing a ping could fail the whole
     // connection.
     const isFree = need === 'login';
-    const entered = access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
-    this.#user = entered.client?.entry.name;
-    return entered;
+    return access.enter({ credentials: this.#credentials, need, address: socket.remoteAddress, isFree });
   }
 
   /**
@@ -454,7 +486,12 @@ export class Connection {
    * Awaits the response of a call that may become a long poll. While it waits for a change, the call counts toward
    * `waitsMax` instead of the limits on calls in progress.
    */
-  async #awaitLongPoll(response: Promise<unknown>, requestBytes: number, { client }: ClientTables): Promise<unknown> {
+  async #awaitLongPoll(
+    response: Promise<unknown>,
+    requestBytes: number,
+    waitBytes: number,
+    { client }: ClientTables,
+  ): Promise<unknown> {
     const result = await response;
     if (!(result instanceof LongPoll)) return result;
     if (this.#waitsEnd === undefined) {
@@ -464,6 +501,7 @@ export class Connection {
     if (this.#ending !== undefined || this.#drainingSinceMs !== undefined || this.#isLingering) this.#waitsEnd.abort();
     const count = (calls: 1 | -1): void => {
       this.#waits -= calls;
+      this.#waitBytes -= calls * waitBytes;
       this.#openCalls += calls;
       this.#callBytes += calls * requestBytes;
       this.#options.calls.add(client?.entry.name, calls * requestBytes);
@@ -485,15 +523,16 @@ export class Connection {
     }
   }
 
-  #finishCall(user: User, requestBytes: number, respond: () => void): void {
+  #finishCall(user: User, requestBytes: number, respond: () => void, result?: unknown): void {
     // Return the request's bytes to the memory budget that all connections share. Do it now and not when the response
     // is sent, so that a client that reads slowly does not block other clients.
     this.#options.calls.add(user, -requestBytes);
+    if (this.#isLingering) return;
     this.#pendingResponses.push(() => {
       this.#openCalls -= 1;
       this.#callBytes -= requestBytes;
       respond();
-    });
+    }, result);
     this.#pumpSoon();
   }
 
@@ -591,17 +630,25 @@ export class Connection {
 
   #release(): void {
     this.#isLingering = true;
-    this.#unverified = undefined;
+    this.#parked = undefined;
+    this.#pendingResponses.clear();
     this.#waitsEnd?.abort();
     this.#held.release();
   }
 
-  /** Updates the memory held for messages that have arrived in part, and for unsent responses. */
+  #activity(): Activity {
+    const { socket } = this.#options;
+    const awaitsClient = socket.writableLength > 0 || (this.#reader.isWithinFrame && !socket.isPaused());
+    return awaitsClient ? progressOf(socket) : 'waiting';
+  }
+
+  /** Updates the memory held for messages that have arrived in part, for long polls, and for unsent responses. */
   #accountForMemory(): void {
     const { socket, clock } = this.#options;
     const { isWithinFrame } = this.#reader;
-    const heldBytes = this.#reader.heldBytes + (this.#unverified?.[2].bytes.length ?? 0);
-    this.#held.resize(socket.destroyed ? 0 : heldBytes + socket.writableLength);
+    const heldBytes = this.#reader.heldBytes + (this.#parked?.[2].bytes.length ?? 0) + this.#waitBytes;
+    this.#isWriting &&= this.#openCalls > 0 || socket.writableLength > 0;
+    this.#held.resize(socket.destroyed ? 0 : heldBytes + this.#pendingResponses.measure() + socket.writableLength);
     if (!isWithinFrame) this.#frameBeganMs = undefined;
     else this.#frameBeganMs ??= clock.monotonicMs();
   }

@@ -16,7 +16,7 @@ export function plainAnswers(
 ): Pick<PlainReadsOptions, 'recall' | 'query' | 'count' | 'onUnsent'> {
   /** Returns undefined if node:http must handle the request. */
   const tableOf = (name: string | undefined, credentials: PlainRead['credentials']): TableApi | undefined =>
-    isTracing() ? undefined : (access?.enterQuietly(credentials) ?? tables).named(name, 'login');
+    isTracing() || memory.isFull ? undefined : (access?.enterQuietly(credentials) ?? tables).named(name, 'login');
   return {
     recall({ table: name, key, include, credentials }) {
       const table = tableOf(name, credentials);

@@ -18,7 +18,11 @@ import { checkFraming, checkTarget } from './transport/malformed.ts';
 import type { WebGuard } from './web-guard.ts';
 
 /** The kinds of bodies that may hold writes. */
-const writtenBodies: readonly BodyKind[] = ['value', 'patch', 'row', 'batch', 'groups'];
+const writtenBodies: readonly BodyKind[] = ['value', 'patch', 'row', 'batch', 'groups', 'undo'];
+/** A body that the node parses takes about this many times its size: as bytes, as text, and as values. */
+const parsedBodyFactor = 3;
+/** Only clients' requests for data wait for working memory. Nodes that made each other wait could deadlock. */
+const slowedPaths = /^\/(mcp|rpc(?!\/cluster))/;
 
 export interface RequestStepsOptions {
   readonly api: ApiContext;
@@ -51,12 +55,22 @@ export class RequestSteps implements RequestHandler {
     return andThen(this.#logIn(exchange), (tables) => {
       if (tables === 'client left') return;
       exchange.user = tables.client?.entry.name;
-      const operation = this.#route(exchange);
-      const values = operation.query.read(exchange.url, exchange.path.length);
-      const table = this.#findTable(exchange, operation, tables, values);
-      return andThen(this.#readBody(exchange, operation), (body) =>
-        operation.handle({ api, table, tables, values, body, request, response, webSocket: exchange.webSocket }),
-      );
+      const room = api.memory.isFull && slowedPaths.test(exchange.path) && api.memory.room(request, exchange.user);
+      if (!room) return this.#serve(exchange, tables);
+      return room.then(() => (request.socket.destroyed ? undefined : this.#serve(exchange, tables)));
+    });
+  }
+
+  /** Takes the steps that follow the login and the wait for working memory. */
+  #serve(exchange: Exchange, tables: ClientTables): void | Promise<void> {
+    const { api } = this.#options;
+    const { request, response } = exchange;
+    const operation = this.#route(exchange);
+    const values = operation.query.read(exchange.url, exchange.path.length);
+    const table = this.#findTable(exchange, operation, tables, values);
+    return andThen(this.#readBody(exchange, operation), (body) => {
+      if (body !== undefined && operation.body !== 'value') this.#holdBody(exchange, parsedBodyFactor * body.length);
+      return operation.handle({ api, table, tables, values, body, request, response, webSocket: exchange.webSocket });
     });
   }
 
@@ -154,23 +168,24 @@ export class RequestSteps implements RequestHandler {
   /** Returns the body. An operation that takes none refuses one, except for a page, which ignores it. */
   #readBody(exchange: Exchange, operation: Operation): Buffer | undefined | Promise<Buffer | undefined> {
     const { request, webSocket } = exchange;
-    if (webSocket !== undefined) {
-      this.#holdBody(exchange, webSocket.body?.length ?? 0);
-      return webSocket.body;
-    }
+    if (webSocket !== undefined) return webSocket.body;
     if (operation.body !== undefined) {
-      return readBody(request, this.#options.bodyLimits[operation.body], (bytes) => this.#holdBody(exchange, bytes));
+      const { api, bodyLimits } = this.#options;
+      const reading = readBody(request, bodyLimits[operation.body], (bytes) => this.#holdBody(exchange, bytes));
+      if (writtenBodies.includes(operation.body)) api.memory.noteWrite(request);
+      // The announced bytes count at once, so that no more uploads begin than fit.
+      this.#holdBody(exchange, Number(request.headers['content-length'] ?? 0));
+      return reading;
     }
     const isPage = typeof operation.returns !== 'string';
     return isPage || !mayHaveBody(request) ? undefined : readBody(request, noBody(request.method));
   }
 
   #holdBody(exchange: Exchange, bytes: number): void {
-    const { request, user, operation } = exchange;
+    const { request, user } = exchange;
     if (bytes < countedBytesMin || request.socket.destroyed) return;
-    const isWriting = (): boolean => request.complete && writtenBodies.includes(operation!.body!);
-    exchange.heldBody ??= this.#options.api.memory.open(request, user, isWriting);
-    exchange.heldBody.resize(bytes);
+    exchange.heldBody ??= this.#options.api.memory.openBody(request, user);
+    exchange.heldBody.resize(Math.max(bytes, exchange.heldBody.bytes));
   }
 
   /** Counts a request whose handler has ended. From now on, only its unsent response takes memory. */

@@ -46,6 +46,10 @@ export class Channel {
     return this.#isClosed ? 0 : this.#inputBytes + this.#socket.writableLength;
   }
 
+  get awaitsClient(): boolean {
+    return this.#wake !== undefined;
+  }
+
   /** Returns how long the pending read or write has been waiting for the client, or 0 if nothing is waiting. */
   silentMs(nowMs: number): number {
     return this.#wake === undefined ? 0 : nowMs - this.#activeMs;

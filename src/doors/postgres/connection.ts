@@ -13,6 +13,7 @@ import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import { statementBytesMax } from '../../sql/service.ts';
 import { SqlError, type SqlFault } from '../../sql/sql-error.ts';
 import { connectionHolding } from '../connection-holding.ts';
+import { progressOf } from '../socket-progress.ts';
 import type { ServedConnection, SocketServerOptions } from '../socket-server.ts';
 import { certificateOf } from '../tls.ts';
 import { httpRefusal } from '../wrong-port.ts';
@@ -101,6 +102,7 @@ export class Connection implements ServedConnection {
       port: 'SQL',
       user: () => options.access?.userOf(this.#credentials),
       address: () => socket.remoteAddress,
+      activity: () => (this.#channel.awaitsClient ? progressOf(socket) : 'waiting'),
       close: () => this.#endForMemory(),
     });
     this.#channel = new Channel(socket, clock, () => this.#updateHeldBytes());

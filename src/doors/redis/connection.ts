@@ -7,10 +7,12 @@ import type { Logger } from '../../runtime/logger.ts';
 import { tokenOf } from '../../runtime/logins/logins.ts';
 import { isTracing, tracedCall } from '../../runtime/tracing.ts';
 import { nextTurn } from '../../runtime/turns.ts';
-import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
+import type { Activity, Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { PlainWrite, TableApi } from '../../table/api/table-api.ts';
 import type { ValueView } from '../../table/table.ts';
 import { connectionHolding } from '../connection-holding.ts';
+import { RequestGate } from '../request-gate.ts';
+import { progressOf } from '../socket-progress.ts';
 import { Tunnel } from '../threads/tunnel.ts';
 import { certificateOf } from '../tls.ts';
 import { httpRefusal } from '../wrong-port.ts';
@@ -115,6 +117,9 @@ export class Connection implements Session {
   #activeMs: number;
   #requestBeganMs: number | undefined;
   readonly #held: Holding;
+  readonly #gate: RequestGate;
+  /** Whether a write has begun since the last moment at which all replies were sent. */
+  #isWriting = false;
   /**
    * The time at which this connection must yield to others, by `performance.now()`.
    * Awaiting a reply does not reset it, because a promise may resolve without the event loop running anything else.
@@ -135,8 +140,11 @@ export class Connection implements Session {
       port: 'Redis',
       user: () => options.access?.userOf(this.#credentials),
       address: () => socket.remoteAddress,
+      activity: () => this.#activity(),
+      isWriting: () => this.#isWriting,
       close: () => this.destroy(),
     });
+    this.#gate = new RequestGate(options, () => this.#pump());
     this.#activeMs = clock.monotonicMs();
     socket.on('data', (chunk: Buffer) => this.#take(chunk));
     socket.on('drain', () => {
@@ -176,7 +184,7 @@ export class Connection implements Session {
     const timeoutMs = socket.writableLength > 0 ? messageTimeoutMs : 0;
     if ((socket.timeout ?? 0) !== timeoutMs) socket.setTimeout(timeoutMs);
     if (isOver(this.#endedMs, lingerMs) && socket.writableLength === 0) socket.destroy();
-    else if (this.#isBusy || this.#changes.length > 0 || socket.writableLength > 0) this.#activeMs = nowMs;
+    else if (this.#owesReplies || this.#gate.isClosed) this.#activeMs = nowMs;
     else if (isOver(this.#requestBeganMs, messageTimeoutMs)) socket.destroy();
     // Close an idle connection. The exception is one that comes through a reader thread (`#tunnel`) and whose reads
     // that thread may answer itself (`#isPlain`). The main thread does not see those reads, so it leaves the idle check
@@ -245,6 +253,7 @@ export class Connection implements Session {
 
   #tableFor(need: Need): TableApi {
     const { tracking } = this;
+    this.#isWriting ||= need === 'write' || this.pending.queue !== undefined;
     const table = this.#enter(need).named(undefined, need);
     if (need !== 'nothing') table.checkHasBytes();
     return tracking?.options.noLoop ? table.telling((record) => tracking.wrote(record)) : table;
@@ -273,7 +282,7 @@ export class Connection implements Session {
    */
   #pump(): void {
     const { socket } = this.#options;
-    if (this.#isBusy || this.#endedMs !== undefined || socket.destroyed) return;
+    if (this.#isBusy || this.#endedMs !== undefined || socket.destroyed) return void this.#countMemory();
     let isFull = false;
     try {
       for (let left = commandsAtOnceMax; !this.#isEnding; left -= 1) {
@@ -284,6 +293,12 @@ export class Connection implements Session {
         }
         if (left === 0) {
           this.#awaitTurn();
+          break;
+        }
+        // A request that has arrived in part goes on, because only its end frees its memory.
+        const isNew = this.#next === undefined && this.#requestBeganMs === undefined && this.#reader.isWithinRequest;
+        if (isNew && !this.#gate.admits(this.#credentials)) {
+          isFull = true;
           break;
         }
         const request = this.#next ?? this.#reader.next();
@@ -330,7 +345,9 @@ export class Connection implements Session {
     // Send the replies. `sendSoon` delays them briefly, to send them together with those of other connections, and
     // `notify` sends them at once. A client that comes through a reader thread (`#tunnel`) must get them at once. That
     // thread may answer the client's next reads itself, and those answers would overtake delayed replies.
-    if (this.tracking === undefined && this.#tunnel === undefined && !this.#isEnding) this.#replies.sendSoon();
+    // Large replies go at once too, because they count in working memory only when the socket has them.
+    const mayDelay = this.#replies.length <= messagesAtOnceBytes && !this.#isEnding;
+    if (mayDelay && this.tracking === undefined && this.#tunnel === undefined) this.#replies.sendSoon();
     else this.notify();
     this.#countMemory();
     if (this.#isBusy || isFull || this.#next !== undefined) socket.pause();
@@ -546,8 +563,20 @@ export class Connection implements Session {
     socket.end();
   }
 
+  get #owesReplies(): boolean {
+    return this.#isBusy || this.#changes.length > 0 || this.#options.socket.writableLength > 0;
+  }
+
+  #activity(): Activity {
+    const { socket } = this.#options;
+    if (socket.writableLength > 0) return progressOf(socket);
+    if (this.#owesReplies) return 'working';
+    return this.#gate.isClosed ? 'waiting' : progressOf(socket);
+  }
+
   #countMemory(): void {
     const { socket } = this.#options;
+    this.#isWriting &&= this.#owesReplies || this.#replies.length > 0;
     const requestBytes = this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes;
     this.#held.resize(socket.destroyed ? 0 : requestBytes + socket.writableLength);
   }

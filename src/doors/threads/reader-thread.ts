@@ -32,6 +32,11 @@ import {
 import type { Greeting } from './tunnel.ts';
 
 const redisIdleTimeoutMs = 600_000;
+/**
+ * A thread cannot reach working memory. While it has more output than this that clients have not read, it leaves all
+ * requests to the main thread, which can.
+ */
+const unsentBytesMax = 16 * 1024 * 1024;
 
 tuneThread();
 const task = workerData as ReaderTask;
@@ -45,6 +50,7 @@ const accessList = accessFile === undefined ? undefined : new AccessList({ path:
 const tls = task.tls && new ServerTls({ ...task.tls, clock, logger });
 const clients = new Map<number, Client>();
 let accepted = 0;
+let unsentBytes = 0;
 let isDraining = false;
 
 function takeTables(list: ThreadTables): void {
@@ -95,6 +101,22 @@ const plainReads = new PlainReads({
 
 type Respond = ConstructorParameters<typeof Client>[0]['respond'];
 
+/** Makes `respond` count its unsent output, and pass requests on while the thread has too much. */
+function withinUnsentLimit(socket: Socket, respond: Respond): Respond {
+  let ownBytes = 0;
+  const count = (): void => {
+    const bytes = socket.writableNeedDrain ? socket.writableLength : 0;
+    unsentBytes += bytes - ownBytes;
+    ownBytes = bytes;
+  };
+  socket.on('drain', count).on('close', count);
+  return (bytes, mayRespond) => {
+    const rest = respond(bytes, mayRespond && unsentBytes <= unsentBytesMax);
+    count();
+    return rest;
+  };
+}
+
 function serve(
   protocol: Greeting['protocol'],
   idleTimeoutMs: number,
@@ -103,7 +125,10 @@ function serve(
   const accept = (socket: Socket): void => {
     accepted += 1;
     const number = accepted;
-    const respond = responder(socket, () => client);
+    const respond = withinUnsentLimit(
+      socket,
+      responder(socket, () => client),
+    );
     const client = new Client({ socket, path, protocol, thread, client: number, idleTimeoutMs, respond });
     clients.set(number, client);
     socket.once('close', () => {

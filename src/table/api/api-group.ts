@@ -1,5 +1,5 @@
 import type { OtherTables } from '../include/includes.ts';
-import { PageMemory, type Patience } from '../memory/page-memory.ts';
+import { PageMemory, type PageRequest } from '../memory/page-memory.ts';
 import type { Rights } from '../rights.ts';
 import type { Table } from '../table.ts';
 
@@ -20,8 +20,8 @@ export class ApiGroup {
   }
 
   /** Makes a response that may be large, within the memory for such responses. */
-  async making<T>(patience: Patience, make: (memory: PageMemory) => Promise<T>): Promise<T> {
-    const memory = new PageMemory(this.table.working.pages, this.rights.user, patience);
+  async making<T>(request: PageRequest, make: (memory: PageMemory) => Promise<T>): Promise<T> {
+    const memory = new PageMemory(this.table.working.pages, this.rights.user, request);
     try {
       return await make(memory);
     } finally {

@@ -59,7 +59,8 @@ export class QueryApi extends ApiGroup {
       try {
         const matching = table.query(pinned ? { ...within, pinned } : within, consistency);
         const [result] = await Promise.all([matching, includes?.reach(consistency)]);
-        return await this.making(deadline, (memory) => {
+        return await this.making(consistency, (memory) => {
+          for (const entry of result.entries) memory.keptBytes += entry[0].length + entry[1].latin1.length;
           const inclusion = includes && new Inclusion(includes, deadline, { memory });
           return inSteps(cutPage(table, within, result, { ...options, deadline, pinned, memory }, inclusion));
         });

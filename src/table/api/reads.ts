@@ -16,6 +16,9 @@ import type { Readings } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 
+/** The estimated memory of a parsed key and its row. */
+const waitingKeyBytes = 400;
+
 /** The result of reading a key, together with the key bytes that were read. */
 export interface Found {
   readonly key: Buffer;
@@ -70,7 +73,7 @@ export class ReadApi extends ApiGroup {
     const positions = isLatest ? [...replica.positions] : before;
     const { deadline } = consistency;
     return this.running(() =>
-      this.making(deadline, (memory) =>
+      this.making(consistency, (memory) =>
         inSteps(including(found, new Inclusion(includes, deadline, { memory }), positions)),
       ),
     );
@@ -111,13 +114,15 @@ export class ReadApi extends ApiGroup {
     const asked = allowed.map(({ key }, i) => counting[i] ?? key);
     let waited: Promise<void> | undefined;
     const reserve: ReserveValues = (read) => {
-      waited = memory?.add(Math.min(this.storedBytesOf(read), valueBytesMax));
+      waited = this.reserveValues(memory, read, valueBytesMax);
       return waited;
     };
     const readings = await (view.isScattered
       ? this.#ownRecords(asked, left, valueBytesMax, reserve)
       : table.readMany(asked, left, valueBytesMax, reserve));
     if (waited !== undefined && this.mayHaveMoved(asked)) return this.getMany(keys, consistency, valueBytesMax);
+    // The size of the values from other nodes is known only now.
+    await memory?.reach(valueBytesOf(readings));
     let at = -1;
     return rows.map((row): EachFound => {
       if (row !== allowed[at + 1]) {
@@ -138,9 +143,16 @@ export class ReadApi extends ApiGroup {
     return table.keys.haveSpellings && !resolved.every((key) => Buffer.isBuffer(key) && isInPlace(key));
   }
 
-  /** Returns the size of the values that memory has for these keys, without copying them. */
-  protected storedBytesOf(keys: readonly Buffer[]): number {
-    return keys.reduce((bytes, key) => bytes + (this.table.view(key)?.valueBytes ?? 0), 0);
+  /** Reserves memory for the values that this node has for these keys, before they are copied. */
+  protected reserveValues(
+    memory: PageMemory | undefined,
+    keys: readonly Buffer[],
+    bytesMax: number,
+  ): Promise<void> | undefined {
+    if (memory === undefined) return undefined;
+    memory.keptBytes = keys.length * waitingKeyBytes;
+    const storedBytes = keys.reduce((bytes, key) => bytes + (this.table.view(key)?.valueBytes ?? 0), 0);
+    return memory.add(Math.min(storedBytes, bytesMax), 0);
   }
 
   /** Rejects if a key text is not valid in the table's key format. */
@@ -170,8 +182,14 @@ export class ReadApi extends ApiGroup {
   /** Reads the rows of keys that are given as bytes. Each key gets its own result or error. */
   async readMany(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Readings> {
     const { rights, table } = this;
-    if (rights.allow('read') && !table.keys.haveSpellings) return table.readMany(keys, consistency, valueBytesMax);
-    return (await this.getMany(keys, consistency, valueBytesMax)).map(({ reading }) => reading);
+    return this.making(consistency, async (memory) => {
+      if (rights.allow('read') && !table.keys.haveSpellings) {
+        return table.readMany(keys, consistency, valueBytesMax, (read) =>
+          this.reserveValues(memory, read, valueBytesMax),
+        );
+      }
+      return (await this.getMany(keys, consistency, valueBytesMax, memory)).map(({ reading }) => reading);
+    });
   }
 
   /**
@@ -250,6 +268,13 @@ export class ReadApi extends ApiGroup {
       return own && this.rights.view('read').seesRecord(own.found) ? room.admit(own) : withoutValue(reading);
     });
   }
+}
+
+function valueBytesOf(readings: Readings): number {
+  return readings.reduce(
+    (bytes, each) => bytes + (each instanceof BitacoraError ? 0 : (each.found?.latin1.length ?? 0)),
+    0,
+  );
 }
 
 function foundIn(view: View, key: Buffer, reading: Reading): Found {

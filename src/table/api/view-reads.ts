@@ -54,7 +54,11 @@ export class ViewReadApi extends ReadApi {
     memory?: PageMemory,
   ): Promise<EachFound[]> {
     const rows = await this.#keysOf(keys, timed(asked, this.table));
-    const waited = memory?.add(Math.min(this.storedBytesOf(rows.filter((key) => Buffer.isBuffer(key))), valueBytesMax));
+    const waited = this.reserveValues(
+      memory,
+      rows.filter((key) => Buffer.isBuffer(key)),
+      valueBytesMax,
+    );
     await waited;
     if (waited !== undefined && this.mayHaveMoved(rows)) return this.getMany(keys, asked, valueBytesMax);
     const room = new ValueRoom(valueBytesMax);
@@ -82,7 +86,7 @@ export class ViewReadApi extends ReadApi {
     const [[row]] = await Promise.all([this.#keysOf([{ text }], consistency), includes?.reach(consistency)]);
     const key = orThrow(row);
     const stored = this.#stored(key);
-    return this.making(consistency.deadline, async (memory) => {
+    return this.making(consistency, async (memory) => {
       const inclusion = includes && new Inclusion(includes, consistency.deadline, { memory });
       return (stored && (await inSteps(this.#shown(key!, stored, inclusion)))) ?? this.#missing({ text });
     });

@@ -190,7 +190,7 @@ interface ReservationOptions {
 }
 
 /** Waits for the promise of `Reservation.hold`. Rejects with `query_too_slow` at the deadline. */
-export async function turnWithin(given: Promise<void>, { leftMs, timeoutMs, clock }: Deadline): Promise<void> {
+async function turnWithin(given: Promise<void>, { leftMs, timeoutMs, clock }: Deadline): Promise<void> {
   const isGiven = given.then(() => true);
   if (await withDeadline(isGiven, Math.max(0, leftMs), clock)) return;
   const detail = `The query needs much memory, and others like it have kept it waiting for ${timeoutMs} ms. Try again later, ask for fewer groups or entries, or raise READ_TIMEOUT_MS.`;

@@ -1,14 +1,25 @@
+import { BitacoraError } from '../../runtime/errors.ts';
+import { deferred } from '../../runtime/promises.ts';
+import { nextTurn } from '../../runtime/turns.ts';
 import type { User } from '../../runtime/working-memory.ts';
 import type { Deadline } from '../consistency.ts';
-import { type Allowance, type Reservation, turnWithin } from './allowance.ts';
+import type { Allowance, Reservation } from './allowance.ts';
 
 /** A response with at most this many characters never waits for memory. */
 const lightLengthMax = 128 * 1024;
 /** A character is in memory in its row's text, and again in the text that joins the rows. */
 const bytesPerCharacter = 2;
+/** The estimated memory of any request that waits. */
+const waitingRequestBytes = 4 * 1024;
+const tooManyWaiting = 'Too many large responses are waiting for working memory. Ask for fewer at a time.';
 
-/** Limits the wait for memory: a deadline, or a function that waits for the promise and rejects if it gives up. */
-export type Patience = Deadline | ((given: Promise<void>) => Promise<void>);
+/** The request for which a response is made. */
+export interface PageRequest {
+  /** The time that the request waits for memory does not count toward this deadline. */
+  readonly deadline?: Deadline | undefined;
+  /** Whether the client has left. The default is to ask the deadline's signal. */
+  hasLeft?(): boolean;
+}
 
 /** Reserves memory for the values of these keys. If it returns a promise, the read waits for that before it copies. */
 export type ReserveValues = (keys: readonly Buffer[]) => Promise<void> | undefined;
@@ -17,30 +28,70 @@ export type ReserveValues = (keys: readonly Buffer[]) => Promise<void> | undefin
 export class PageMemory {
   readonly #allowance: Allowance;
   readonly #user: User;
-  readonly #patience: Patience;
+  readonly #request: PageRequest;
   #reservation: Reservation | undefined;
   #length = 0;
+  /** The memory that the request keeps beside its response, such as the matches of a query. */
+  keptBytes = 0;
 
-  constructor(allowance: Allowance, user: User, patience: Patience) {
+  constructor(allowance: Allowance, user: User, request: PageRequest) {
     this.#allowance = allowance;
     this.#user = user;
-    this.#patience = patience;
+    this.#request = request;
   }
 
   /**
-   * Counts further characters. If it returns a promise, the caller must wait for that, which rejects with
-   * `query_too_slow` at the deadline.
+   * Counts further characters, of which `madeLength` are in memory already. If it returns a promise, the caller must
+   * wait for that. It rejects with `query_too_slow` if the client has left, or the waiting request has to give way.
    */
-  add(length: number): Promise<void> | undefined {
+  add(length: number, madeLength = length): Promise<void> | undefined {
     this.#length += length;
     if (this.#length <= lightLengthMax) return undefined;
-    this.#reservation ??= this.#allowance.reserve(this.#user);
-    const given = this.#reservation.hold(bytesPerCharacter * this.#length);
-    if (given === undefined) return undefined;
-    return typeof this.#patience === 'function' ? this.#patience(given) : turnWithin(given, this.#patience);
+    const given = (this.#reservation === undefined ? this.#room() : undefined) ?? this.#hold();
+    return given && this.#wait(given, this.#length - length + madeLength);
+  }
+
+  /** Counts as `add` does, if the response has turned out to be longer than was counted. */
+  reach(length: number): Promise<void> | undefined {
+    return length > this.#length ? this.add(length - this.#length) : undefined;
   }
 
   release(): void {
     this.#reservation?.release();
+  }
+
+  #hasLeft(): boolean {
+    return this.#request.hasLeft?.() ?? this.#request.deadline?.signal?.aborted ?? false;
+  }
+
+  #hold(): Promise<void> | undefined {
+    this.#reservation ??= this.#allowance.reserve(this.#user);
+    // The pause lets the connection count the response that had the turn before.
+    return this.#reservation.hold(bytesPerCharacter * this.#length)?.then(() => nextTurn());
+  }
+
+  /** Returns a promise if the user has to read earlier responses first. Others get the reservation meanwhile. */
+  #room(): Promise<void> | undefined {
+    const room = this.#allowance.account.room(this.#user, 'response', () => this.#hasLeft());
+    if (room !== undefined) this.release();
+    return room;
+  }
+
+  async #wait(first: Promise<void>, madeLength: number): Promise<void> {
+    const { deadline } = this.#request;
+    const leftMs = deadline?.leftMs ?? 0;
+    const ended = deferred();
+    const holder = { user: () => this.#user, activity: () => 'working' as const, giveWay: () => ended.resolve() };
+    const kept = this.#allowance.account.open('pages', holder);
+    kept.resize(waitingRequestBytes + madeLength + this.keptBytes);
+    try {
+      for (let given: Promise<void> | undefined = first; given !== undefined; given = this.#room() ?? this.#hold()) {
+        await Promise.race([given, ended.promise]);
+        if (kept.bytes === 0 || this.#hasLeft()) throw new BitacoraError('query_too_slow', tooManyWaiting);
+      }
+    } finally {
+      kept.release();
+      deadline?.postpone(leftMs);
+    }
   }
 }

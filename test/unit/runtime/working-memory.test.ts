@@ -1,6 +1,13 @@
 import { expect } from 'chai';
 import { nextTurn } from '../../../src/runtime/turns.ts';
-import { type Holder, type Part, WorkingMemory } from '../../../src/runtime/working-memory.ts';
+import {
+  type Holder,
+  overdraftBytes,
+  type Part,
+  type Step,
+  stalledMs,
+  WorkingMemory,
+} from '../../../src/runtime/working-memory.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
 
 describe('working memory', () => {
@@ -28,11 +35,56 @@ describe('working memory', () => {
     expect([account.bytesOf('connections'), account.bytesOf('log')]).to.deep.equal([360, 400]);
   });
 
-  it("ends a user's stalled holder before a larger one that is new", async () => {
+  it("ends a user's old holder before a larger one that is new", async () => {
     await hold('ana', 200);
     await clock.pass(5_000);
     await hold('ana', 900);
     expect(ended).to.deep.equal(['ana 200']);
+  });
+
+  const roomFor = (user: string, step: Step = 'request') => account.room(user, step, () => false);
+  const moving: Holder = { activity: () => clock.monotonicMs() };
+
+  it('slows the user who holds most while its clients move, and ends nothing', async () => {
+    await hold('bob', 300, 'log');
+    await hold('eve', 100, 'connections', moving);
+    const output = account.open('connections', { ...moving, user: () => 'ana', giveWay: () => ended.push('ana') });
+    output.resize(2_000);
+    await nextTurn();
+    let started = 0;
+    const start = (): void => {
+      started += 1;
+      output.add(400);
+    };
+    for (let i = 0; i < 5; i += 1) void roomFor('ana')!.then(start);
+    await clock.pass(2 * stalledMs);
+    expect([started, ended, roomFor('bob'), roomFor('eve')]).to.deep.equal([0, [], undefined, undefined]);
+    output.release();
+    await nextTurn();
+    expect(started).to.equal(2);
+  });
+
+  it('ends a stalled holder, but does not blame it for the time in which the node was busy', async () => {
+    await hold('ana', 200, 'connections', { activity: () => 7 });
+    await hold('ana', 900, 'connections', moving);
+    await clock.leap(2 * stalledMs);
+    expect(ended).to.deep.equal([]);
+    await clock.pass(stalledMs);
+    expect(ended).to.deep.equal(['ana 200']);
+  });
+
+  it('keeps no step waiting for memory that only this step can free', async () => {
+    await hold('ana', 2_000, 'connections', { activity: () => 'waiting' });
+    expect(roomFor('ana')).to.equal(undefined);
+    await hold('ana', 2_000, 'pages', { activity: () => 'working' });
+    expect(roomFor('ana')).to.be.a('promise');
+    expect(roomFor('ana', 'response')).to.equal(undefined);
+  });
+
+  it('ends moving holders beyond the overdraft, and a write last', async () => {
+    await hold('ana', overdraftBytes, 'connections', { ...moving, isWriting: () => true });
+    await hold('ana', 2_000, 'connections', { activity: () => 'waiting' });
+    expect(ended).to.deep.equal(['ana 2000']);
   });
 
   it('empties large caches first, but leaves small ones', async () => {

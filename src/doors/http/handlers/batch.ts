@@ -17,8 +17,6 @@ import { writtenJson } from './write.ts';
 
 /** The most keys that are converted to JSON in one turn of the event loop. */
 const stepKeys = 128;
-/** The estimated memory of a parsed key and its row. */
-const waitingKeyBytes = 400;
 /** A response holds up to this many bytes of values, or one value that is larger. */
 export const batchValueBytesMax = 4 * 1024 * 1024;
 
@@ -52,21 +50,10 @@ export async function runBatch(call: TableCall<BatchValues>): Promise<void> {
   // Check the keys first, so that an invalid key fails the request before anything is written.
   else if (writes.length > 0 && keys.length > 0) await table.reads.checkKeys(keys);
   const written = dryRun || writes.length === 0 ? [] : await write(table, writes, values);
-  const patience = (given: Promise<void>) => awaitMemory(call, keys.length, given);
-  await table.reads.making(patience, (memory) => readAndRespond(call, { keys, writes, written, consistency }, memory));
-}
-
-/** A batch has no deadline, so it waits for as long as its client stays. Meanwhile its connection counts its keys. */
-async function awaitMemory(
-  { api, tables, request, response }: TableCall,
-  keyCount: number,
-  given: Promise<void>,
-): Promise<void> {
-  const held = api.memory.open(request, tables.client?.entry.name);
-  held.resize(keyCount * waitingKeyBytes);
-  if (!request.socket.destroyed) await Promise.race([given, new Promise((resolve) => response.once('close', resolve))]);
-  held.release();
-  if (request.socket.destroyed) throw new BitacoraError('request_timeout', 'The client has left.');
+  const hasLeft = (): boolean => request.socket.destroyed;
+  await table.reads.making({ hasLeft }, (memory) =>
+    readAndRespond(call, { keys, writes, written, consistency }, memory),
+  );
 }
 
 async function readAndRespond(

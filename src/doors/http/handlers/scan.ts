@@ -1,5 +1,6 @@
 import { bytesMember } from '../../../formats/format.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
+import type { PageMemory } from '../../../table/api/table-api.ts';
 import type { Consistency, ScanPage } from '../../../table/table.ts';
 import { namedTopic } from '../../topic-in-positions.ts';
 import { hintsMember, inflates, jsonEntry, prepareEntries } from '../json.ts';
@@ -31,7 +32,12 @@ interface ScanValues {
  * Serves `GET /rpc/scan`. Each page of the store is converted to JSON in its own turn of the event loop, so that a long
  * scan does not delay other requests.
  */
-export async function scanKeys(call: TableCall<ScanValues>): Promise<void> {
+export function scanKeys(call: TableCall<ScanValues>): Promise<void> {
+  const hasLeft = (): boolean => call.request.socket.destroyed;
+  return call.table.scans.making({ hasLeft }, (memory) => scanAndRespond(call, memory));
+}
+
+async function scanAndRespond(call: TableCall<ScanValues>, memory: PageMemory): Promise<void> {
   const { table, values, request } = call;
   const format = values.asWritten ? table.formatAsWritten : table.format;
   const topic = namedTopic(table);
@@ -41,9 +47,12 @@ export async function scanKeys(call: TableCall<ScanValues>): Promise<void> {
     : table.scans.matches(values, values.where, consistency));
   // Collect all pages first, because a response header has the position, which is known only after the last page.
   const pages: ScanPage[] = [];
-  for await (const page of scan.pages()) pages.push(page);
+  for await (const page of scan.pages()) {
+    pages.push(page);
+    await memory.add(page.entries.reduce((bytes, [key, stored]) => bytes + key.length + stored.latin1.length, 0));
+  }
   const position = formatAllPositions(scan.positions, topic);
-  const json = new LongResponse(call, positionField(position) + ageFields(table.facts), '{"entries":[');
+  const json = new LongResponse(call, positionField(position) + ageFields(table.facts), '{"entries":[', memory);
   const { keysOnly } = values;
   const lengthMax = inflates(format) ? responseLengthMax : undefined;
   let after: Buffer | undefined;
@@ -58,6 +67,7 @@ export async function scanKeys(call: TableCall<ScanValues>): Promise<void> {
     );
     after = added < entries.length ? entries[added - 1]![0] : page.after;
     if (json.length >= responseLengthMax) break;
+    if (page !== pages.at(-1) && !call.response.headersSent) await memory.reach(json.length);
   }
   // `after` has the key's raw bytes in every format, because the client only sends it back unchanged.
   const next = after === undefined ? '' : `,${bytesMember('after', after.toString('latin1'))}`;

@@ -1,7 +1,9 @@
+import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Logger } from '../../../runtime/logger.ts';
-import type { Holding, User, WorkingMemory } from '../../../runtime/working-memory.ts';
+import type { Activity, Holding, User, WorkingMemory } from '../../../runtime/working-memory.ts';
 import { connectionHolding } from '../../connection-holding.ts';
+import { progressOf } from '../../socket-progress.ts';
 import type { Chunk } from './streams.ts';
 
 /** Fewer bytes are a part of what any connection costs, and are not worth the time to count them. */
@@ -29,34 +31,57 @@ export class ConnectionMemory {
   readonly #unsent = new WeakMap<Chunk | Socket, Unsent>();
   /** The keys of `#unsent` that each socket is waiting to send. */
   readonly #keys = new WeakMap<Socket, Set<Chunk | Socket>>();
+  /** The requests that may write. */
+  readonly #writes = new WeakSet<OnSocket>();
 
   constructor(account: WorkingMemory, logger: Logger) {
     this.#account = account;
     this.#logger = logger;
   }
 
-  /** Returns a holding for what a request keeps, such as its body. The caller must release it. */
-  open({ socket }: OnSocket, user: User, isWriting?: () => boolean): Holding {
-    return this.#open(new Set([socket]), user, isWriting);
+  get isFull(): boolean {
+    return this.#account.isFull;
+  }
+
+  /** Returns a promise if the request has to wait before it starts. */
+  room({ socket }: OnSocket, user: User): Promise<void> | undefined {
+    return this.#account.room(user, 'request', () => socket.destroyed);
+  }
+
+  /** Makes the request's connection give way last, from the arrival of its body until its response is sent. */
+  noteWrite(request: IncomingMessage): void {
+    this.#writes.add(request);
+  }
+
+  /** Returns a holding for a request's body. The caller must release it. */
+  openBody(request: IncomingMessage, user: User): Holding {
+    const isWriting = (): boolean => request.complete && this.#writes.has(request);
+    const activity = (): Activity => {
+      if (!request.complete) return progressOf(request.socket);
+      return isWriting() ? 'working' : 'waiting';
+    };
+    return this.#open(new Set([request.socket]), user, activity, isWriting);
   }
 
   /** Counts the bytes that wait in a socket, and the `keptBytes` that wait for them, until it has sent them. */
-  countUnsent({ socket }: OnSocket, user: User, keptBytes = 0): void {
-    this.#count(socket, user, socket, socket.writableLength + keptBytes);
+  countUnsent(request: OnSocket, user: User, keptBytes = 0): void {
+    this.#count(request, user, request.socket, request.socket.writableLength + keptBytes);
   }
 
   /** Counts a chunk that was just written. It counts once, however many sockets it waits in. */
-  countChunk({ socket }: OnSocket, user: User, chunk: Chunk): void {
-    this.#count(socket, user, chunk, chunk.framed.length);
+  countChunk(request: OnSocket, user: User, chunk: Chunk): void {
+    this.#count(request, user, chunk, chunk.framed.length);
   }
 
-  #count(socket: Socket, user: User, key: Chunk | Socket, bytes: number): void {
+  #count(request: OnSocket, user: User, key: Chunk | Socket, bytes: number): void {
+    const { socket } = request;
     // Only a socket that needs to drain is sure to tell when it has.
     if (bytes < countedBytesMin || socket.writableLength === 0 || !socket.writableNeedDrain) return;
     let unsent = this.#unsent.get(key);
     if (unsent === undefined) {
       const sockets = new Set<Socket>();
-      unsent = { holding: this.#open(sockets, user), sockets };
+      const activity = (): Activity => [...sockets].reduce((sum, each) => sum + progressOf(each), 0);
+      unsent = { holding: this.#open(sockets, user, activity, () => this.#writes.has(request)), sockets };
       this.#unsent.set(key, unsent);
     }
     unsent.sockets.add(socket);
@@ -82,7 +107,7 @@ export class ConnectionMemory {
     return keys;
   }
 
-  #open(sockets: ReadonlySet<Socket>, user: User, isWriting?: () => boolean): Holding {
+  #open(sockets: ReadonlySet<Socket>, user: User, activity: () => Activity, isWriting: () => boolean): Holding {
     const close = (): void => {
       for (const socket of sockets) socket.destroy();
     };
@@ -91,6 +116,7 @@ export class ConnectionMemory {
       port: 'HTTP',
       user: () => user,
       address,
+      activity,
       close,
       isWriting,
     });

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { ownProtocol } from '../../../../src/client/wire/protocol.ts';
 import { type Handshakes, LongPoll } from '../../../../src/doors/avro/protocols.ts';
 import type { Access } from '../../../../src/node/access.ts';
+import { stalledMs } from '../../../../src/runtime/working-memory.ts';
 import { type ClientProtocol, framed, int32 } from '../../../support/avro/avro-bytes.ts';
 import { AvroRig, originalProtocol } from '../../../support/avro/avro-rig.ts';
 import { ConnectionRig, framesIn, type ScriptedSocket } from '../../../support/avro/connection-rig.ts';
@@ -203,6 +204,8 @@ describe('a busy connection of the Avro socket', () => {
     expect(rig.heldBytes).to.be.within(21_000, 25_000);
     await opened[3]!.socket.send(part(5_000));
     await settled();
+    expect(await rig.closings()).to.deep.equal({});
+    await rig.pass(stalledMs);
     expect(await rig.closings()).to.deep.equal({ overloaded: 1 });
     expect(opened.map(({ socket }) => socket.destroyed)).to.deep.equal([false, true, false, false]);
     expect(rig.heldBytes).to.be.within(16_000, 25_000);
@@ -218,8 +221,22 @@ describe('a busy connection of the Avro socket', () => {
       await rig.open(undefined, access).socket.send(framed(0, client.opening(), Buffer.alloc(9_000)));
       await settled();
     }
-    expect(await rig.closings()).to.deep.equal({ overloaded: 1 });
-    expect(rig.heldBytes).to.be.within(18_000, 25_000);
+    expect(rig.heldBytes).to.be.above(27_000);
+  });
+
+  it('counts results that wait for the socket, and takes no call until its user has read them', async () => {
+    const rig = new ConnectionRig({ handlers: { getValue: async () => 'x'.repeat(9_000) }, heldBytesMax: 25_000 });
+    const [{ socket: slow }, { socket: other }] = [await shaken(rig), await shaken(rig)];
+    slow.isRead = false;
+    await slow.send(Buffer.concat([1, 2, 3, 4].map((serial) => get(serial))));
+    await settled();
+    void other.send(get(1));
+    await rig.pass(1_000);
+    expect(rig.heldBytes).to.be.above(36_000);
+    expect(serials(other)).to.deep.equal([0]);
+    slow.readOn();
+    await until(() => serials(slow).length === 5 && serials(other).length === 2);
+    expect(rig.heldBytes).to.equal(0);
   });
 
   it('takes no call while those of all connections take too much memory', async () => {
@@ -247,7 +264,7 @@ describe('a busy connection of the Avro socket', () => {
     expect(rig.calls.bytes).to.equal(0);
   });
 
-  it('leaves other users a part of the memory for calls', async () => {
+  it('leaves other users a part of the memory for calls, also from new connections', async () => {
     const held = new HeldCalls();
     const rig = new ConnectionRig({
       handlers: { setValue: held.handler, getValue: () => 'v' },
@@ -255,13 +272,17 @@ describe('a busy connection of the Avro socket', () => {
     });
     const send = async (name: string, call: Buffer): Promise<ScriptedSocket> => {
       const tables = { client: { entry: { name } }, named: () => ({ checkHasBytes: () => {} }) };
-      const { socket } = rig.open(rig.handshakes, { verify: () => {}, enter: () => tables } as unknown as Access);
-      void socket.send(Buffer.concat([opening, get(1), call]));
+      const { socket } = rig.open(rig.handshakes, {
+        verify: () => {},
+        enter: () => tables,
+        userOf: () => name,
+      } as unknown as Access);
+      void socket.send(framed(1, client.opening(), call));
       await settled();
       return socket;
     };
-    for (let i = 0; i < 3; i += 1) await send('ana', set(2, 'x'.repeat(9_900)));
-    expect(serials(await send('bob', get(2)))).to.deep.equal([0, 1, 2]);
+    for (let i = 0; i < 3; i += 1) await send('ana', client.call('setValue', { key: 'k', value: 'x'.repeat(9_900) }));
+    expect(serials(await send('bob', client.call('getValue', { key: 'k' })))).to.deep.equal([1]);
     expect(held.begun).to.have.length(2);
     held.finish(2);
     await rig.pass(1_000);

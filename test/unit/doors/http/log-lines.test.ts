@@ -5,7 +5,7 @@ import type { Call } from '../../../../src/doors/http/operation.ts';
 import { ConnectionMemory } from '../../../../src/doors/http/transport/connection-memory.ts';
 import { deferred } from '../../../../src/runtime/promises.ts';
 import { nextTurn } from '../../../../src/runtime/turns.ts';
-import { WorkingMemory } from '../../../../src/runtime/working-memory.ts';
+import { stalledMs, WorkingMemory } from '../../../../src/runtime/working-memory.ts';
 import { Allowance } from '../../../../src/table/memory/allowance.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { silentLogger } from '../../../support/rigs/kafka-log.ts';
@@ -13,7 +13,7 @@ import { logLimits } from '../../../support/rigs/log-rig.ts';
 
 function unreadCall(workingBytes: number) {
   const clock = new FakeClock();
-  const account = new WorkingMemory(workingBytes);
+  const account = new WorkingMemory(workingBytes, clock);
   const limits = logLimits({ allowance: new Allowance(0, account, 'log'), clock });
   const socket = Object.assign(new PassThrough({ highWaterMark: 1_024 }), { headersSent: true });
   const api = {
@@ -34,7 +34,7 @@ describe('a line from the log that is too long for working memory', () => {
   ];
   for (const { title, isAlone, writes, isClosed } of cases) {
     it(title, async () => {
-      const { account, limits, socket, call } = unreadCall(1_000_000);
+      const { account, limits, socket, call, clock } = unreadCall(1_000_000);
       if (!isAlone) void limits.run({}, () => deferred().promise);
       const streaming = streamLines(
         call,
@@ -46,7 +46,7 @@ describe('a line from the log that is too long for working memory', () => {
           }),
         { writes },
       );
-      await nextTurn();
+      await clock.pass(2 * stalledMs);
       expect(socket.destroyed).to.equal(isClosed);
       socket.resume();
       await streaming;

@@ -3,17 +3,19 @@ import { deferred } from '../../../../src/runtime/promises.ts';
 import { WorkingMemory } from '../../../../src/runtime/working-memory.ts';
 import { HeavyUser } from '../../../support/clients/heavy-user.ts';
 import { ask } from '../../../support/clients/http-client.ts';
+import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { startReadyNode, type TestNode } from '../../../support/nodes/http-node.ts';
 import { until } from '../../../support/until.ts';
 
 describe('an HTTP server that is short of working memory', () => {
   const headers = { 'content-type': 'application/json' };
   const body = JSON.stringify({ text: 'x'.repeat(600_000) });
+  const clock = new FakeClock();
   let account: WorkingMemory;
   let node: TestNode;
 
   beforeEach(async () => {
-    account = new WorkingMemory(1_000_000);
+    account = new WorkingMemory(1_000_000, clock);
     node = await startReadyNode({ valueBytesMax: body.length, workingMemory: account });
   });
   afterEach(() => node.stop());
@@ -29,10 +31,27 @@ describe('an HTTP server that is short of working memory', () => {
     await until(() => node.log.appendInstead === undefined);
     const user = new HeavyUser(node.port, 'none');
     await user.leaveUnfinished(['PUT /rpc?key=other', body]);
-    await until(() => node.complaints.join().includes('working memory is full'));
+    await until(() => node.complaints.join().includes('working memory is full'), { pause: () => clock.pass(1_000) });
     user.leave();
     kafka.resolve();
     expect(await status).to.equal(200);
+  });
+
+  it('keeps uploads waiting that do not fit, and answers all', async () => {
+    const answers = await Promise.all([1, 2, 3, 4, 5, 6].map((key) => ask(node, 'PUT', `/rpc?key=${key}`, { body })));
+    expect(answers.map(({ status }) => status)).to.deep.equal(Array(6).fill(200));
+  });
+
+  it('keeps a large scan waiting until there is memory', async () => {
+    await ask(node, 'PUT', '/rpc?key=k', { body });
+    await until(() => node.table.store.isOrdered);
+    const { pages } = node.table.working;
+    const taken = [pages.reserve(), pages.reserve()];
+    for (const reservation of taken) void reservation.hold(pages.poolBytes);
+    const answer = ask(node, 'GET', '/rpc/scan');
+    await until(() => pages.account.bytesOf('pages') > 2 * pages.poolBytes + body.length);
+    for (const reservation of taken) reservation.release();
+    expect((await answer).json().entries).to.have.length(1);
   });
 
   it('reserves nothing for a batch while it waits for Kafka', async () => {
@@ -57,7 +76,7 @@ describe('an HTTP server that is short of working memory', () => {
     const taken = [pages.reserve(), pages.reserve()];
     for (const reservation of taken) void reservation.hold(pages.poolBytes);
     const answer = ask(node, 'POST', '/rpc/batch', { headers, body: '{"keys":["k"]}' });
-    await until(() => account.bytesOf('connections') > 0);
+    await until(() => pages.account.bytesOf('pages') > 2 * pages.poolBytes);
     node.table.replica.changes.clear();
     for (const reservation of taken) reservation.release();
     expect((await answer).json().code).to.equal('not_caught_up');

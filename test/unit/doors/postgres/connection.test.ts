@@ -7,7 +7,7 @@ import { Access } from '../../../../src/node/access.ts';
 import { Tables } from '../../../../src/node/tables.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
-import { WorkingMemory } from '../../../../src/runtime/working-memory.ts';
+import { stalledMs, WorkingMemory } from '../../../../src/runtime/working-memory.ts';
 import type { RunOptions } from '../../../../src/sql/service.ts';
 import type { Statement } from '../../../../src/sql/statement.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
@@ -381,6 +381,8 @@ describe('a connection to the SQL port', () => {
     };
     const greedy = await hoard(2_000_000);
     for (let count = 0; count < 4; count += 1) await hoard(1_700_000);
+    expect(lines).to.deep.equal([]);
+    await clock.pass(2 * stalledMs);
     expect(await greedy.ask()).to.deep.equal(['E FATAL 53200', 'closed']);
   });
 
@@ -401,7 +403,7 @@ describe('a connection to the SQL port', () => {
       expect(lines).to.deep.equal([]);
       const { socket } = await started();
       socket.pause().write(Buffer.concat(messages));
-      await until(() => lines.join().includes('working memory is full'));
+      await until(() => lines.join().includes('working memory is full'), passing);
       socket.destroy();
     });
   }

@@ -40,18 +40,19 @@ describe('the shares of users', () => {
     expect(order).to.deep.equal(['ana', 'bob', 'ana', 'ana']);
   });
 
-  it('keep a large page waiting until its deadline, and never a small one', async () => {
+  it('keep a large page waiting without using up its deadline, and never a small one', async () => {
     const { pages, account } = allowancesOf(0);
     const clock = new FakeClock();
-    const open = (): PageMemory => new PageMemory(pages, 'ana', new Deadline(clock, 1_000));
+    const deadline = new Deadline(clock, 1_000);
+    const open = (): PageMemory => new PageMemory(pages, 'ana', { deadline });
     const [first, second] = [open(), open()];
     expect(first.add(16 * mebibyte)).to.equal(undefined);
     const waiting = second.add(16 * mebibyte)!.catch(codeOf);
     expect(open().add(100_000)).to.equal(undefined);
-    await clock.pass(1_000);
-    expect(await waiting).to.equal('query_too_slow');
-    second.release();
+    await clock.pass(2_000);
     first.release();
+    expect([await waiting, deadline.leftMs]).to.deep.equal([undefined, 1_000]);
+    second.release();
     expect(account.bytesOf('pages')).to.equal(0);
     expect(open().add(16 * mebibyte)).to.equal(undefined);
   });

@@ -5,6 +5,7 @@ import { orThrow } from '../../../../src/runtime/errors.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { linearizable, local } from '../../../../src/table/consistency.ts';
 import { startReadyNode, type TestNode } from '../../../support/nodes/http-node.ts';
+import { until } from '../../../support/until.ts';
 
 const [first, second] = [Buffer.from('{"x":1,"y":2}'), Buffer.from('{"y":2,"x":1}')];
 const all = new NamedView({ name: 'all', where: '{}', fields: ['n'], relations: [] });
@@ -33,14 +34,13 @@ for (const view of [undefined, all]) {
         const { pages } = node.table.working;
         const taken = [pages.reserve(), pages.reserve()];
         for (const reservation of taken) void reservation.hold(pages.poolBytes);
-        const wait = async (given: Promise<void>): Promise<void> => {
-          if (deletes) await produce(first, null);
-          await produce(second, { n: 2 });
-          for (const reservation of taken) reservation.release();
-          await given;
-        };
         const { reads } = new TableApi(node.table, undefined, undefined, undefined, view);
-        const [row] = await reads.making(wait, (memory) => reads.getMany([{ text: first }], consistency, 1e6, memory));
+        const reading = reads.making({}, (memory) => reads.getMany([{ text: first }], consistency, 1e6, memory));
+        await until(() => pages.account.bytesOf('pages') > 2 * pages.poolBytes);
+        if (deletes) await produce(first, null);
+        await produce(second, { n: 2 });
+        for (const reservation of taken) reservation.release();
+        const [row] = await reading;
         expect(orThrow(row!.reading).found?.offset).to.equal(deletes ? 2 : 1);
       });
     }

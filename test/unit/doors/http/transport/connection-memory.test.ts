@@ -7,6 +7,7 @@ import { chunkOf } from '../../../../../src/doors/http/transport/streams.ts';
 import { WorkingMemory } from '../../../../../src/runtime/working-memory.ts';
 import { HeavyUser, type Request } from '../../../../support/clients/heavy-user.ts';
 import { ask } from '../../../../support/clients/http-client.ts';
+import { FakeClock } from '../../../../support/fakes/fake-clock.ts';
 import { startReadyNode, type TestNode } from '../../../../support/nodes/http-node.ts';
 import { silentLogger } from '../../../../support/rigs/kafka-log.ts';
 import { until } from '../../../../support/until.ts';
@@ -31,7 +32,8 @@ describe('the memory of HTTP connections', () => {
   describe('at a node', () => {
     /** The operating system takes a few megabytes of a response that nobody reads. */
     const body = JSON.stringify({ text: 'x'.repeat(12_000_000) });
-    const account = new WorkingMemory(30_000_000);
+    const clock = new FakeClock();
+    const account = new WorkingMemory(30_000_000, clock);
     const heldBytes = (): number => account.bytesOf('connections');
     let node: TestNode;
     let user: HeavyUser;
@@ -72,7 +74,9 @@ describe('the memory of HTTP connections', () => {
     it('closes as many unfinished uploads as do not fit', async () => {
       node.complaints.length = 0;
       for (let count = 0; count < 3; count += 1) await user.leaveUnfinished(['PUT /rpc?key=other', body]);
-      await until(() => node.complaints.length > 0 && heldBytes() === 2 * (body.length - 1));
+      await until(() => node.complaints.length > 0 && heldBytes() === 2 * body.length, {
+        pause: () => clock.pass(1_000),
+      });
       expect(node.complaints).to.have.length(1);
     });
   });

@@ -1,0 +1,44 @@
+import type { Socket } from 'node:net';
+import type { Access, Credentials } from '../node/access.ts';
+import type { WorkingMemory } from '../runtime/working-memory.ts';
+
+interface RequestGateOptions {
+  readonly socket: Socket;
+  readonly access: Access | undefined;
+  readonly memory: WorkingMemory;
+}
+
+/** Keeps a connection from starting requests while working memory slows its user. */
+export class RequestGate {
+  readonly #options: RequestGateOptions;
+  readonly #onOpen: () => void;
+  #isClosed = false;
+
+  constructor(options: RequestGateOptions, onOpen: () => void) {
+    this.#options = options;
+    this.#onOpen = onOpen;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Returns whether a request may start. If it may not, the gate calls `onOpen` later. */
+  admits(credentials: Credentials | undefined): boolean {
+    if (this.#options.memory.isFull && !this.#isClosed) this.#ask(credentials);
+    return !this.#isClosed;
+  }
+
+  #ask(credentials: Credentials | undefined): void {
+    const { socket, access, memory } = this.#options;
+    const user = access?.userOf(credentials);
+    // Clients without a login count as one user, so a stranger could keep everybody from logging in.
+    if (access !== undefined && user === undefined) return;
+    const room = memory.room(user, 'request', () => socket.destroyed);
+    this.#isClosed = room !== undefined;
+    void room?.then(() => {
+      this.#isClosed = false;
+      this.#onOpen();
+    });
+  }
+}
