@@ -5,6 +5,7 @@ import type { BitacoraError } from '../../src/runtime/errors.ts';
 import { deferred } from '../../src/runtime/promises.ts';
 import { nextTurn } from '../../src/runtime/turns.ts';
 import type { Holding, Part } from '../../src/runtime/working-memory.ts';
+import { WriteApi } from '../../src/table/api/writes.ts';
 import { HeavyUser } from '../support/clients/heavy-user.ts';
 import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
@@ -109,14 +110,15 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
     expect([listener.lines.length, bytesOf('log')]).to.deep.equal([1 + 16, 0]);
   });
 
+  const path = '/rpc?key=undone';
+  const put = async (value: string) => {
+    await node.fetch(path, { method: 'PUT', body: value });
+    const ends = await node.openTables.first.log.ends();
+    return { positions: new Map(ends.map(({ partition, end }) => [partition, end])) };
+  };
+
   for (const isFull of [false, true]) {
     it(`writes an undo whose client does not read, and ${isFull ? 'gives up' : 'keeps'} its report`, async () => {
-      const path = '/rpc?key=undone';
-      const put = async (value: string) => {
-        await node.fetch(path, { method: 'PUT', body: value });
-        const ends = await node.openTables.first.log.ends();
-        return { positions: new Map(ends.map(({ partition, end }) => [partition, end])) };
-      };
       const range = { since: await put('good'), until: await put('bad') };
       const request = { ...range, limit: 100, bars: 1, positionText: String, writes: true, deletesAdded: false };
       const listener = pausedListener();
@@ -136,6 +138,23 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
       expect(bytesOf('log')).to.equal(0);
     });
   }
+
+  it('reports the rows that an undo was writing when it was told to end', async () => {
+    const range = { since: await put('good'), until: await put('bad') };
+    const request = { ...range, limit: 100, bars: 1, positionText: String, writes: true, deletesAdded: false };
+    const ending = new AbortController();
+    const listener = { ...pausedListener(), signal: ending.signal };
+    listener.reading.resolve();
+    const { one } = WriteApi.prototype;
+    WriteApi.prototype.one = function (...args) {
+      WriteApi.prototype.one = one;
+      ending.abort();
+      return one.apply(this, args);
+    };
+    await node.openTables.named(undefined).past(node.openTables.logLimits!).undo(request, listener);
+    expect(ending.signal.aborted).to.equal(true);
+    expect(listener.lines[1]).to.include({ action: 'restore' });
+  });
 
   it('keeps a large batch waiting until there is memory', async () => {
     const taken = [1, 2].map((pools) => {

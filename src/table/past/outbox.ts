@@ -28,10 +28,15 @@ export class Outbox {
     this.#onSlow = onSlow;
   }
 
-  /** Calls `send` when the client has taken all earlier output. */
+  /**
+   * Calls `send` when the client has taken all earlier output. An abort drops a backlog, and all output after it. A
+   * client without a backlog still learns of the writes that were under way.
+   */
   post(send: () => Promise<void> | undefined): void {
+    const { signal } = this.#client;
+    const followsAbort = signal.aborted;
     this.#sent = this.#sent.then(() => {
-      this.#client.signal.throwIfAborted();
+      if (!followsAbort) signal.throwIfAborted();
       return send();
     });
     // The rejection reaches the caller of `finish`.
