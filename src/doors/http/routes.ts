@@ -181,6 +181,7 @@ export const routes: Routes = {
         'not_caught_up',
         'schema_unavailable',
         'query_too_slow',
+        'too_many_log_queries',
       ],
       handle: insertRow,
     }),

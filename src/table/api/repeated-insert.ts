@@ -3,7 +3,7 @@ import { Path } from '../../formats/documents/path.ts';
 import type { Bytes } from '../../formats/format.ts';
 import { membersOf } from '../../formats/json/text.ts';
 import { Filter } from '../../query/filter.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { local, timed } from '../consistency.ts';
 import type { Row } from '../keys/row.ts';
 import type { Version } from '../protocol/operation.ts';
@@ -73,11 +73,17 @@ export async function checkRepetition(rights: Rights, repetition: Repetition): P
 async function valueInLog({ table, user }: Rights, { row, last }: Repetition): Promise<Bytes | undefined> {
   const { log: allowance } = table.working;
   const bytes = Math.min(searchBytes, allowance.poolBytes / 4);
-  const { record } = await allowance.run(
+  const search = allowance.run(
     timed(local, table).deadline,
     async (fits) => (fits(bytes) ? { record: await table.history.lastValue(row, last) } : undefined),
     user,
   );
+  const { record } = await search.catch((error: unknown) => {
+    if (!hasCode(error, 'query_too_slow')) throw error;
+    const detail =
+      'You have used this Idempotency-Key before, and the node is too busy to look up its row. Try again with the same key.';
+    throw new BitacoraError('too_many_log_queries', detail);
+  });
   return record && { latin1: record.value!.toString('latin1'), contentType: record.contentType };
 }
 

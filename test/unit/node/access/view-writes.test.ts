@@ -388,6 +388,13 @@ describe('writes through a view', () => {
     expect(node.table.rowCount).to.equal(0);
   });
 
+  it('ask for another retry if the search for a deleted row gets no memory', async () => {
+    await start({});
+    await remove((await insert('1', {})).json.key);
+    node.table.working.log.run = () => Promise.reject(new BitacoraError('query_too_slow', 'Ask for fewer groups.'));
+    expect(await insertIn('a')).to.deep.equal(['too_many_log_queries']);
+  });
+
   it('tell a retry from another company at a node that has not read the row', async () => {
     await start({});
     await insertIn('a');
