@@ -104,6 +104,9 @@ interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'pre
 
 /** After this many reads that have missed deletions, the node keeps what it has, so that it can serve at all. */
 const slowReadsMax = 3;
+const missedDeletions =
+  'reading the topic took longer than its delete.retention.ms, so memory has keys that were deleted';
+const keptDeletions = `${missedDeletions}; raise that setting, and restart the node`;
 const closed = 'the table was closed';
 const waitsForSchema = 'the node reads no further until the schema registry returns the schema of a record';
 const misled = 'a key may have a later tombstone in another partition, which the node has dropped to save memory';
@@ -483,7 +486,9 @@ export class Replica implements Service {
     if (this.#hasFailed) return this.#failure === undefined ? [] : [this.#failure];
     if (this.delay !== undefined) return [trouble('table_waits', `the table waits: ${this.delay}`)];
     const schema = this.#schemaDelay === undefined ? [] : [trouble('schema_unavailable', this.#schemaDelay)];
-    return [...this.#follower.troubles, ...schema, ...(this.#snapshots?.troubles ?? [])];
+    const hasMissed = this.#slowReads >= slowReadsMax && this.#doubted === this.#follower.lineage;
+    const deletions = hasMissed ? [trouble('topic_unusable', keptDeletions)] : [];
+    return [...this.#follower.troubles, ...schema, ...deletions, ...(this.#snapshots?.troubles ?? [])];
   }
 
   #logLosses({ topic }: Lineage): void {
@@ -550,9 +555,8 @@ export class Replica implements Service {
       return;
     }
     this.#slowReads += 1;
-    const problem = 'reading the topic took longer than its delete.retention.ms, so memory has keys that were deleted';
-    if (this.#slowReads < slowReadsMax) this.#readAgain(problem);
-    else logger.error(`${problem}; raise that setting, and restart the node`);
+    if (this.#slowReads < slowReadsMax) this.#readAgain(missedDeletions);
+    else logger.error(keptDeletions);
   }
 
   /**
