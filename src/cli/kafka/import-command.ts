@@ -228,6 +228,8 @@ class ImportTarget {
       compared += 1;
     });
     note(`verified: all ${compared} records in ${topic} are as in the export`);
+    const removed = [...this.#exported.values()].reduce((sum, count) => sum + count, -compared);
+    if (removed > 0) note(`Kafka has removed the other ${removed} already, by compaction or retention`);
   }
 
   #otherRecordsError(): FatalError {
