@@ -62,6 +62,8 @@ export interface InsertOptions {
 export interface Inserted extends Written {
   /** Set if an earlier request has added the row. */
   readonly repeated?: true;
+  /** This is set if that row is deleted, and may have belonged to another company. */
+  readonly gone?: true;
 }
 
 export interface TableParts {

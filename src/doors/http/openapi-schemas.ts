@@ -440,6 +440,10 @@ export const schemas = {
   Inserted: object({
     ...writtenMembers,
     'repeated?': { type: 'boolean', description: 'Present, and true, if an earlier request has added the row.' },
+    'gone?': {
+      type: 'boolean',
+      description: 'Present if that row is deleted, and the log no longer tells whose it was.',
+    },
   }),
   Rehomed: object({ table: string, 'before?': homes, 'after?': homes, removedRecords: long }),
   Problem: object({ type: string, title: string, ...problem, ...sqlFault }),

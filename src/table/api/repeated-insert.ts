@@ -18,9 +18,6 @@ const personalClaims = new Set([
   ...['iat', 'nbf', 'exp', 'jti', 'sid', 'auth_time', 'acr'],
 ]);
 
-/** A search in the log holds about this much memory. */
-const searchBytes = 6 * 1024 * 1024;
-
 /** An insert whose key has a record already. The table must have the schema of the unwritten value. */
 interface Repetition {
   readonly row: Row;
@@ -33,9 +30,10 @@ interface Repetition {
 
 /**
  * Rejects with `idempotency_key_reused` unless the key's row belongs, or last belonged, to the insert's claims. A row
- * that has left the view for another reason, such as its status, still makes the insert a retry.
+ * that has left the view for another reason, such as its status, still makes the insert a retry. Resolves with
+ * `gone` if the row is deleted, and the log no longer tells whose it was.
  */
-export async function checkRepetition(rights: Rights, repetition: Repetition): Promise<void> {
+export async function checkRepetition(rights: Rights, repetition: Repetition): Promise<'retry' | 'gone'> {
   const { table, readable: view } = rights;
   const { format } = table;
   const { json, unwritten } = repetition;
@@ -44,14 +42,9 @@ export async function checkRepetition(rights: Rights, repetition: Repetition): P
   const mayDiffer = (field: string): boolean => claimSetIn(view, field) !== 'sub';
   const claimed = view.claimedFields.filter(mayDiffer);
   const owning = owningFields(table, view).filter(mayDiffer);
-  if (claimed.length + owning.length === 0) return;
+  if (claimed.length + owning.length === 0) return 'retry';
   const found = table.view(key)?.copy() ?? (await valueInLog(rights, repetition));
-  if (found === undefined) {
-    throw new BitacoraError(
-      'idempotency_key_reused',
-      'You have used this Idempotency-Key for a row that is gone, and the node cannot tell whose that row was. This request has written nothing. If it is a retry, the first insert has succeeded. For a new row, send a new key.',
-    );
-  }
+  if (found === undefined) return 'gone';
   await awaitSchema(format.value, found);
   const differs = (path: Path): boolean => {
     const filter = Filter.equal([path], [path.parts.reduce(memberOf, json)]).typed(format.value.types);
@@ -62,7 +55,7 @@ export async function checkRepetition(rights: Rights, repetition: Repetition): P
     return matches(unwritten) && !matches(found);
   };
   const fields = view.hasValue(format, key, found) === true ? owning : [...claimed, ...owning];
-  if (!fields.map(Path.of).some(differs)) return;
+  if (!fields.map(Path.of).some(differs)) return 'retry';
   throw new BitacoraError(
     'idempotency_key_reused',
     'You have used this Idempotency-Key for a row that belongs to other claims, such as another company. Nothing was written. Send a new key for each row.',
@@ -72,7 +65,8 @@ export async function checkRepetition(rights: Rights, repetition: Repetition): P
 /** Returns the last value of a row that is deleted, or that this node has not read yet. */
 async function valueInLog({ table, user }: Rights, { row, last }: Repetition): Promise<Bytes | undefined> {
   const { log: allowance } = table.working;
-  const bytes = Math.min(searchBytes, allowance.poolBytes / 4);
+  // More than half of a user's share keeps that user to one search in the pool, and leaves room for another's.
+  const bytes = 0.4 * allowance.poolBytes;
   const search = allowance.run(
     timed(local, table).deadline,
     async (fits) => (fits(bytes) ? { record: await table.history.lastValue(row, last) } : undefined),

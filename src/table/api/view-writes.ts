@@ -24,7 +24,11 @@ import { type Room, unchanged, ViewSize } from './view-sizes.ts';
 import type { Amendment } from './writes.ts';
 
 /** The outcome of an insert. If `isRepeated`, nothing was written, and the version is that of the key's last record. */
-export type Inserted = Written & { readonly isRepeated: boolean };
+export type Inserted = Written & {
+  readonly isRepeated: boolean;
+  /** Whether the key's row is deleted, and may have belonged to other claims. */
+  readonly isGone?: boolean;
+};
 
 /** A rule as it applies to one client. */
 interface BoundRule {
@@ -71,8 +75,8 @@ export class ViewWriteApi extends ApiGroup {
     if (typeof result !== 'object') throw room.refusal;
     const reached = await errorAsAnswer(async () => table.reads.reach(sessionAfter([result])));
     const repetition = { row: await this.#newRowOf(key.text), last: result, json: text.toString(), unwritten: stored };
-    await checkRepetition(rights, repetition);
-    return { ...result, key: bytes, applied: !(reached instanceof Error), isRepeated: true };
+    const isGone = (await checkRepetition(rights, repetition)) === 'gone';
+    return { ...result, key: bytes, applied: !(reached instanceof Error), isRepeated: true, isGone };
   }
 
   /** Changes listed fields of a row. Rejects with `key_not_found` if the view has no such row. */

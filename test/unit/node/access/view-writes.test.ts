@@ -377,14 +377,14 @@ describe('writes through a view', () => {
     expect(await insertIn('a', 'b', 'a')).to.deep.equal([200, 'idempotency_key_reused', 200]);
   });
 
-  it('tell by the log whose a deleted row was, and claim no success once it is compacted', async () => {
+  it('tell by the log whose a deleted row was, and say that it is gone once it is compacted', async () => {
     await start({});
     const { key } = (await insert('1', {})).json;
     await remove(key);
     await ask(node, 'DELETE', `/rpc?key=${key}`, { headers: root });
     expect(await insertIn('b', 'a')).to.deep.equal(['idempotency_key_reused', 200]);
     node.log.compact(await node.log.highWatermarks(), 0);
-    expect((await insert('1', {}, { company: 'b' })).json.detail).to.include('cannot tell');
+    expect((await insert('1', {}, { company: 'b' })).json).to.include({ repeated: true, gone: true });
     expect(node.table.rowCount).to.equal(0);
   });
 
