@@ -2,6 +2,7 @@ import { type Clock, systemClock } from './clock.ts';
 import { getOrAdd } from './maps.ts';
 import { workingBytes } from './memory-limits.ts';
 import type { Metrics } from './metrics.ts';
+import { paced } from './turns.ts';
 
 const parts = ['queries', 'pages', 'log', 'live', 'saved_rows', 'connections', 'caches'] as const;
 export type Part = (typeof parts)[number];
@@ -228,11 +229,12 @@ export class WorkingMemory {
   async #wake(): Promise<void> {
     if (this.#isWaking) return;
     this.#isWaking = true;
+    const pace = paced(this.#clock);
     for (const waiter of [...this.#waiters]) {
       if (this.#isSlowed(waiter.user, waiter.step) && !waiter.hasLeft()) continue;
       this.#waiters.delete(waiter);
       waiter.resolve();
-      await Promise.resolve();
+      await pace();
     }
     this.#isWaking = false;
   }

@@ -1,5 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { WebSocket } from 'ws';
 
 /** A request's method and path, and its body. */
 export type Request = readonly [line: string, body?: object | string];
@@ -7,7 +8,7 @@ export type Request = readonly [line: string, body?: object | string];
 /** Requests are this far apart, which is the default limit of 200 a second. */
 const spacingMs = 5;
 
-/** A user of the HTTP port who sends each request on a new connection, as fast as the default limits allow. */
+/** A user who sends each request on a new connection, as fast as the default limits allow. */
 export class HeavyUser {
   /** The line of each request, with the status of its response. */
   readonly statuses = new Set<string>();
@@ -43,16 +44,52 @@ export class HeavyUser {
     await this.#open(request, this.#textOf(request, 'keep-alive').slice(0, -1));
   }
 
+  /** Sends the bytes of any protocol, and stops reading once `mark` has arrived. `statuses` then has the name. */
+  async pauseAt(port: number, name: string, bytes: string | Buffer, mark: string): Promise<void> {
+    const socket = await this.#connect(port);
+    socket.write(bytes);
+    await new Promise((resolve) => {
+      socket.on('close', resolve).on('data', (received: Buffer) => {
+        if (received.includes(mark)) this.statuses.add(name);
+        if (received.includes(mark) || /too_many|SERROR|"code":/.test(String(received))) resolve(socket.pause());
+      });
+    });
+  }
+
+  /** Sends the bytes of any protocol, and reads nothing. */
+  async sendTo(port: number, bytes: string | Buffer): Promise<void> {
+    (await this.#connect(port)).write(bytes);
+  }
+
+  /** Asks for live results over a WebSocket, and stops reading once `mark` has arrived. */
+  async pauseWebSocket([line, body]: Request, mark: string): Promise<void> {
+    const socket = await this.#connect(this.#port);
+    const webSocket = new WebSocket(`ws://localhost${line.split(' ')[1]}`, { createConnection: () => socket });
+    webSocket.on('open', () => webSocket.send(`Bearer ${this.#token}\n${JSON.stringify(body)}`));
+    await new Promise((resolve) => {
+      webSocket.on('error', resolve).on('close', resolve);
+      webSocket.on('message', (message: Buffer) => {
+        if (message.includes(mark)) this.statuses.add('WebSocket');
+        if (message.includes(mark) || message.includes('"code":')) resolve(webSocket.pause());
+      });
+    });
+  }
+
   leave(): void {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  async #open([line]: Request, text: string): Promise<Socket> {
+  async #connect(port: number): Promise<Socket> {
     this.#spaced = this.#spaced.then(() => sleep(spacingMs));
     await this.#spaced;
-    const socket = connect(this.#port, '127.0.0.1');
+    const socket = connect(port, '127.0.0.1');
     this.#sockets.add(socket);
     socket.on('error', () => {}).on('close', () => this.#sockets.delete(socket));
+    return socket;
+  }
+
+  async #open([line]: Request, text: string): Promise<Socket> {
+    const socket = await this.#connect(this.#port);
     socket.once('data', (bytes: Buffer) => this.statuses.add(`${line} ${bytes.toString('latin1', 9, 12)}`));
     socket.write(text);
     return socket;
@@ -65,6 +102,7 @@ export class HeavyUser {
       `Authorization: Bearer ${this.#token}`,
       `Connection: ${connection}`,
       'Content-Type: application/json',
+      ...(line.includes('/mcp') ? ['Accept: application/json, text/event-stream'] : []),
       ...(text === '' ? [] : [`Content-Length: ${text.length}`]),
       ...(line.includes('/insert') ? [`Idempotency-Key: ${this.#sent++}`] : []),
     ];
