@@ -157,7 +157,7 @@ export class Connection {
   /** Whether the client has closed its side of the connection. */
   #hasClientEnded = false;
   #isLingering = false;
-  readonly #openedMs: number;
+  #openedMs: number;
   #activeMs: number;
   #frameBeganMs: number | undefined;
   /** The number of response bytes that the socket had accepted at the last `check`. */
@@ -210,6 +210,8 @@ export class Connection {
       // Count a paused connection as active, because the node cannot see the client's activity while it does not read.
       this.#activeMs = nowMs;
     }
+    // The time limit of the handshake starts once the node reads it.
+    if (this.#gate.isClosed) this.#openedMs = nowMs;
     const { takenBytes } = this.#outbox;
     if (takenBytes > this.#takenBytes) {
       this.#takenBytes = takenBytes;
@@ -283,7 +285,9 @@ export class Connection {
         }
         if (this.#ending !== undefined || this.#isBusy()) break;
         // A message that has arrived in part goes on, because only its end frees its memory.
-        isBlocked = !this.#reader.isWithinFrame && !this.#gate.admits(this.#credentials);
+        // At a shutdown, calls go on to be refused, so that the client knows their outcome.
+        const mayWait = !this.#reader.isWithinFrame && this.#drainingSinceMs === undefined;
+        isBlocked = mayWait && !this.#gate.admits(this.#credentials);
         if (isBlocked) break;
         // Compiling a protocol is slow, so all connections together compile only one in each turn of the event loop.
         const isOthersTurn = this.#methods === undefined && this.#options.handshakes.isBusy;

@@ -3,6 +3,7 @@ import type { Access } from '../../node/access.ts';
 import type { ClientTables } from '../../node/tables.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
+import { stalledMs } from '../../runtime/working-memory.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import { type BodyLimit, mayHaveBody, noBody, readBody } from './body.ts';
 import { credentialsOf } from './credentials.ts';
@@ -169,16 +170,29 @@ export class RequestSteps implements RequestHandler {
   #readBody(exchange: Exchange, operation: Operation): Buffer | undefined | Promise<Buffer | undefined> {
     const { request, webSocket } = exchange;
     if (webSocket !== undefined) return webSocket.body;
-    if (operation.body !== undefined) {
-      const { api, bodyLimits } = this.#options;
-      const reading = readBody(request, bodyLimits[operation.body], (bytes) => this.#holdBody(exchange, bytes));
-      if (writtenBodies.includes(operation.body)) api.memory.noteWrite(request);
-      // The announced bytes count at once, so that no more uploads begin than fit.
-      this.#holdBody(exchange, Number(request.headers['content-length'] ?? 0));
-      return reading;
-    }
+    if (operation.body !== undefined) return this.#receiveBody(exchange, operation.body);
     const isPage = typeof operation.returns !== 'string';
     return isPage || !mayHaveBody(request) ? undefined : readBody(request, noBody(request.method));
+  }
+
+  /**
+   * Reads a body, and counts it in working memory. Its announced bytes count at once, so that no more uploads begin
+   * than fit. A slow upload later counts only what has arrived, so that nobody waits for memory that is free.
+   */
+  #receiveBody(exchange: Exchange, kind: BodyKind): Promise<Buffer | undefined> {
+    const { api, bodyLimits } = this.#options;
+    const { request } = exchange;
+    let arrivedBytes = 0;
+    const reading = readBody(request, bodyLimits[kind], (bytes) => {
+      arrivedBytes = bytes;
+      this.#holdBody(exchange, bytes);
+    });
+    if (writtenBodies.includes(kind)) api.memory.noteWrite(request);
+    this.#holdBody(exchange, Number(request.headers['content-length'] ?? 0));
+    const { heldBody } = exchange;
+    if (heldBody === undefined) return reading;
+    const cancel = api.clock.after(stalledMs, () => heldBody.resize(Math.min(arrivedBytes, heldBody.bytes)));
+    return reading.finally(cancel);
   }
 
   #holdBody(exchange: Exchange, bytes: number): void {

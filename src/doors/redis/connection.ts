@@ -63,6 +63,8 @@ const messagesAtOnceBytes = 64 * 1024;
 /** A connection runs at most this many commands in a row before other connections get their turn. */
 const commandsAtOnceMax = 200;
 const commandsAtOnceMsMax = 20;
+/** Clients connect and check a node's health with these commands, so they do not wait for working memory. */
+const neverSlowed = new Set(['auth', 'client', 'hello', 'info', 'ping', 'quit', 'select']);
 
 /** The first word of the error reply for each code, which tells clients what to do. All other codes get ERR. */
 const errorPrefixes: Partial<Record<ErrorCode, string>> = {
@@ -297,11 +299,12 @@ export class Connection implements Session {
         }
         // A request that has arrived in part goes on, because only its end frees its memory.
         const isNew = this.#next === undefined && this.#requestBeganMs === undefined && this.#reader.isWithinRequest;
-        if (isNew && !this.#gate.admits(this.#credentials)) {
+        const request = this.#next ?? this.#reader.next();
+        if (this.#gate.isClosed || (isNew && !this.#mayStart(request))) {
+          this.#next = request;
           isFull = true;
           break;
         }
-        const request = this.#next ?? this.#reader.next();
         this.#next = undefined;
         if (request === undefined) {
           this.#isEnding = this.#hasClientEnded;
@@ -357,6 +360,14 @@ export class Connection implements Session {
       if (this.#reader.isWithinRequest) this.#requestBeganMs ??= this.#options.clock.monotonicMs();
       else if (this.#isPlain) this.#tunnel?.settled(this.#credentials);
     }
+  }
+
+  /** Returns whether working memory lets a request start. The request is undefined if it is incomplete. */
+  #mayStart(request: readonly Buffer[] | undefined): boolean {
+    const { memory, socket } = this.#options;
+    if (!memory.isFull) return true;
+    const isExempt = request !== undefined && neverSlowed.has(this.#find()?.command.name ?? '');
+    return (isExempt && socket.writableLength === 0) || this.#gate.admits(this.#credentials);
   }
 
   /**

@@ -4,6 +4,7 @@ import { RedisServer } from '../../../src/doors/redis/redis-server.ts';
 import { Access, type AccessOptions } from '../../../src/node/access.ts';
 import { Tables } from '../../../src/node/tables.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
+import type { WorkingMemory } from '../../../src/runtime/working-memory.ts';
 import type { Table } from '../../../src/table/table.ts';
 import { keepingLogger, ReplicaRig, testStore } from '../rigs/replica-rig.ts';
 import { until } from '../until.ts';
@@ -31,6 +32,7 @@ export class RedisRig {
   readonly replica: ReplicaRig;
   readonly table: Table;
   readonly server: RedisServer;
+  readonly memory: WorkingMemory;
   readonly metrics = new Metrics({ process: false });
   readonly lines: string[] = [];
   /** Another server of the same table, as of another node. */
@@ -51,6 +53,7 @@ export class RedisRig {
     const limits = { valueBytesMax, readTimeoutMs: 3_000, writeTimeoutMs: 5_000 };
     this.table = this.replica.table({ ...limits, ...(readOnly !== undefined && { readOnly }) });
     const tables = new Tables([served ?? this.table]);
+    this.memory = tables.memory;
     const logger = keepingLogger(this.lines);
     const { clock } = this.replica;
     const parts = { tables, clock, logger, clusterSecret: undefined, nodeId: 'node.test:8082' };

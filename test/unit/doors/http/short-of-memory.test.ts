@@ -1,6 +1,8 @@
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { deferred } from '../../../../src/runtime/promises.ts';
-import { WorkingMemory } from '../../../../src/runtime/working-memory.ts';
+import { stalledMs, WorkingMemory } from '../../../../src/runtime/working-memory.ts';
 import { HeavyUser } from '../../../support/clients/heavy-user.ts';
 import { ask } from '../../../support/clients/http-client.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
@@ -40,6 +42,20 @@ describe('an HTTP server that is short of working memory', () => {
   it('keeps uploads waiting that do not fit, and answers all', async () => {
     const answers = await Promise.all([1, 2, 3, 4, 5, 6].map((key) => ask(node, 'PUT', `/rpc?key=${key}`, { body })));
     expect(answers.map(({ status }) => status)).to.deep.equal(Array(6).fill(200));
+  });
+
+  it('serves others while slow uploads have announced more than fits, and answers these too', async () => {
+    const timers = new FakeClock();
+    node.clock.after = (delayMs, callback) => timers.after(delayMs, callback);
+    const sockets = [1, 2].map(() => connect(node.port, '127.0.0.1'));
+    const head = `PUT /rpc?key=slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n`;
+    for (const socket of sockets) socket.write(head);
+    await until(() => account.isFull);
+    await timers.pass(stalledMs);
+    expect(account.isFull).to.equal(false);
+    expect((await ask(node, 'PUT', '/rpc?key=k', { body: '1' })).status).to.equal(200);
+    for (const socket of sockets) expect(await text(socket.end(body))).to.include('200 OK');
+    expect(account.bytesOf('connections')).to.equal(0);
   });
 
   it('keeps a large scan waiting until there is memory', async () => {

@@ -74,7 +74,7 @@ describe('the memory of HTTP connections', () => {
     it('closes as many unfinished uploads as do not fit', async () => {
       node.complaints.length = 0;
       for (let count = 0; count < 3; count += 1) await user.leaveUnfinished(['PUT /rpc?key=other', body]);
-      await until(() => node.complaints.length > 0 && heldBytes() === 2 * body.length, {
+      await until(() => node.complaints.length > 0 && Math.ceil(heldBytes() / body.length) === 2, {
         pause: () => clock.pass(1_000),
       });
       expect(node.complaints).to.have.length(1);
