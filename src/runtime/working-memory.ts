@@ -171,9 +171,13 @@ export class WorkingMemory {
     return this.#excessBytes > 0;
   }
 
-  /** Returns a promise if the user has to wait before this step. It also resolves soon after the client has left. */
-  room(user: User, step: Step, hasLeft: () => boolean): Promise<void> | undefined {
-    if (!this.#isSlowed(user, step)) return undefined;
+  /**
+   * Returns a promise if the user has to wait before this step. It also resolves soon after the client has left.
+   * `isLight` says that the request's connection holds little, and has announced no large body. Without a login, such
+   * a request never waits, because those who fill the account may be strangers to its client.
+   */
+  room(user: User, step: Step, hasLeft: () => boolean, isLight = false): Promise<void> | undefined {
+    if ((isLight && user === undefined) || !this.#isSlowed(user, step)) return undefined;
     return new Promise((resolve) => this.#waiters.add({ user, step, hasLeft, resolve }));
   }
 

@@ -177,7 +177,8 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
     const first = send('GET 1\r\n'.repeat(30));
     await until(() => bytesOf('connections') > 4 * body.length);
     await fillAccount();
-    const later = [text(send('MGET 1 2\r\n')), node.fetch('/rpc?key=1').then((response) => response.text())];
+    const upload = node.fetch('/rpc?key=1', { method: 'PUT', body }).then(() => node.fetch('/rpc?key=1'));
+    const later = [text(send('MGET 1 2\r\n')), upload.then((response) => response.text())];
     await until(async () => (await node.metric('bitacora_working_memory_waiting')) === 2);
     const answers = await Promise.all([text(first), ...later]);
     expect(answers.map(({ length }) => Math.floor(length / body.length))).to.deep.equal([30, 2, 1]);

@@ -14,7 +14,7 @@ import { onDemand } from '../../runtime/on-demand.ts';
 import { tracedCall } from '../../runtime/tracing.ts';
 import type { Activity, Holding, User, WorkingMemory } from '../../runtime/working-memory.ts';
 import { connectionHolding } from '../connection-holding.ts';
-import { RequestGate } from '../request-gate.ts';
+import { lightBytesMax, RequestGate } from '../request-gate.ts';
 import { progressOf } from '../socket-progress.ts';
 import { certificateOf } from '../tls.ts';
 import { namedTopic } from '../topic-in-positions.ts';
@@ -287,7 +287,8 @@ export class Connection {
         // A message that has arrived in part goes on, because only its end frees its memory.
         // At a shutdown, calls go on to be refused, so that the client knows their outcome.
         const mayWait = !this.#reader.isWithinFrame && this.#drainingSinceMs === undefined;
-        isBlocked = mayWait && !this.#gate.admits(this.#credentials);
+        const isLight = this.#held.bytes < lightBytesMax && this.#callBytes < lightBytesMax;
+        isBlocked = mayWait && !this.#gate.admits(this.#credentials, isLight);
         if (isBlocked) break;
         // Compiling a protocol is slow, so all connections together compile only one in each turn of the event loop.
         const isOthersTurn = this.#methods === undefined && this.#options.handshakes.isBusy;

@@ -58,7 +58,10 @@ export class RequestSteps implements RequestHandler {
       exchange.user = tables.client?.entry.name;
       const room = api.memory.isFull && slowedPaths.test(exchange.path) && api.memory.room(request, exchange.user);
       if (!room) return this.#serve(exchange, tables);
-      return room.then(() => (request.socket.destroyed ? undefined : this.#serve(exchange, tables)));
+      // The client may lose its rights while it waits.
+      return room
+        .then(() => (request.socket.destroyed ? 'client left' : this.#logIn(exchange)))
+        .then((renewed) => (renewed === 'client left' ? undefined : this.#serve(exchange, renewed)));
     });
   }
 

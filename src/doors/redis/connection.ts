@@ -11,7 +11,7 @@ import type { Activity, Holding, WorkingMemory } from '../../runtime/working-mem
 import type { PlainWrite, TableApi } from '../../table/api/table-api.ts';
 import type { ValueView } from '../../table/table.ts';
 import { connectionHolding } from '../connection-holding.ts';
-import { RequestGate } from '../request-gate.ts';
+import { lightBytesMax, RequestGate } from '../request-gate.ts';
 import { progressOf } from '../socket-progress.ts';
 import { Tunnel } from '../threads/tunnel.ts';
 import { certificateOf } from '../tls.ts';
@@ -367,7 +367,8 @@ export class Connection implements Session {
     const { memory, socket } = this.#options;
     if (!memory.isFull) return true;
     const isExempt = request !== undefined && neverSlowed.has(this.#find()?.command.name ?? '');
-    return (isExempt && socket.writableLength === 0) || this.#gate.admits(this.#credentials);
+    const isLight = request !== undefined && socket.writableLength === 0 && this.#changes.bytes < lightBytesMax;
+    return (isExempt && socket.writableLength === 0) || this.#gate.admits(this.#credentials, isLight);
   }
 
   /**

@@ -7,8 +7,12 @@ import { settled } from '../../support/fakes/fake-clock.ts';
 import { commandOf, RedisRig } from '../../support/redis/redis-rig.ts';
 import { until } from '../../support/until.ts';
 
-async function fill(memory: WorkingMemory): Promise<Holding> {
-  const holding = memory.open('connections', { activity: () => 'working', giveWay: () => {} });
+/** Fills the account for a user, to whom all of the rig's connections then belong. */
+async function fill(memory: WorkingMemory, { hasLogin = true } = {}): Promise<Holding> {
+  const user = hasLogin ? 'ana' : undefined;
+  const room = memory.room.bind(memory);
+  memory.room = (_, ...rest) => room(user, ...rest);
+  const holding = memory.open('connections', { user: () => user, activity: () => 'working', giveWay: () => {} });
   holding.resize(memory.bytesMax + 1);
   await settled();
   return holding;
@@ -39,6 +43,18 @@ describe('a connection whose user is slowed', () => {
     connection.drain();
     await rig.pass(5_000);
     expect(String(socket.received)).to.include('shutting_down');
+  });
+
+  it('gets the answer to a small Redis command if it has no login', async () => {
+    const rig = await RedisRig.start();
+    try {
+      await fill(rig.memory, { hasLogin: false });
+      const client = await rig.client();
+      client.socket.write(commandOf('ECHO', 'a'));
+      await until(() => client.received === '$1\r\na\r\n');
+    } finally {
+      await rig.stop();
+    }
   });
 
   it('gets the answer to a Redis health check, and keeps the order of its commands', async () => {

@@ -44,8 +44,9 @@ export class ConnectionMemory {
   }
 
   /** Returns a promise if the request has to wait before it starts. */
-  room({ socket }: OnSocket, user: User): Promise<void> | undefined {
-    return this.#account.room(user, 'request', () => socket.destroyed);
+  room({ socket, headers }: IncomingMessage, user: User): Promise<void> | undefined {
+    const isSmall = !headers['transfer-encoding'] && Number(headers['content-length'] ?? 0) < countedBytesMin;
+    return this.#account.room(user, 'request', () => socket.destroyed, isSmall && socket.writableLength === 0);
   }
 
   /** Makes the request's connection give way last, from the arrival of its body until its response is sent. */

@@ -224,7 +224,7 @@ describe('a busy connection of the Avro socket', () => {
     expect(rig.heldBytes).to.be.above(27_000);
   });
 
-  it('counts results that wait for the socket, and takes no call until its user has read them', async () => {
+  it('counts results that wait for the socket, and meanwhile takes a small call of a stranger', async () => {
     const rig = new ConnectionRig({ handlers: { getValue: async () => 'x'.repeat(9_000) }, heldBytesMax: 25_000 });
     const [{ socket: slow }, { socket: other }] = [await shaken(rig), await shaken(rig)];
     slow.isRead = false;
@@ -233,7 +233,7 @@ describe('a busy connection of the Avro socket', () => {
     void other.send(get(1));
     await rig.pass(1_000);
     expect(rig.heldBytes).to.be.above(36_000);
-    expect(serials(other)).to.deep.equal([0]);
+    expect(serials(other)).to.deep.equal([0, 1]);
     slow.readOn();
     await until(() => serials(slow).length === 5 && serials(other).length === 2);
     expect(rig.heldBytes).to.equal(0);

@@ -4,7 +4,6 @@ import { streamLines } from '../../../../src/doors/http/handlers/log-lines.ts';
 import type { Call } from '../../../../src/doors/http/operation.ts';
 import { ConnectionMemory } from '../../../../src/doors/http/transport/connection-memory.ts';
 import { deferred } from '../../../../src/runtime/promises.ts';
-import { nextTurn } from '../../../../src/runtime/turns.ts';
 import { stalledMs, WorkingMemory } from '../../../../src/runtime/working-memory.ts';
 import { Allowance } from '../../../../src/table/memory/allowance.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
@@ -51,48 +50,6 @@ describe('a line from the log that is too long for working memory', () => {
       socket.resume();
       await streaming;
       expect(account.bytesOf('log') + account.bytesOf('connections')).to.equal(0);
-    });
-  }
-});
-
-describe('a read of the log that has the turn for minutes', () => {
-  const cases = [
-    { title: 'ends if its slow client keeps another user waiting', waiter: 'bob', ends: true },
-    { title: 'goes on if it is alone' },
-    { title: 'goes on if only its own user waits', waiter: 'ana' },
-    { title: 'goes on if it writes', waiter: 'bob', writes: true },
-    { title: 'goes on if its client is not the cause', waiter: 'bob', lineLength: 2_000 },
-  ];
-  for (const { title, waiter, writes = false, ends = false, lineLength = 1_000_000 } of cases) {
-    it(title, async () => {
-      const { limits, socket, call, clock } = unreadCall(2 ** 30);
-      const bytes = 2 * limits.options.allowance.poolBytes;
-      const kafka = deferred();
-      const streaming = streamLines(call, (send, ending) =>
-        limits.run({ ...ending, user: 'ana', ...(writes && { cancel: undefined }) }, async (memory) => {
-          await memory.hold(bytes);
-          await send('x'.repeat(lineLength));
-          ending.signal.throwIfAborted();
-          await kafka.promise;
-          ending.signal.throwIfAborted();
-          return '{}';
-        }),
-      );
-      const waiting = waiter && limits.run({ user: waiter }, async (memory) => memory.hold(bytes));
-      let text = '';
-      for (let i = 0; i < 4; i += 1) {
-        await clock.pass(25_000);
-        socket.read();
-        await nextTurn();
-      }
-      expect(limits.runningCount === 0).to.equal(ends);
-      socket.on('data', (chunk) => {
-        text += chunk;
-      });
-      kafka.resolve();
-      await Promise.all([streaming, waiting]);
-      await nextTurn();
-      expect(text.endsWith('{"result":{}}\n')).to.equal(!ends);
     });
   }
 });

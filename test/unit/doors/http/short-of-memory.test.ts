@@ -58,6 +58,13 @@ describe('an HTTP server that is short of working memory', () => {
     expect(account.bytesOf('connections')).to.equal(0);
   });
 
+  it('serves small requests without a login while a slow reader fills the account', async () => {
+    account.open('connections', { activity: () => 1, giveWay: () => {} }).resize(2 * account.bytesMax);
+    expect((await ask(node, 'PUT', '/rpc?key=k', { body: '1' })).status).to.equal(200);
+    expect((await ask(node, 'GET', '/rpc?key=k')).status).to.equal(200);
+    expect(account.isFull).to.equal(true);
+  });
+
   it('keeps a large scan waiting until there is memory', async () => {
     await ask(node, 'PUT', '/rpc?key=k', { body });
     await until(() => node.table.store.isOrdered);
