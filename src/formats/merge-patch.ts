@@ -12,7 +12,13 @@ type Tree = Map<string, Tree> | string;
  */
 export function mergePatch(target: string, patch: string): string {
   const changes = treeOf(new JsonReader(patch), true);
-  return merged(treeOf(new JsonReader(target), changes), changes);
+  return merged(treeOf(new JsonReader(target), changes), changes, 'null');
+}
+
+/** Sets the member at a path to some JSON, which may be `null`, or removes it. All else stays as in a merge patch. */
+export function withMember(target: string, path: readonly string[], json: string | undefined): string {
+  const changes = path.reduceRight((inner: Tree, name): Tree => new Map([[name, inner]]), json ?? '');
+  return merged(treeOf(new JsonReader(target), changes), changes, '');
 }
 
 /**
@@ -29,12 +35,13 @@ function treeOf(reader: JsonReader, guide: Tree | true | undefined): Tree {
   );
 }
 
-function merged(target: Tree | undefined, patch: Tree): string {
+/** `removal` is the text by which the patch removes a member. */
+function merged(target: Tree | undefined, patch: Tree, removal: string): string {
   if (typeof patch === 'string') return patch;
   const members = typeof target === 'object' ? target : new Map<string, Tree>();
   for (const [name, change] of patch) {
-    if (change === 'null') members.delete(name);
-    else members.set(name, merged(members.get(name), change));
+    if (change === removal) members.delete(name);
+    else members.set(name, merged(members.get(name), change, removal));
   }
   return `{${[...members].map(([name, json]) => `${JSON.stringify(name)}:${json}`).join()}}`;
 }

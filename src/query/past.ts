@@ -4,13 +4,49 @@
 export const changeKinds = ['changed', 'added', 'deleted', 'unknown'] as const;
 export type ChangeKind = (typeof changeKinds)[number];
 
+/** Maps the groups in which people see the rows of a diff to their words, in their order. */
+const groupWords = {
+  changed: 'changed',
+  added: 'added',
+  deleted: 'deleted',
+  doubtful: 'new, or their old value is gone',
+  unknown: 'unknown',
+  rewritten: 'written again with equal values',
+} as const;
+export type RowGroup = keyof typeof groupWords;
+
+/** The members of a listed row that decide its group. */
+export interface GroupedRow {
+  readonly change: ChangeKind;
+  readonly unproven?: boolean | undefined;
+  readonly rewritten?: boolean | undefined;
+}
+
+export function groupOf({ change, unproven, rewritten }: GroupedRow, { hasLostRecords }: DiffSummary): RowGroup {
+  if (rewritten) return 'rewritten';
+  return unproven && hasLostRecords ? 'doubtful' : change;
+}
+
+/** Counts the rows of each group. The first three groups are listed even if they are empty. */
+export function groupsOf(summary: DiffSummary): { group: RowGroup; rows: number; words: string }[] {
+  const { counts, unproven, hasLostRecords, rewritten = 0 } = summary;
+  const doubtful = hasLostRecords ? unproven : 0;
+  const rows = { ...counts, changed: counts.changed - rewritten, added: counts.added - doubtful, doubtful, rewritten };
+  return (Object.keys(groupWords) as RowGroup[])
+    .map((group) => ({ group, rows: rows[group], words: groupWords[group] }))
+    .filter((each, i) => i < 3 || each.rows > 0);
+}
+
 /** Maps each action that an undo can take on a row to the words that describe it for users. */
 const actionWords = {
   restore: 'put back to the old value',
+  partial: 'put back in some of the fields',
   delete: 'deleted, because the range has added them',
   added: 'kept, because the log does not prove that they are new',
   done: 'already as they were',
   touched: 'left alone, because somebody else has written them',
+  conflict: 'in conflict, because somebody else has changed the fields',
+  whole: 'left alone, because the log shows them as added or deleted',
   expired: 'left alone, because the old value has expired',
   unknown: 'left alone, because the old value is unknown',
   denied: 'left alone, because the token may not write them',
@@ -20,6 +56,11 @@ const actionWords = {
 } as const;
 export type UndoAction = keyof typeof actionWords;
 export const undoActions = Object.keys(actionWords) as readonly UndoAction[];
+/** An undo writes the rows with these actions. */
+export const writingActions: readonly UndoAction[] = ['restore', 'partial', 'delete'];
+/** An undo by field gives each changed field one of these outcomes. The row's present schema refuses an `unfit` one. */
+export const fieldOutcomes = ['restore', 'done', 'conflict', 'unfit'] as const;
+export type FieldOutcome = (typeof fieldOutcomes)[number];
 /** An undo with rows of these actions has not done all that it was asked for. */
 export const shortfalls: readonly UndoAction[] = ['unknown', 'denied', 'failed', 'unconfirmed', 'left'];
 export const ownersNote =
@@ -27,13 +68,33 @@ export const ownersNote =
 
 export const othersNote = 'Others have written during the undo. Without authors, its range has their changes too.';
 
+export const producersNote: PastNote = {
+  code: 'other_producers',
+  message:
+    'Writes through nodes may go on. Pause any program that writes straight to Kafka, because no node can hold it back. A row that it writes at the same moment may lose that write, and is then listed as unconfirmed.',
+};
+
+/** Counts the rows with some actions. A node of an earlier release does not know all of them. */
+function rowsWith({ actions }: Pick<UndoSummary, 'actions'>, some: readonly UndoAction[]): number {
+  return some.reduce((sum, action) => sum + (actions[action] ?? 0), 0);
+}
+
+export function writeCountOf(summary: Pick<UndoSummary, 'actions'>): number {
+  return rowsWith(summary, writingActions);
+}
+
+/** Counts the rows in which an undo has not done all that it was asked for. */
+export function shortfallOf(summary: UndoSummary): number {
+  return rowsWith(summary, shortfalls) + (summary.unfit ?? 0);
+}
+
 /** Says what an undo does with this many rows, such as "to be put back to the old value". */
 export function actionText(action: UndoAction, rows: number, isPlan: boolean): string {
   const singular: Record<string, string> = { them: 'it', their: 'its', 'they are': 'it is', 'they were': 'it was' };
   const words = actionWords[action].replace(/\bthe(m|ir|y \w+)\b/, (plural) =>
     rows === 1 ? singular[plural]! : plural,
   );
-  return isPlan && (action === 'restore' || action === 'delete') ? `to be ${words}` : words;
+  return isPlan && writingActions.includes(action) ? `to be ${words}` : words;
 }
 
 export const noteCodes = [
@@ -46,6 +107,8 @@ export const noteCodes = [
   'changes_lost',
   'keys_lost',
   'hidden',
+  'fields_unchanged',
+  'other_producers',
 ] as const;
 
 /** Says what a result does not prove. */
@@ -95,6 +158,8 @@ export interface DiffSummary {
   readonly counts: Readonly<Record<ChangeKind, number>>;
   /** The number of added rows that have no earlier record. */
   readonly unproven: number;
+  /** The number of changed rows that have other bytes, but equal values. */
+  readonly rewritten?: number;
   readonly fields: readonly Tally[];
   readonly authors: readonly Tally[];
   readonly compacted: boolean;
@@ -105,6 +170,12 @@ export interface DiffSummary {
 
 export interface UndoSummary extends DiffSummary {
   readonly actions: Readonly<Record<UndoAction, number>>;
+  /** The number of rows that keep some change of the range, or may do so. */
+  readonly staying?: number;
+  /** The number of `partial` rows with an `unfit` field. */
+  readonly unfit?: number;
+  /** An undo of these fields would repair rows that this one leaves alone. */
+  readonly repairFields?: readonly string[] | undefined;
   /** The number of records before `since`. It falls when Kafka removes one, which can make a changed row look added. */
   readonly earlierRecords: number;
   /** Whether the undo makes the table's first conditional writes. */
@@ -120,6 +191,11 @@ export interface WrittenRange {
   readonly author?: string | undefined;
   /** Whether the range has other records too. */
   readonly hasOthers: boolean;
+}
+
+/** Returns the value of the flag --fields, or undefined if there are no names. */
+export function fieldsFlag(names: readonly string[] = []): string | undefined {
+  return names.map((name) => (/[",]|^\s|\s$/.test(name) ? JSON.stringify(name) : name)).join() || undefined;
 }
 
 type FlagValue = string | boolean | undefined | readonly string[];

@@ -1,5 +1,5 @@
 import { hintCodes } from '../../query/hints/field-check.ts';
-import { changeKinds, noteCodes, undoActions } from '../../query/past.ts';
+import { changeKinds, fieldOutcomes, noteCodes, undoActions } from '../../query/past.ts';
 import { errorTable } from '../../runtime/errors.ts';
 import { gapCodes } from '../../table/log/log-query.ts';
 import { batchKeysMax } from './handlers/batch-body.ts';
@@ -80,6 +80,8 @@ const diffMembers = {
   'author?': string,
   'headers?': listOf(object({ name: string, 'value?': string })),
   'where?': { ...anyObject, description: 'A filter that a row must match before or after.' },
+  'fields?': { ...listOf(string), description: 'Compare, and put back, only these fields, such as `tax.rate`.' },
+  'only?': { ...listOf(choice(...changeKinds)), description: 'Take only the rows with these kinds of changes.' },
   'limit?': { ...integer, description: 'The most rows to list of each kind, 100 by default.' },
   'bars?': { ...integer, description: 'The most bars of the histogram, 60 by default.' },
 };
@@ -366,6 +368,7 @@ export const schemas = {
       ...key,
       change: choice(...changeKinds),
       'unproven?': { ...boolean, description: 'The row was added, and the log has no earlier record of it.' },
+      'rewritten?': { ...boolean, description: 'The row has other bytes, but equal values.' },
       'action?': choice(...undoActions),
       'error?': object({ code: string, detail: string }),
       'authors?': listOf(string),
@@ -375,19 +378,25 @@ export const schemas = {
         ...object(optional(pastValue)),
         description: 'For a `touched` row: what it is now. It is empty if the row has no value.',
       },
-      'fields?': listOf(object({ name: string, 'before?': {}, 'after?': {} })),
+      'fields?': listOf(
+        object({ name: string, 'before?': {}, 'after?': {}, 'present?': {}, 'outcome?': choice(...fieldOutcomes) }),
+      ),
     }),
     'result?': object({
       since: cut,
       until: cut,
       counts: mapOf(long),
       unproven: { ...long, description: 'The added rows that have no earlier record.' },
+      'rewritten?': { ...long, description: 'The changed rows whose values are equal.' },
       fields: tallies,
       authors: tallies,
       compacted,
       hasLostRecords: boolean,
       notes: listOf(object({ code: choice(...noteCodes), message: string })),
       'actions?': mapOf(long),
+      'staying?': { ...long, description: 'The rows that keep some change of the range.' },
+      'unfit?': { ...long, description: 'The `partial` rows with an `unfit` field.' },
+      'repairFields?': { ...listOf(string), description: 'An undo of these fields would repair `touched` rows.' },
       'earlierRecords?': long,
       'addsOwners?': boolean,
       'written?': object({ since: string, until: string, 'author?': string, hasOthers: boolean }),

@@ -1,12 +1,14 @@
 import { invalid } from '../../formats/documents/path.ts';
 import type { Filter } from '../../query/filter.ts';
 import {
+  type ChangeKind,
   type CutJson,
   type DiffSummary,
-  type UndoAction,
+  producersNote,
   type UndoSummary,
-  undoActions,
   type WritesOverTime,
+  writeCountOf,
+  writingActions,
 } from '../../query/past.ts';
 import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -15,6 +17,7 @@ import { isWithin } from '../keys/row.ts';
 import { type LogClient, type LogLimits, outOfMemory } from '../log/limits.ts';
 import { Changes } from '../past/changes.ts';
 import type { Moment } from '../past/cut.ts';
+import { NamedFields } from '../past/named-fields.ts';
 import { Outbox, type OutputClient } from '../past/outbox.ts';
 import { Past, type PastParts, type Selection } from '../past/read-past.ts';
 import type { PastRecord } from '../past/rows.ts';
@@ -23,13 +26,20 @@ import { contradictionOf, cutJson, type PositionText, summaryOf } from '../past/
 import type { Rights } from '../rights.ts';
 import { checkWrittenKey } from '../write/write-checks.ts';
 import { ApiGroup } from './api-group.ts';
-import { type Step, Undo } from './undo.ts';
+import { FieldUndo } from './undo/field-undo.ts';
+import { RowUndo } from './undo/row-undo.ts';
+import { bytesOf, type Step } from './undo/undo.ts';
+import { UndoCounts } from './undo/undo-counts.ts';
 
 export type { Moment, PastRecord };
 
 export interface DiffRequest extends Selection {
   /** A filter in JSON, which a row must match before or after. */
   readonly where?: string | undefined;
+  /** The names of the fields that count. By default, rows count whole. */
+  readonly fields?: readonly string[] | undefined;
+  /** The kinds of changes that count. */
+  readonly only?: readonly ChangeKind[] | undefined;
   /** The most rows to list of each kind of change, and in an undo for each action. */
   readonly limit: number;
   /** The most bars of the histogram. */
@@ -110,10 +120,10 @@ export class PastApi extends ApiGroup {
   }
 
   diff(request: DiffRequest, listener: PastListener): Promise<DiffSummary> {
-    const changes = new Changes(this.table.format, this.#filterOf(request.where));
+    const changes = this.#changesFor(request, false);
     const isListed = listing(request);
     return this.#run(listener, async (parts) => {
-      const { past, states } = await this.#trace(parts, request, listener);
+      const { past, states } = await this.#trace({ ...parts, follower: changes.narrowing.named }, request, listener);
       parts.outbox.post(async () => {
         for await (const change of changes.of(past, states)) {
           listener.signal.throwIfAborted();
@@ -140,41 +150,45 @@ export class PastApi extends ApiGroup {
     if (writes && deletesAdded && ifRecords === undefined) {
       throw invalid('To delete added rows, send the "earlierRecords" of the plan as "ifRecords".');
     }
-    const changes = new Changes(table.format, this.#filterOf(request.where, 'An undo'));
-    const actions = Object.fromEntries(undoActions.map((action) => [action, 0])) as Record<UndoAction, number>;
+    if (deletesAdded && request.fields !== undefined) {
+      throw invalid('An undo by field deletes no rows. Run a second undo, without "fields", in which "only" is added.');
+    }
+    const changes = this.#changesFor(request, true);
+    const { named } = changes.narrowing;
+    const counts = new UndoCounts(table, changes, request);
     const isListed = listing(request);
-    /** Counts a step, and returns whether the client gets its row. */
-    const count = (step: Step): boolean => {
-      actions[step.action] += 1;
+    /** Counts a step, and resolves with whether the client gets its row. */
+    const count = async (step: Step): Promise<boolean> => {
+      await counts.add(step);
       return isListed(`${step.action} ${step.change.kind}`);
     };
     return this.#run({ ...listener, writes }, async (parts) => {
       const { outbox } = parts;
-      const { past, states } = await this.#trace(parts, request, listener);
+      const { past, states } = await this.#trace({ ...parts, follower: named }, request, listener);
       checkPlannable(past, request);
-      const undo = new Undo(rights, past, deletesAdded);
+      const undo = named ? new FieldUndo(rights, past, named) : new RowUndo(rights, past, deletesAdded);
       const hadOwners = table.hasOwners;
-      const eachStep = async (take: (step: Step) => unknown): Promise<void> => {
+      const eachStep = async (take: (step: Step) => Promise<unknown>): Promise<void> => {
         for await (const change of changes.of(past, states)) {
           listener.signal.throwIfAborted();
-          await take(undo.stepFor(change));
+          await take(await undo.stepFor(change));
         }
       };
       if (writes) {
         const steps: Step[] = [];
-        await eachStep((whole) => {
+        await eachStep(async (whole) => {
           const step = withoutFields(whole);
-          if (step.action === 'restore' || step.action === 'delete') steps.push(step);
-          else if (count(step)) {
+          if (writingActions.includes(step.action)) steps.push({ ...step, fields: undefined });
+          else if (await count(step)) {
             outbox.post(async () => listener.onRow({ ...step, change: await changes.withFields(step.change) }));
           }
         });
-        for await (const step of undo.write(steps, listener.signal)) {
-          if (count(step)) outbox.post(() => listener.onRow(step));
-        }
-      } else outbox.post(() => eachStep((step) => count(step) && listener.onRow(step)));
+        if (steps.length > 0) await table.writes.beginOwners(bytesOf(steps[0]!.change.row.key), listener.signal);
+        for await (const step of undo.write(steps)) if (await count(step)) outbox.post(() => listener.onRow(step));
+      } else outbox.post(() => eachStep(async (step) => (await count(step)) && listener.onRow(step)));
       await outbox.finish();
-      const writeCount = actions.restore + actions.delete;
+      const summary = { ...summaryOf(past, states.before, changes, positionText), ...counts.summary };
+      const writeCount = writeCountOf(summary);
       const { written } = undo;
       const range = {
         ...written,
@@ -183,13 +197,20 @@ export class PastApi extends ApiGroup {
         author: rights.author,
       };
       return {
-        ...summaryOf(past, states.before, changes, positionText),
-        actions,
+        ...summary,
+        notes: named && !writes && writeCount > 0 ? [...summary.notes, producersNote] : summary.notes,
         earlierRecords: past.earlierRecords,
         addsOwners: !hadOwners && writeCount > 0,
         written: writes && writeCount > 0 ? range : undefined,
       };
     });
+  }
+
+  #changesFor(request: DiffRequest, isForUndo: boolean): Changes {
+    const { where, fields, only } = request;
+    const filter = this.#filterOf(where, isForUndo ? 'An undo' : undefined);
+    const named = fields && new NamedFields(this.table, fields, request, isForUndo);
+    return new Changes(this.table.format, { filter, named, only });
   }
 
   /** `fixedFor` names the user of a filter that must not have `$now`. */

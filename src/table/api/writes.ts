@@ -12,6 +12,7 @@ import { errorAsAnswer } from '../slices.ts';
 import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
+import { type Reversion, revertOperation } from '../write/revert.ts';
 import { isFrom, type Revival, writtenSince } from '../write/revive.ts';
 import { checkHash, checkSchema, checkValueSize, checkWrittenKey, outsidePrefixes } from '../write/write-checks.ts';
 import { ApiGroup } from './api-group.ts';
@@ -187,6 +188,19 @@ export class WriteApi extends ApiGroup {
     const check = ([row]: readonly Row[]): void => patch && this.rights.check('read', row!.key);
     const changes = [{ key, effect: 'change', onlyIf } as const];
     return table.keys.write(this.#withRights({ changes, wait, check, make, recordsOf: () => [] }));
+  }
+
+  /** Sets fields that have the expected values. Rejects with `condition_failed` otherwise. */
+  async revert(reversion: Omit<Reversion, 'format' | 'beatsMs'>, wait: Wait): Promise<Written> {
+    const { keys, format } = this.table;
+    const make = async ([plan]: readonly WritePlan[], rows?: RowTerms): Promise<Written> => {
+      const args = { ...reversion, key: plan!.key, beatsMs: plan!.beatsMs, format: valueReading(format) };
+      const executed = await this.#execute(revertOperation(format), args, wait, rows);
+      return writtenOf(executed.records[0]!, executed);
+    };
+    const check = ([row]: readonly Row[]): void => this.rights.check('history', row!.key);
+    const changes = [{ key: reversion.key, effect: 'change' } as const];
+    return keys.write(this.#withRights({ changes, wait, check, make, recordsOf: () => [] }));
   }
 
   /**

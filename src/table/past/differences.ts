@@ -1,3 +1,4 @@
+import { isSameJson } from '../../formats/json/same-json.ts';
 import { compact, membersOf } from '../../formats/json/text.ts';
 
 /** The two texts are JSON. One is undefined if the field is missing on that side. */
@@ -30,7 +31,11 @@ export function differences(before: string, after: string, path = '', depth = 1)
       const namesLength = inner.reduce((sum, field) => sum + field.name.length, 0);
       if (namesLength <= growthMax * (name.length + was.length + is.length)) return inner;
     }
-    const change = { name, before: was && compact(was), after: is && compact(is) };
-    return change.before === change.after ? [] : change;
+    return isSameJson(was, is) ? [] : { name, before: was && compact(was), after: is && compact(is) };
   });
+}
+
+/** Whether two names mean the same field, or one means a part of the other. */
+export function overlap(a: string, b: string): boolean {
+  return a === b || a.startsWith(`${b}.`) || b.startsWith(`${a}.`);
 }

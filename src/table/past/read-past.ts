@@ -12,7 +12,7 @@ import { hasPrefixAt, type View } from '../view.ts';
 import { Cut, type Moment } from './cut.ts';
 import { Histogram } from './histogram.ts';
 import { PastReader, type ReadListener } from './reader.ts';
-import { PastRows, type Stage, stages, type Writers } from './rows.ts';
+import { PastRows, type RecordFollower, type Stage, stages, type Writers } from './rows.ts';
 import { States } from './states.ts';
 
 export interface PastParts {
@@ -22,6 +22,7 @@ export interface PastParts {
   readonly listener: ReadListener;
   /** The keys whose history the client may see. */
   readonly view: View;
+  readonly follower?: RecordFollower | undefined;
   checkRights(): void;
 }
 
@@ -53,6 +54,7 @@ export class Past {
   readonly #parts: PastParts;
   readonly #prefix: Buffer | undefined;
   readonly #firsts: { readonly offset: number; readonly timestampMs: number }[] = [];
+  #isTraced = false;
 
   /** Finds the cuts. `names` has the names by which the client has given the two moments. */
   static async open(parts: PastParts, selection: Selection, names = ['since', 'until']): Promise<Past> {
@@ -83,7 +85,7 @@ export class Past {
       nowMs,
     }: Pick<Past, 'topic' | 'since' | 'until' | 'nowMs'> & { ends: readonly PartitionEnds[] },
   ) {
-    const { table, limits, view } = parts;
+    const { table, limits, view, follower } = parts;
     const { store, format, keys, log } = table;
     const values = keys.haveSpellings ? keys.finder!.values : undefined;
     const bytesMax = Math.min(rowBytesMax, poolsMax * limits.options.allowance.poolBytes);
@@ -95,8 +97,9 @@ export class Past {
     this.nowMs = nowMs;
     this.ends = ends.map(({ end }) => end);
     this.isEndHidden = ends.some(({ end, highWatermark = end }) => highWatermark > end);
-    this.rows = new PastRows({ store, format, values, view, writers: selection, bytesMax });
-    this.reader = new PastReader({ ...parts, log, ends, heldBytes: () => this.rows.bytes });
+    this.rows = new PastRows({ store, format, values, view, writers: selection, bytesMax, follower });
+    const onBatchEnd = (): void => follower?.endBatch();
+    this.reader = new PastReader({ ...parts, log, ends, onBatchEnd, heldBytes: () => this.rows.bytes });
     this.reader.offsetsTotal = ends.reduce(
       (sum, { partition, earliest, end }) =>
         sum + end - earliest + until.offsets[partition]! - since.offsets[partition]!,
@@ -136,14 +139,8 @@ export class Past {
     this.rows.checkSize();
     await this.#read(stages.within, since.offsets, until.offsets);
     await this.#read(stages.before, [], since.offsets);
-    // A record may have been removed meanwhile for the sake of a newer one. That one shows the lane of both, so the
-    // read goes on to the present ends, and again from there for as long as it meets holes.
-    for (let from = until.offsets, hasHoles = true; hasHoles; from = this.ends) {
-      const ends = (await log.ends()).map(({ end }) => end);
-      if (this.ends.some((end, partition) => end > (ends[partition] ?? 0))) throw replaced();
-      this.ends = ends;
-      hasHoles = await this.#read(stages.later, from, ends);
-    }
+    await this.readOn(until.offsets);
+    this.#isTraced = true;
     if ((await describeTopic(log)).topicId !== this.topic.topicId) throw replaced();
     await this.#decode();
     const facts = {
@@ -158,20 +155,35 @@ export class Past {
     return { before: new States(since, stages.before, facts), after: new States(until, stages.within, facts) };
   }
 
+  /**
+   * Reads the records after the range, up to the present ends. A record may have been removed meanwhile for the sake of
+   * a newer one. That one shows the lane of both, so the read goes on for as long as it meets holes.
+   */
+  async readOn(start = this.ends): Promise<void> {
+    for (let from = start, hasHoles = true; hasHoles; from = this.ends) {
+      const ends = (await this.#parts.table.log.ends()).map(({ end }) => end);
+      if (this.ends.some((end, partition) => end > (ends[partition] ?? 0))) throw replaced();
+      this.ends = ends;
+      hasHoles = await this.#read(stages.later, from, ends);
+    }
+  }
+
   /** Whether Kafka has removed records between two positions. */
   hasLost(from: readonly number[], to: readonly number[]): boolean {
     return to.some((end, partition) => this.reader.losses.hasAny(partition, { from: from[partition] ?? 0, to: end }));
   }
 
   #read(stage: Stage, start: readonly number[], end: readonly number[]): Promise<boolean> {
-    return this.reader.read(start, end, (slices, from, to) => {
+    return this.reader.read(start, end, async (slices, from, to) => {
       const { partition, offsets, timestampsMs } = slices;
       for (const cut of new Set([this.since, this.until])) cut.note(slices, from, to);
       if (offsets[from]! < (this.#firsts[partition]?.offset ?? Number.POSITIVE_INFINITY)) {
         this.#firsts[partition] = { offset: offsets[from]!, timestampMs: timestampsMs[from]! };
       }
       if (stage === stages.before) this.earlierRecords += this.#countSeen(slices, from, to);
-      return this.rows.take(stage, slices, from, to);
+      await this.rows.take(stage, slices, from, to);
+      // An undo that has begun to write goes on. Each lane grows by at most one record.
+      if (!this.#isTraced) this.rows.checkSize();
     });
   }
 

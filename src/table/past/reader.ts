@@ -24,6 +24,8 @@ export interface ReaderParts {
   readonly ends: readonly PartitionEnds[];
   /** Returns the memory of the rows that the caller keeps. */
   heldBytes(): number;
+  /** Is called after the last visit for each batch. The visits for one batch need not go backwards. */
+  onBatchEnd(): void;
   /** Throws if the client's rights have changed. */
   checkRights(): void;
 }
@@ -124,6 +126,7 @@ export class PastReader {
         if (from < to) await visit(slices, from, to);
         await this.#pace();
       }
+      this.#parts.onBatchEnd();
     }
   }
 }

@@ -7,7 +7,7 @@ import type { Copy } from '../../store/copies.ts';
 import type { Store } from '../../store/store.ts';
 import { type KeyRules, keyBytesMax, takesEmptyKey } from '../key-limits.ts';
 import { isReserved } from '../protocol/old-records.ts';
-import { authorIn, recordAt } from '../protocol/records.ts';
+import { authorIn, type KeyRecord, recordAt } from '../protocol/records.ts';
 import type { View } from '../view.ts';
 
 /** A record as it is kept while the past is read. Its texts have one character for each byte. */
@@ -19,7 +19,7 @@ export interface PastRecord extends Copy, Bytes {
   readonly isSelectedDeletion?: boolean;
   readonly expiresAtMs: number | undefined;
   readonly author: string | undefined;
-  /** Only a record from before the range has its headers. */
+  /** Only a record that an undo may repeat has its headers. */
   readonly headers: readonly (readonly [name: string, value: string | null])[] | undefined;
 }
 
@@ -55,7 +55,23 @@ export interface Writers {
   readonly headers?: readonly { readonly name: string; readonly value?: string | undefined }[] | undefined;
 }
 
+export function choosesWriters({ author, headers = [] }: Writers): boolean {
+  return author !== undefined || headers.length > 0;
+}
+
+/** Sees more of the rows' records than the last one of each stage. */
+export interface RecordFollower {
+  readonly bytes: number;
+  follows(stage: Stage): boolean;
+  /** Gets each record of a followed stage that the client may see. */
+  note(row: PastRow, stage: Stage, record: KeyRecord, isSelected: boolean): Promise<void>;
+  endBatch(): void;
+  /** Whether the row's further records need not be kept. */
+  isClosed(row: PastRow): boolean;
+}
+
 export interface RowsParts {
+  readonly follower?: RecordFollower | undefined;
   readonly store: Pick<Store, 'hashOf'>;
   readonly format: KeyRules;
   /** This is set if a row may have several spellings. */
@@ -72,7 +88,7 @@ const authorsMax = 20;
 /** Keeps the records that decide the states of some rows, so that memory does not grow with the table. */
 export class PastRows {
   readonly all = new Map<string, PastRow>();
-  bytes = 0;
+  #bytes = 0;
   readonly #parts: RowsParts;
   readonly #keyBytesMin: number;
   /** The hashes of the rows' keys, by which most records are passed over without making a string. */
@@ -82,6 +98,10 @@ export class PastRows {
   constructor(parts: RowsParts) {
     this.#parts = parts;
     this.#keyBytesMin = takesEmptyKey(parts.format) ? 0 : 1;
+  }
+
+  get bytes(): number {
+    return this.#bytes + (this.#parts.follower?.bytes ?? 0);
   }
 
   /** Throws `past_too_large` if the rows need too much memory. */
@@ -107,7 +127,7 @@ export class PastRows {
       isTouched: false,
     });
     this.#hashes.add(store.hashOf(key, 0, key.length));
-    this.bytes += overheadBytes.row + name.length + key.length;
+    this.#bytes += overheadBytes.row + name.length + key.length;
   }
 
   /** Returns the key of a record that the table applies, or undefined if it skips the record. */
@@ -130,7 +150,7 @@ export class PastRows {
 
   /** Keeps the records of the added rows among those from the index `from` up to `to`. */
   async take(stage: Stage, slices: RecordSlices, from: number, to: number): Promise<void> {
-    const { store, values } = this.#parts;
+    const { store, values, view, follower } = this.#parts;
     const { buffer, keyStarts, keyLengths } = slices;
     if (this.all.size === 0) return;
     for (let i = to - 1; i >= from; i -= 1) {
@@ -141,9 +161,11 @@ export class PastRows {
       if (key === undefined) continue;
       const name = values === undefined ? key.toString('latin1') : this.#spelledName(key);
       const row = this.all.get(typeof name === 'string' ? name : await name);
-      if (row !== undefined) this.#keep(row, stage, key, slices, i);
+      if (row === undefined) continue;
+      if (!follower?.isClosed(row)) this.#keep(row, stage, key, slices, i);
+      if (!follower?.follows(stage) || !view.hasKey(key)) continue;
+      await follower.note(row, stage, recordAt(slices, i), this.isByWriters(slices.headers?.get(i)));
     }
-    this.checkSize();
   }
 
   /** Returns a text that all spellings of the key share. Rejects with `schema_unavailable`. */
@@ -175,7 +197,7 @@ export class PastRows {
       row.isWritten = true;
       if (author !== undefined && row.authors.length < authorsMax && !row.authors.includes(author)) {
         row.authors.push(author);
-        this.bytes += overheadBytes.header + author.length;
+        this.#bytes += overheadBytes.header + author.length;
       }
     } else if (stage !== stages.before && isSeen && !row.isTouched) {
       row.isTouched = hasValue || recordAt(slices, i).expiresAtMs === undefined;
@@ -190,7 +212,9 @@ export class PastRows {
     const known = lane.records[stage];
     if (known !== undefined && known.offset >= slices.offsets[i]!) return;
     const { offset, timestampMs, value, contentType, expiresAtMs, author } = recordAt(slices, i);
-    const isRestorable = stage === stages.before && isSeen && headers !== undefined;
+    // An undo by field keeps the headers of the present record, and any other those of the old one.
+    const isByField = this.#parts.follower?.follows(stages.later) ?? false;
+    const isRestorable = (stage === stages.before) !== isByField && isSeen && headers !== undefined;
     const record: PastRecord = {
       partition,
       offset,
@@ -208,7 +232,7 @@ export class PastRows {
         : undefined,
     };
     lane.records[stage] = record;
-    this.bytes += bytesOf(record) - (known === undefined ? 0 : bytesOf(known));
+    this.#bytes += bytesOf(record) - (known === undefined ? 0 : bytesOf(known));
   }
 }
 

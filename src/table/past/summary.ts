@@ -25,7 +25,7 @@ export function contradictionOf(name: string, { earliest, latest }: CutJson): st
 }
 
 export function summaryOf(past: Past, before: States, changes: Changes, textOf: PositionText): DiffSummary {
-  const { counts, unproven, traceless, fields, authors } = changes;
+  const { counts, unproven, traceless, rewritten, fields, authors } = changes;
   const cuts = { since: cutJson(past.since, textOf), until: cutJson(past.until, textOf) };
   const hasLostRecords = past.hasLost([], past.since.offsets);
   const notes: PastNote[] = [];
@@ -49,7 +49,16 @@ export function summaryOf(past: Past, before: States, changes: Changes, textOf: 
     counts.unknown > 0 &&
       `The past of ${counted(counts.unknown, 'row')} is unknown, because Kafka has removed records that may have decided it.`,
   );
-  note('unproven', unproven > 0 && `The log has no earlier record of ${counted(unproven, 'added row')}. ${losses}`);
+  const doubt = hasLostRecords
+    ? `${counted(unproven, 'row')}. ${losses} Take those from a backup. To keep old values from now on, give the table the setting keepPast.`
+    : `${counted(unproven, 'added row')}. ${losses}`;
+  note('unproven', unproven > 0 && `The log has no earlier record of ${doubt}`);
+  const unchanged = changes.narrowing.named?.names.filter((name) => fields.every((field) => field.name !== name)) ?? [];
+  note(
+    'fields_unchanged',
+    unchanged.length > 0 &&
+      `No row shows a change of ${unchanged.join(', ')}. A diff of whole rows lists the names that do. An array counts as one field.`,
+  );
   note(
     'traceless',
     traceless > 0 &&
@@ -66,5 +75,15 @@ export function summaryOf(past: Past, before: States, changes: Changes, textOf: 
       'The range may reach beyond delete.retention.ms. Keys that were deleted since may be missing altogether.',
   );
   note('hidden', past.isEndHidden && 'An open transaction hides the newest records until it ends.');
-  return { ...cuts, counts, unproven, fields, authors, compacted: isCompacted(past.topic), hasLostRecords, notes };
+  return {
+    ...cuts,
+    counts,
+    unproven,
+    rewritten,
+    fields,
+    authors,
+    compacted: isCompacted(past.topic),
+    hasLostRecords,
+    notes,
+  };
 }

@@ -21,6 +21,10 @@ export class Tallies {
     }
   }
 
+  rowsOf(name: string): number {
+    return this.#rows.get(name) ?? 0;
+  }
+
   get mostFrequent(): Tally[] {
     const all = [...this.#rows].map(([name, rows]) => ({ name, rows }));
     return all.sort((a, b) => b.rows - a.rows || (a.name < b.name ? -1 : 1)).slice(0, talliesMax);

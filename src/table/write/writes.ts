@@ -40,6 +40,7 @@ import type { WriteParts } from './parts.ts';
 import { patchOperation } from './patch.ts';
 import { type Rehomed, type RehomeRequest, rehome } from './rehome.ts';
 import { Restorer } from './restorer.ts';
+import { revertOperation } from './revert.ts';
 import { reviveOperation } from './revive.ts';
 import { Router } from './router.ts';
 import { lookEveryMs, SideTopic } from './side-topic.ts';
@@ -145,6 +146,7 @@ export class Writes {
       writeOperation,
       expireOperation,
       patchOperation(format),
+      revertOperation(format),
       this.revival,
       this.viewChange,
       this.viewInsert,

@@ -1,11 +1,17 @@
-import { changeKinds } from '../../../query/past.ts';
+import { groupOf, groupsOf } from '../../../query/past.ts';
 import { command } from '../../command.ts';
 import { printableJson } from '../../print/escapes.ts';
 import { nowNotes } from '../where.ts';
-import { groupLines, histogramLines, type Listed, listedOf, rangeLines, summaryLines } from './report.ts';
+import {
+  groupLines,
+  histogramLines,
+  type Listed,
+  listedOf,
+  rangeLines,
+  summaryLines,
+  wholeRowsNotes,
+} from './report.ts';
 import { askPast, rangeFlags } from './request.ts';
-
-const titles = { changed: 'Changed', added: 'Added', deleted: 'Deleted', unknown: 'Unknown' } as const;
 
 export const diffCommand = command({
   path: ['diff'],
@@ -18,6 +24,7 @@ export const diffCommand = command({
   ],
   examples: [
     'bitacora diff --since 3h',
+    'bitacora diff --since 3h --fields price,tax.rate',
     'bitacora diff --since 2026-03-01T12:00+01:00 --until 2026-03-01T12:10+01:00 --author deploy',
     "bitacora diff --since 1d --where 'price>1000' --json",
   ],
@@ -28,14 +35,16 @@ export const diffCommand = command({
     const { writes, result } = await askPast('/diff', flags, {}, { terminal, onRow });
     if (flags.json) await output.line(printableJson(JSON.stringify({ result, writes })));
     else {
-      const groups = changeKinds.flatMap((kind) => {
-        const rows = listed.filter(({ change }) => change === kind);
-        return rows.length === 0 ? [] : groupLines(titles[kind], result.counts[kind], rows);
+      const groups = groupsOf(result).flatMap(({ group, rows: count, words }) => {
+        const rows = listed.filter((row) => groupOf(row, result) === group);
+        const title = words[0]!.toUpperCase() + words.slice(1);
+        return rows.length === 0 ? [] : groupLines(title, count, rows, result.counts[rows[0]!.change]);
       });
       await output.line(
         [...rangeLines(result), ...histogramLines(writes!), ...summaryLines(result), ...groups, ''].join('\n'),
       );
     }
     for (const { message } of result.notes) note(message);
+    if (flags.fields.length === 0 && !flags.json) for (const line of wholeRowsNotes(result)) note(line);
   },
 });

@@ -1,20 +1,20 @@
 import { compact, itemsOf } from '../../../formats/json/text.ts';
 import {
-  type ChangeKind,
   type CutJson,
-  changeKinds,
   type DiffSummary,
+  type GroupedRow,
+  groupsOf,
   type Tally,
   type UndoAction,
   type WritesOverTime,
+  writingActions,
 } from '../../../query/past.ts';
 import { printable } from '../../../runtime/terminal-text.ts';
 import { withCommas } from '../../../runtime/with-commas.ts';
 import { memberOf } from '../../print/entry-text.ts';
 
 /** A listed row, with its line for people. */
-export interface Listed {
-  readonly change: ChangeKind;
+export interface Listed extends GroupedRow {
   readonly action: UndoAction | undefined;
   readonly line: string;
 }
@@ -69,25 +69,38 @@ export function histogramLines({ bars, bursts }: WritesOverTime): string[] {
   return ['', 'Writes, in the intervals that have any', ...lines, ...standing];
 }
 
-export function summaryLines({ counts, fields, authors }: DiffSummary): string[] {
-  const kinds = changeKinds.filter((kind) => kind !== 'unknown' || counts.unknown > 0);
+export function summaryLines(summary: DiffSummary): string[] {
+  const { fields, authors } = summary;
   const tallies = (title: string, all: readonly Tally[]): string[] => {
     const shown = all.slice(0, talliesMax).map(({ name, rows }) => `${printable(name)} ${withCommas(rows)}`);
     return all.length === 0 ? [] : [`${title}  ${shown.join(', ')}${all.length > talliesMax ? ', and more' : ''}`];
   };
-  const rows = kinds.map((kind) => `${withCommas(counts[kind])} ${kind}`).join(', ');
+  const rows = groupsOf(summary)
+    .map((group) => `${withCommas(group.rows)} ${group.words}`)
+    .join(', ');
   return ['', `Rows     ${rows}`, ...tallies('Fields ', fields), ...tallies('Authors', authors)];
 }
 
-/** Lists some rows under a title, and says how many of `count` are not listed. */
-export function groupLines(title: string, count: number, rows: readonly Listed[]): string[] {
+/** Returns a warning if an undo of whole rows would also take back changes that may have had another cause. */
+export function wholeRowsNotes({ fields }: DiffSummary): string[] {
+  if (fields.length < 2) return [];
+  const names = fields.slice(0, talliesMax).map(({ name }) => printable(name));
+  return [
+    `Several fields have changed: ${names.join(', ')}. An undo puts all of them back, unless you name the damaged ones with --fields.`,
+  ];
+}
+
+/** Lists some rows under a title, and says how many of `count` are not listed, and that `limit` lists them. */
+export function groupLines(title: string, count: number, rows: readonly Listed[], limit = count): string[] {
   const rest = count - rows.length;
-  const more = rest > 0 && rows.length > 0 ? [`  and ${withCommas(rest)} more; --limit ${count} lists all`] : [];
+  const more = rest > 0 && rows.length > 0 ? [`  and ${withCommas(rest)} more; --limit ${limit} lists all`] : [];
   return count === 0 ? [] : ['', title, ...rows.map(({ line }) => `  ${line}`), ...more];
 }
 
 export function listedOf(json: string): Listed {
-  const { key, keyEncoding, change, action, authors, present, error } = JSON.parse(json) as RowJson;
+  const { key, keyEncoding, change, unproven, rewritten, action, authors, present, error } = JSON.parse(
+    json,
+  ) as RowJson;
   const cut = (text: string): string => (text.length > valueLengthMax ? `${text.slice(0, valueLengthMax)}…` : text);
   const side = (name: string): string => {
     const entry = memberOf(json, name);
@@ -96,10 +109,15 @@ export function listedOf(json: string): Listed {
     return cut(JSON.parse(value) || value) + (memberOf(entry, 'encoding') && ' (base64)');
   };
   // A plan shows the write that it is going to make.
-  const order = action === 'restore' || action === 'delete' ? ['after', 'before'] : ['before', 'after'];
+  const order = action && writingActions.includes(action) ? ['after', 'before'] : ['before', 'after'];
   const fields = itemsOf(memberOf(json, 'fields') || '[]').map((field) => {
-    const values = order.map((name) => cut(memberOf(field, name)) || 'none');
-    return `${JSON.parse(memberOf(field, 'name'))}: ${values.join(' -> ')}`;
+    const shown = (name: string): string => cut(memberOf(field, name)) || 'none';
+    const texts: Record<string, string> = {
+      '"conflict"': `conflict (was ${shown('before')}, then ${shown('after')}, now ${shown('present')})`,
+      '"unfit"': `cannot take ${shown('before')}`,
+      '"done"': 'as it was',
+    };
+    return `${JSON.parse(memberOf(field, 'name'))}: ${texts[memberOf(field, 'outcome')] ?? order.map(shown).join(' -> ')}`;
   });
   const sides = action === undefined ? order.map(side).filter(Boolean) : order.map((name) => side(name) || 'none');
   const difference = fields.slice(0, fieldsMax).join(', ') + (fields.length > fieldsMax ? ', and more' : '');
@@ -107,9 +125,9 @@ export function listedOf(json: string): Listed {
   const writers = present === undefined ? authors?.join(', ') : present.author;
   const parts = [
     cut(keyEncoding === undefined ? key : `${key} (base64)`),
-    now ?? (difference || (change === 'unknown' ? '' : sides.join(' -> '))),
+    now ?? (difference || (change === 'unknown' || rewritten ? '' : sides.join(' -> '))),
     writers && `by ${writers}`,
     error?.detail,
   ];
-  return { change, action, line: printable(parts.filter(Boolean).join('  ')) };
+  return { change, unproven, rewritten, action, line: printable(parts.filter(Boolean).join('  ')) };
 }

@@ -7,6 +7,7 @@ import { NodeError, type NodeRequest, nodeFlags, olderNode, openResponse } from 
 import { linesOf } from '../../node-stream.ts';
 import { memberOf } from '../../print/entry-text.ts';
 import { ProgressBar } from '../../print/progress-bar.ts';
+import { queryFlags } from '../query/flags.ts';
 import { filterFlags, filterOf } from '../where.ts';
 
 export const moment = text(/\S/, 'a time, a duration or a position', 'MOMENT');
@@ -27,6 +28,14 @@ export const rangeFlags = {
     help: 'Only rows that a record with this header has written in the range.',
   },
   ...filterFlags,
+  fields: {
+    ...queryFlags.fields,
+    help: 'Only these fields, such as price,tax.rate. An undo then leaves all other fields as they are now.',
+  },
+  only: {
+    type: text(/^\w+(,\w+)*$/, 'kinds of changes, separated by commas', 'KIND,...'),
+    help: 'Only rows with these kinds of changes: changed, added, deleted or unknown.',
+  },
   limit: {
     type: integer(0, 1_000_000_000),
     help: 'List up to this many rows of each kind. Default: 10, and all with --json.',
@@ -52,7 +61,10 @@ export function openPast(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest
   return openResponse(flags, request).catch((error: unknown) => {
     if (!(error instanceof NodeError)) throw error;
     if (error.code === 'path_not_found') throw olderNode(flags, 'past', error);
-    const asFlags = error.message.replace(/"(since|until|asOf)"/g, (_, name) => `--${name.replace('Of', '-of')}`);
+    const asFlags = error.message.replace(
+      /"(since|until|asOf|fields|only)"/g,
+      (_, name) => `--${name.replace('Of', '-of')}`,
+    );
     throw error.code === 'parameter_invalid' && asFlags !== error.message ? new UsageError(asFlags) : error;
   });
 }
@@ -102,7 +114,7 @@ function progressText({ stage, done, total }: PastProgress): string {
 }
 
 function bodyOf(flags: RangeFlags, more: object): string {
-  const { since, until, prefix, author, header, where, filter } = flags;
+  const { since, until, prefix, author, header, where, filter, fields, only } = flags;
   if (since === undefined) throw new UsageError(`--since is missing. Give ${momentForms}`);
   const headers = header.map((each) => {
     const [name, value] = each.split(/=(.*)/s);
@@ -114,6 +126,8 @@ function bodyOf(flags: RangeFlags, more: object): string {
     prefix,
     author,
     headers,
+    fields: fields.length > 0 ? fields.flat() : undefined,
+    only: only?.split(','),
     limit: limitOf(flags),
     bars: barsMax,
     ...more,

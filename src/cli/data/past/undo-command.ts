@@ -3,21 +3,24 @@ import type { ReadStream } from 'node:tty';
 import {
   actionText,
   commandLine,
+  fieldsFlag,
   othersNote,
   ownersNote,
-  shortfalls,
+  shortfallOf,
   type UndoSummary,
   undoActions,
+  writeCountOf,
 } from '../../../query/past.ts';
 import { FatalError } from '../../../runtime/errors.ts';
 import { integer } from '../../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../../runtime/options/read-options.ts';
+import { printable } from '../../../runtime/terminal-text.ts';
 import { withCommas } from '../../../runtime/with-commas.ts';
 import { type CliContext, command } from '../../command.ts';
 import { NodeError, nodeFlags } from '../../node-request.ts';
 import { printableJson } from '../../print/escapes.ts';
 import { nowNotes } from '../where.ts';
-import { groupLines, type Listed, listedOf, rangeLines, summaryLines } from './report.ts';
+import { groupLines, type Listed, listedOf, rangeLines, summaryLines, wholeRowsNotes } from './report.ts';
 import { askPast, rangeFlags } from './request.ts';
 
 const undoFlags = {
@@ -40,29 +43,39 @@ export const undoCommand = command({
   flags: undoFlags,
   notes: [
     'It shows its plan, and writes only after a confirmation or with --yes. A row that somebody else has written in between or since is left alone.',
+    'On a table that is in use, name the damaged fields with --fields. Each gets its old value unless a later record has changed it, and all else stays as it is now.',
     'Before it writes, it prints a command with fixed positions. If the undo is interrupted, run that one: a duration would mean another range.',
     'Exit code 1 means that the plan was not confirmed, or that some rows are unknown or could not be written. A token needs the rights history and write, or admin.',
   ],
-  examples: ['bitacora undo --since 1h --author deploy', 'bitacora undo --since 0:2000 --until 0:7100 --yes'],
+  examples: [
+    'bitacora undo --since 3h --fields price',
+    'bitacora undo --since 1h --author deploy',
+    'bitacora undo --since 0:2000 --until 0:7100 --yes',
+  ],
   async run({ flags }, context) {
     const { note } = context;
     const { deleteAdded, ifRecords } = flags;
     for (const line of nowNotes(flags.where)) note(line);
     const plan = await step(flags, { deleteAdded, ifRecords }, context);
-    const { restore, delete: deletions, added } = plan.actions;
+    const writeCount = writeCountOf(plan);
+    const { added } = plan.actions;
     for (const { message } of plan.notes) note(message);
-    if (added > 0) note(`To delete ${rowsText(added)} without an earlier record too, add --delete-added.`);
+    if (added > 0 && !plan.hasLostRecords) {
+      note(`To delete ${rowsText(added)} without an earlier record too, add --delete-added.`);
+    }
     const range = { since: plan.since.position, until: plan.until.position };
-    if (restore + deletions === 0) {
+    if (writeCount === 0) {
       if (flags.json && flags.yes) await step({ ...flags, yes: false }, { ...range, deleteAdded }, context);
       note('There is nothing to write.');
-      return checkWhole(plan);
+      return conclude(flags, plan, context);
     }
     if (plan.addsOwners) note(ownersNote);
+    if (flags.fields.length === 0) for (const line of wholeRowsNotes(plan)) note(line);
+    if (plan.staying) note(stayingText(flags, plan));
     const consent = { 'delete-added': deleteAdded, 'if-records': deleteAdded && String(plan.earlierRecords) };
-    const { prefix, author, header, where, filter } = flags;
-    const fixed = undoLine(flags, { ...range, prefix, author, header, where, filter, ...consent, yes: true });
-    if (!flags.yes) await confirm(`Write ${rowsText(restore + deletions)}?`, fixed, context);
+    const selection = selectionOf(flags, plan);
+    const fixed = undoLine(flags, { ...selection, ...consent, yes: true });
+    if (!flags.yes) await confirm(`Write ${rowsText(writeCount)}?`, fixed, context);
     note(`If this is interrupted, finish it with: ${fixed}`);
     const guard = deleteAdded ? plan.earlierRecords : ifRecords;
     const done = await step(flags, { ...range, write: true, deleteAdded, ifRecords: guard }, context).catch((error) => {
@@ -73,13 +86,15 @@ export const undoCommand = command({
     });
     if (done.written !== undefined) {
       const { hasOthers, ...own } = done.written;
-      note(`To plan an undo of this undo, run: ${undoLine(flags, { ...own, prefix })}`);
+      note(
+        `To plan an undo of this undo, run: ${undoLine(flags, { ...own, prefix: flags.prefix, fields: selection.fields })}`,
+      );
       if (done.actions.done + done.actions.unconfirmed > 0) {
         note('That range has only the confirmed writes of this run, and none of an earlier one.');
       }
       if (hasOthers && own.author === undefined) note(othersNote);
     }
-    checkWhole(done);
+    conclude(flags, done, context);
   },
 });
 
@@ -104,7 +119,7 @@ async function step(
     return result;
   }
   const groups = undoActions.flatMap((action) => {
-    const count = result.actions[action];
+    const count = result.actions[action] ?? 0;
     const isWrite = action === 'restore' || action === 'delete';
     const isListed = action !== 'done' && !(isWrite && members.write);
     const title = `${withCommas(count)} ${actionText(action, count, !members.write)}`;
@@ -130,9 +145,40 @@ async function confirm(question: string, fixed: string, { stdin, note }: CliCont
   if (!/^y(es)?$/i.test(answer.trim())) throw new FatalError('nothing was written');
 }
 
-function checkWhole({ actions }: UndoSummary): void {
-  const count = shortfalls.reduce((sum, action) => sum + actions[action], 0);
-  if (count > 0) throw new FatalError(`the undo is not complete: it could not put back ${rowsText(count)}`);
+/** Returns the flags that select the same changes again. */
+function selectionOf({ prefix, author, header, where, filter, fields, only }: Flags, { since, until }: UndoSummary) {
+  const range = { since: since.position, until: until.position };
+  return { ...range, prefix, author, header, where, filter, fields: fieldsFlag(fields.flat()), only };
+}
+
+/** Says how many rows stay changed, and which command would go on with them. */
+function stayingText(flags: Flags, summary: UndoSummary): string {
+  const { staying = 0, repairFields, actions, unproven, hasLostRecords } = summary;
+  const text =
+    staying === 0 ? 'No row stays changed.' : `${rowsText(staying)} stay${staying === 1 ? 's' : ''} changed.`;
+  const selection = selectionOf(flags, summary);
+  if (repairFields !== undefined) {
+    const byField = undoLine(flags, { ...selection, fields: fieldsFlag(repairFields) });
+    return `${text} To put their fields back and keep the later writes, run: ${printable(byField)}`;
+  }
+  if (!(actions.whole > (hasLostRecords ? unproven : 0))) return text;
+  const whole = {
+    ...selection,
+    fields: undefined,
+    only: 'added,deleted',
+    'delete-added': unproven > 0 && !hasLostRecords,
+  };
+  return `${text} To plan an undo of the added and deleted rows, run: ${undoLine(flags, whole)}`;
+}
+
+/** Prints the last line, which is an error if the undo has not done all that it was asked for. */
+function conclude(flags: Flags, summary: UndoSummary, { note }: CliContext): void {
+  const count = shortfallOf(summary);
+  const lines = summary.staying === undefined ? [] : [stayingText(flags, summary)];
+  if (count > 0) {
+    throw new FatalError([`the undo is not complete: it could not put back ${rowsText(count)}`, ...lines].join('. '));
+  }
+  for (const line of lines) note(line);
 }
 
 function rowsText(count: number): string {

@@ -1,6 +1,7 @@
 import type { TableFormat } from '../../../formats/format.ts';
 import { shownType } from '../../../formats/kept/row-note.ts';
 import { limitsOfLog } from '../../../node/log-queries.ts';
+import { type ChangeKind, changeKinds } from '../../../query/past.ts';
 import { orError } from '../../../runtime/errors.ts';
 import type {
   ChangedRow,
@@ -23,7 +24,19 @@ import { objectInBody } from './query.ts';
 
 type Members = ReadonlyMap<string, string>;
 
-const diffMembers = ['since', 'until', 'prefix', 'prefixEncoding', 'author', 'headers', 'where', 'limit', 'bars'];
+const diffMembers = [
+  'since',
+  'until',
+  'prefix',
+  'prefixEncoding',
+  'author',
+  'headers',
+  'where',
+  'fields',
+  'only',
+  'limit',
+  'bars',
+];
 const undoMembers = [...diffMembers, 'write', 'deleteAdded', 'ifRecords'];
 const headersMax = 20;
 /** A position begins with partition 0. The pattern does not match a time of day such as 0:05 or 12:00. */
@@ -89,6 +102,8 @@ function requestOf(call: TableCall, given: Members): DiffRequest {
     author: textOf('author'),
     headers: headersIn(JSON.parse(given.get('headers') ?? '[]')),
     where: given.get('where'),
+    fields: textsIn(given, 'fields'),
+    only: kindsIn(given),
     limit: countIn(given, 'limit', 0, 1_000_000_000) ?? 100,
     bars: countIn(given, 'bars', 1, 1_000) ?? 60,
     positionText: positionTextOf(call.table),
@@ -125,6 +140,19 @@ function headersIn(list: unknown): DiffRequest['headers'] {
   });
 }
 
+function textsIn(given: Members, name: string): string[] | undefined {
+  if (!given.has(name)) return undefined;
+  const list: unknown = JSON.parse(given.get(name)!);
+  if (!Array.isArray(list) || list.length === 0) throw invalid(`"${name}" must be an array with at least one text.`);
+  return list.map((each: unknown, i) => text(each, `${name}[${i}]`).toString());
+}
+
+function kindsIn(given: Members): ChangeKind[] | undefined {
+  const kinds = textsIn(given, 'only') as ChangeKind[] | undefined;
+  if (kinds === undefined || kinds.every((kind) => changeKinds.includes(kind))) return kinds && [...new Set(kinds)];
+  throw invalid(`"only" takes these kinds of changes: ${changeKinds.join(', ')}.`);
+}
+
 function countIn(given: Members, name: string, min: number, max: number): number | undefined {
   if (!given.has(name)) return undefined;
   const count: unknown = JSON.parse(given.get(name)!);
@@ -141,17 +169,20 @@ function listenerOf({ table }: TableCall, send: SendLine, ending: Ending): PastL
   };
 }
 
-async function rowJson(format: TableFormat, { change, action, present, error }: ChangedRow): Promise<string> {
-  const { row, kind, before, after, fields } = change;
+async function rowJson(format: TableFormat, { change, action, present, fields, error }: ChangedRow): Promise<string> {
+  const { row, kind, before, after } = change;
   const member = (name: string, json: string | undefined): string => (json === undefined ? '' : `,"${name}":${json}`);
   const side = async (name: string, record: PastRecord | undefined): Promise<string> =>
     member(name, record && `{${await valueMembers(format, record)}}`);
-  const changed = fields.map(
-    (field) => `{"name":${JSON.stringify(field.name)}${member('before', field.before)}${member('after', field.after)}}`,
-  );
+  const sidesOf = (field: (typeof change.fields)[number]): string =>
+    `"name":${JSON.stringify(field.name)}${member('before', field.before)}${member('after', field.after)}`;
+  const changed =
+    fields?.map((field) => `{${sidesOf(field)}${member('present', field.present)},"outcome":"${field.outcome}"}`) ??
+    change.fields.map((field) => `{${sidesOf(field)}}`);
   const facts = membersOf({
     change: kind,
     unproven: (kind === 'added' && change.earlier.record === undefined) || undefined,
+    rewritten: change.isRewritten || undefined,
     action,
     error: error && { code: error.code, detail: error.detail },
     authors: row.authors.length === 0 ? undefined : row.authors,

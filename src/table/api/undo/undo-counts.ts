@@ -1,0 +1,73 @@
+import { type UndoAction, type UndoSummary, undoActions } from '../../../query/past.ts';
+import type { Changes } from '../../past/changes.ts';
+import { type FieldChange, overlap } from '../../past/differences.ts';
+import { choosesWriters, type Writers } from '../../past/rows.ts';
+import { Tallies } from '../../past/tallies.ts';
+import type { Table } from '../../table.ts';
+import { bytesOf, type Step } from './undo.ts';
+
+const settled: readonly UndoAction[] = ['restore', 'delete', 'done'];
+/** A row's fields beyond this many do not count for the advice. */
+const fieldsMax = 100;
+const samplesMax = 1_000;
+
+/** Counts the steps of an undo, and finds the fields by which the rows that it leaves alone could be repaired. */
+export class UndoCounts {
+  readonly #actions = Object.fromEntries(undoActions.map((action) => [action, 0])) as Record<UndoAction, number>;
+  readonly #table: Table;
+  readonly #changes: Changes;
+  /** These count the fields of touched rows that still have the range's value, and those that were changed since. */
+  readonly #repairable = new Tallies();
+  readonly #changedSince = new Tallies();
+  /** The fields that the chosen writers have changed in rows that nobody else has written. */
+  readonly #ofWriters = new Tallies();
+  #samplesLeft: number;
+  #staying = 0;
+  #unfit = 0;
+
+  constructor(table: Table, changes: Changes, writers: Writers) {
+    this.#samplesLeft = choosesWriters(writers) && changes.narrowing.named === undefined ? samplesMax : 0;
+    this.#table = table;
+    this.#changes = changes;
+  }
+
+  get summary(): Pick<UndoSummary, 'actions' | 'staying' | 'unfit' | 'repairFields'> {
+    const knowsWriters = this.#ofWriters.mostFrequent.length > 0;
+    // A field that others change more often is in ordinary use, as a stock count is.
+    const fields = this.#repairable.mostFrequent
+      .filter(({ name, rows }) => rows > this.#changedSince.rowsOf(name))
+      .filter(({ name }) => !knowsWriters || this.#ofWriters.rowsOf(name) > 0)
+      .map(({ name }) => name);
+    const outermost = fields.filter((name) => !fields.some((other) => name.startsWith(`${other}.`)));
+    const repairFields = outermost.length > 0 ? outermost : undefined;
+    return { actions: this.#actions, staying: this.#staying, unfit: this.#unfit, repairFields };
+  }
+
+  async add(step: Step): Promise<void> {
+    const { action, change, error } = step;
+    this.#actions[action] += 1;
+    if (action === 'partial' && error !== undefined) this.#unfit += 1;
+    if (action === 'restore' && this.#samplesLeft > 0) {
+      this.#samplesLeft -= 1;
+      for (const { name } of (await this.#changes.withFields(change)).fields) this.#ofWriters.count(name);
+    }
+    if (settled.includes(action) || change.isRewritten) return;
+    if (action !== 'touched' || (await this.#noteTouched(step))) this.#staying += 1;
+  }
+
+  /** Returns false if the row has the old values of all fields that the range has changed. */
+  async #noteTouched({ change: { before, after }, present: read }: Step): Promise<boolean> {
+    if (before === undefined || after === undefined) return true;
+    // The log was not read up to a write that has come during the undo.
+    const present = read === undefined ? this.#table.view(bytesOf(after.key))?.copy() : read;
+    const changed = await this.#changes.fieldsOf(before, after);
+    const since = present && (await this.#changes.fieldsOf(after, present));
+    if (!changed?.length || !since) return true;
+    const has = (fields: readonly FieldChange[], name: string): boolean =>
+      fields.some((field) => overlap(field.name, name));
+    const remaining = (await this.#changes.fieldsOf(before, present!)) ?? changed;
+    for (const { name } of since.slice(0, fieldsMax)) if (has(remaining, name)) this.#changedSince.count(name);
+    for (const { name } of changed.slice(0, fieldsMax)) if (!has(since, name)) this.#repairable.count(name);
+    return changed.length > fieldsMax || changed.some(({ name }) => has(remaining, name));
+  }
+}

@@ -1,0 +1,122 @@
+import type { FieldOutcome, UndoAction } from '../../../query/past.ts';
+import { BitacoraError, errorTable } from '../../../runtime/errors.ts';
+import type { RowChange } from '../../past/changes.ts';
+import type { FieldChange } from '../../past/differences.ts';
+import { type Past, replaced } from '../../past/read-past.ts';
+import type { PastRecord } from '../../past/rows.ts';
+import { keptHeaders } from '../../protocol/records.ts';
+import type { Rights } from '../../rights.ts';
+import { inSlices, sliceEnd } from '../../slices.ts';
+import { checkWrite, isContentType } from '../../write/write-checks.ts';
+import { type OnWritten, WriteApi } from '../writes.ts';
+
+export interface FieldStep extends FieldChange {
+  readonly outcome: FieldOutcome;
+  /** The JSON that the field has now. */
+  readonly present: string | undefined;
+}
+
+export interface Step {
+  readonly change: RowChange;
+  readonly action: UndoAction;
+  /** For a row that somebody else has written: its value now, or null if it has none. */
+  readonly present?: PastRecord | null;
+  /** In an undo by field, these replace the fields of `change`. */
+  readonly fields?: readonly FieldStep[] | undefined;
+  /** Says why the write has failed or is unconfirmed, or why a field is left out. */
+  readonly error?: BitacoraError | undefined;
+}
+
+const chunkRowsMax = 1_000;
+const chunkBytesMax = 4 * 1024 * 1024;
+
+/** Decides what puts each row back, and writes that in chunks. A subclass works on whole rows, or on some fields. */
+export abstract class Undo {
+  protected readonly rights: Rights;
+  protected readonly past: Past;
+  /** The offsets of the records that the undo has written, by partition. `to` is not among them. */
+  readonly #written = new Map<number, { from: number; to: number; count: number }>();
+
+  /** `past` must have been traced. */
+  constructor(rights: Rights, past: Past) {
+    this.rights = rights;
+    this.past = past;
+  }
+
+  abstract stepFor(change: RowChange): Step | Promise<Step>;
+
+  /**
+   * Writes the steps, and yields each with its outcome. After an error that concerns the table, the rest is `left`. The
+   * table must have owners.
+   */
+  abstract write(steps: readonly Step[]): AsyncGenerator<Step, void>;
+
+  /** The range in which the written records lie, and whether it has other records too. */
+  get written(): { readonly since: number[]; readonly until: number[]; readonly hasOthers: boolean } {
+    const { ends } = this.past;
+    return {
+      since: ends.map((end, partition) => this.#written.get(partition)?.from ?? end),
+      until: ends.map((end, partition) => this.#written.get(partition)?.to ?? end),
+      hasOthers: [...this.#written.values()].some(({ from, to, count }) => to - from > count),
+    };
+  }
+
+  protected readonly noteWritten: OnWritten = ({ partition, offset }) => {
+    const { from = offset, to = offset, count = 0 } = this.#written.get(partition) ?? {};
+    this.#written.set(partition, { from: Math.min(from, offset), to: Math.max(to, offset + 1), count: count + 1 });
+  };
+
+  /** Reports the progress, and runs `write` for all items at once, with the rights that the client has now. */
+  protected async writeChunk<Item, Outcome>(
+    chunk: readonly Item[],
+    progress: { readonly done: number; readonly total: number },
+    write: (api: WriteApi, item: Item) => Promise<Outcome>,
+  ): Promise<Outcome[]> {
+    await this.past.reader.tick({ stage: 'writing', ...progress });
+    if (this.rights.table.replica.topic?.topicId !== this.past.topic.topicId) throw replaced();
+    const api = new WriteApi(this.rights.renew(), undefined, this.noteWritten);
+    const begun = await inSlices(chunk, async (item) => {
+      const outcome = write(api, item);
+      // The caller gets the rejection once all writes of the chunk have begun.
+      outcome.catch(() => {});
+      return { outcome };
+    });
+    return Promise.all(begun.map(({ outcome }) => outcome));
+  }
+
+  /** Returns the write that repeats a record, perhaps with another value. Throws if nodes write no such record. */
+  protected writeLike({ key, latin1, contentType, expiresAtMs, headers = [] }: PastRecord, value = bytesOf(latin1)) {
+    const old = headers.map(([name, text]) => [name, text === null ? null : bytesOf(text)] as const);
+    const kept = keptHeaders(old, { recordsAuthors: true });
+    const write = { key: bytesOf(key), value, contentType, expiresAtMs, headers: kept };
+    checkWrite(write, this.rights.table);
+    if (isContentType(contentType)) return write;
+    const detail = 'The record has a content type that nodes do not write. Use a Kafka client.';
+    throw new BitacoraError('parameter_invalid', detail);
+  }
+}
+
+export function bytesOf(latin1: string): Buffer {
+  return Buffer.from(latin1, 'latin1');
+}
+
+/** Returns the steps from the index `from` on that are written together. `recordOf` gives a write's size. */
+export function chunkOf(
+  steps: readonly Step[],
+  from: number,
+  recordOf: (step: Step) => PastRecord | undefined,
+): Step[] {
+  const sizeOf = (step: Step): number => chunkBytesMax / chunkRowsMax + (recordOf(step)?.latin1.length ?? 0);
+  return steps.slice(from, sliceEnd(steps, sizeOf, from, chunkBytesMax));
+}
+
+/** Returns the outcome of a step whose write has ended with an error. */
+export function failedStep({ change }: Step, error: BitacoraError): Step {
+  const mayBeWritten = error.code === 'write_outcome_unknown' || error.code === 'condition_unconfirmed';
+  return { change, action: mayBeWritten ? 'unconfirmed' : 'failed', error };
+}
+
+/** Whether a step's error concerns the whole table. */
+export function endsUndo({ error }: Step): boolean {
+  return error !== undefined && errorTable[error.code].status >= 500;
+}
