@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { type TypeList, withTypes } from '../formats/documents/types/types.ts';
 import { plain } from '../formats/format.ts';
+import { keepPastType } from '../kafka/follow/kept-past.ts';
 import type { Log, RecordSlices } from '../kafka/log.ts';
 import { type Aggregates, type CheckedBy, type Group, parseGroup, type Where } from '../query/javascript.ts';
 import { parseQuery, type Query, queryLimitMax } from '../query/query.ts';
@@ -81,6 +82,11 @@ interface TableOptions<V, K> {
   readonly onUndecodable?: (error: UndecodableError) => V | undefined;
   /** Creates the topic with this many partitions if it does not exist. */
   readonly createWithPartitions?: number;
+  /**
+   * How long Kafka should keep old values for an undo, in milliseconds or as a time such as `'7d'`. A topic that this
+   * call creates gets it as `min.compaction.lag.ms`. If an existing topic keeps less, the logger gets a warning.
+   */
+  readonly keepPast?: number | string;
   /** Open the topic although Kafka deletes its old records. A value vanishes when Kafka deletes its record. */
   readonly allowRetention?: boolean;
   /**
@@ -190,6 +196,7 @@ export class TopicTable<V, K = string> extends Openable {
     this.#options = options;
     warnOfNodeSettings(options);
     const indexes = indexListOf(options.indexes ?? []);
+    const keepPastMs = keepPastMsOf(options.keepPast ?? 0);
     const types = checkedTypes(options.types ?? {});
     const columns = columnListOf(options.columns ?? []);
     this.#kafka = 'kafka' in options ? options.kafka : new Kafka(options);
@@ -215,6 +222,7 @@ export class TopicTable<V, K = string> extends Openable {
       indexes,
       columns,
       partitions: createWithPartitions ?? 1,
+      keepPastMs,
       whyNotCreate: async () =>
         createWithPartitions === undefined
           ? `topic "${topic}" does not exist. Create it, or set createWithPartitions`
@@ -592,4 +600,10 @@ export class TopicTable<V, K = string> extends Openable {
     }
     return { value, partition, offset, timestampMs, expiresAtMs };
   }
+}
+
+function keepPastMsOf(keepPast: number | string): number {
+  const ms = keepPastType.parse(String(keepPast));
+  if (ms === undefined) throw new TypeError(`keepPast must be ${keepPastType.label}`);
+  return ms;
 }

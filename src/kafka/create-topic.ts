@@ -1,3 +1,4 @@
+import { BitacoraError } from '../runtime/errors.ts';
 import { apis } from './connection/apis.ts';
 import type { Brokers } from './connection/brokers.ts';
 import type { TopicSettings } from './log.ts';
@@ -26,22 +27,24 @@ export interface Creation {
 /** The errors that mean that Kafka refused a topic setting. Different providers use different ones. */
 const refusalsOfSettings: readonly (string | undefined)[] = ['POLICY_VIOLATION', 'INVALID_CONFIG', 'INVALID_REQUEST'];
 const replicasWanted = 3;
+const minLag = 'min.compaction.lag.ms';
 const createWithinMs = 8_000;
 
 /**
  * Creates a topic with `configs`, leaving out the settings that Kafka refuses. Settings that decide which records Kafka
- * removes are never left out: if Kafka refuses one of those, the creation fails.
+ * removes are never left out: if Kafka refuses one of those, or one that `needed` names, the creation fails.
  */
 export async function createWithAllowedConfigs(
   configs: readonly TopicConfig[],
   { create, answerOf }: TopicCreator,
+  needed: readonly string[] = [],
 ): Promise<Creation> {
   const attempt = (chosen: readonly TopicConfig[], validateOnly: boolean): Promise<boolean | 'refused'> =>
     create(chosen, validateOnly).catch((error: unknown) => {
       if (refusalsOfSettings.includes(answerOf(error))) return 'refused';
       throw error;
     });
-  const required = requiredAmong(configs);
+  const required = requiredAmong(configs, needed);
   let allowed = configs;
   let outcome = await attempt(configs, false);
   if (outcome === 'refused') {
@@ -75,10 +78,10 @@ export function leftOutText(topic: string, { leftOut }: Creation): string | unde
 }
 
 /** Returns the settings that must not be left out, because they decide which records Kafka removes. */
-function requiredAmong(configs: readonly TopicConfig[]): readonly TopicConfig[] {
+function requiredAmong(configs: readonly TopicConfig[], needed: readonly string[]): readonly TopicConfig[] {
   const isOnlyCompacted = configs.some(([name, value]) => name === 'cleanup.policy' && value === 'compact');
   const names = isOnlyCompacted ? ['cleanup.policy'] : ['cleanup.policy', 'retention.ms', 'retention.bytes'];
-  return configs.filter(([name]) => names.includes(name));
+  return configs.filter(([name]) => names.includes(name) || needed.includes(name));
 }
 
 /**
@@ -88,18 +91,26 @@ export async function createTopic(brokers: Brokers, topic: string, settings: Top
   const { brokers: running, controller } = await brokers.metadata(topic);
   const known = running >= replicasWanted ? replicasWanted : Math.min(replicasWanted, await countBrokers(brokers));
   const createWith = (replicationFactor: number): Promise<Creation> =>
-    createWithAllowedConfigs(configsOf(settings, replicationFactor), {
-      create: async (configs, validateOnly) => {
-        const wanted = { name: topic, numPartitions: settings.partitions, replicationFactor };
-        const topics = [{ ...wanted, configs: configs.map(([name, value]) => ({ name, value })) }];
-        const connection = await brokers.node(controller);
-        const answer = await connection.request(apis.createTopics, { topics, timeoutMs: createWithinMs, validateOnly });
-        const { errorCode, errorMessage } = answer.topics[0] ?? { errorCode: kafkaErrors.UNKNOWN_SERVER_ERROR.code };
-        if (errorCode === 0 || errorCode === kafkaErrors.TOPIC_ALREADY_EXISTS.code) return errorCode === 0;
-        throw kafkaErrorOf(errorCode, errorMessage ?? '');
+    createWithAllowedConfigs(
+      configsOf(settings, replicationFactor),
+      {
+        create: async (configs, validateOnly) => {
+          const wanted = { name: topic, numPartitions: settings.partitions, replicationFactor };
+          const topics = [{ ...wanted, configs: configs.map(([name, value]) => ({ name, value })) }];
+          const connection = await brokers.node(controller);
+          const answer = await connection.request(apis.createTopics, {
+            topics,
+            timeoutMs: createWithinMs,
+            validateOnly,
+          });
+          const { errorCode, errorMessage } = answer.topics[0] ?? { errorCode: kafkaErrors.UNKNOWN_SERVER_ERROR.code };
+          if (errorCode === 0 || errorCode === kafkaErrors.TOPIC_ALREADY_EXISTS.code) return errorCode === 0;
+          throw kafkaErrorOf(errorCode, errorMessage ?? '');
+        },
+        answerOf,
       },
-      answerOf,
-    });
+      [minLag],
+    );
   try {
     // If only two brokers are known, a third is most likely restarting, so try three replicas first. A KRaft controller
     // assigns one even to a stopped broker.
@@ -109,6 +120,14 @@ export async function createTopic(brokers: Brokers, topic: string, settings: Top
     if (answer !== 'INVALID_REPLICATION_FACTOR' && !refusalsOfSettings.includes(answer)) throw error;
   }
   return createWith(known).catch((error: unknown) => {
+    if (settings.keepPastMs && refusalsOfSettings.includes(answerOf(error))) {
+      throw new BitacoraError(
+        'log_rejected',
+        `Kafka refuses to create topic "${topic}" with ${minLag}=${settings.keepPastMs} (${(error as Error).message}). ` +
+          'If the cluster limits that setting, as its max.compaction.lag.ms does, lower "keepPast" (KEEP_PAST), or create the topic yourself',
+        { cause: error },
+      );
+    }
     if (known <= running || answerOf(error) !== 'INVALID_REPLICATION_FACTOR') throw error;
     const detail = `the topic needs ${known} brokers, and only ${running} of them run. Start the others, or create the topic yourself`;
     throw new KafkaError('NOT_ENOUGH_REPLICAS', detail);
@@ -130,7 +149,7 @@ function answerOf(error: unknown): string | undefined {
 }
 
 function configsOf(settings: TopicSettings, replicationFactor: number): readonly TopicConfig[] {
-  const { maxMessageBytes, uncompactedBytesMax, isJournal } = settings;
+  const { maxMessageBytes, uncompactedBytesMax, isJournal, keepPastMs = 0 } = settings;
   const configs = {
     ...(isJournal
       ? { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
@@ -138,6 +157,8 @@ function configsOf(settings: TopicSettings, replicationFactor: number): readonly
     'max.message.bytes': maxMessageBytes,
     // With three replicas, an acknowledged write survives the loss of any one broker.
     'min.insync.replicas': replicationFactor >= 3 ? 2 : 1,
+    // The cluster's max.compaction.lag.ms stays, because it may be a promise to erase data.
+    ...(keepPastMs > 0 && { [minLag]: keepPastMs }),
     ...(uncompactedBytesMax !== undefined && compactedSoon(uncompactedBytesMax)),
   };
   return Object.entries(configs).map(([name, value]) => [name, String(value)]);

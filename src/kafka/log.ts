@@ -288,6 +288,8 @@ export interface TopicSettings {
    * reads that whole part. By default, the cluster's settings apply.
    */
   readonly uncompactedBytesMax?: number;
+  /** The topic's min.compaction.lag.ms. If it is absent or 0, the cluster's setting applies. */
+  readonly keepPastMs?: number | undefined;
   /**
    * Whether the topic is a journal, in which every record counts and not only the last one of each key. Kafka must then
    * remove none.

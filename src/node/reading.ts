@@ -40,10 +40,10 @@ export class Reading {
 
   /** Whether the new settings can be applied to the table as it is in memory. If not, the topic must be read again. */
   fits(settings: TableSettings): boolean {
-    const { readOnly, sizeMax, indexes, columns, relations, views } = settings;
+    const { readOnly, sizeMax, keepPast, indexes, columns, relations, views } = settings;
     return isDeepStrictEqual(
-      { ...this.settings, readOnly, sizeMax, indexes, columns, relations, views },
-      { ...settings, sizeMax, views },
+      { ...this.settings, readOnly, sizeMax, keepPast, indexes, columns, relations, views },
+      { ...settings, sizeMax, keepPast, views },
     );
   }
 
@@ -56,6 +56,7 @@ export class Reading {
     this.settings = settings;
     this.table.writes.isReadOnly = settings.readOnly;
     this.table.sizeLimit.bytesMax = settings.sizeMax;
+    this.table.replica.keepPast(settings.keepPast);
     indexes?.set([...settings.indexes, ...this.#spare.map(({ fields }) => fields)]);
     columns?.set(settings.columns);
   }

@@ -30,6 +30,7 @@ export interface TableSettings {
   readonly createTopic: boolean;
   readonly allowRetention: boolean;
   readonly kafkaPartitions: number;
+  readonly keepPast: number | undefined;
   readonly partitioner: 'auto' | 'murmur2' | 'crc32' | 'fnv1a' | 'murmur2-tag';
   readonly orderedIndex: 'on' | 'off';
   readonly types: TypeList;

@@ -136,7 +136,7 @@ export const errorTable = {
   past_unknown: {
     status: 410,
     title: 'The log no longer tells what the row was',
-    cure: 'Use a backup. To [keep the past](UNDO.md#keep-the-past), set `min.compaction.lag.ms`.',
+    cure: 'Use a backup. To [keep the past](UNDO.md#keep-the-past), set `KEEP_PAST`.',
   },
   headers_gone: {
     status: 410,
@@ -232,8 +232,8 @@ export const errorTable = {
   },
   log_unavailable: {
     status: 503,
-    title: 'Kafka is unavailable; nothing was written',
-    cure: 'Check Kafka, and try again after `Retry-After`. Local reads still work.',
+    title: 'Kafka is unavailable, or an open transaction blocks the partition; nothing was written',
+    cure: 'Check Kafka, or end the transaction that the error names, and try again after `Retry-After`. Local reads still work.',
   },
   log_rejected: {
     status: 503,

@@ -40,6 +40,11 @@ export const troubleTable = {
     title: 'The settings of a topic, or the rights to it, do not allow a table',
     advice: 'Fix the topic or the rights to it. The node then continues by itself.',
   },
+  past_not_kept: {
+    severity: 'warning',
+    title: 'A topic keeps old values for less time than the table’s keepPast, so an undo may not find them',
+    advice: 'Raise the topic’s min.compaction.lag.ms with "bitacora topics alter". The node notices within a minute.',
+  },
   records_unreadable: {
     severity: 'error',
     title: 'The node cannot read some records, so it reads nothing after them',

@@ -74,6 +74,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       log,
       openLog,
       partitions: settings.kafkaPartitions,
+      keepPastMs: settings.keepPast,
       whyNotCreate: () => whyNotCreate(parts, settings),
       retention,
       readOnly: settings.readOnly,

@@ -2,6 +2,7 @@ import type { TableFormat } from '../formats/format.ts';
 import { type SchemaFiles, tableFormat, textOfJson } from '../formats/formats.ts';
 import { type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
 import { KafkaClient } from '../kafka/client.ts';
+import { keptPastFault } from '../kafka/follow/kept-past.ts';
 import { unfit } from '../kafka/follow/topic-guard.ts';
 import type { Log, TopicDescription } from '../kafka/log.ts';
 import type { KafkaConnection } from '../kafka/options.ts';
@@ -25,6 +26,7 @@ export interface TopicLoadOptions
     TableSettings,
     'topic' | 'keyFormat' | 'valueFormat' | 'kafkaPartitions' | 'partitioner' | 'allowRetention'
   > {
+  readonly keepPast?: number | undefined;
   readonly kafka: KafkaConnection;
   readonly schemaRegistry: RegistryConnection | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
@@ -144,6 +146,12 @@ export class TopicLoad {
     return keys.map((key) => key.toString('latin1'));
   }
 
+  /** A warning if the topic exists, and keeps less of the past than `keepPast` asks for. */
+  get warning(): string | undefined {
+    const fault = this.#description && keptPastFault(this.#description, this.#options.keepPast);
+    return fault && `${fault.problem} ${fault.advice}`;
+  }
+
   /**
    * Marks the load as started, so that nodes know that the topic is incomplete. Then creates the topic if it is
    * missing.
@@ -151,8 +159,8 @@ export class TopicLoad {
   async begin(): Promise<void> {
     await this.#mark('started');
     if (this.#description !== undefined) return;
-    const { kafkaPartitions: partitions, valueBytesMax } = this.#options;
-    await this.#log.create({ partitions, maxMessageBytes: maxMessageBytesFor(valueBytesMax) });
+    const { kafkaPartitions: partitions, keepPast: keepPastMs, valueBytesMax } = this.#options;
+    await this.#log.create({ partitions, keepPastMs, maxMessageBytes: maxMessageBytesFor(valueBytesMax) });
     // Wait until Kafka shows the topic, because brokers learn of a new topic one after the other.
     const untilMs = clock.monotonicMs() + timeoutMs;
     while ((await this.#describe()) === undefined) {

@@ -14,6 +14,8 @@ export interface Partitioning {
   readonly fits: Readonly<Partial<Record<PartitionerName, number>>>;
   /** The number of keys that have records in several partitions. */
   readonly splitKeys: number;
+  /** Set if no known partitioner explains where the keys lie. Nodes before 0.5.0 do not report it. */
+  readonly fitsNone?: boolean;
 }
 
 const names = Object.keys(partitioners) as PartitionerName[];
@@ -29,6 +31,13 @@ const sampleKeysMax = 1_000;
  * partitioner fits some keys by chance.
  */
 const leadMin = 0.05;
+/**
+ * A partitioner explains a topic if it fits this fraction of the keys that chance would miss. It is below a half, so
+ * that a topic with two partitioners, or with added partitions, counts as explained.
+ */
+const explainedMin = 0.35;
+/** With fewer keys, chance decides whether they fit a partitioner. */
+const judgedKeysMin = 20;
 
 /**
  * Computes the home of each key: the partition that this node writes the key to. Other producers may write the key to
@@ -47,6 +56,8 @@ export class Homes {
   #fits: Partitioning['fits'] = {};
   /** The number of keys when the last sample was taken. */
   #keysAtLastSample = 0;
+  /** The last answer of `fitsNone`, and the number of keys at that time. */
+  #judged = { keys: 0, fitsNone: false };
   /**
    * The partition count under which every record so far was in its key's home. The values are:
    * - undefined: no record has been checked yet.
@@ -152,6 +163,7 @@ export class Homes {
    */
   clear(): void {
     this.records.clear();
+    this.#judged = { keys: 0, fitsNone: false };
     this.#keptPartitionCount = undefined;
   }
 
@@ -164,7 +176,33 @@ export class Homes {
     this.#fitting(partitions);
     const { partitioner } = this.agreed ?? this.proposal(partitions);
     const isAgreed = this.agreed !== undefined;
-    return { partitioner, isAgreed, fits: this.#fits, splitKeys: this.#store.size.splitKeys };
+    return {
+      partitioner,
+      isAgreed,
+      fits: this.#fits,
+      splitKeys: this.#store.size.splitKeys,
+      ...(this.fitsNone(partitions) && { fitsNone: true }),
+    };
+  }
+
+  /**
+   * Returns whether the keys lie in partitions that no known partitioner gives. It takes its own samples, so that
+   * asking does not change which partitioner `auto` chooses.
+   */
+  fitsNone(partitions: number): boolean {
+    const { values, tombstones } = this.#store.size;
+    const keys = values + tombstones;
+    // With an agreed spelling, the nodes themselves write keys outside the homes of their bytes.
+    if (partitions < 2 || keys < judgedKeysMin || this.isSpellingAgreed()) return false;
+    if (isOutdated(this.#judged.keys, keys)) {
+      const { fits, sampled } = this.#sampleFits(partitions);
+      const byChance = sampled / partitions;
+      this.#judged = {
+        keys,
+        fitsNone: fits.every(({ best }) => best - byChance < explainedMin * (sampled - byChance)),
+      };
+    }
+    return this.#judged.fitsNone;
   }
 
   /**
@@ -174,14 +212,15 @@ export class Homes {
   #fitting(partitions: number): PartitionerName {
     const { values, tombstones } = this.#store.size;
     const keys = values + tombstones;
-    if (keys >= 2 * this.#keysAtLastSample || 2 * keys < this.#keysAtLastSample) {
+    if (isOutdated(this.#keysAtLastSample, keys)) {
       this.#keysAtLastSample = keys;
       this.#found = this.#fittingBest(partitions);
     }
     return this.#found;
   }
 
-  #fittingBest(partitions: number): PartitionerName {
+  /** Counts for each partitioner how many keys of a sample it fits. */
+  #sampleFits(partitions: number): { fits: { name: PartitionerName; best: number }[]; sampled: number } {
     const count = Math.max(sampleKeysMin, Math.min(sampleKeysMax, Math.floor(sampleMax / partitions)));
     const sample = this.#store.sample(count);
     const fits = names.map((name) => {
@@ -197,10 +236,20 @@ export class Homes {
       }
       return { name, best };
     });
-    const percent = (part: number) => Math.round((100 * part) / Math.max(1, sample.length));
+    return { fits, sampled: sample.length };
+  }
+
+  #fittingBest(partitions: number): PartitionerName {
+    const { fits, sampled } = this.#sampleFits(partitions);
+    const percent = (part: number) => Math.round((100 * part) / Math.max(1, sampled));
     this.#fits = Object.fromEntries(fits.map(({ name, best }) => [name, percent(best)]));
     const [usual, ...others] = fits;
     const other = others.reduce((a, b) => (b.best > a.best ? b : a));
-    return other.best > usual!.best + leadMin * sample.length ? other.name : usual!.name;
+    return other.best > usual!.best + leadMin * sampled ? other.name : usual!.name;
   }
+}
+
+/** A sample is outdated once the number of keys has doubled or halved. */
+function isOutdated(keysThen: number, keysNow: number): boolean {
+  return keysNow >= 2 * keysThen || 2 * keysNow < keysThen;
 }

@@ -26,6 +26,8 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
   readonly records?: WindowLimits | undefined;
   /** The number of partitions with which a missing topic is created. */
   readonly partitions: number;
+  /** How long the topic should keep old values. A missing topic is created so, and an existing one is checked. */
+  readonly keepPastMs?: number | undefined;
   readonly partitioner: PartitionerChoice;
   /** Whether the table keeps its keys in order. Scans need that, and it takes memory. */
   readonly ordered: boolean;
@@ -66,7 +68,7 @@ export function openTable(options: OpenTableOptions): Table {
     homes,
     window,
     snapshots: kept,
-    settings: { partitions, maxMessageBytes: maxMessageBytesFor(valueBytesMax) },
+    settings: { partitions, keepPastMs: options.keepPastMs, maxMessageBytes: maxMessageBytesFor(valueBytesMax) },
   });
   memory?.add(store, window && (() => replica.dropper.trim()));
   const parts = { ...options, store, replica, homes, missLookup, window };

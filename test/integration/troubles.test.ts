@@ -98,6 +98,19 @@ const stories: Record<TroubleCode, (stage: TroubleStage) => Promise<void>> = {
     await stage.seesItGo(node);
   },
 
+  async past_not_kept(stage) {
+    const keeping = (keepPast: string) => stage.configure({ tables: { [stage.topic]: { keepPast } } });
+    // The node has no trouble at first, because it creates the topic with the setting.
+    const node = await stage.start(keeping('1h'));
+    keeping('30d');
+    const { problem, advice } = await stage.sees(node, stage.topic);
+    expect(problem).to.match(/for 30 days, .* after 1 hour/);
+    expect(node.output.split('set to keep its past')).to.have.length(2);
+    await stage.run(.../Run "bitacora (.*?)"/.exec(advice)![1]!.split(' '));
+    skip(node, 60_000);
+    await stage.seesItGo(node);
+  },
+
   async records_unreadable(stage) {
     await stage.ownBroker();
     await stage.createTopic();

@@ -8,7 +8,7 @@ import { options } from '../../server/config/options.ts';
 import { kafkaCommand } from '../command.ts';
 import { withBrokers } from '../kafka/with-brokers.ts';
 import { splitKeyNames } from './doctor-keys.ts';
-import { type Examination, faultsOf, notesOf, topicsOf } from './doctor-report.ts';
+import { type Examination, faultsOf, notesOf, pastNotes, topicsOf } from './doctor-report.ts';
 import { clusterRightsFaults, rightsFaults } from './doctor-rights.ts';
 import type { Findings, Problem } from './findings.ts';
 import { nodeWarnings } from './status-nodes.ts';
@@ -35,7 +35,7 @@ export const doctorCommand = kafkaCommand({
     json: { help: 'Print JSON.' },
   },
   notes: [
-    'Checks what "bitacora status" checks, and also whether the login has the rights of a node, the settings of topics, partitioners, added partitions, records of nodes in your topics, clocks, memory, and whether the nodes of a cluster have the same version and settings. Nodes without a common topic count as separate clusters. Faults come first, then what gives wrong results, then risks. It changes nothing.',
+    'Checks what "bitacora status" checks, and also whether the login has the rights of a node, the settings of topics, partitioners, added partitions, records of nodes in your topics, clocks, memory, and whether the nodes of a cluster have the same version and settings. Nodes without a common topic count as separate clusters. Faults come first, then what gives wrong results, then risks. A note says how far back an undo is sure to work. It changes nothing.',
     'Exit code 0 means that all is well, 1 that there are problems. Finds the nodes like "bitacora status".',
   ],
   async run({ flags, positionals, connection, sources }, { output }) {
@@ -59,7 +59,7 @@ export const doctorCommand = kafkaCommand({
       ...nodeWarnings(findings.nodes),
       ...faults,
     ];
-    const notes = [...nodeNotes(findings), ...notesOf(examination)];
+    const notes = [...nodeNotes(findings), ...notesOf(examination), ...pastNotes(findings, examination)];
     if (flags.json) await output.json({ problems, ...(notes.length > 0 && { notes }) });
     else await output.line([problemsText(findings, problems), ...notes.map(noteText)].join('\n\n'));
     failWith(problems);

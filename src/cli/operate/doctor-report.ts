@@ -1,8 +1,10 @@
 import type { NodeFacts } from '../../cluster/node-facts.ts';
+import { keptPastText } from '../../kafka/follow/kept-past.ts';
 import { retentionNotice } from '../../kafka/follow/retention.ts';
-import { topicFaults, unfit } from '../../kafka/follow/topic-guard.ts';
+import { noPartitionerFault, topicFaults, unfit } from '../../kafka/follow/topic-guard.ts';
 import type { TopicDescription } from '../../kafka/log.ts';
 import type { PartitionerName } from '../../kafka/partitioner.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { type Owners, oldRecordFaults, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
 import type { Findings, Problem } from './findings.ts';
 import { hasAllHeartbeats } from './status-report.ts';
@@ -79,7 +81,8 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, re
       const unused = typeof description === 'object' ? unusedPartitions(description, owners) : [];
       // If the topic has added partitions that the nodes do not use yet, report only that. Keys in them would look like
       // the work of a wrong partitioner.
-      const homes = unused.length > 0 ? unused : partitionerFaults(topic, facts, owners);
+      const homes =
+        unused.length > 0 ? unused : partitionerFaults(topic, facts, owners, readOnly || isOnlyRead(topic, findings));
       return homes.map((problem) => withKeys(problem, splitKeys?.get(topic) ?? []));
     }),
     ...clusters.flatMap((nodes) => differences(nodes, swapsOf(findings.nodes))),
@@ -132,6 +135,19 @@ export function notesOf({ facts: all, topics }: Examination): string[] {
   });
 }
 
+/** Says how far back an undo is sure to work. Topics for which the answer is the same share a note. */
+export function pastNotes(findings: Findings, { facts: all, topics }: Examination): string[] {
+  const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
+  const namesByText = new Map<string, string[]>();
+  for (const [topic, description] of topics) {
+    if (typeof description !== 'object' || serving(topic, facts).some(([, each]) => hasRecords(topic, each))) continue;
+    getOrAdd(namesByText, keptPastText(description, isOnlyRead(topic, findings)), () => []).push(`"${topic}"`);
+  }
+  return [...namesByText].map(
+    ([text, names]) => `${names.length > 1 ? 'Topics' : 'Topic'} ${names.join(', ')}: ${text}`,
+  );
+}
+
 /**
  * Returns whether every node has ALLOW_RETENTION on for the topic. A node reports the setting as one value or, if its
  * tables differ, as a list of `TABLE:VALUE` in the order of its topics.
@@ -145,7 +161,12 @@ function allowRetention(topic: string, nodes: Facts): boolean {
 }
 
 function hasRecords(topic: string, facts: NodeFacts): boolean {
-  return facts.settings.ROWS?.split(',')[topicsOf(facts).indexOf(topic)]?.endsWith(':records') === true;
+  return settingOf('ROWS', topic, facts) === 'records';
+}
+
+/** Returns a topic's value of a setting that the node reports as a list of `TABLE:VALUE` in the order of its topics. */
+function settingOf(name: string, topic: string, facts: NodeFacts): string | undefined {
+  return facts.settings[name]?.split(',')[topicsOf(facts).indexOf(topic)]?.split(':')[1];
 }
 
 export function topicsOf({ settings, tables }: NodeFacts): string[] {
@@ -207,7 +228,8 @@ function faultsOfTopic(
   const nodes = own.length > 0 ? own : facts;
   const maxMessageBytes = Math.max(0, ...nodes.map(([, each]) => each.maxMessageBytes));
   const refusals = policyFaults(description, allowRetention(topic, own)).map((each) => ({ ...each, failsNow: true }));
-  const faults = topicFaults(description, { maxMessageBytes, readOnly });
+  const keepPastMs = Math.max(0, ...own.map(([, each]) => Number(settingOf('KEEP_PAST', topic, each)) || 0));
+  const faults = topicFaults(description, { maxMessageBytes, keepPastMs, readOnly });
   return [...refusals, ...faults].map(({ problem, advice, failsNow }) => ({
     problem,
     advice,
@@ -227,9 +249,10 @@ function policyFaults(description: TopicDescription, isAllowed: boolean): Proble
   return [{ problem: `${notice} Nodes without ALLOW_RETENTION refuse it.`, advice }];
 }
 
-function partitionerFaults(topic: string, facts: Facts, owners: Owners): Problem[] {
+function partitionerFaults(topic: string, facts: Facts, owners: Owners, readOnly: boolean): Problem[] {
   const found = facts.flatMap(([id, { tables }]) => (Object.hasOwn(tables, topic) ? [{ id, ...tables[topic]! }] : []));
-  const astray = found.find((table) => bestFit(table) !== table.partitioner);
+  if (!readOnly && found.some(({ fitsNone }) => fitsNone)) return [noPartitionerFault(topic)];
+  const astray = found.find((table) => !table.fitsNone && bestFit(table) !== table.partitioner);
   if (astray !== undefined) {
     const { id, partitioner, isAgreed, fits } = astray;
     const best = bestFit(astray);

@@ -1,6 +1,7 @@
 import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import { schemaHeadersIn, withoutSchemaId } from '../../formats/schema-id.ts';
 import { FatalError } from '../../runtime/errors.ts';
+import { options } from '../../server/config/options.ts';
 import { ArenaStore } from '../../store/arena-store.ts';
 import { timeHeaders } from '../../store/expiry.ts';
 import { keyHash } from '../../store/key-hash.ts';
@@ -28,6 +29,10 @@ export const snapshotLoadCommand = kafkaCommand({
   takes: 'FILE',
   flags: {
     topic: { type: anyText, help: 'Write to this topic. Default: the one that the snapshot was made of.' },
+    keepPast: {
+      ...options.keepPast,
+      help: 'How long Kafka keeps old values for an undo, if the topic has to be created.',
+    },
     acceptGaps: { help: 'Write even if some records of the topic cannot be read. That may overwrite newer values.' },
   },
   notes: [
@@ -55,6 +60,7 @@ export const snapshotLoadCommand = kafkaCommand({
       const configs = [
         ['cleanup.policy', 'compact'],
         ['max.message.bytes', String(messageBytesMax)],
+        ...(flags.keepPast ? [['min.compaction.lag.ms', String(flags.keepPast)] as const] : []),
       ] as const;
       const wanted = { topic, partitions: positions.length, replicationFactor: undefined, configs };
       await ensureTopic(connection, wanted, note);

@@ -5,11 +5,21 @@ import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import type { LogReader, PartitionEnds, ReadFrom, ReadHandler, TopicDescription } from '../log.ts';
 import { applyingHandler } from './applying-handler.ts';
 import { type CatchUpProgress, progressText } from './catch-up.ts';
+import { keptPastFault } from './kept-past.ts';
 import { Lineage, momentNow } from './lineage.ts';
 import { OpenTransactions } from './open-transactions.ts';
 import { type Retention, type RetentionRule, retentionNotice, retentionOf } from './retention.ts';
 import { TopicFinder, type TopicFinderOptions } from './topic-finder.ts';
-import { deleted, inspectTopic, reasonOf, type TopicNeeds, topicFaults, unfit, type Verdict } from './topic-guard.ts';
+import {
+  deleted,
+  inspectTopic,
+  reasonOf,
+  type TopicFault,
+  type TopicNeeds,
+  topicFaults,
+  unfit,
+  type Verdict,
+} from './topic-guard.ts';
 
 export interface FollowerOptions extends TopicFinderOptions {
   /**
@@ -94,6 +104,8 @@ export class Follower implements Service {
   #refusal: string | undefined;
   /** The topic's settings when they were last accepted. */
   #accepted: TopicDescription | undefined;
+  /** Set while the topic keeps less of the past than the table asks for. */
+  #pastFault: TopicFault | undefined;
   #isResuming = false;
   /**
    * If Kafka is unavailable at the start, the node tries once to serve reads from its snapshot. This field is `untried`
@@ -154,6 +166,20 @@ export class Follower implements Service {
     return this.#lineage;
   }
 
+  /** Changes how long the topic should keep old values. An existing topic is only checked. */
+  keepPast(keepPastMs: number | undefined): void {
+    this.#finder.settings = { ...this.#finder.settings, keepPastMs };
+    this.#checkPast();
+  }
+
+  #checkPast(): void {
+    const { narrow, logger } = this.#options;
+    if (this.#accepted === undefined || narrow) return;
+    const fault = keptPastFault(this.#accepted, this.#finder.settings.keepPastMs);
+    if (fault && fault.problem !== this.#pastFault?.problem) logger.warn(`${fault.problem} ${fault.advice}`);
+    this.#pastFault = fault;
+  }
+
   /** Whether memory holds a snapshot of the topic and Kafka has not answered since the start. */
   get isEarly(): boolean {
     return this.#early === 'resumed';
@@ -173,6 +199,11 @@ export class Follower implements Service {
   /** Why this node cannot read new records of the partition, as text for users; undefined if it can. */
   blockedBy(partition: number): string | undefined {
     return this.#unreadable.get(partition) ?? this.#openTransactions.reasonFor(partition);
+  }
+
+  /** Names the open transaction at which reading of the partition stands, however young it is, and says what to do. */
+  transactionAt(partition: number): string | undefined {
+    return this.#openTransactions.explain(partition, this.#lineage?.positions[partition] ?? 0);
   }
 
   /** Counts the offsets that open transactions hide. */
@@ -227,6 +258,7 @@ export class Follower implements Service {
       ...(hasFailed ? [failure] : []),
       ...(unreadable === undefined ? [] : [trouble('records_unreadable', unreadable)]),
       ...(hidden === undefined ? [] : [trouble('transaction_open', hidden)]),
+      ...(this.#pastFault ? [trouble('past_not_kept', this.#pastFault.problem, this.#pastFault.advice)] : []),
     ];
   }
 
@@ -273,12 +305,13 @@ export class Follower implements Service {
    * it is.
    */
   async #open(mayCreate: boolean, mayResume: boolean): Promise<Lineage | undefined> {
-    const { settings, readOnly, narrow, memory, clock, logger } = this.#options;
+    const { readOnly, narrow, memory, clock, logger } = this.#options;
     const { signal } = this.#stopping;
     const opening = await this.#finder.find(mayCreate, mayResume, () => this.#resumeEarly());
     if (opening === undefined) return undefined;
     const reason = unfit(opening.topic, this.#needs);
     if (reason !== undefined) throw new FatalError(reason);
+    const { settings } = this.#finder;
     const faults = settings.isJournal || narrow ? [] : topicFaults(opening.topic, { ...settings, readOnly });
     for (const { problem, advice } of faults) logger.warn(`${problem} ${advice}`);
     this.#accept(opening.topic);
@@ -306,6 +339,7 @@ export class Follower implements Service {
     const before = this.#accepted && retentionNotice(this.#accepted);
     const notice = retentionNotice(topic);
     this.#accepted = topic;
+    this.#checkPast();
     if (notice === before || this.#options.narrow) return;
     if (notice === undefined) logger.info(`values of topic "${topic.topic}" no longer vanish`);
     else logger.warn(notice);

@@ -67,7 +67,8 @@ export class OpenTransactions {
     // One transaction may block many partitions: log it once.
     const byProducer = new Map(late.map((partition) => [blocked.get(partition)!.holder!.producerId, partition]));
     for (const partition of byProducer.values()) {
-      logger.warn(`${this.reasonFor(partition)}. ${adviceFor(blocked.get(partition)!.holder!)}`);
+      const meaning = 'Writes succeed, but reads do not show them until the transaction ends.';
+      logger.warn(`${this.reasonFor(partition)}. ${meaning} ${adviceFor(blocked.get(partition)!.holder!)}`);
     }
   }
 
@@ -102,22 +103,30 @@ export class OpenTransactions {
    * there has been open for `longMs`.
    */
   reasonFor(partition: number): string | undefined {
-    const { end, holder } = this.#blocked.get(partition) ?? {};
-    if (holder === undefined) return undefined;
-    const { transactionalId, producerId } = holder;
-    const whose =
-      transactionalId !== undefined
-        ? ` of ${JSON.stringify(transactionalId)}`
-        : producerId === undefined
-          ? ''
-          : ` of producer ${producerId}`;
-    return `an open transaction${whose} hides what was written to partition ${partition} from offset ${end} on`;
+    const blocked = this.#blocked.get(partition);
+    return blocked?.holder && hidingText(partition, blocked);
+  }
+
+  /** Returns a reason with advice if a transaction of any age stops a reader at `position`. */
+  explain(partition: number, position: number): string | undefined {
+    const blocked = this.#blocked.get(partition);
+    return blocked?.end === position ? `${hidingText(partition, blocked)}. ${adviceFor({})}` : undefined;
   }
 }
 
+function hidingText(partition: number, { end, holder = {} }: Blocked): string {
+  const { transactionalId, producerId } = holder;
+  const whose =
+    transactionalId !== undefined
+      ? ` of ${JSON.stringify(transactionalId)}`
+      : producerId === undefined
+        ? ''
+        : ` of producer ${producerId}`;
+  return `an open transaction${whose} hides what was written to partition ${partition} from offset ${end} on`;
+}
+
 function adviceFor({ transactionalId }: Partial<TransactionHolder>): string {
-  const meaning = 'Writes succeed, but reads do not show them until the transaction ends.';
   return transactionalId === undefined
-    ? `${meaning} If it stays open, find it with "bitacora transactions list" and abort it with "bitacora transactions abort"`
-    : `${meaning} If its producer is gone, abort it: bitacora transactions abort ${transactionalId}`;
+    ? 'If it stays open, find it with "bitacora transactions list" and abort it with "bitacora transactions abort"'
+    : `If its producer is gone, abort it: bitacora transactions abort ${transactionalId}`;
 }

@@ -67,7 +67,7 @@ export function retentionSettings({ cleanupPolicy }: TopicDescription, { ms, byt
 /** Returns a text such as `a value vanishes once nobody has written it for 7 days`. */
 export function retentionEffect({ ms, bytes }: Retention): string {
   const limits = [
-    ...(ms === undefined ? [] : [`nobody has written it for ${inUnits(ms, timeUnits)}`]),
+    ...(ms === undefined ? [] : [`nobody has written it for ${timeText(ms)}`]),
     ...(bytes === undefined ? [] : [`its partition has ${inUnits(bytes, sizeUnits)} of newer records`]),
   ];
   return `a value vanishes once ${limits.join(', or once ')}`;
@@ -81,6 +81,11 @@ export function retentionNotice(description: TopicDescription): string | undefin
   const retention = retentionOf(description);
   if (retention === undefined) return undefined;
   return `Topic "${description.topic}" has ${retentionSettings(description, retention)}: ${retentionEffect(retention)}.`;
+}
+
+/** Returns a text such as `7 days`. */
+export function timeText(ms: number): string {
+  return inUnits(ms, timeUnits);
 }
 
 /**

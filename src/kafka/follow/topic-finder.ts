@@ -44,6 +44,8 @@ export class TopicFinder {
   lacksTopic = false;
   /** The error that a broker returned for the latest failed request. It is undefined if no broker responded. */
   brokerError: KafkaErrorName | undefined;
+  /** How the topic is created. A reloaded configuration may change this while the finder waits. */
+  settings: TopicSettings;
   readonly #options: TopicFinderOptions;
   readonly #signal: AbortSignal;
   /** The current outage, which has been logged already. */
@@ -52,6 +54,7 @@ export class TopicFinder {
   constructor(options: TopicFinderOptions, signal: AbortSignal) {
     this.#options = options;
     this.#signal = signal;
+    this.settings = options.settings;
   }
 
   /**
@@ -72,7 +75,7 @@ export class TopicFinder {
    * between attempts in two cases: Kafka is unavailable, or the topic is missing and only a snapshot has its data.
    */
   async find(mayCreate: boolean, isFirst: boolean, meanwhile: () => Promise<void>): Promise<Opening | undefined> {
-    const { log, memory, settings, whyNotCreate, clock, logger } = this.#options;
+    const { log, memory, whyNotCreate, clock, logger } = this.#options;
     const whyWait = isFirst ? this.#options.whyWait : undefined;
     const signal = this.#signal;
     const backoff = new Backoff(500, 30_000);
@@ -106,6 +109,7 @@ export class TopicFinder {
         } else if (mayCreate) {
           const whyNot = isCreated ? undefined : await whyNotCreate?.();
           if (whyNot !== undefined) throw new FatalError(whyNot);
+          const { settings } = this;
           await unlessAborted(log.create(settings), signal);
           if (!isCreated) {
             isCreated = true;

@@ -1,5 +1,5 @@
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
-import type { PartitionEnds, TopicDescription } from '../log.ts';
+import type { PartitionEnds, TopicDescription, TopicSettings } from '../log.ts';
 import { policiesOf, type RetentionRule, retentionEffect, retentionOf, retentionSettings } from './retention.ts';
 
 /**
@@ -100,7 +100,7 @@ export function unfit(
  */
 export function topicFaults(
   description: TopicDescription,
-  wanted: { readonly maxMessageBytes: number; readonly readOnly?: boolean | undefined },
+  wanted: Pick<TopicSettings, 'maxMessageBytes' | 'keepPastMs'> & { readonly readOnly?: boolean | undefined },
 ): readonly TopicFault[] {
   const { topic, cleanupPolicy, replicationFactor, minInsyncReplicas, maxMessageBytes } = description;
   const { deleteRetentionMs, minCompactionLagMs = 0, maxCompactionLagMs = Number.POSITIVE_INFINITY } = description;
@@ -147,15 +147,17 @@ export function topicFaults(
       { affectsReads: true },
     );
   }
-  if (minCompactionLagMs > 7 * dayMs) {
+  const { keepPastMs = 0 } = wanted;
+  if (minCompactionLagMs > Math.max(7 * dayMs, keepPastMs)) {
+    const enough = `min.compaction.lag.ms=${keepPastMs}`;
     fault(
       `min.compaction.lag.ms=${minCompactionLagMs}`,
       `Kafka keeps overwritten values for at least ${Math.round(minCompactionLagMs / dayMs)} days, and a node without a snapshot reads them all`,
-      'min.compaction.lag.ms=0',
+      enough,
       {
         advice:
           'Keep the setting if anybody needs these values for the history of keys or for an undo, or if the topic is not yours. ' +
-          `To let Kafka remove them for good, run ${alter(topic, 'min.compaction.lag.ms=0')}.`,
+          `To let Kafka remove them for good, run ${alter(topic, enough)}.`,
         affectsReads: true,
       },
     );
@@ -164,13 +166,25 @@ export function topicFaults(
     fault(
       `max.compaction.lag.ms=${maxCompactionLagMs}`,
       'brokers rewrite it again and again',
-      `max.compaction.lag.ms=${dayMs}`,
+      `max.compaction.lag.ms=${Math.max(dayMs, keepPastMs)}`,
     );
   }
   return wanted.readOnly ? found.filter(({ affectsReads }) => affectsReads) : found;
 }
 
-function alter(topic: string, setting: string): string {
+/** Returns the fault of a writable table whose keys lie in partitions that no known partitioner gives. */
+export function noPartitionerFault(topic: string): TopicFault {
+  return {
+    problem:
+      `The keys of topic "${topic}" fit no known partitioner, so a write or an undo through a node may move a key to another partition. ` +
+      'A program that restores its state by partition, as Faust and Kafka Streams do, then misses that write.',
+    advice:
+      'If such a program owns the topic, give the table "readOnly: true" (READ_ONLY=true), and change its rows through that program.',
+  };
+}
+
+/** Returns the command that changes a setting of a topic, in quotes. */
+export function alter(topic: string, setting: string): string {
   return `"bitacora topics alter ${topic} --config ${setting}"`;
 }
 

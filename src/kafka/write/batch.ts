@@ -70,6 +70,8 @@ export interface Composer<Write extends QueuedWrite = QueuedWrite> {
   prepare?(waiting: readonly Write[]): Promise<void> | undefined;
   /** Returns the reason why the write must not go into the batch that has just begun, or undefined if it may. */
   refusalOf?(write: Write): BitacoraError | undefined;
+  /** Returns the error for a write whose deadline has passed, if the composer knows that Kafka is not the cause. */
+  whyLate?(write: Write): BitacoraError | undefined;
   /** Starts a new batch. `room` limits the size and number of its records. */
   begin(room: BatchRoom): Batch<Write>;
 }

@@ -98,7 +98,7 @@ export class GroupCommit {
   constructor(sender: PlainSender, options: GroupCommitOptions) {
     this.#sender = sender;
     this.#options = options;
-    this.#writes = new PendingWrites({ ...options, unavailable: () => this.#unavailable() });
+    this.#writes = new PendingWrites({ ...options, whyLate: (write) => this.#whyLate(write) });
   }
 
   get queued(): number {
@@ -208,7 +208,7 @@ export class GroupCommit {
       if (write.state === 'settled') continue;
       // Check the write's deadline here too. If the process was frozen, the deadline may have passed before the timer
       // that enforces it could run.
-      let refusal = write.deadlineMs <= nowMs ? this.#unavailable() : undefined;
+      let refusal = write.deadlineMs <= nowMs ? this.#whyLate(write) : undefined;
       if (write.composer === composer) refusal ??= composer.refusalOf?.(write);
       if (refusal !== undefined) {
         this.#writes.settle(write, refusal);
@@ -374,6 +374,12 @@ export class GroupCommit {
     return (
       this.#failingSinceMs !== undefined && this.#options.clock.monotonicMs() - this.#failingSinceMs >= downAfterMs
     );
+  }
+
+  #whyLate(write: QueuedWrite): BitacoraError {
+    const isKafkaWell = this.#failingSinceMs === undefined && this.#throttled === undefined;
+    const known = isKafkaWell ? write.composer.whyLate?.(write) : undefined;
+    return known ?? (write.state === 'sent' ? outcomeUnknown() : this.#unavailable());
   }
 
   #unavailable(): BitacoraError {

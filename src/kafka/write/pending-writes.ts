@@ -1,5 +1,5 @@
 import { type Clock, DeadlineTimer } from '../../runtime/clock.ts';
-import { BitacoraError, type ErrorCode, outcomeUnknown } from '../../runtime/errors.ts';
+import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { QueuedWrite } from './batch.ts';
 
 /** Limits the bytes of writes that wait or are in flight, for all partitions that share it. */
@@ -11,8 +11,8 @@ export interface QueueBudget {
 export interface PendingWritesOptions {
   readonly clock: Clock;
   readonly budget: QueueBudget;
-  /** Returns the error of a write that was not sent in time. */
-  readonly unavailable: () => BitacoraError;
+  /** Returns the error of a write whose deadline has passed. */
+  readonly whyLate: (write: QueuedWrite) => BitacoraError;
 }
 
 /**
@@ -99,7 +99,7 @@ export class PendingWrites {
     for (const write of [...this.taken, ...this.queue]) {
       if (write.state === 'settled') continue;
       if (write.deadlineMs > nowMs) nextMs = Math.min(nextMs, write.deadlineMs);
-      else this.settle(write, write.state === 'sent' ? outcomeUnknown() : this.#options.unavailable());
+      else this.settle(write, this.#options.whyLate(write));
     }
     return nextMs;
   }

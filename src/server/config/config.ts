@@ -243,6 +243,9 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
     ...(tables.some(({ keep }) => keep === 'rows') && { KEEP: tables.map(keptText).join() }),
     ...(tables.some((table) => table.allowRetention) && { ALLOW_RETENTION: common('allowRetention') }),
     ...(tables.some(({ sizeMax }) => sizeMax !== undefined) && { sizeMax: each('sizeMax') }),
+    ...(tables.some(({ keepPast }) => keepPast) && {
+      KEEP_PAST: tables.map(({ name, keepPast = 0 }) => `${name}:${keepPast}`).join(),
+    }),
     ...(config.recordAuthor && { RECORD_AUTHOR: 'true' }),
     ...(shard !== undefined && { REPLICAS: String(shard.replicas) }),
   };

@@ -1,4 +1,5 @@
 import { embeddedBrokerOptions } from '../../broker/options.ts';
+import { keepPastType } from '../../kafka/follow/kept-past.ts';
 import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { defaultTopic } from '../../node/table-settings.ts';
 import { logLevels } from '../../runtime/logger.ts';
@@ -109,6 +110,12 @@ export const options = {
     type: integer(1, 1024),
     default: '1',
     help: 'Number of partitions if this node creates the topic. Ignored for an existing topic.',
+  },
+  keepPast: {
+    env: 'KEEP_PAST',
+    type: keepPastType,
+    defaultNote: 'as Kafka is set up',
+    help: 'How long Kafka should keep overwritten and deleted values for an undo, such as 7d. A topic that this node creates gets it as min.compaction.lag.ms. An existing topic that keeps less is reported, and not altered. 0 asks for nothing.',
   },
   apiPort: { env: 'API_PORT', type: integer(1, 65535), default: '8082', help: 'Port of the HTTP API.' },
   apiHost: {

@@ -89,6 +89,7 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
   for (const [at, table] of tables.entries()) checkKeep(table, listed?.[at]);
   for (const [at, table] of tables.entries()) checkSizeMax(values, table, listed?.[at]);
   checkNewestSchema(values, tables, listed);
+  checkKeepPast(values, tables, listed);
   checkRelations(tables, values.shard !== undefined);
   const { defaultTable = names[0]! } = values;
   const first = tables.find(({ name }) => name === defaultTable);
@@ -119,6 +120,19 @@ function checkNewestSchema(
         `table "${table.name}" cannot have newestSchema with SHARD, because the format ${table.valueFormat} finds the newest schema among all records, and this node reads only a part: set "newestSchema: false" for the table, or unset SHARD`,
       );
     }
+  }
+}
+
+function checkKeepPast(
+  values: Values,
+  tables: readonly TableSettings[],
+  listed: readonly FileTable[] | undefined,
+): void {
+  const refusal = 'is only for tables of keys, because a table of records has no undo and creates no topic';
+  const entry = listed?.find(({ own }, at) => own.keepPast && tables[at]!.rows === 'records');
+  if (entry !== undefined) throw new FatalError(`${entry.places.keepPast}: keepPast ${refusal}: remove it`);
+  if (values.keepPast && tables.every(({ rows }) => rows === 'records')) {
+    throw new FatalError(`KEEP_PAST ${refusal}: unset it`);
   }
 }
 

@@ -73,6 +73,7 @@ export const tableOptions = {
   createTopic: likeNode('createTopic', 'Create the topic if it does not exist.'),
   allowRetention: likeNode('allowRetention', 'Serve the topic although Kafka deletes old records from it.'),
   kafkaPartitions: likeNode('kafkaPartitions', 'Number of partitions if this node creates the topic.'),
+  keepPast: likeNode('keepPast', 'How long Kafka should keep old values for an undo, such as 7d. 0 asks for nothing.'),
   partitioner: likeNode('partitioner', 'How this node chooses the partition to write a key to.'),
   orderedIndex: likeNode('orderedIndex', 'Keep keys in order, which scans need.'),
   types: {

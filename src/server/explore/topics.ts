@@ -141,7 +141,7 @@ export class Topics {
     const { ms: since, timeMs: sinceTimeMs } = opening.since ?? {};
     const limits = rows === 'records' && { since, sinceTimeMs, memoryMax: recordsBytesMax };
     const own = { name: topic, topic, keyFormat, valueFormat, rows, types, strictColumns, newestSchema };
-    open.open({ ...config.tables[0], ...own, allowRetention: true, ...limits }, opening);
+    open.open({ ...config.tables[0], ...own, allowRetention: true, keepPast: undefined, ...limits }, opening);
     return opening;
   }
 

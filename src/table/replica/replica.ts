@@ -4,6 +4,7 @@ import { schemasMax } from '../../formats/versions/seen-schemas.ts';
 import { Follower, type FollowerOptions, type FollowerStatus } from '../../kafka/follow/follower.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
+import { noPartitionerFault } from '../../kafka/follow/topic-guard.ts';
 import type { TopicMemory } from '../../kafka/follow/topic-memory.ts';
 import type { RecordSlices, TopicDescription } from '../../kafka/log.ts';
 import { pause } from '../../runtime/clock.ts';
@@ -152,6 +153,7 @@ export class Replica implements Service {
   readonly #options: ReplicaOptions;
   readonly #memoryPrefix: string;
   readonly #follower: Follower;
+  #hasWarnedOfHomes = false;
   readonly #upkeep: Upkeep;
   readonly #tombstones: Tombstones;
   readonly #waits: OffsetWaits;
@@ -249,6 +251,7 @@ export class Replica implements Service {
         // The snapshot may have been written under a higher memory limit.
         this.checkMemory();
         if (homes.objection !== undefined) logger.warn(homes.objection);
+        this.#warnOfHomes();
         this.#logLosses(this.#follower.lineage!);
         this.#share();
         this.#snapshots?.caughtUp();
@@ -437,6 +440,11 @@ export class Replica implements Service {
     return this.topic && this.#memoryPrefix + topicName(this.topic);
   }
 
+  /** Changes how long the topic should keep old values. */
+  keepPast(ms: number | undefined): void {
+    this.#follower.keepPast(ms);
+  }
+
   /** The reason why writes are refused, as text for users, or undefined if they are accepted. */
   get refusal(): string | undefined {
     return this.#follower.refusal;
@@ -445,6 +453,11 @@ export class Replica implements Service {
   /** Why this node cannot read new records of the partition, as text for users; undefined if it can. */
   blockedBy(partition: number): string | undefined {
     return this.#follower.blockedBy(partition);
+  }
+
+  /** Names the open transaction at which reading of the partition stands, and says what to do. */
+  transactionAt(partition: number): string | undefined {
+    return this.#follower.transactionAt(partition);
   }
 
   /** Whether the settled position of `partition` reaches `position` within `timeoutMs`. */
@@ -634,6 +647,7 @@ export class Replica implements Service {
     try {
       while (!this.#hasEnded) {
         if (this.hasCaughtUp && this.staleMs === undefined) this.overruns.review();
+        this.#warnOfHomes();
         // Listeners must hear of an expired value before the sweep drops it.
         await this.#expiryTimer.report();
         for (let left = sweepsPerRound; left > 0 && !this.#hasEnded; left -= 1) {
@@ -646,6 +660,16 @@ export class Replica implements Service {
     } catch (error) {
       this.#fail(error);
     }
+  }
+
+  #warnOfHomes(): void {
+    const { homes, logger } = this.#options;
+    // Only a node's writable tables restore overruns.
+    const takesWrites = this.overruns.restorer !== undefined;
+    if (this.#hasWarnedOfHomes || !takesWrites || !this.hasCaughtUp || !homes.fitsNone(this.partitions!)) return;
+    this.#hasWarnedOfHomes = true;
+    const { problem, advice } = noPartitionerFault(this.topic!.topic);
+    logger.warn(`${problem} ${advice}`);
   }
 
   /** Frees the memory of tombstones while no records arrive, as after a start from a snapshot or a refused write. */

@@ -218,6 +218,8 @@ export class OperationBatch implements Batch<Job> {
    */
   #judge(jobs: readonly Job[], gapEnd: number | undefined): Exceptions<Job> {
     const watch = this.#watch!;
+    const { replica, partition } = this.#options;
+    const transaction = gapEnd === undefined ? replica.transactionAt(partition) : undefined;
     const exceptions = new Map<Job, BitacoraError | 'again'>(refusalsOf(jobs));
     for (const job of jobs) {
       if (job.isBlind || job.terms !== this.sender.terms) continue;
@@ -229,7 +231,7 @@ export class OperationBatch implements Batch<Job> {
       // this batch: the result may include that write's predicted offset, and the real one may differ.
       if (job.count === 0 && (isDoubtful || job.hasReadPending)) exceptions.set(job, 'again');
       if (job.count === 0 || !isDoubtful) continue;
-      exceptions.set(job, unconfirmed());
+      exceptions.set(job, unconfirmed(transaction));
       // Later operations of the batch have read these writes, so their results are in doubt too.
       for (const { write } of this.#state.writes.slice(job.first, job.first + job.count)) watch.written(write.key, -1);
     }
@@ -249,8 +251,13 @@ function refusalsOf(jobs: readonly Job[]): Map<Job, BitacoraError> | undefined {
   return refused.length === 0 ? undefined : new Map(refused.map((job) => [job, job.refusal!]));
 }
 
-function unconfirmed(): BitacoraError {
+/** Explains a write that has landed behind an open transaction. `transaction` comes from `Replica.transactionAt`. */
+export function uncheckedText(transaction: string): string {
+  return `The value was written, but its condition could not be checked, because ${transaction}. Then read the key.`;
+}
+
+function unconfirmed(transaction: string | undefined): BitacoraError {
   const detail =
     'The value was written, but the condition may have been false: another producer may have written the key at the same moment. Read the key.';
-  return new BitacoraError('condition_unconfirmed', detail);
+  return new BitacoraError('condition_unconfirmed', transaction === undefined ? detail : uncheckedText(transaction));
 }

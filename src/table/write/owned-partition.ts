@@ -1,9 +1,9 @@
 import type { BatchRoom, Composer, QueuedWrite } from '../../kafka/log.ts';
 import { withDeadline } from '../../runtime/clock.ts';
-import { type BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { afterRest, isResting } from '../../runtime/long-work.ts';
 import { type Call, Job, type Reject, type Resolve } from './call.ts';
-import { OperationBatch, readBackMsMax } from './operation-batch.ts';
+import { OperationBatch, readBackMsMax, uncheckedText } from './operation-batch.ts';
 import { type PartitionParts, Tenure } from './tenure.ts';
 
 /**
@@ -53,6 +53,16 @@ export class OwnedPartition implements Composer<Job> {
 
   refusalOf({ call }: Job): BitacoraError | undefined {
     return this.#tenure!.checkTicket(call);
+  }
+
+  whyLate(job: Job): BitacoraError | undefined {
+    const { partition, replica } = this.#options;
+    const transaction = this.#tenure?.isRead === false ? replica.transactionAt(partition) : undefined;
+    if (transaction === undefined) return undefined;
+    if (job.state !== 'sent') {
+      return new BitacoraError('log_unavailable', `The value was not written, because ${transaction}.`);
+    }
+    return job.records.length > 0 ? new BitacoraError('write_outcome_unknown', uncheckedText(transaction)) : undefined;
   }
 
   async #prepare(waiting: readonly QueuedWrite[]): Promise<void> {

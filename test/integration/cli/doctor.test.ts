@@ -172,7 +172,7 @@ describe(`bitacora doctor, on ${kafkaName}`, () => {
       return JSON.parse(stdout.toString()).notes;
     };
     expect((await notesWith('all'))?.join()).to.match(/"items" are about \d+ times .* "keep: rows".* read-only/);
-    expect(await notesWith('rows')).to.equal(undefined);
+    expect((await notesWith('rows'))?.join()).not.to.include('keep: rows');
   });
 
   it('finds nodes that do not know each other, or do not respond', async () => {

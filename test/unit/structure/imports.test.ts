@@ -268,6 +268,7 @@ const pure = [
   'src/table/replica/apply.ts',
   'src/table/replica/resume.ts',
   'src/table/read/lookup.ts',
+  'src/kafka/follow/kept-past.ts',
   'src/kafka/follow/topic-guard.ts',
   'src/kafka/follow/lag.ts',
   'src/kafka/follow/lineage.ts',

@@ -20,6 +20,7 @@ export const topicFlags = {
   keyFormat: options.keyFormat,
   valueFormat: options.valueFormat,
   kafkaPartitions: { ...options.kafkaPartitions, help: 'Number of partitions if --topic has to be created.' },
+  keepPast: { ...options.keepPast, help: 'How long Kafka keeps old values for an undo, if --topic has to be created.' },
   partitioner: { ...options.partitioner, help: 'How the partition of a key is chosen. Set it as for the nodes.' },
   valueBytesMax: { ...options.valueBytesMax, help: 'Largest value. Set it as for the nodes.' },
   allowRetention: { ...options.allowRetention, help: 'Write to a topic from which Kafka deletes old records.' },
@@ -63,7 +64,9 @@ export async function openTopic(
   const schemaFiles = schemaFilesOf(flags);
   for (const format of [keyFormat, valueFormat].filter(isFileFormatName)) fileTypeOf(format, schemaFiles);
   await checkLogin(kafka, `write to topic "${topic}"`);
-  return TopicLoad.open({ ...settings, topic, kafka, schemaRegistry, schemaFiles, listsKeys: flags.sync });
+  const load = await TopicLoad.open({ ...settings, topic, kafka, schemaRegistry, schemaFiles, listsKeys: flags.sync });
+  if (load.warning !== undefined) note(load.warning);
+  return load;
 }
 
 /**

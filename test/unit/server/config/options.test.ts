@@ -27,6 +27,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   brokerFlush: { text: 'acks-all', value: 'acks-all', bad: ['always', 'fsync', 'no'] },
   acceptDataLoss: { text: 'true', value: true, bad: ['yes please'] },
   allowRetention: { text: 'true', value: true, bad: ['7d'] },
+  keepPast: { text: '7d', value: 604_800_000, bad: ['true', '-1', 'forever'] },
   strictColumns: { text: 'true', value: true, bad: ['strict'] },
   newestSchema: { text: 'true', value: true, bad: ['newest'] },
   rows: { text: 'records', value: 'records', bad: ['events'] },

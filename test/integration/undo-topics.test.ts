@@ -1,0 +1,117 @@
+import { expect } from 'chai';
+import { openTable } from '../../src/embed/embed.ts';
+import { type Kafka, onKafkaOnly, ownKafka, sharedKafka } from '../support/kafka/kafka.ts';
+import { createTopic, freshTopicName, openTransaction, produceRaw } from '../support/kafka/topics.ts';
+import { runCli } from '../support/nodes/cli-process.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { until } from '../support/until.ts';
+
+describe('the topic under an undo', function () {
+  this.timeout(60_000);
+  const config = { 'cleanup.policy': 'compact' };
+  const nodes: InProcessNode[] = [];
+  let kafka: Kafka;
+  let topic: string;
+
+  before(async function () {
+    kafka = await sharedKafka(this);
+  });
+  beforeEach(() => {
+    topic = freshTopicName('kept');
+  });
+  afterEach(() => Promise.all(nodes.splice(0).map((node) => node.stop())));
+
+  async function start(more: Record<string, string> = {}): Promise<InProcessNode> {
+    const node = await InProcessNode.start({
+      BROKER_LIST: kafka.brokerList,
+      KAFKA_TOPIC: topic,
+      VALUE_FORMAT: 'json',
+      ...more,
+    });
+    nodes.push(node);
+    return node.ready();
+  }
+  async function cli(words: string, input = '', broker = kafka): Promise<string> {
+    const { stdout, stderr } = await runCli(broker, words.split(' '), input);
+    return `${stdout}${stderr}`.replace(/\s+/g, ' ');
+  }
+  const doctor = ({ port }: InProcessNode) => cli(`doctor --kafka-topic ${topic} 127.0.0.1:${port}`);
+  const load = (keepPast: string, broker = kafka) =>
+    cli(`load - --key id --topic ${topic} --keep-past ${keepPast}`, '{"id":"a"}\n', broker);
+  const described = () => cli(`topics describe ${topic}`);
+
+  it('gets keepPast from a node, and doctor says so without advice against it', async () => {
+    const node = await start({ KEEP_PAST: '30d' });
+    expect(await described()).to.match(/min.compaction.lag.ms\W+2592000000/);
+    const report = await doctor(node);
+    expect(report).to.include('An undo is sure to work 30 days back');
+    expect(report + node.output).not.to.include('min.compaction.lag.ms=');
+  });
+
+  it('gets keepPast from the library', async () => {
+    const table = await openTable({
+      brokers: kafka.brokerList.split(','),
+      topic,
+      createWithPartitions: 1,
+      keepPast: '2h',
+    });
+    await table.close();
+    expect(await described()).to.match(/min.compaction.lag.ms\W+7200000/);
+  });
+
+  it('gets keepPast from the load that creates it, and is not altered by a later one', async () => {
+    expect(await load('1h')).not.to.include('topics alter');
+    expect(await load('2h')).to.include(`topics alter ${topic} --config min.compaction.lag.ms=7200000`);
+    expect(await described()).to.match(/min.compaction.lag.ms\W+3600000/);
+  });
+
+  it('is not created if the cluster must compact sooner than keepPast allows', async function () {
+    onKafkaOnly(this);
+    const hasty = await ownKafka(this, { settings: { 'log.cleaner.max.compaction.lag.ms': '3600000' } });
+    expect(await load('2h', hasty)).to.include('lower "keepPast"');
+    expect(await cli(`topics describe ${topic}`, '', hasty)).to.include('does not exist');
+    await hasty.stop();
+  });
+
+  for (const [isPlaced, READ_ONLY, warns] of [
+    [true, 'false', true],
+    [true, 'true', false],
+    [false, 'false', false],
+  ] as const) {
+    it(`has ${warns ? 'a' : 'no'} warning with ${isPlaced ? 'placed' : 'hashed'} keys and READ_ONLY=${READ_ONLY}`, async () => {
+      await createTopic(kafka, topic, { partitions: 4, config });
+      await produceRaw(
+        kafka,
+        topic,
+        Array.from({ length: 40 }, (_, i) => ({ key: `u${i}`, value: '1', ...(isPlaced && { partition: i % 4 }) })),
+      );
+      const node = await start({ READ_ONLY });
+      for (const text of [await doctor(node), node.output]) {
+        expect(text.includes('fit no known partitioner'), text).to.equal(warns);
+      }
+    });
+  }
+
+  it('names the open transaction that holds up a patch or an undo', async () => {
+    await createTopic(kafka, topic, { config });
+    await produceRaw(kafka, topic, [{ key: 'a', value: '{"n":1}' }]);
+    const node = await start({ WRITE_TIMEOUT_MS: '2000' });
+    const headers = { 'content-type': 'application/merge-patch+json' };
+    const patch = (n: number) => node.fetch('/rpc?key=a', { method: 'PATCH', headers, body: `{"n":${n}}` });
+    // The first operation creates topics, which may take longer than the short timeout.
+    await until(async () => (await patch(2)).ok);
+    const transaction = await openTransaction(kafka, topic, [{ key: 'z', value: '1' }]);
+    await until(async () => (await (await node.fetch('/tables')).text()).includes('"hidden'));
+    expect(await (await patch(3)).text()).to.include('could not be checked, because an open transaction');
+    const [refused, undo] = await Promise.all([
+      patch(4),
+      cli(`undo --node http://127.0.0.1:${node.port} --since 0:1 --yes`),
+    ]);
+    const text = 'not written, because an open transaction';
+    expect(await refused.text())
+      .to.include('"log_unavailable"')
+      .and.include(text);
+    expect(undo).to.include(text);
+    await transaction.abort();
+  });
+});
