@@ -2,7 +2,7 @@ import { invalid } from '../../formats/documents/path.ts';
 import type { PartitionEnds, RecordSlices } from '../../kafka/log.ts';
 import { offsetsSince } from '../log/plan.ts';
 import type { LogSource } from '../log/source.ts';
-import { burstFactor, burstWritesMin } from './histogram.ts';
+import { burstFactor, burstWritesMin } from './bursts.ts';
 
 /** A moment of a table as a client names it: by a time, or by the next offset of each partition. */
 export type Moment = { readonly timeMs: number } | { readonly positions: ReadonlyMap<number, number> };
