@@ -1,4 +1,4 @@
-// Runs the parts of `bitacora demo`: a broker, an ordinary node, and the shop as a producer.
+// Runs the parts of `bitacora demo`: a broker, an ordinary node, and the shop, which writes to both.
 
 import { writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
@@ -18,6 +18,7 @@ import { createNode } from '../../server/node.ts';
 import type { NewRecord } from '../kafka/record-json.ts';
 import { RecordWriter } from '../kafka/record-writer.ts';
 import { createTopic } from '../kafka/topics.ts';
+import { sell } from './sell.ts';
 import { Shop, type Write, weekMs } from './shop.ts';
 import { tourOf } from './tour.ts';
 
@@ -75,9 +76,14 @@ export async function runDemo({ folder, port, defaultPort, signal, onReady }: De
     const ending = AbortSignal.any([signal, failure.signal]);
     while (!node.tables.status().ready && !ending.aborted) await pause(systemClock, 20, ending);
     const orders = await writerOf(config.kafka, 'orders');
-    if (!ending.aborted) await onReady({ url: `http://${config.nodeId}`, brokerList });
+    const url = `http://${config.nodeId}`;
+    if (!ending.aborted) await onReady({ url, brokerList });
     while (!ending.aborted) {
-      await orders.add([recordOf(shop.nextOrder(systemClock.nowMs()))]);
+      const order = shop.nextOrder(systemClock.nowMs());
+      await orders.add([recordOf(order)]);
+      await sell(url, order.row, ending).catch((error: Error) => {
+        if (!ending.aborted) logger.error(`the stock may lack the sale ${order.key}: ${error.message}`);
+      });
       await pause(systemClock, orderEveryMs, ending);
     }
     failure.signal.throwIfAborted();

@@ -43,6 +43,13 @@ export interface Write<Row> {
   readonly release?: string;
 }
 
+interface ProductChange {
+  readonly atMs: number;
+  readonly sku: string;
+  readonly release?: string;
+  change(product: Product): Partial<Product>;
+}
+
 const secondMs = 1_000;
 const minuteMs = 60 * secondMs;
 const hourMs = 60 * minuteMs;
@@ -52,6 +59,7 @@ export const weekMs = 7 * dayMs;
 const customerCount = 400;
 const pastOrderCount = 6_000;
 const requestCount = 20_000;
+const refillCount = 100;
 const incidentErrorCount = 450;
 const incidentLengthMs = 90 * minuteMs;
 const goodRelease = '2.3.9';
@@ -101,8 +109,9 @@ export class Shop {
     this.deployMs = this.startMs - 3 * hourMs;
     this.customers = Array.from({ length: customerCount }, (_, index) => this.#customer(index));
     this.#catalogue = this.#makeCatalogue();
-    this.products = byTime([...this.#ordinaryProductWrites(), ...this.#badProductWrites()]);
+    const deliveries = this.#deliveries();
     this.orders = this.#busyMoments(pastOrderCount).map((atMs) => this.nextOrder(atMs));
+    this.products = this.#productWrites([...deliveries, ...this.#sales(), ...this.#badPrices()]);
     this.logs = byTime([
       ...this.#busyMoments(requestCount).map((atMs) => this.#requestLine(atMs)),
       ...this.orders.map((order) => this.#paymentLine(order)),
@@ -148,27 +157,40 @@ export class Shop {
     return kinds.map((kind, index) => ({ sku: `P-${101 + index}`, ...kind, stock: this.#between(5, 200) }));
   }
 
-  /** Returns the first record of each product, and the changes of stock that go on beside the bad deploy. */
-  #ordinaryProductWrites(): Write<Product>[] {
-    const undamaged = this.#catalogue.filter((product) => !isDamaged(product));
-    const restock = (): Product => ({ ...this.#pick(undamaged), stock: this.#between(5, 200) });
-    return [
-      ...this.#catalogue.map((product) => productWrite(this.startMs - weekMs, product, goodRelease)),
-      ...this.#busyMoments(600).map((atMs) => productWrite(atMs, restock(), undefined)),
-    ];
+  /** Returns the first record of each product, and a record for each change. */
+  #productWrites(changes: ProductChange[]): Write<Product>[] {
+    const rows = new Map(this.#catalogue.map((product) => [product.sku, product]));
+    const later = byTime(changes).map(({ atMs, sku, change, release }) => {
+      const row = { ...rows.get(sku)!, ...change(rows.get(sku)!) };
+      rows.set(sku, row);
+      return productWrite(atMs, row, release);
+    });
+    return [...this.#catalogue.map((product) => productWrite(this.startMs - weekMs, product, goodRelease)), ...later];
+  }
+
+  #deliveries(): ProductChange[] {
+    return this.#busyMoments(600).map((atMs) => {
+      const { sku } = this.#pick(this.#catalogue);
+      const count = this.#between(5, 30);
+      return { atMs, sku, change: ({ stock }) => ({ stock: stock + count }) };
+    });
+  }
+
+  #sales(): ProductChange[] {
+    return this.orders
+      .filter(({ row }) => row.status !== 'failed')
+      .map(({ atMs, row }) => ({ atMs, sku: row.sku, change: (product) => afterSale(product, row) }));
   }
 
   /** Returns the wrong prices, and one that somebody has since corrected by hand. An undo must leave that one alone. */
-  #badProductWrites(): Write<Product>[] {
-    const damaged = this.#catalogue.filter(isDamaged);
-    const wrong = damaged.map((product, index) =>
-      productWrite(
-        this.deployMs + index * secondMs,
-        { ...product, price: Math.round(product.price) / 100 },
-        badRelease,
-      ),
-    );
-    return [...wrong, productWrite(this.deployMs + hourMs, { ...damaged[0]!, price: 42 }, undefined)];
+  #badPrices(): ProductChange[] {
+    const wrong = this.#catalogue.filter(isDamaged).map(({ sku, price }, index) => ({
+      atMs: this.deployMs + index * secondMs,
+      sku,
+      release: badRelease,
+      change: () => ({ price: Math.round(price) / 100 }),
+    }));
+    return [...wrong, { atMs: this.deployMs + hourMs, sku: wrong[0]!.sku, change: () => ({ price: 42 }) }];
   }
 
   #requestLine(atMs: number): Write<LogLine> {
@@ -231,6 +253,11 @@ export class Shop {
   }
 }
 
+/** Takes an order from a product's stock. The shop refills a shelf that has too few. */
+export function afterSale(product: Product, { quantity }: Order): Product {
+  return { ...product, stock: product.stock - quantity + (product.stock < quantity ? refillCount : 0) };
+}
+
 function isDamaged({ category }: Product): boolean {
   return damagedCategories.includes(category);
 }
@@ -243,7 +270,7 @@ function logLine(atMs: number, level: LogLine['level'], service: string, message
   return { atMs, key: undefined, row: { at: iso(atMs), level, service, message, ms } };
 }
 
-function byTime<Row>(writes: Write<Row>[]): Write<Row>[] {
+function byTime<Timed extends { readonly atMs: number }>(writes: Timed[]): Timed[] {
   return writes.sort((a, b) => a.atMs - b.atMs);
 }
 

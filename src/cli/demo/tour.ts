@@ -63,9 +63,15 @@ export function tourOf(shop: Shop, node: string, folder: string | undefined): To
     },
     {
       title: 'Undo the deploy',
-      text: `Release ${badRelease} has cut prices to a hundredth. Click “Undo…” to put them back. Somebody has since corrected ${corrected} by hand, so the undo leaves that one alone.`,
-      address: addressOf('changes/products', { time: '$record.time', from: since, to: 'now', header }),
-      command: command(`undo --table products --since ${since} --header ${header}`),
+      text: `Release ${badRelease} has cut prices to a hundredth, and sales have gone on. Click “Undo price…” to put back the prices and keep the stock. Somebody has since corrected ${corrected} by hand, so the undo leaves that one alone.`,
+      address: addressOf('changes/products', {
+        time: '$record.time',
+        from: since,
+        to: 'now',
+        header,
+        changed: 'price',
+      }),
+      command: command(`undo --table products --since ${since} --header ${header} --fields price`),
     },
   ];
   const address = addressOf('keys/logs', { ...hourlyLogs, split: 'level' });
