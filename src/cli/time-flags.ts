@@ -7,7 +7,7 @@ const time = text(/\S/, 'a date, a time or a duration', 'TIME');
 export const timeFlags = {
   since: {
     type: time,
-    help: 'Only records with this timestamp or a later one: a date (2026-03-01), a time (2026-03-01T10:00Z), or a duration that counts back from now (90m, 5d).',
+    help: 'Only records with this timestamp or a later one: a date (2026-03-01), a time (2026-03-01T10:00Z), a time of day (10:00), or a duration that counts back from now (90m, 5d).',
   },
   until: {
     type: time,

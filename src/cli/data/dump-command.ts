@@ -2,12 +2,15 @@ import { compact, itemsOf, membersOf } from '../../formats/json/text.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { oneOf } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
+import { UsageError } from '../../runtime/options/read-options.ts';
 import { command } from '../command.ts';
+import { zoneFlag } from '../moments.ts';
 import { askNode, NodeError, nodeFlags, olderNode } from '../node-request.ts';
 import { escaped } from '../print/escapes.ts';
+import { nodeFilterOf } from './query/zoned.ts';
 import { csvDump, type DumpEntry } from './row-files/csv-dump.ts';
 import { shown } from './row-files/row.ts';
-import { filterFlags, filterOf, notJsonNote, nowNotes, sinceNotes } from './where.ts';
+import { filterFlags, notJsonNote, nowNotes, sinceNotes } from './where.ts';
 
 type DumpFlags = ValuesOf<typeof nodeFlags> & { readonly where: string | undefined };
 
@@ -29,6 +32,7 @@ export const dumpCommand = command({
   flags: {
     format: { type: oneOf('jsonl', 'csv'), default: 'jsonl', help: 'Format of the output.' },
     ...filterFlags,
+    zone: zoneFlag,
     node,
     table,
     token,
@@ -43,7 +47,8 @@ export const dumpCommand = command({
     "bitacora dump --where category=bikes --where 'price<500'",
   ],
   async run({ flags }, { output, note }) {
-    const where = flags.where.length + flags.filter.length > 0 ? filterOf(flags.where, flags.filter) : undefined;
+    const where = await nodeFilterOf({ ...flags, json: false });
+    if (flags.zone !== undefined && where === undefined) throw new UsageError('--zone goes with --where or --filter');
     for (const line of nowNotes(flags.where)) note(line);
     const pages = entryPages({ ...flags, where, json: false }, note);
     for await (const text of flags.format === 'csv' ? csvDump(pages) : jsonLinesDump(pages)) {

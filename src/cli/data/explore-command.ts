@@ -13,9 +13,10 @@ import { registryOptions } from '../../server/config/registry-options.ts';
 import { renewedRegistry } from '../../server/config/registry-renewal.ts';
 import { type CliContext, command } from '../command.ts';
 import { loginFault } from '../kafka/login-fault.ts';
+import { zoneFlag } from '../moments.ts';
 import { percentEncoded } from '../node-request.ts';
 import { noBrowserFlag, openBrowser } from '../open-browser.ts';
-import { checkNamedTopics, wishesFor, wishFlags } from './wish-flags.ts';
+import { checkNamedTopics, wishesFor, wishFlags, withFixedWishes } from './wish-flags.ts';
 
 /**
  * The read timeout is long because the first query on a field of a large topic takes seconds, and a user would rather
@@ -76,6 +77,10 @@ export const exploreCommand = command({
     },
     ...noBrowserFlag,
     ...wishFlags,
+    zone: {
+      ...zoneFlag,
+      help: 'The time zone of --since and --until, and of the console, such as Europe/Madrid. Default: UTC.',
+    },
     ...nodeOptions,
   },
   unlistedFlags: { ...kafkaOptions, ...registryOptions },
@@ -88,7 +93,8 @@ export const exploreCommand = command({
     'bitacora explore client.properties --schema-registry-url http://registry:8081',
     'bitacora explore kafka-1:9092 --schema-path ./schemas',
   ],
-  async run({ flags, positionals: [kafka], sources }, context) {
+  async run({ flags: given, positionals: [kafka], sources }, context) {
+    const flags = withFixedWishes(given, context.note);
     const { values, variables: environment } = readWith(nodeOptions, kafka, sources, context);
     const { isTTY: terminal } = process.stdout;
     const setUp = readerSetUp(values, { ...context, environment }, createLogger(values.logLevel, { terminal }));
@@ -98,7 +104,7 @@ export const exploreCommand = command({
       ...setUp,
       isComplete: flags.complete,
       port: flags.port,
-      view: flags.open,
+      view: flags.zone === undefined ? flags.open : inZone(flags.open ?? '/', flags.zone),
       defaultPort,
       wishesFor: (topic) => wishesFor(flags, topic),
     }).catch(setUp.explain);
@@ -118,6 +124,10 @@ export const exploreCommand = command({
     }
   },
 });
+
+function inZone(view: string, zone: string): string {
+  return `${view}${view.includes('?') ? '&' : '?'}zone=${encodeURIComponent(zone)}`;
+}
 
 /**
  * Returns a logger that passes its messages to `note`, which prints them on stderr. Standard output then has only the

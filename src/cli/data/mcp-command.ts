@@ -1,8 +1,9 @@
 import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { registryOptions } from '../../server/config/registry-options.ts';
 import { command } from '../command.ts';
+import { zoneFlag } from '../moments.ts';
 import { noteLogger, readerOptions, readerSetUp, readWith } from './explore-command.ts';
-import { checkNamedTopics, wishesFor, wishFlags } from './wish-flags.ts';
+import { checkNamedTopics, wishesFor, wishFlags, withFixedWishes } from './wish-flags.ts';
 
 export const mcpCommand = command({
   path: ['mcp'],
@@ -10,6 +11,7 @@ export const mcpCommand = command({
   takes: '[KAFKA]',
   flags: {
     ...wishFlags,
+    zone: { ...zoneFlag, help: 'The time zone of --since and --until, such as Europe/Madrid. Default: UTC.' },
     ...readerOptions,
     oneBlock: { help: 'Return each result as one block of text, for hosts that read only the first.' },
   },
@@ -19,7 +21,8 @@ export const mcpCommand = command({
     'It reads a topic when a tool first names it, writes nothing to Kafka, and opens no port. The agent can read all that the login may read. See docs/AGENTS.md.',
   ],
   examples: ['bitacora mcp kafka-1:9092', 'bitacora mcp client.properties --schema-registry-url http://registry:8081'],
-  async run({ flags, positionals: [kafka], sources }, context) {
+  async run({ flags: given, positionals: [kafka], sources }, context) {
+    const flags = withFixedWishes(given, context.note);
     const { stdin: input, output, note } = context;
     const { values, variables: environment } = readWith(readerOptions, kafka, sources, context);
     const setUp = readerSetUp(values, { ...context, environment }, noteLogger(values.logLevel, note));

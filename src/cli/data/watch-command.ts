@@ -1,12 +1,14 @@
 import { styleText } from 'node:util';
 import { UsageError, type ValuesOf } from '../../runtime/options/read-options.ts';
 import { command } from '../command.ts';
+import { zoneFlag } from '../moments.ts';
 import { NodeError, nodeFlags } from '../node-request.ts';
 import { NodeStream } from '../node-stream.ts';
 import { destinationOf, entryLine, rawFlag } from '../print/entry-text.ts';
 import { printableJson } from '../print/escapes.ts';
 import { queryFlags } from './query/flags.ts';
-import { filterFlags, filterOf, nowNotes } from './where.ts';
+import { nodeFilterOf } from './query/zoned.ts';
+import { filterFlags, nowNotes } from './where.ts';
 
 interface WatchEvent {
   readonly event: 'put' | 'delete' | 'reset' | 'synced' | 'bookmark';
@@ -19,7 +21,7 @@ export const watchCommand = command({
   path: ['watch'],
   summary: 'print changes to keys as they happen',
   takes: '[PREFIX]',
-  flags: { ...filterFlags, fields: queryFlags.fields, raw: rawFlag, ...nodeFlags },
+  flags: { ...filterFlags, zone: zoneFlag, fields: queryFlags.fields, raw: rawFlag, ...nodeFlags },
   notes: [
     'Each line is "put", the key and the value, or "delete" and the key, with tabs between them. Press Ctrl-C to stop.',
     'With --where, a key whose value stops matching is printed as "delete".',
@@ -31,7 +33,8 @@ export const watchCommand = command({
     "bitacora watch --where category=bikes --where 'price<500' --fields sku,price",
   ],
   async run({ flags, positionals: [prefix] }, { output, note, interrupted }) {
-    const where = flags.where.length + flags.filter.length > 0 ? filterOf(flags.where, flags.filter) : undefined;
+    const where = await nodeFilterOf(flags);
+    if (flags.zone !== undefined && where === undefined) throw new UsageError('--zone goes with --where or --filter');
     for (const line of nowNotes(flags.where)) note(line);
     if (flags.fields.flat().some((name) => name.includes(','))) {
       throw new UsageError('a watch cannot choose a field with a comma in its name: leave --fields out');

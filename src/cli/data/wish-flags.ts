@@ -1,6 +1,5 @@
 import { attempt } from '../../formats/codec.ts';
 import { Span } from '../../formats/times/span.ts';
-import { Zone } from '../../formats/times/zone.ts';
 import { boolean, eachTopic, type OptionType, oneOf } from '../../runtime/options/option-types.ts';
 import { suggestion, UsageError, type ValuesOf } from '../../runtime/options/read-options.ts';
 import { keyFormatType, valueFormatType } from '../../server/config/format-options.ts';
@@ -8,21 +7,22 @@ import { options } from '../../server/config/options.ts';
 import { typesFor } from '../../server/config/type-settings.ts';
 import type { Wishes } from '../../server/explore/local-sql.ts';
 import { boundMsOf } from '../../server/time-range.ts';
+import { isTimeOfDay, timeOfDayPattern, withFixedTimes } from '../moments.ts';
 
 /** Returns the time that a text means. Throws unless it is a date, a time or a duration. */
-function timeWishOf(text: string, zone?: Zone): NonNullable<Wishes['since']> {
+function timeWishOf(text: string): NonNullable<Wishes['since']> {
   const nowMs = Date.now();
   const ms = options.since.type.parse(text) ?? (Span.parse(text) && nowMs - boundMsOf('', text, nowMs));
-  return ms === undefined ? { text, timeMs: boundMsOf('', text, nowMs, zone) } : { text: `${ms}ms`, ms };
+  return ms === undefined ? { text, timeMs: boundMsOf('', text, nowMs) } : { text: `${ms}ms`, ms };
 }
 
 const time: OptionType<string> = {
-  label: 'a date (2026-03-01), a time (2026-03-01T10:00Z), or a duration of at least a second (24h)',
+  label: 'a date (2026-03-01), a time (2026-03-01T10:00Z or 10:00), or a duration of at least a second (24h)',
   placeholder: 'TIME',
-  parse: (text) => ((attempt(() => timeWishOf(text).ms ?? 1) ?? 0) > 0 ? text : undefined),
+  parse: (text) => (isTimeOfDay(text) || (attempt(() => timeWishOf(text).ms ?? 1) ?? 0) > 0 ? text : undefined),
 };
 /** The colons of a time do not end the name of a topic. */
-const timeOfEachTopic = eachTopic(time, '\\d{4}-\\d\\d-\\d\\d[T ].+|[^:]+');
+const timeOfEachTopic = eachTopic(time, `\\d{4}-\\d\\d-\\d\\d[T ].+|${timeOfDayPattern}|[^:]+`);
 
 /**
  * The flags that override the guessed settings of a topic. They have no environment variables, because variables such
@@ -48,7 +48,7 @@ export const wishFlags = {
   },
   since: {
     type: timeOfEachTopic,
-    help: 'With a broker: how far back a table of records reaches, such as 24h, 2026-03-01 or 2026-03-01T10:00Z. Default: as far as memory allows, and for SQL the whole log.',
+    help: 'With a broker: how far back a table of records reaches, such as 24h, 12:00, 2026-03-01 or 2026-03-01T10:00Z. Default: as far as memory allows, and for SQL the whole log.',
   },
   until: {
     type: timeOfEachTopic,
@@ -61,17 +61,30 @@ export const wishFlags = {
 
 type WishFlags = Omit<ValuesOf<typeof wishFlags>, 'complete'> & { readonly zone?: string | undefined };
 
+/** Applies `withFixedTimes` to each topic. Call it once, so that a topic opened tomorrow gets the same day. */
+export function withFixedWishes<Flags extends WishFlags>(flags: Flags, note: (line: string) => void): Flags {
+  const since = new Map(flags.since);
+  const until = new Map(flags.until);
+  const notes = new Set<string>();
+  for (const topic of new Set(['', ...since.keys(), ...until.keys()])) {
+    const [from, to] = [flags.since, flags.until].map((texts) => texts?.get(topic) ?? texts?.get(''));
+    const fixed = withFixedTimes({ since: from, until: to, zone: flags.zone }, (line) => notes.add(line));
+    if (since.has(topic)) since.set(topic, fixed.since!);
+    if (until.has(topic) || fixed.until !== until.get('')) until.set(topic, fixed.until!);
+  }
+  for (const line of notes) note(line);
+  return { ...flags, since, until };
+}
+
+/** Takes flags that `withFixedWishes` has returned. */
 export function wishesFor(flags: WishFlags, topic: string): Wishes {
-  const { rows, keyFormat, valueFormat, types = [], strictColumns, newestSchema, since, until, zone } = flags;
+  const { rows, keyFormat, valueFormat, types = [], strictColumns, newestSchema, since, until } = flags;
   const chosen = <T>(values: ReadonlyMap<string, T> | undefined): T | undefined =>
     values?.get(topic) ?? values?.get('');
   const timeIn = (texts: WishFlags['since']): Wishes['since'] => {
     const text = chosen(texts);
     if (text === undefined) return undefined;
-    return {
-      ...timeWishOf(text, zone === undefined ? undefined : Zone.named(zone)),
-      isOnlyForRecords: !texts!.has(topic),
-    };
+    return { ...timeWishOf(text), isOnlyForRecords: !texts!.has(topic) };
   };
   const own = typesFor(types, topic);
   const wishes = {

@@ -2,6 +2,7 @@ import { knownError } from '../../runtime/errors.ts';
 import { integer, oneOf } from '../../runtime/options/option-types.ts';
 import { UsageError, type ValuesOf } from '../../runtime/options/read-options.ts';
 import { kafkaCommand } from '../command.ts';
+import { withFixedTimes, zoneFlag } from '../moments.ts';
 import { commandErrorOf, gapLine } from '../print/gaps.ts';
 import { formatRecords, outputFormats } from '../print/output.ts';
 import { checkTimeFlags, timeFlags } from '../time-flags.ts';
@@ -18,6 +19,7 @@ const flags = {
     help: 'Start at this offset of each partition. -N starts N offsets before the end.',
   },
   ...timeFlags,
+  zone: zoneFlag,
   partition: { type: partitionId, short: 'p', help: 'Read only this partition.' },
   group: {
     type: groupName,
@@ -63,7 +65,7 @@ export const consumeCommand = kafkaCommand({
   flags,
   notes: [
     'Waits for new records until you press Ctrl-C, unless you set --exit, --until or --max-messages. Without --group, it joins no group and commits no offsets.',
-    '--since and --until mean the same as for "bitacora search". A time without an offset is in UTC. --until alone starts with the oldest record.',
+    '--since and --until mean the same as for "bitacora search". --until alone starts with the oldest record.',
     'A terminal gets escapes such as \\n and \\u001b for control characters. A pipe or a file gets the bytes as they are.',
     'In JSON, keys and values are strings, or {"base64": "..."} if they are not valid UTF-8. null is a missing key, or a tombstone.',
   ],
@@ -78,7 +80,8 @@ export const consumeCommand = kafkaCommand({
     const repeated = topics.find((topic, i) => topics.indexOf(topic) !== i);
     if (repeated !== undefined) throw new UsageError(`topic ${repeated} is given twice`);
     const { group, partition, fromBeginning, maxMessages: recordsMax, format, keySeparator, nullValue } = flags;
-    const range = await rangeOf(flags);
+    const range = await rangeOf(withFixedTimes(flags, note));
+    if (flags.zone !== undefined && range === undefined) throw new UsageError('--zone goes with --since or --until');
     const stopsAtEnd = flags.exit || flags.until !== undefined;
     const common = { topics, stopsAtEnd, readUncommitted: flags.isolation === 'read_uncommitted' };
     const full = new AbortController();

@@ -7,6 +7,7 @@ import { createLogger } from '../../runtime/logger.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { printable } from '../../runtime/terminal-text.ts';
 import { kafkaCommand } from '../command.ts';
+import { fixedTime, isTimeOfDay, zoneFlag } from '../moments.ts';
 import { textTable } from '../print/output.ts';
 import { offsetTarget, topicPartitions } from '../value-types.ts';
 import * as groups from './groups.ts';
@@ -63,8 +64,12 @@ export const groupCommands = [
         many: true,
       },
       to: {
-        type: offsetTarget,
-        help: 'New position: earliest, latest, an offset, a time such as 2030-01-31T12:00:00Z, or @ and a time in milliseconds since 1970. A time means the first record since then.',
+        type: { ...offsetTarget, parse: (to: string) => (isTimeOfDay(to) || offsetTarget.parse(to) ? to : undefined) },
+        help: 'New position: earliest, latest, an offset, a time such as 2030-01-31T12:00:00Z or 12:00, or @ and a time in milliseconds since 1970. A time means the first record since then.',
+      },
+      zone: {
+        ...zoneFlag,
+        help: 'The time zone of a time without an offset, such as Europe/Madrid. Default: UTC, but local time for a date with a time.',
       },
       dryRun: { help: 'Show the changes without making them.' },
       json,
@@ -76,7 +81,7 @@ export const groupCommands = [
       'bitacora groups reset-offsets billing --topic orders --to earliest --dry-run',
       'bitacora groups reset-offsets billing --topic orders:0,3 --to 2030-01-31T12:00:00Z',
     ],
-    async run({ flags, positionals: [group = ''], connection }, { output }) {
+    async run({ flags, positionals: [group = ''], connection }, { output, note }) {
       if (flags.topic.length === 0) throw new UsageError('"groups reset-offsets" needs --topic');
       if (flags.to === undefined) throw new UsageError('"groups reset-offsets" needs --to');
       const named = flags.topic.map(({ topic }) => topic);
@@ -84,7 +89,9 @@ export const groupCommands = [
       if (repeated !== undefined) {
         throw new UsageError(`--topic names ${repeated} twice; for several partitions, write --topic ${repeated}:0,1`);
       }
-      const changes = await groups.planReset(connection, group, flags.topic, flags.to);
+      const target = offsetTarget.parse(fixedTime(flags.to, flags.zone, note))!;
+      if (flags.zone !== undefined && target.kind !== 'time') throw new UsageError('--zone goes with a time in --to');
+      const changes = await groups.planReset(connection, group, flags.topic, target);
       if (!flags.dryRun) await groups.commitOffsets(connection, group, changes);
       if (flags.json) return output.json(changes);
       const rows = changes.map(({ topic, partition, before, after }) => [topic, partition, before, after]);

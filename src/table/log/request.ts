@@ -1,7 +1,6 @@
 import { invalid, shown } from '../../formats/documents/path.ts';
 import { Span, spanUnits } from '../../formats/times/span.ts';
 import { isClock, parseTime } from '../../formats/times/time.ts';
-import type { Zone } from '../../formats/times/zone.ts';
 import { parseQuery, type Query, type QueryTexts, queryAt } from '../../query/query.ts';
 import { type LogCursor, parseLogCursor } from './cursor.ts';
 
@@ -43,10 +42,8 @@ export interface LogRequest {
 /** The latest time that a `Date` can hold. */
 const timeMsMax = 8.64e15;
 
-/**
- * Parses and validates a query over the log. `zone` applies to bounds without an offset. Throws `parameter_invalid`.
- */
-export function parseLogRequest(texts: LogTexts, nowMs: number, zone?: Zone): LogRequest {
+/** Parses and validates a query over the log. Throws `parameter_invalid`. */
+export function parseLogRequest(texts: LogTexts, nowMs: number): LogRequest {
   const { after, since, until, oldestFirst = false, readToEnd = false } = texts;
   if (texts.include !== undefined) throw invalid('A query over the log takes no "include".');
   if (texts.prefix?.length) throw invalid('A query over the log takes no "prefix". Filter by "$record.key" instead.');
@@ -54,8 +51,8 @@ export function parseLogRequest(texts: LogTexts, nowMs: number, zone?: Zone): Lo
   if (oldestFirst && !isStream) throw invalid('"oldestFirst" goes without "sort", "count" and "group".');
   const query = queryAt(parseQuery(isStream ? { ...texts, after: undefined } : texts), nowMs);
   const cursor = isStream && after !== undefined ? parseLogCursor(after, oldestFirst) : undefined;
-  const sinceMs = since === undefined ? undefined : boundMsOf('since', since, nowMs, zone);
-  const untilMs = until === undefined ? undefined : boundMsOf('until', until, nowMs, zone);
+  const sinceMs = since === undefined ? undefined : boundMsOf('since', since, nowMs);
+  const untilMs = until === undefined ? undefined : boundMsOf('until', until, nowMs);
   // A duration means another time on each page, so later pages keep the bounds of the first.
   const bounds = cursor ?? { sinceMs, untilMs };
   if (bounds.sinceMs !== undefined && bounds.untilMs !== undefined && bounds.sinceMs >= bounds.untilMs) {
@@ -77,16 +74,16 @@ export function parseLogRequest(texts: LogTexts, nowMs: number, zone?: Zone): Lo
 
 /**
  * Returns the time that a date, a time or a duration means. A duration counts back from now. A date means its midnight.
- * A date or a time without an offset is in `zone`, or else in UTC. Throws `parameter_invalid`.
+ * A date or a time without an offset is in UTC. Throws `parameter_invalid`.
  */
-export function boundMsOf(name: string, text: string, nowMs: number, zone?: Zone): number {
+export function boundMsOf(name: string, text: string, nowMs: number): number {
   const span = Span.parse(text);
   if (span !== undefined) return span.from(Math.floor(nowMs), -1);
   const time = parseTime(text);
   if (time !== undefined && !isClock(time.form)) {
     // Timestamps are whole milliseconds, so rounding up changes no comparison with either bound.
     const ms = Number((time.nanos + 999_999n) / 1_000_000n);
-    if (Math.abs(ms) < timeMsMax) return time.form === 'zoned' ? ms : (zone?.momentOf(ms) ?? ms);
+    if (Math.abs(ms) < timeMsMax) return ms;
   }
   throw invalid(
     `"${name}" cannot be ${shown(text)}. Write a date such as 2026-03-01, a time such as 2026-03-01T10:00Z, or a duration such as 5d, with one of the units ${spanUnits}.`,

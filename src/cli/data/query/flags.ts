@@ -1,6 +1,7 @@
 import { isSameNumber } from '../../../formats/numbers.ts';
 import { integer, type OptionType, text } from '../../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../../runtime/options/read-options.ts';
+import { zoneFlag } from '../../moments.ts';
 import { nodeFlags } from '../../node-request.ts';
 import { anyText } from '../../value-types.ts';
 import { includeFlag } from '../includes.ts';
@@ -58,7 +59,7 @@ export const queryFlags = {
     help: 'Print a line for each range of a field: ts=1h with the units s, m, h, d, w, mo and y, or price=10.',
   },
   zone: {
-    type: text(/^.+$/, 'the name of a time zone', 'ZONE'),
+    ...zoneFlag,
     help: 'The time zone of the ranges of --every, and of the times without an offset in --filter, --where, --since and --until, such as Europe/Madrid. Default: UTC.',
   },
   count: { help: 'Print how many entries match, in all or in each group.' },

@@ -3,11 +3,12 @@ import { queryLimitMax } from '../../../query/query.ts';
 import { UsageError } from '../../../runtime/options/read-options.ts';
 import { printable } from '../../../runtime/terminal-text.ts';
 import { withCommas } from '../../../runtime/with-commas.ts';
+import { zoneOf } from '../../moments.ts';
 import { includeOf } from '../includes.ts';
 import { typedFlag } from '../row-files/row.ts';
 import { filterOf, notJsonNote, sinceNotes } from '../where.ts';
 import { defaultLimit, type QueryFlags } from './flags.ts';
-import { filterInZone, groupInZone, type TableTimes, timesOnNode, zoneOf } from './zoned.ts';
+import { filterInZone, groupInZone, type TableTimes, timesOnNode } from './zoned.ts';
 
 /** The query that the flags describe. */
 export interface Question {

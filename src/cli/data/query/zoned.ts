@@ -1,11 +1,13 @@
 import { itemsOf, membersOf } from '../../../formats/json/text.ts';
 import { parseTime, remainder, secondNanos } from '../../../formats/times/time.ts';
-import { Zone } from '../../../formats/times/zone.ts';
-import { UsageError } from '../../../runtime/options/read-options.ts';
-import { askNode } from '../../node-request.ts';
+import type { Zone } from '../../../formats/times/zone.ts';
+import { UsageError, type ValuesOf } from '../../../runtime/options/read-options.ts';
+import { timeInZone, zoneOf } from '../../moments.ts';
+import { askNode, type nodeFlags } from '../../node-request.ts';
+import { type filterFlags, filterOf } from '../where.ts';
 import type { QueryFlags } from './flags.ts';
 
-// This file implements --zone, with which the query command reads and prints times as the local time of that zone.
+// This file implements --zone, with which filters and groups have their times in the local time of that zone.
 
 /** Says which fields of a table hold times. */
 export interface TableTimes {
@@ -17,15 +19,8 @@ export interface TableTimes {
 const withoutOffset = /"\d{4}-\d\d-\d\d([T ][\d:.]+)?"/;
 const comparison = /^\$(eq|ne|gte?|lte?|n?in|not)$/;
 
-/** Returns the time zone with this name. Throws a `UsageError` if there is none. */
-export function zoneOf(name: string): Zone {
-  const zone = Zone.named(name);
-  if (zone !== undefined) return zone;
-  throw new UsageError(`there is no time zone ${JSON.stringify(name)}: write a name such as Europe/Madrid`);
-}
-
 /** Asks the node which fields of the table hold times. Returns undefined if it has no such table. */
-export async function timesOnNode(flags: QueryFlags): Promise<TableTimes | undefined> {
+export async function timesOnNode(flags: ValuesOf<typeof nodeFlags>): Promise<TableTimes | undefined> {
   const page = await askNode({ ...flags, table: undefined }, { page: '/tables', query: {} });
   const { tables } = JSON.parse(page) as { tables: readonly (TableTimes & { readonly table: string })[] };
   return tables.find((each) => each.table === (flags.table ?? each.table));
@@ -72,6 +67,15 @@ export async function filterInZone(
   return adjusted(where.trim());
 }
 
+/** Returns the JSON of --where and --filter for a node's table, with its times in UTC, or undefined without them. */
+export async function nodeFilterOf(
+  flags: ValuesOf<typeof nodeFlags & typeof filterFlags> & { readonly zone: string | undefined },
+): Promise<string | undefined> {
+  const zone = flags.zone === undefined ? undefined : zoneOf(flags.zone);
+  if (flags.where.length + flags.filter.length === 0) return undefined;
+  return filterInZone(zone, filterOf(flags.where, flags.filter), () => timesOnNode(flags));
+}
+
 /** Converts the start of each time range in a group's JSON from UTC to the local time of --zone. */
 export function groupInZone({ zone: name, every }: QueryFlags, group: string): string {
   if (name === undefined) return group;
@@ -88,11 +92,4 @@ export function groupInZone({ zone: name, every }: QueryFlags, group: string): s
     return `${JSON.stringify(field)}:"${timeInZone(zone, startMs)}"`;
   });
   return `{${members}}`;
-}
-
-/** Returns a moment as the zone's local time with its offset, such as 2026-03-01T11:00:00.000+01:00. */
-export function timeInZone(zone: Zone, timeMs: number): string {
-  const offsetMs = zone.offsetAt(timeMs);
-  const offset = new Date(Math.abs(offsetMs)).toISOString().slice(11, offsetMs % 60_000 === 0 ? 16 : 19);
-  return `${new Date(timeMs + offsetMs).toISOString().slice(0, -1)}${offsetMs < 0 ? '-' : '+'}${offset}`;
 }

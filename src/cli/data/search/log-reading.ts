@@ -13,12 +13,12 @@ import {
 } from '../../../server/explore/local-log.ts';
 import type { CliContext } from '../../command.ts';
 import { keepingAlive } from '../../keep-alive.ts';
+import { withFixedTimes } from '../../moments.ts';
 import { commandErrorOf, gapLine } from '../../print/gaps.ts';
 import { ProgressBar } from '../../print/progress-bar.ts';
 import { checkTimeFlags } from '../../time-flags.ts';
 import { noteLogger, readerSetUp } from '../explore-command.ts';
 import { hintLine } from '../query/question.ts';
-import { zoneOf } from '../query/zoned.ts';
 import { checkNamedTopics, wishesFor } from '../wish-flags.ts';
 import { type LogFlags, logOptions } from './flags.ts';
 
@@ -82,7 +82,7 @@ export class LogReading {
     };
     const values = Object.fromEntries(Object.entries(flags).filter(([name]) => name in logOptions));
     const note = (line: string): void => this.note(line);
-    this.#flags = flags;
+    this.#flags = withFixedTimes(flags, context.note);
     this.#context = context;
     this.#bar = new ProgressBar(context.terminal);
     const setUp = readerSetUp(values as ValuesOf<typeof logOptions>, context, noteLogger(flags.logLevel, note));
@@ -109,8 +109,8 @@ export class LogReading {
 
   /** Parses a query, with the bounds that the flags set. */
   request(texts: LogTexts): LogRequest {
-    const { since, until, readToEnd, zone } = this.#flags;
-    return parseLogRequest({ ...texts, since, until, readToEnd }, this.#nowMs, zone ? zoneOf(zone) : undefined);
+    const { since, until, readToEnd } = this.#flags;
+    return parseLogRequest({ ...texts, since, until, readToEnd }, this.#nowMs);
   }
 
   async timeFields() {

@@ -4,7 +4,7 @@ import type { CliContext } from '../../command.ts';
 import { progressTo } from '../../print/output.ts';
 import { noteLogger, readerSetUp } from '../explore-command.ts';
 import { typedFlag } from '../row-files/row.ts';
-import { checkNamedTopics, wishesFor, wishFlags } from '../wish-flags.ts';
+import { checkNamedTopics, wishesFor, wishFlags, withFixedWishes } from '../wish-flags.ts';
 import type { SqlFlags } from './flags.ts';
 import { type Source, StatementError } from './source.ts';
 
@@ -16,8 +16,9 @@ const quietMs = 2_000;
  * Returns a source that runs SQL in this process. It reads the topics that the statements name directly from Kafka, and
  * reports on stderr which settings it uses for each.
  */
-export async function kafkaSource(flags: SqlFlags, context: CliContext): Promise<Source> {
+export async function kafkaSource(given: SqlFlags, context: CliContext): Promise<Source> {
   const { note } = context;
+  const flags = withFixedWishes(given, note);
   // The flags for single topics have the names of a node's options, but other types, so they must not be passed on.
   const values = Object.fromEntries(Object.entries(flags).filter(([name]) => !(name in wishFlags)));
   const setUp = readerSetUp(

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import { Zone } from '../../../../src/formats/times/zone.ts';
 import { Throttled } from '../../../../src/kafka/connection/throttles.ts';
 import type { Log } from '../../../../src/kafka/log.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
@@ -246,14 +245,12 @@ describe('a query over the log', () => {
     });
 
     it('takes a date, a time or a duration', () => {
-      const bound = (text: string, zone?: Zone): string =>
-        new Date(boundMsOf('since', text, startMs, zone)).toISOString();
+      const bound = (text: string): string => new Date(boundMsOf('since', text, startMs)).toISOString();
       expect(['5d', '2026-03-01', '2026-03-01T10:00+02:00'].map((text) => bound(text))).to.deep.equal([
         '2025-12-27T00:00:00.000Z',
         '2026-03-01T00:00:00.000Z',
         '2026-03-01T08:00:00.000Z',
       ]);
-      expect(bound('2026-07-01 10:00', Zone.named('Europe/Madrid'))).to.equal('2026-07-01T08:00:00.000Z');
       for (const text of ['', '5', '10:00', 'yesterday', 'infinity']) {
         expect(() => bound(text), text).to.throw('"since" cannot be');
       }
