@@ -1,6 +1,8 @@
 // The results of a diff and of an undo, and their words. The node makes them, and the commands and the console show
 // them.
 
+import { withCommas } from '../runtime/with-commas.ts';
+
 export const changeKinds = ['changed', 'added', 'deleted', 'unknown'] as const;
 export type ChangeKind = (typeof changeKinds)[number];
 
@@ -88,6 +90,15 @@ export function shortfallOf(summary: UndoSummary): number {
   return rowsWith(summary, shortfalls) + (summary.unfit ?? 0);
 }
 
+/** Whether an undo by field leaves added or deleted rows that an undo of whole rows could take back. */
+export function leavesWholeRows({ actions, hasLostRecords, unproven }: UndoSummary): boolean {
+  return actions.whole > (hasLostRecords ? unproven : 0);
+}
+
+export function stayingWords(rows: number): string {
+  return rows > 1 ? `${withCommas(rows)} rows stay changed.` : `${rows || 'No'} row stays changed.`;
+}
+
 /** Says what an undo does with this many rows, such as "to be put back to the old value". */
 export function actionText(action: UndoAction, rows: number, isPlan: boolean): string {
   const singular: Record<string, string> = { them: 'it', their: 'its', 'they are': 'it is', 'they were': 'it was' };
@@ -134,7 +145,7 @@ export interface Bar {
 export interface WritesOverTime {
   /** Only bars with writes are listed. They have equal lengths, and begin at round times in UTC. */
   readonly bars: readonly Bar[];
-  /** The few stretches of time whose writes stand out most, in their order. */
+  /** The few stretches of time whose writes stand out most, in their order. One may lie within another. */
   readonly bursts: readonly Bar[];
 }
 

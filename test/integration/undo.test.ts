@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { startBrowser } from '../support/clients/browser.ts';
+import { expectAccessible } from '../support/judges/accessible.ts';
 import { type Kafka, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { Cluster, type Environment } from '../support/model/cluster.ts';
@@ -375,6 +376,99 @@ describe('diff and undo', function () {
       expect(await cluster.doors(0).ok('GET', '/rpc/query')).to.include({ compacted: true });
       expect((await cluster.doors(0).http('POST', '/rpc/log', { body: {} })).text).to.include('"compacted":true');
       expect((await pastAt(cluster.doors(0), 'diff', { since: '1h' })).code).to.equal('parameter_invalid');
+    });
+
+    it('take a time of day in a zone, and warn if it cuts through a slow deploy', async () => {
+      await start(1, {}, false);
+      const deployMs = Math.floor(Date.now() / 60_000 - 90) * 60_000;
+      const priced = (i: number, price: number, ms: number) => ({
+        key: `p${i}`,
+        value: `{"price":${price}}`,
+        timestamp: `${ms}`,
+      });
+      await topic.produce(Array.from({ length: 120 }, (_, i) => priced(i, 1, deployMs - (120 - i) * 60_000)));
+      await topic.produce(Array.from({ length: 120 }, (_, i) => priced(i, 2, deployMs + i * 2_000)));
+      await topic.produce(Array.from({ length: 80 }, (_, i) => priced(i, 2, deployMs + (5 + i) * 60_000)));
+      const clock = (minutes: number) => new Date(deployMs + (330 + minutes) * 60_000).toISOString().slice(11, 16);
+      const zoned = (...words: string[]) => cli(...words, '--zone', 'Asia/Kolkata');
+      const whole = await zoned('diff', '--since', clock(0));
+      expect(whole.stdout)
+        .to.include(`${clock(0)}:00 Asia/Kolkata`)
+        .and.include('120 writes stand out')
+        .and.include(`T${clock(0)}:00+05:30 --until`);
+      expect(whole.stderr).to.not.include('widen');
+      const late = await zoned('undo', '--since', clock(3));
+      expect(late.stderr).to.include('Writes that stand out also fill the 3 minutes before the range');
+      expect((await zoned('get', 'p119', '--as-of', clock(3))).stdout).to.include('{"price":1}');
+      const range = ['--broker-list', broker.brokerList, '--since', clock(1), '--until', clock(2)];
+      expect((await zoned('consume', topic.name, ...range)).stdout).to.equal('{"price":2}\n'.repeat(30));
+      expect((await zoned('search', '--topics', topic.name, '--count', ...range)).stdout).to.equal('30\n');
+      const reset = await zoned(
+        'groups',
+        'reset-offsets',
+        'g',
+        '-t',
+        topic.name,
+        '--to',
+        clock(1),
+        '--dry-run',
+        '--json',
+      );
+      expect(JSON.parse(reset.stdout)[0].after).to.equal(150);
+    });
+
+    it('are offered by field in the console, which keeps the sales', async function () {
+      await start(1, {}, false);
+      const write = (minutes: number, rows: Record<string, object | null>) =>
+        topic.produce(
+          Object.entries(rows).map(([key, row]) => ({
+            key,
+            value: row && JSON.stringify(row),
+            timestamp: `${Date.now() - minutes * 60_000}`,
+          })),
+        );
+      const row = (price: number, stock = 9) => ({ price, stock });
+      await write(90, { again: row(5), fixed: row(5), gone: row(5), other: row(5), sold: row(5) });
+      await write(30, { again: { stock: 9, price: 5 }, fixed: row(500), gone: null, other: row(5, 8), sold: row(500) });
+      const browser = await orSkip(this, startBrowser({ hosts: [] }));
+      try {
+        const page = await browser.newPage();
+        const click = (name: string) => page.getByRole('button', { name }).click();
+        await page.goto(`http://127.0.0.1:${cluster.httpPort(0)}/#/changes/${topic.name}`);
+        await page.getByRole('link', { name: 'of the last hour' }).click();
+        await page.getByText('3 changed, 0 added, 1 deleted, 1 written again with equal values').waitFor();
+        expect(await page.locator('.past tr').last().innerText()).to.match(/^again.*equal/s);
+        await put('sold', row(500, 7));
+
+        await click('Undo…');
+        await click('Plan for whole rows');
+        await page.getByText('1 row stays changed.').waitFor();
+        await click('Repair price by field…');
+        await page.getByText('This puts back only price.').waitFor();
+        await click('Cancel');
+
+        await put('fixed', row(6));
+        await click('Undo…');
+        await page.getByLabel('price in 2 rows').check();
+        await expectAccessible(page);
+        await click('Plan for these fields');
+        await page.locator('#undo-conflict summary').click();
+        await page.getByText('price conflict: was 5, then 500, now 6').waitFor();
+        expect(await page.locator('#undo-plan pre').innerText()).to.include('--fields price');
+        await click('Write 1 row');
+        await page.getByText('The undo is done.').waitFor();
+        await click('Undo the added and deleted rows…');
+        await click('Write 1 row');
+        await click('Close');
+        const values = (await dump()).match(/\{.*\}/g)!.map((json) => JSON.parse(json));
+        expect(values).to.deep.equal([row(5), row(6), row(5), row(5, 8), row(5, 7)]);
+
+        await page.getByRole('link', { name: 'price', exact: true }).click();
+        await page.getByText('1 changed, 0 added, 0 deleted').waitFor();
+        await page.getByRole('button', { name: 'Undo price…' }).waitFor();
+      } finally {
+        await browser.close();
+      }
     });
 
     it('are offered by the console, under a histogram in which the deploy stands out', async function () {

@@ -4,13 +4,14 @@ import { itemsOf } from '../../formats/json/text.ts';
 import { oneOf, text } from '../../runtime/options/option-types.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { type Command, command } from '../command.ts';
+import { fixedTime } from '../moments.ts';
 import { askNode, NodeError, nodeFlags } from '../node-request.ts';
 import { destinationOf, entryLine, memberOf, rawFlag, valueBytes } from '../print/entry-text.ts';
 import { escaped, printableJson } from '../print/escapes.ts';
 import { duration } from '../value-types.ts';
 import { cutLists, cutNotes, explainInclude, includeFlag, includeOf } from './includes.ts';
 import { readAsOf } from './past/as-of.ts';
-import { moment, momentForms } from './past/request.ts';
+import { moment, momentForms, momentZone } from './past/request.ts';
 import { watchCommand } from './watch-command.ts';
 
 interface ScanPageJson {
@@ -33,6 +34,7 @@ const getCommand = command({
   flags: {
     include: includeFlag,
     asOf: { type: moment, help: `Print the value that the key had at this moment: ${momentForms}.` },
+    zone: momentZone,
     ...nodeFlags,
   },
   notes: [
@@ -52,10 +54,11 @@ const getCommand = command({
     if (include !== undefined && flags.asOf !== undefined) {
       throw new UsageError('--include and --as-of exclude each other');
     }
+    if (flags.zone !== undefined && flags.asOf === undefined) throw new UsageError('--zone goes with --as-of');
     const read =
       flags.asOf === undefined
         ? askNode(flags, { query: { key, include } })
-        : readAsOf(flags, { key, asOf: flags.asOf }, note);
+        : readAsOf(flags, { key, asOf: fixedTime(flags.asOf, flags.zone, note) }, note);
     const json = await read.catch((error) => {
       throw explainInclude(flags, error);
     });

@@ -27,6 +27,8 @@ const names = [
   'topics',
   'author',
   'header',
+  'changed',
+  'only',
   ...settingNames,
 ] as const;
 
@@ -34,7 +36,7 @@ const names = [
  * The parsed address. `columns` lists the fields with cards, `fields` the shown columns,
  * `time` is the field of the histogram, and `every` is the length of its bars. `log` is set if the rows
  * are to come from the log, and `topics` has the names that the Search page reads. On the page Changes, `time` is
- * set if the page shows the past, and `author` and `header` narrow that.
+ * set if the page shows the past, and `author`, `header`, `changed` (fields) and `only` (kinds) narrow that.
  */
 export type Place = Record<'table' | (typeof names)[number], string>;
 

@@ -1,7 +1,15 @@
 // Sends a diff or an undo to the node, and keeps its lines.
 
 import { itemsOf } from '../../formats/json/text.ts';
-import type { ChangeKind, DiffSummary, PastProgress, UndoAction, WritesOverTime } from '../../query/past.ts';
+import {
+  type DiffSummary,
+  type GroupedRow,
+  groupOf,
+  type PastProgress,
+  type UndoAction,
+  type WritesOverTime,
+  writingActions,
+} from '../../query/past.ts';
 import { relativeTime } from '../../query/short-filter.ts';
 import type { Place } from '../base/address.ts';
 import { ApiError, base64, type Entry, keyText, lines, type Problem, parseEntries, request } from '../base/api.ts';
@@ -13,9 +21,9 @@ import { linkedKey } from '../rows/key/misfit-key.ts';
 import { moveFocus } from '../rows/list.ts';
 import { whereOf } from '../rows/query.ts';
 import { differenceView, type FieldChange } from './difference.ts';
+import { selectedIn } from './selection.ts';
 
-export interface PastRow extends Pick<Entry, 'key' | 'keyEncoding'> {
-  change: ChangeKind;
+export interface PastRow extends Pick<Entry, 'key' | 'keyEncoding'>, GroupedRow {
   action?: UndoAction;
   error?: { detail: string };
   authors?: string[];
@@ -72,6 +80,8 @@ export class PastRead<Result extends DiffSummary> {
         name: JSON.parse(each.get('name')!),
         before: each.get('before'),
         after: each.get('after'),
+        present: each.get('present'),
+        outcome: each.has('outcome') ? JSON.parse(each.get('outcome')!) : undefined,
       }));
       this.rows.push({ ...parseEntries<{ row: PastRow }>(line).row, fields: changes });
       return;
@@ -94,6 +104,7 @@ function bodyOf(place: Place, members: object, context: Context) {
     prefixEncoding: 'base64',
     author: keyText(place.author) || undefined,
     headers: name ? [{ name, value }] : [],
+    ...selectedIn(place),
     ...members,
   });
   return place.filter === '' ? own : `{"where":${whereOf(place, context)},${own.slice(1)}`;
@@ -113,31 +124,31 @@ export function progressView({ progress }: PastRead<DiffSummary>) {
   return h('p.reading', { role: 'status' }, h('progress', { 'aria-label': text, max: total, value: done }), text);
 }
 
-export function rowsView(rows: PastRow[], place: Place, { table }: Context) {
+export function rowsView(rows: PastRow[], summary: DiffSummary, place: Place, { table }: Context) {
   const titles = ['Key', 'Difference', 'Change', 'Author'].map((title) => h('th', { scope: 'col' }, title));
   const body = rows.map((row) => {
     const { present, error } = row;
+    const group = groupOf(row, summary);
     const key = linkedKey(row as unknown as Entry, table);
     return h(
       'tr',
       h('td', h('a', { href: `#/keys/${place.table}?key=${key}&tab=history` }, keyText(key))),
       h('td.difference', changeView(row), error && h('div.muted', error.detail)),
-      h('td', row.change),
+      h('td', group === 'doubtful' ? 'perhaps new' : group),
       h('td', present ? present.author : row.authors?.join(', ')),
     );
   });
   return h('table', { class: 'keys past', onkeydown: moveFocus }, h('thead', h('tr', titles)), h('tbody', body));
 }
 
-function changeView({ action, before, after, present, fields }: PastRow) {
+function changeView({ action, before, after, present, fields, rewritten }: PastRow) {
   if (present) {
     return present.offset === undefined ? ['It has no value now.'] : [`It is now ${preview(present as Entry)}`];
   }
+  if (rewritten) return [h('span.muted', 'The values are equal.')];
   // A plan shows the write that it is going to make.
-  const isReversed = action === 'restore' || action === 'delete';
+  const isReversed = action !== undefined && writingActions.includes(action);
   const [from, to] = isReversed ? [after, before] : [before, after];
   if (fields.length === 0) return [from && h('del', preview(from)), from && to && ' → ', to && h('ins', preview(to))];
-  return differenceView(
-    isReversed ? fields.map((each) => ({ ...each, before: each.after, after: each.before })) : fields,
-  );
+  return differenceView(fields, isReversed);
 }

@@ -3,8 +3,9 @@
 import {
   type Bar,
   type CutJson,
-  changeKinds,
   type DiffSummary,
+  groupOf,
+  groupsOf,
   type Tally,
   type WritesOverTime,
 } from '../../query/past.ts';
@@ -18,11 +19,13 @@ import { isoText, utc } from '../base/time.ts';
 import { plot } from '../rows/timeline/plot.ts';
 import { rangePicker, showSpan, spanText, zoomOut } from '../rows/timeline/time-picker.ts';
 import { PastRead, progressView, rowsView } from './past-read.ts';
+import { addedAndDeleted, byFields, type Selection, selectedIn } from './selection.ts';
 import { openUndo } from './undo.ts';
 
 const rowsMax = 50;
 const talliesMax = 12;
 const narrowings = {
+  changed: 'Fields, such as price,tax.rate',
   author: 'Author',
   header: 'Header, such as release=42',
   filter: 'Filter, such as price>100',
@@ -131,8 +134,12 @@ function narrowingView(page: PastPage) {
 function resultView(page: PastPage, result: DiffSummary): Child[] {
   const { host, place, read } = page;
   const { counts, fields, authors, notes, since, until } = result;
-  const total = changeKinds.reduce((sum, kind) => sum + counts[kind], 0);
-  const kinds = changeKinds.filter((kind) => kind !== 'unknown' || counts.unknown > 0);
+  const groups = groupsOf(result);
+  const total = groups.reduce((sum, { rows }) => sum + rows, 0);
+  const selected = selectedIn(place);
+  const link = (text: string, selection: Selection) => h('a', { href: changedAddress(selection) }, text);
+  const isNarrowed = selected.fields !== undefined || selected.only !== undefined;
+  const hasWholeRows = groups.some(({ group, rows }) => rows > 0 && (group === 'added' || group === 'deleted'));
   const tallies = (all: readonly Tally[], nameView: (name: string) => Child) =>
     all.length > 0 &&
     all.slice(0, talliesMax).map(({ name, rows }) => h('span.tally', nameView(name), ` ${count(rows)}`));
@@ -143,14 +150,20 @@ function resultView(page: PastPage, result: DiffSummary): Child[] {
     host.render();
   };
   const undo = () => openUndo(host, place, result, page.leave, reload);
-  const rows = changeKinds.flatMap((kind) => read.rows.filter(({ change }) => change === kind));
+  const rows = groups.flatMap(({ group }) => read.rows.filter((row) => groupOf(row, result) === group));
   return [
     h(
       'div.actions',
-      h('strong', { id: 'diff-counts' }, kinds.map((kind) => `${count(counts[kind])} ${kind}`).join(', ')),
+      h('strong', { id: 'diff-counts' }, groups.map((each) => `${count(each.rows)} ${each.words}`).join(', ')),
       total > 0 &&
         may(host.table(), 'write') &&
-        button('Undo…', undo, { id: 'undo', class: 'primary', disabled: !isClear }),
+        button(selected.fields ? `Undo ${selected.fields.join(', ')}…` : 'Undo…', undo, {
+          id: 'undo',
+          class: 'primary',
+          disabled: !isClear,
+        }),
+      isNarrowed && link('Show all changes', { changed: '', only: '' }),
+      counts.changed > 0 && hasWholeRows && link('Show only added and deleted rows', addedAndDeleted),
     ),
     h(
       'div',
@@ -158,12 +171,14 @@ function resultView(page: PastPage, result: DiffSummary): Child[] {
       factList([
         ['Since', cutView(page, since, 'from')],
         ['Until', cutView(page, until, 'to')],
-        ['Fields', tallies(fields, (name) => h('b', name))],
+        ['Only', selected.only !== undefined && `${selected.only.join(' and ')} rows`],
+        ['Fields', tallies(fields, (name) => link(name, byFields([name])))],
         ['Authors', tallies(authors, authorLink)],
       ]),
     ),
+    !selected.fields && fields.length > 1 && h('p.hint', 'Click a field to see and undo only its changes.'),
     ...notes.map(({ message }) => h('p', { class: 'problem advice' }, message)),
-    total > 0 && rowsView(rows, place, host.context()),
+    total > 0 && rowsView(rows, result, place, host.context()),
     rows.length < total &&
       h('p.hint', `The list has up to ${rowsMax} rows of each kind. "bitacora diff --json" prints all.`),
   ];

@@ -1,8 +1,10 @@
 import { invalid } from '../../formats/documents/path.ts';
 import type { PartitionEnds, RecordSlices } from '../../kafka/log.ts';
+import type { Bar } from '../../query/past.ts';
 import { offsetsSince } from '../log/plan.ts';
 import type { LogSource } from '../log/source.ts';
 import { burstFactor, burstWritesMin } from './bursts.ts';
+import { Histogram } from './histogram.ts';
 
 /** A moment of a table as a client names it: by a time, or by the next offset of each partition. */
 export type Moment = { readonly timeMs: number } | { readonly positions: ReadonlyMap<number, number> };
@@ -24,6 +26,8 @@ interface Tail {
 /** Timestamps may be out of order by this much without contradicting a time. docs/UNDO.md states the number. */
 const toleranceMs = 5_000;
 const surroundingsMs = 600_000;
+/** A slow burst is looked for this far on each side of a time. */
+const reachMs = 7_200_000;
 
 /** Divides each partition into the records before a moment and those from it on, and checks that against timestamps. */
 export class Cut {
@@ -37,6 +41,7 @@ export class Cut {
   readonly #latest: number[];
   /** The records on each side of the time, within a second of it and within `surroundingsMs`. */
   readonly #around = { before: { near: 0, all: 0 }, behind: { near: 0, all: 0 } };
+  readonly #histogram: Histogram;
 
   /** Without a moment, the cut lies at the ends. `name` names the moment in errors. Throws `parameter_invalid`. */
   static async of(
@@ -61,6 +66,8 @@ export class Cut {
     this.#isNow = moment === undefined;
     this.#nowMs = nowMs;
     this.#tails = offsets.map(() => ({ lastOffset: -1, lastMs: 0, peakOffset: -1, peakMs: 0 }));
+    const middleMs = this.timeMs ?? 0;
+    this.#histogram = new Histogram(middleMs - reachMs, Math.min(middleMs + reachMs, nowMs + 1));
     this.#latest = [...offsets];
   }
 
@@ -101,6 +108,11 @@ export class Cut {
     return near >= Math.max(burstWritesMin, (burstFactor * all * 1_000) / surroundingsMs) ? near : undefined;
   }
 
+  /** Returns the burst that the time cuts through, however slow it is. */
+  get dividedBurst(): Bar | undefined {
+    return this.timeMs === undefined ? undefined : this.#histogram.burstAcross(this.timeMs);
+  }
+
   /** Takes the records from the index `from` up to `to`, which lie on one side of the cut. Their order is free. */
   note({ partition, offsets, timestampsMs }: RecordSlices, from: number, to: number): void {
     const cut = this.offsets[partition];
@@ -110,6 +122,7 @@ export class Cut {
     const around = offsets[from]! < cut ? this.#around.before : this.#around.behind;
     for (let i = from; i < to && timeMs !== undefined; i += 1) {
       const distanceMs = Math.abs(timestampsMs[i]! - timeMs);
+      if (distanceMs < reachMs) this.#histogram.add(timestampsMs[i]!);
       if (distanceMs < surroundingsMs) around.all += 1;
       if (distanceMs < 1_000) around.near += 1;
     }

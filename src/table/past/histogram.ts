@@ -6,6 +6,8 @@ const stepsMs = [1, 5, 10, 30, 60, 300, 600, 1_800, 3_600, 10_800, 21_600, 43_20
   .map((seconds) => 1_000 * seconds)
   .concat([7, 28, 364, 36_400].map((days) => 86_400_000 * days));
 const binsMax = 20_000;
+/** The edges of a burst may have nearly this many ordinary writes. */
+const edgeWrites = 10;
 
 /** Counts writes by their timestamps, as finely as its memory allows. */
 export class Histogram {
@@ -40,6 +42,16 @@ export class Histogram {
     const end = isBounded ? Math.ceil(this.#toMs / binMs) : bins.at(-1)![0] + 1;
     const bursts = burstsAmong(bins, first, end).map(({ from, to, writes }) => barOf(from, to - 1, binMs, writes));
     return { bars: bars.sort((a, b) => a.fromMs - b.fromMs), bursts };
+  }
+
+  /** Returns a burst that has more than its edge on each side of a time. */
+  burstAcross(timeMs: number): Bar | undefined {
+    const { bars, bursts } = this.result(Number.POSITIVE_INFINITY, true);
+    const hasMany = (fromMs: number, toMs: number): boolean =>
+      bars.reduce((sum, bar) => sum + (bar.fromMs > fromMs && bar.toMs < toMs ? bar.writes : 0), 0) >= edgeWrites;
+    // A burst with a peak in it may be no more than the table's busy hours.
+    const plain = bursts.filter(({ toMs }, i) => (bursts[i + 1]?.fromMs ?? toMs) >= toMs);
+    return plain.find(({ fromMs, toMs }) => hasMany(fromMs, timeMs) && hasMany(timeMs, toMs));
   }
 
   #joined(stepMs: number): Map<number, number> {

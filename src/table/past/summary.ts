@@ -42,6 +42,12 @@ export function summaryOf(past: Past, before: States, changes: Changes, textOf: 
   for (const [side, count] of Object.entries(edges)) {
     const advice = 'If they belong to the same event, widen the range.';
     note('burst_cut', count !== undefined && `The second ${side} the range has ${counted(count, 'write')}. ${advice}`);
+    const cut = side === 'before' ? past.since : past.until;
+    const slow = count === undefined ? cut.dividedBurst : undefined;
+    if (slow === undefined) continue;
+    const seconds = Math.ceil((side === 'before' ? cut.timeMs! - slow.fromMs : slow.toMs - cut.timeMs!) / 1_000);
+    const reach = seconds < 120 ? counted(seconds, 'second') : counted(Math.ceil(seconds / 60), 'minute');
+    note('burst_cut', `Writes that stand out also fill the ${reach} ${side} the range. ${advice}`);
   }
   for (const [name, cut] of Object.entries(cuts)) note('contradicted', contradictionOf(name, cut));
   note(

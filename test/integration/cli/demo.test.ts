@@ -104,6 +104,7 @@ describe('bitacora demo', function () {
       expect(await expected.pricesIn(demo)).to.not.deep.equal(right);
       await run('Undo the deploy', ' --yes');
       expect(await expected.pricesIn(demo)).to.deep.equal(right);
+      await expected.expectAllSales(demo);
     });
 
     it('has touched neither that Kafka nor that folder, and leaves nothing after two signals', async () => {

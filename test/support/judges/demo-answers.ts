@@ -1,7 +1,7 @@
 // Follows the links of the demo in a browser, and compares each answer with one that is computed from the generator.
 import { expect } from 'chai';
 import type { Page } from 'playwright-core';
-import type { Shop } from '../../../src/cli/demo/shop.ts';
+import { afterSale, type Product, type Shop } from '../../../src/cli/demo/shop.ts';
 import type { Demo } from '../nodes/demo.ts';
 import { eventually, patiently, until } from '../until.ts';
 
@@ -54,8 +54,30 @@ export async function pricesIn({ url }: Demo): Promise<Record<string, number>> {
 
 /** Returns each product's price as it would be without the bad release. */
 export function rightPrices(shop: Shop): Record<string, number> {
-  const right = shop.products.filter(({ release }) => release !== '2.4.0');
+  // Sales repeat the wrong prices, which are all lower than the lowest right one.
+  const right = shop.products.filter(({ row }) => row.price >= 6);
   return Object.fromEntries(right.map(({ row }) => [row.sku, row.price]));
+}
+
+/** Waits until the stock of all products is what the orders so far leave. */
+export async function expectAllSales(demo: Demo): Promise<void> {
+  const rowsOf = async (table: string, body: object) => {
+    const init = { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
+    const response = await fetch(`${demo.url}/rpc/query?table=${table}`, init);
+    return (await response.json()) as { count: number; entries: { value: Product }[] };
+  };
+  await eventually(async () => {
+    const shop = demo.shop();
+    const products = new Map(shop.products.map(({ row }) => [row.sku, row]));
+    const { count } = await rowsOf('orders', { count: true });
+    expect(count).to.be.above(shop.orders.length);
+    for (let sold = shop.orders.length; sold < count; sold += 1) {
+      const order = shop.nextOrder(shop.startMs).row;
+      products.set(order.sku, afterSale(products.get(order.sku)!, order));
+    }
+    const { entries } = await rowsOf('products', { limit: 1_000 });
+    expect(entries.map(({ value }) => value.stock)).to.deep.equal([...products.values()].map(({ stock }) => stock));
+  });
 }
 
 export async function follow(page: Page, demo: Demo, title: string): Promise<void> {
@@ -119,7 +141,8 @@ export const answers: Readonly<Record<string, (page: Page, demo: Demo) => Promis
     await page.getByRole('button', { name: 'Write 39 rows' }).click();
     await page.getByText('The undo is done.').waitFor();
     expect(await pricesIn(demo)).to.deep.equal(right);
-    await page.getByText('1 left alone, because somebody else has written it').waitFor();
+    await expectAllSales(demo);
+    await page.getByText('1 in conflict').waitFor();
     await page.keyboard.press('Escape');
     await page
       .locator('#diff-counts')

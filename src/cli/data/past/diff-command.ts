@@ -11,7 +11,7 @@ import {
   summaryLines,
   wholeRowsNotes,
 } from './report.ts';
-import { askPast, rangeFlags } from './request.ts';
+import { askPast, inUtc, rangeFlags } from './request.ts';
 
 export const diffCommand = command({
   path: ['diff'],
@@ -25,13 +25,14 @@ export const diffCommand = command({
   examples: [
     'bitacora diff --since 3h',
     'bitacora diff --since 3h --fields price,tax.rate',
-    'bitacora diff --since 2026-03-01T12:00+01:00 --until 2026-03-01T12:10+01:00 --author deploy',
+    'bitacora diff --since 12:00 --until 12:10 --zone Europe/Madrid --author deploy',
     "bitacora diff --since 1d --where 'price>1000' --json",
   ],
-  async run({ flags }, { output, note, terminal }) {
+  async run({ flags: given }, { output, note, terminal }) {
+    const flags = await inUtc(given, note);
     const listed: Listed[] = [];
     const onRow = (json: string) => (flags.json ? output.line(printableJson(json)) : void listed.push(listedOf(json)));
-    for (const line of nowNotes(flags.where)) note(line);
+    for (const line of nowNotes(given.where)) note(line);
     const { writes, result } = await askPast('/diff', flags, {}, { terminal, onRow });
     if (flags.json) await output.line(printableJson(JSON.stringify({ result, writes })));
     else {
@@ -41,7 +42,13 @@ export const diffCommand = command({
         return rows.length === 0 ? [] : groupLines(title, count, rows, result.counts[rows[0]!.change]);
       });
       await output.line(
-        [...rangeLines(result), ...histogramLines(writes!), ...summaryLines(result), ...groups, ''].join('\n'),
+        [
+          ...rangeLines(result, flags.zone),
+          ...histogramLines(writes!, flags.zone),
+          ...summaryLines(result),
+          ...groups,
+          '',
+        ].join('\n'),
       );
     }
     for (const { message } of result.notes) note(message);

@@ -11,6 +11,7 @@ import {
 } from '../../../query/past.ts';
 import { printable } from '../../../runtime/terminal-text.ts';
 import { withCommas } from '../../../runtime/with-commas.ts';
+import { timeInZone, zoneOf } from '../../moments.ts';
 import { memberOf } from '../../print/entry-text.ts';
 
 /** A listed row, with its line for people. */
@@ -32,38 +33,41 @@ const valueLengthMax = 100;
 const fieldsMax = 8;
 const talliesMax = 10;
 
-/** Formats a time such as `2026-03-01 11:00:00 UTC (12:00:00 Europe/Madrid)`. */
-export function timeText(ms: number): string {
+/** Formats a time such as `2026-03-01 11:00:00 UTC (12:00:00 Europe/Madrid)`. A given zone stands first. */
+function timeText(ms: number, zone: string | undefined): string {
   const clock = (at: number): string =>
     new Date(at)
       .toISOString()
       .replace('T', ' ')
       .replace(/(\.000)?Z$/, '');
   const utc = clock(ms);
+  if (zone === 'UTC') return `${utc} UTC`;
+  if (zone !== undefined) return `${clock(ms + zoneOf(zone).offsetAt(ms))} ${zone} (${utc} UTC)`;
   const local = clock(ms - 60_000 * new Date(ms).getTimezoneOffset());
   const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
   if (utc === local) return `${utc} UTC (the same in local time)`;
   return `${utc} UTC (${local.startsWith(utc.slice(0, 11)) ? local.slice(11) : local} ${timeZone})`;
 }
 
-export function cutText({ position, time }: CutJson): string {
-  return time === undefined ? `position ${position}` : `${timeText(Date.parse(time))}, position ${position}`;
+export function cutText({ position, time }: CutJson, zone: string | undefined): string {
+  return time === undefined ? `position ${position}` : `${timeText(Date.parse(time), zone)}, position ${position}`;
 }
 
-export function rangeLines({ since, until }: DiffSummary): string[] {
-  return [`Since  ${cutText(since)}`, `Until  ${cutText(until)}`];
+export function rangeLines({ since, until }: DiffSummary, zone: string | undefined): string[] {
+  return [`Since  ${cutText(since, zone)}`, `Until  ${cutText(until, zone)}`];
 }
 
-export function histogramLines({ bars, bursts }: WritesOverTime): string[] {
+export function histogramLines({ bars, bursts }: WritesOverTime, zone: string | undefined): string[] {
   if (bars.length === 0) return [];
   const most = Math.max(...bars.map(({ writes }) => writes));
-  const iso = (ms: number): string => new Date(ms).toISOString().replace('.000', '');
+  const iso = (ms: number): string =>
+    (zone === undefined ? new Date(ms).toISOString() : timeInZone(zoneOf(zone), ms)).replace('.000', '');
   const lines = bars.map(({ fromMs, writes }) => {
     const bar = '#'.repeat(Math.ceil((barWidth * writes) / most)).padEnd(barWidth);
     return `  ${iso(fromMs)}  ${bar}  ${withCommas(writes).padStart(withCommas(most).length)}`;
   });
   const standing = bursts.flatMap(({ fromMs, toMs, writes }) => [
-    `${withCommas(writes)} writes stand out, from ${timeText(fromMs)}:`,
+    `${withCommas(writes)} writes stand out, from ${timeText(fromMs, zone)}:`,
     `  --since ${iso(fromMs)} --until ${iso(toMs)}`,
   ]);
   return ['', 'Writes, in the intervals that have any', ...lines, ...standing];

@@ -3,20 +3,24 @@ import { integer, text } from '../../../runtime/options/option-types.ts';
 import { UsageError, type ValuesOf } from '../../../runtime/options/read-options.ts';
 import { withCommas } from '../../../runtime/with-commas.ts';
 import type { CliContext } from '../../command.ts';
+import { withFixedTimes, zoneFlag } from '../../moments.ts';
 import { NodeError, type NodeRequest, nodeFlags, olderNode, openResponse } from '../../node-request.ts';
 import { linesOf } from '../../node-stream.ts';
 import { memberOf } from '../../print/entry-text.ts';
 import { ProgressBar } from '../../print/progress-bar.ts';
 import { queryFlags } from '../query/flags.ts';
+import { nodeFilterOf } from '../query/zoned.ts';
 import { filterFlags, filterOf } from '../where.ts';
 
 export const moment = text(/\S/, 'a time, a duration or a position', 'MOMENT');
 export const momentForms =
-  'a time (2026-03-01T12:00+01:00; without an offset it is in UTC), a duration that counts back from now (90m, 5d), or a position (0:41,1:7)';
+  'a time (2026-03-01T12:00+01:00), a time of day (12:00), a duration that counts back from now (90m, 5d), or a position (0:41,1:7)';
+export const momentZone = { ...zoneFlag, help: `${zoneFlag.help} The output shows its moments in that zone.` };
 
 export const rangeFlags = {
   since: { type: moment, help: `Required: where the range begins. Give ${momentForms}.` },
   until: { type: moment, help: 'Where the range ends. Default: now.' },
+  zone: momentZone,
   prefix: { type: text(/^.+$/s, 'the beginning of keys', 'PREFIX'), help: 'Only rows whose keys begin with this.' },
   author: {
     type: text(/^.+$/s, 'a name', 'NAME'),
@@ -51,6 +55,12 @@ export interface PastAnswer<Result> {
 }
 
 const barsMax = 24;
+
+/** Returns the flags with all times in UTC, so that a command that is printed with them needs no --zone. */
+export async function inUtc<Flags extends RangeFlags>(flags: Flags, note: CliContext['note']): Promise<Flags> {
+  const where = flags.zone === undefined ? undefined : await nodeFilterOf(flags);
+  return { ...withFixedTimes(flags, note), ...(where !== undefined && { where: [where], filter: [] }) };
+}
 
 export function limitOf({ limit, json }: RangeFlags): number {
   return limit ?? (json ? 1_000_000_000 : 10);

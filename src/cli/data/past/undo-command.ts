@@ -4,9 +4,11 @@ import {
   actionText,
   commandLine,
   fieldsFlag,
+  leavesWholeRows,
   othersNote,
   ownersNote,
   shortfallOf,
+  stayingWords,
   type UndoSummary,
   undoActions,
   writeCountOf,
@@ -21,7 +23,7 @@ import { NodeError, nodeFlags } from '../../node-request.ts';
 import { printableJson } from '../../print/escapes.ts';
 import { nowNotes } from '../where.ts';
 import { groupLines, type Listed, listedOf, rangeLines, summaryLines, wholeRowsNotes } from './report.ts';
-import { askPast, rangeFlags } from './request.ts';
+import { askPast, inUtc, rangeFlags } from './request.ts';
 
 const undoFlags = {
   ...rangeFlags,
@@ -52,10 +54,11 @@ export const undoCommand = command({
     'bitacora undo --since 1h --author deploy',
     'bitacora undo --since 0:2000 --until 0:7100 --yes',
   ],
-  async run({ flags }, context) {
+  async run({ flags: given }, context) {
     const { note } = context;
+    const flags = await inUtc(given, note);
     const { deleteAdded, ifRecords } = flags;
-    for (const line of nowNotes(flags.where)) note(line);
+    for (const line of nowNotes(given.where)) note(line);
     const plan = await step(flags, { deleteAdded, ifRecords }, context);
     const writeCount = writeCountOf(plan);
     const { added } = plan.actions;
@@ -125,7 +128,7 @@ async function step(
     const title = `${withCommas(count)} ${actionText(action, count, !members.write)}`;
     return groupLines(title, count, isListed ? listed.filter((row) => row.action === action) : []);
   });
-  const head = members.write ? ['Outcome'] : [...rangeLines(result), ...summaryLines(result)];
+  const head = members.write ? ['Outcome'] : [...rangeLines(result, flags.zone), ...summaryLines(result)];
   await output.line([...head, ...groups, ''].join('\n'));
   return result;
 }
@@ -153,15 +156,14 @@ function selectionOf({ prefix, author, header, where, filter, fields, only }: Fl
 
 /** Says how many rows stay changed, and which command would go on with them. */
 function stayingText(flags: Flags, summary: UndoSummary): string {
-  const { staying = 0, repairFields, actions, unproven, hasLostRecords } = summary;
-  const text =
-    staying === 0 ? 'No row stays changed.' : `${rowsText(staying)} stay${staying === 1 ? 's' : ''} changed.`;
+  const { staying = 0, repairFields, unproven, hasLostRecords } = summary;
+  const text = stayingWords(staying);
   const selection = selectionOf(flags, summary);
   if (repairFields !== undefined) {
     const byField = undoLine(flags, { ...selection, fields: fieldsFlag(repairFields) });
     return `${text} To put their fields back and keep the later writes, run: ${printable(byField)}`;
   }
-  if (!(actions.whole > (hasLostRecords ? unproven : 0))) return text;
+  if (!leavesWholeRows(summary)) return text;
   const whole = {
     ...selection,
     fields: undefined,
