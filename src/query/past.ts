@@ -76,6 +76,16 @@ export const producersNote: PastNote = {
     'Writes through nodes may go on. Pause any program that writes straight to Kafka, because no node can hold it back. A row that it writes at the same moment may lose that write, and is then listed as unconfirmed.',
 };
 
+/** An undo writes a row to the partition `to`, and so leaves the undone change in the partition `from`. */
+export interface Move {
+  readonly from: number;
+  readonly to: number;
+}
+
+export function moveText({ from, to }: Move): string {
+  return `moves from partition ${from} to ${to}`;
+}
+
 /** Counts the rows with some actions. A node of an earlier release does not know all of them. */
 function rowsWith({ actions }: Pick<UndoSummary, 'actions'>, some: readonly UndoAction[]): number {
   return some.reduce((sum, action) => sum + (actions[action] ?? 0), 0);
@@ -120,6 +130,7 @@ export const noteCodes = [
   'hidden',
   'fields_unchanged',
   'other_producers',
+  'rows_move',
 ] as const;
 
 /** Says what a result does not prove. */
@@ -176,6 +187,8 @@ export interface DiffSummary {
   readonly compacted: boolean;
   /** Whether the offsets show that Kafka has removed records before `since`. */
   readonly hasLostRecords: boolean;
+  /** Says how far back an undo is sure to work. `ms` is absent if that has no limit, or is unknown. */
+  readonly keptPast?: { readonly ms?: number | undefined; readonly message: string };
   readonly notes: readonly PastNote[];
 }
 
@@ -185,6 +198,8 @@ export interface UndoSummary extends DiffSummary {
   readonly staying?: number;
   /** The number of `partial` rows with an `unfit` field. */
   readonly unfit?: number;
+  /** The number of rows with a `Move`. */
+  readonly moving?: number;
   /** An undo of these fields would repair rows that this one leaves alone. */
   readonly repairFields?: readonly string[] | undefined;
   /** The number of records before `since`. It falls when Kafka removes one, which can make a changed row look added. */

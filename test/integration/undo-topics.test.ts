@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { openTable } from '../../src/embed/embed.ts';
+import { partitioners } from '../../src/kafka/partitioner.ts';
 import { type Kafka, onKafkaOnly, ownKafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, openTransaction, produceRaw } from '../support/kafka/topics.ts';
 import { runCli } from '../support/nodes/cli-process.ts';
@@ -43,6 +44,7 @@ describe('the topic under an undo', function () {
   it('gets keepPast from a node, and doctor says so without advice against it', async () => {
     const node = await start({ KEEP_PAST: '30d' });
     expect(await described()).to.match(/min.compaction.lag.ms\W+2592000000/);
+    expect(await cli(`diff --node http://127.0.0.1:${node.port} --since 1h`)).to.include('sure to work 30 days back');
     const report = await doctor(node);
     expect(report).to.include('An undo is sure to work 30 days back');
     expect(report + node.output).not.to.include('min.compaction.lag.ms=');
@@ -69,7 +71,7 @@ describe('the topic under an undo', function () {
     onKafkaOnly(this);
     const hasty = await ownKafka(this, { settings: { 'log.cleaner.max.compaction.lag.ms': '3600000' } });
     expect(await load('2h', hasty)).to.include('lower "keepPast"');
-    expect(await cli(`topics describe ${topic}`, '', hasty)).to.include('does not exist');
+    expect(await cli(`topics describe ${topic}`, '', hasty)).to.include('there is no topic');
     await hasty.stop();
   });
 
@@ -89,6 +91,29 @@ describe('the topic under an undo', function () {
       for (const text of [await doctor(node), node.output]) {
         expect(text.includes('fit no known partitioner'), text).to.equal(warns);
       }
+    });
+  }
+
+  for (const flags of ['', ' --fields n']) {
+    it(`says which rows an undo${flags} moves to another partition`, async () => {
+      await createTopic(kafka, topic, { partitions: 2, config });
+      const keys = [...'abcdef'];
+      await produceRaw(
+        kafka,
+        topic,
+        [1, 2].flatMap((n) => keys.map((key) => ({ key, value: `{"n":${n}}`, partition: 0 }))),
+      );
+      const moving = keys.filter((key) => partitioners.murmur2(Buffer.from(key), 2) === 1);
+      const { port } = await start();
+      const [plan, outcome] = (await cli(`undo --node http://127.0.0.1:${port} --since 0:6,1:0 --yes${flags}`)).split(
+        'Outcome',
+      ) as [string, string];
+      for (const text of [plan, outcome]) {
+        expect(text.match(/\b[a-f](?= (n: )?\S+ -> \S+ moves from partition 0 to 1)/g), text).to.have.members(moving);
+      }
+      expect(outcome)
+        .to.include(`${moving.length} of the written rows moved`)
+        .and.include(`The undo moves ${moving.length} row`);
     });
   }
 

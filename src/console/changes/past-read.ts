@@ -5,6 +5,8 @@ import {
   type DiffSummary,
   type GroupedRow,
   groupOf,
+  type Move,
+  moveText,
   type PastProgress,
   type UndoAction,
   type WritesOverTime,
@@ -25,6 +27,7 @@ import { selectedIn } from './selection.ts';
 
 export interface PastRow extends Pick<Entry, 'key' | 'keyEncoding'>, GroupedRow {
   action?: UndoAction;
+  move?: Move;
   error?: { detail: string };
   authors?: string[];
   before?: Entry;
@@ -133,7 +136,12 @@ export function rowsView(rows: PastRow[], summary: DiffSummary, place: Place, { 
     return h(
       'tr',
       h('td', h('a', { href: `#/keys/${place.table}?key=${key}&tab=history` }, keyText(key))),
-      h('td.difference', changeView(row), error && h('div.muted', error.detail)),
+      h(
+        'td.difference',
+        changeView(row),
+        row.move && h('div.muted', moveText(row.move)),
+        error && h('div.muted', error.detail),
+      ),
       h('td', group === 'doubtful' ? 'perhaps new' : group),
       h('td', present ? present.author : row.authors?.join(', ')),
     );

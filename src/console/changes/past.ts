@@ -172,6 +172,7 @@ function resultView(page: PastPage, result: DiffSummary): Child[] {
         ['Since', cutView(page, since, 'from')],
         ['Until', cutView(page, until, 'to')],
         ['Only', selected.only !== undefined && `${selected.only.join(' and ')} rows`],
+        ['Past', result.keptPast?.message],
         ['Fields', tallies(fields, (name) => link(name, byFields([name])))],
         ['Authors', tallies(authors, authorLink)],
       ]),

@@ -171,20 +171,23 @@ export class PastApi extends ApiGroup {
       const eachStep = async (take: (step: Step) => Promise<unknown>): Promise<void> => {
         for await (const change of changes.of(past, states)) {
           listener.signal.throwIfAborted();
-          await take(await undo.stepFor(change));
+          await take(undo.withMove(await undo.stepFor(change)));
         }
       };
       if (writes) {
         const steps: Step[] = [];
         await eachStep(async (whole) => {
           const step = withoutFields(whole);
-          if (writingActions.includes(step.action)) steps.push({ ...step, fields: undefined });
+          if (writingActions.includes(step.action)) steps.push({ ...step, fields: undefined, move: undefined });
           else if (await count(step)) {
             outbox.post(async () => listener.onRow({ ...step, change: await changes.withFields(step.change) }));
           }
         });
         if (steps.length > 0) await table.writes.beginOwners(bytesOf(steps[0]!.change.row.key), listener.signal);
-        for await (const step of undo.write(steps)) if (await count(step)) outbox.post(() => listener.onRow(step));
+        for await (const outcome of undo.write(steps)) {
+          const step = undo.withMove(outcome);
+          if (await count(step)) outbox.post(() => listener.onRow(step));
+        }
       } else outbox.post(() => eachStep(async (step) => (await count(step)) && listener.onRow(step)));
       await outbox.finish();
       const summary = { ...summaryOf(past, states.before, changes, positionText), ...counts.summary };
@@ -198,7 +201,7 @@ export class PastApi extends ApiGroup {
       };
       return {
         ...summary,
-        notes: named && !writes && writeCount > 0 ? [...summary.notes, producersNote] : summary.notes,
+        notes: [...summary.notes, ...counts.notes, ...(named && !writes && writeCount > 0 ? [producersNote] : [])],
         earlierRecords: past.earlierRecords,
         addsOwners: !hadOwners && writeCount > 0,
         written: writes && writeCount > 0 ? range : undefined,

@@ -107,6 +107,10 @@ export class Past {
     );
   }
 
+  get isReadOnly(): boolean {
+    return this.#parts.table.writes.isReadOnly;
+  }
+
   get hidesRows(): boolean {
     return this.#parts.view.hidesRows;
   }

@@ -1,3 +1,4 @@
+import { keptPastMs, keptPastText } from '../../kafka/follow/kept-past.ts';
 import { isCompacted } from '../../kafka/follow/retention.ts';
 import type { CutJson, DiffSummary, PastNote } from '../../query/past.ts';
 import { counted } from '../log/report.ts';
@@ -81,6 +82,7 @@ export function summaryOf(past: Past, before: States, changes: Changes, textOf: 
       'The range may reach beyond delete.retention.ms. Keys that were deleted since may be missing altogether.',
   );
   note('hidden', past.isEndHidden && 'An open transaction hides the newest records until it ends.');
+  const keptMs = keptPastMs(past.topic);
   return {
     ...cuts,
     counts,
@@ -90,6 +92,7 @@ export function summaryOf(past: Past, before: States, changes: Changes, textOf: 
     authors,
     compacted: isCompacted(past.topic),
     hasLostRecords,
+    keptPast: { ms: Number.isFinite(keptMs) ? keptMs : undefined, message: keptPastText(past.topic, past.isReadOnly) },
     notes,
   };
 }

@@ -4,6 +4,8 @@ import {
   type DiffSummary,
   type GroupedRow,
   groupsOf,
+  type Move,
+  moveText,
   type Tally,
   type UndoAction,
   type WritesOverTime,
@@ -17,6 +19,7 @@ import { memberOf } from '../../print/entry-text.ts';
 /** A listed row, with its line for people. */
 export interface Listed extends GroupedRow {
   readonly action: UndoAction | undefined;
+  readonly move: Move | undefined;
   readonly line: string;
 }
 
@@ -53,8 +56,9 @@ export function cutText({ position, time }: CutJson, zone: string | undefined): 
   return time === undefined ? `position ${position}` : `${timeText(Date.parse(time), zone)}, position ${position}`;
 }
 
-export function rangeLines({ since, until }: DiffSummary, zone: string | undefined): string[] {
-  return [`Since  ${cutText(since, zone)}`, `Until  ${cutText(until, zone)}`];
+export function rangeLines({ since, until, keptPast }: DiffSummary, zone: string | undefined): string[] {
+  const past = keptPast === undefined ? [] : [`Past   ${printable(keptPast.message)}`];
+  return [`Since  ${cutText(since, zone)}`, `Until  ${cutText(until, zone)}`, ...past];
 }
 
 export function histogramLines({ bars, bursts }: WritesOverTime, zone: string | undefined): string[] {
@@ -102,7 +106,7 @@ export function groupLines(title: string, count: number, rows: readonly Listed[]
 }
 
 export function listedOf(json: string): Listed {
-  const { key, keyEncoding, change, unproven, rewritten, action, authors, present, error } = JSON.parse(
+  const { key, keyEncoding, change, unproven, rewritten, action, move, authors, present, error } = JSON.parse(
     json,
   ) as RowJson;
   const cut = (text: string): string => (text.length > valueLengthMax ? `${text.slice(0, valueLengthMax)}…` : text);
@@ -131,7 +135,8 @@ export function listedOf(json: string): Listed {
     cut(keyEncoding === undefined ? key : `${key} (base64)`),
     now ?? (difference || (change === 'unknown' || rewritten ? '' : sides.join(' -> '))),
     writers && `by ${writers}`,
+    move && moveText(move),
     error?.detail,
   ];
-  return { change, unproven, rewritten, action, line: printable(parts.filter(Boolean).join('  ')) };
+  return { change, unproven, rewritten, action, move, line: printable(parts.filter(Boolean).join('  ')) };
 }

@@ -87,6 +87,7 @@ export const undoCommand = command({
         `${error.message.replace(/\.$/, '')}. Some rows may have been written. To finish, run: ${fixed}`,
       );
     });
+    for (const { code, message } of done.notes) if (code === 'rows_move' && done.moving !== plan.moving) note(message);
     if (done.written !== undefined) {
       const { hasOthers, ...own } = done.written;
       note(
@@ -128,6 +129,11 @@ async function step(
     const title = `${withCommas(count)} ${actionText(action, count, !members.write)}`;
     return groupLines(title, count, isListed ? listed.filter((row) => row.action === action) : []);
   });
+  if (members.write && result.moving) {
+    const title = `${withCommas(result.moving)} of the written rows moved to another partition`;
+    const moved = listed.filter(({ move }) => move !== undefined);
+    groups.push(...groupLines(title, result.moving, moved, writeCountOf(result) + result.actions.unconfirmed));
+  }
   const head = members.write ? ['Outcome'] : [...rangeLines(result, flags.zone), ...summaryLines(result)];
   await output.line([...head, ...groups, ''].join('\n'));
   return result;

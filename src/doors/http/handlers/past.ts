@@ -169,7 +169,10 @@ function listenerOf({ table }: TableCall, send: SendLine, ending: Ending): PastL
   };
 }
 
-async function rowJson(format: TableFormat, { change, action, present, fields, error }: ChangedRow): Promise<string> {
+async function rowJson(
+  format: TableFormat,
+  { change, action, present, fields, error, move }: ChangedRow,
+): Promise<string> {
   const { row, kind, before, after } = change;
   const member = (name: string, json: string | undefined): string => (json === undefined ? '' : `,"${name}":${json}`);
   const side = async (name: string, record: PastRecord | undefined): Promise<string> =>
@@ -184,6 +187,7 @@ async function rowJson(format: TableFormat, { change, action, present, fields, e
     unproven: (kind === 'added' && change.earlier.record === undefined) || undefined,
     rewritten: change.isRewritten || undefined,
     action,
+    move,
     error: error && { code: error.code, detail: error.detail },
     authors: row.authors.length === 0 ? undefined : row.authors,
   });

@@ -69,7 +69,7 @@ export class RowUndo extends Undo {
     if (hasCode(outcome, 'condition_failed')) return this.#refused(step);
     if (outcome instanceof BitacoraError) return failedStep(step, outcome);
     this.noteWritten(outcome);
-    return step;
+    return { ...step, writtenTo: outcome.partition };
   }
 
   #send(api: WriteApi, { change: { row, earlier }, action }: Step): Promise<Written> {

@@ -1,4 +1,5 @@
-import { type UndoAction, type UndoSummary, undoActions } from '../../../query/past.ts';
+import { type PastNote, type UndoAction, type UndoSummary, undoActions } from '../../../query/past.ts';
+import { counted } from '../../log/report.ts';
 import type { Changes } from '../../past/changes.ts';
 import { type FieldChange, overlap } from '../../past/differences.ts';
 import { choosesWriters, type Writers } from '../../past/rows.ts';
@@ -24,6 +25,7 @@ export class UndoCounts {
   #samplesLeft: number;
   #staying = 0;
   #unfit = 0;
+  #moving = 0;
 
   constructor(table: Table, changes: Changes, writers: Writers) {
     this.#samplesLeft = choosesWriters(writers) && changes.narrowing.named === undefined ? samplesMax : 0;
@@ -31,7 +33,7 @@ export class UndoCounts {
     this.#changes = changes;
   }
 
-  get summary(): Pick<UndoSummary, 'actions' | 'staying' | 'unfit' | 'repairFields'> {
+  get summary(): Pick<UndoSummary, 'actions' | 'staying' | 'unfit' | 'moving' | 'repairFields'> {
     const knowsWriters = this.#ofWriters.mostFrequent.length > 0;
     // A field that others change more often is in ordinary use, as a stock count is.
     const fields = this.#repairable.mostFrequent
@@ -40,12 +42,22 @@ export class UndoCounts {
       .map(({ name }) => name);
     const outermost = fields.filter((name) => !fields.some((other) => name.startsWith(`${other}.`)));
     const repairFields = outermost.length > 0 ? outermost : undefined;
-    return { actions: this.#actions, staying: this.#staying, unfit: this.#unfit, repairFields };
+    return { actions: this.#actions, staying: this.#staying, unfit: this.#unfit, moving: this.#moving, repairFields };
+  }
+
+  get notes(): PastNote[] {
+    if (this.#moving === 0) return [];
+    const message =
+      `The undo moves ${counted(this.#moving, 'row')} to another partition, because nodes write each key where their partitioner puts it. ` +
+      'Nodes then show the repair, but a program that restores its state by partition, as Faust and Kafka Streams do, keeps the bad values and may write them again. ' +
+      'If such a program owns the topic, repair the rows through it, or stop it and write the repaired values to their former partitions with a Kafka client.';
+    return [{ code: 'rows_move', message }];
   }
 
   async add(step: Step): Promise<void> {
     const { action, change, error } = step;
     this.#actions[action] += 1;
+    if (step.move !== undefined) this.#moving += 1;
     if (action === 'partial' && error !== undefined) this.#unfit += 1;
     if (action === 'restore' && this.#samplesLeft > 0) {
       this.#samplesLeft -= 1;

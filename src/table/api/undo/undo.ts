@@ -1,9 +1,10 @@
-import type { FieldOutcome, UndoAction } from '../../../query/past.ts';
+import type { FieldOutcome, Move, UndoAction } from '../../../query/past.ts';
 import { BitacoraError, errorTable } from '../../../runtime/errors.ts';
 import type { RowChange } from '../../past/changes.ts';
 import type { FieldChange } from '../../past/differences.ts';
 import { type Past, replaced } from '../../past/read-past.ts';
-import type { PastRecord } from '../../past/rows.ts';
+import { type PastRecord, stages } from '../../past/rows.ts';
+import { winnerOf } from '../../past/states.ts';
 import { keptHeaders } from '../../protocol/records.ts';
 import type { Rights } from '../../rights.ts';
 import { inSlices, sliceEnd } from '../../slices.ts';
@@ -25,8 +26,13 @@ export interface Step {
   readonly fields?: readonly FieldStep[] | undefined;
   /** Says why the write has failed or is unconfirmed, or why a field is left out. */
   readonly error?: BitacoraError | undefined;
+  /** The partition of the undo's record, once that is written. */
+  readonly writtenTo?: number;
+  readonly move?: Move | undefined;
 }
 
+/** A deletion moves nothing, because it writes a tombstone to every partition in which the row has a value. */
+const movingActions: readonly UndoAction[] = ['restore', 'partial', 'unconfirmed'];
 const chunkRowsMax = 1_000;
 const chunkBytesMax = 4 * 1024 * 1024;
 
@@ -50,6 +56,19 @@ export abstract class Undo {
    * table must have owners.
    */
   abstract write(steps: readonly Step[]): AsyncGenerator<Step, void>;
+
+  /** Adds the move of a row that the range has written in another partition than the undo does. See ADR 57. */
+  withMove(step: Step): Step {
+    const { table } = this.rights;
+    const { row, before } = step.change;
+    if (this.past.ends.length === 1 || before === undefined || !movingActions.includes(step.action)) return step;
+    const last = winnerOf(row, stages.later);
+    const { key } = last?.isTombstone === false ? last : before;
+    const to = step.writtenTo ?? table.homeOf(table.keys.anchorOf(bytesOf(key)));
+    const undone = row.lanes.flatMap(({ records }) => records[stages.within] ?? []);
+    const left = undone.find(({ partition, isHidden }) => partition !== to && !isHidden);
+    return left === undefined ? step : { ...step, move: { from: left.partition, to } };
+  }
 
   /** The range in which the written records lie, and whether it has other records too. */
   get written(): { readonly since: number[]; readonly until: number[]; readonly hasOthers: boolean } {
