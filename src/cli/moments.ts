@@ -40,10 +40,10 @@ export function isTimeOfDay(given: string): boolean {
 }
 
 /**
- * Returns the flags with their local times in UTC. Durations, positions and invalid texts stay as they are.
+ * Returns the flags with their local times in UTC. Durations, positions and other texts stay as they are.
  *
  * A time of day is the latest one that has come. As `until`, it is the next one from `since`, if that is a date or a
- * time. `note` is told which day was taken. Throws a `UsageError` if the zone does not exist.
+ * time. `note` is told which day was taken. Throws a `UsageError` if the zone or the time of day does not exist.
  */
 export function withFixedTimes<Flags extends Bounds>(
   flags: Flags,
@@ -54,6 +54,9 @@ export function withFixedTimes<Flags extends Bounds>(
   const fixed = (given: string | undefined, sinceMs?: number): string | undefined => {
     if (given === undefined) return undefined;
     if (!isTimeOfDay(given)) {
+      if (/^(?!0:[1-9])\d\d?:\d\d$/.test(given)) {
+        throw new UsageError(`${given} is no time of day: write one from 00:00 to 23:59`);
+      }
       const ms = flags.zone === undefined ? undefined : datedMsOf(given, zone);
       return ms === undefined ? given : new Date(ms).toISOString();
     }

@@ -214,7 +214,7 @@ describe('diff and undo', function () {
       expect(await dump()).to.equal('lost\tbad\nsplit\tbad\n');
     });
 
-    it('warn of a range that cuts through a burst or begins in the future, and refuse a time of day', async () => {
+    it('warn of a range that cuts through a burst or begins in the future, and refuse a wrong time of day', async () => {
       await start(1);
       const cutMs = Date.now() - 60_000;
       await topic.produce(
@@ -226,8 +226,9 @@ describe('diff and undo', function () {
         .to.include('The second after the range has 30 writes')
         .and.not.include('second before');
       expect((await cli('diff', '--since', future!)).stderr).to.include('begins in the future');
-      const { code, stderr } = await cli('diff', '--since', '12:00');
-      expect([code, stderr.includes('--since must be')]).to.deep.equal([2, true]);
+      expect((await cli('diff', '--since', 'noon')).stderr).to.include('--since must be');
+      const { code, stderr } = await cli('diff', '--since', '0:05');
+      expect([code, stderr.includes('from 00:00 to 23:59')]).to.deep.equal([2, true]);
     });
 
     it('take no patch for a write of the deploy whose header it has kept', async () => {
@@ -466,6 +467,14 @@ describe('diff and undo', function () {
         await page.getByRole('link', { name: 'price', exact: true }).click();
         await page.getByText('1 changed, 0 added, 0 deleted').waitFor();
         await page.getByRole('button', { name: 'Undo price…' }).waitFor();
+
+        await topic.read();
+        await topic.compactValues(0);
+        await page.getByRole('link', { name: 'Show all changes' }).click();
+        await page.locator('#diff-counts').getByText('5 new, or their old value is gone').waitFor();
+        await click('Undo…');
+        await page.getByText('There is nothing to write.').waitFor();
+        expect(await page.locator('#delete-added').count()).to.equal(0);
       } finally {
         await browser.close();
       }
