@@ -182,7 +182,11 @@ function stayingText(flags: Flags, summary: UndoSummary): string {
 /** Prints the last line, which is an error if the undo has not done all that it was asked for. */
 function conclude(flags: Flags, summary: UndoSummary, { note }: CliContext): void {
   const count = shortfallOf(summary);
-  const lines = summary.staying === undefined ? [] : [stayingText(flags, summary)];
+  const mayLackRows = summary.notes.some(({ code }) =>
+    ['changes_lost', 'keys_lost', 'fields_unchanged'].includes(code),
+  );
+  const isKnown = summary.staying !== undefined && (summary.staying > 0 || !mayLackRows);
+  const lines = isKnown ? [stayingText(flags, summary)] : [];
   if (count > 0) {
     throw new FatalError([`the undo is not complete: it could not put back ${rowsText(count)}`, ...lines].join('. '));
   }

@@ -35,9 +35,10 @@ export class UndoCounts {
 
   get summary(): Pick<UndoSummary, 'actions' | 'staying' | 'unfit' | 'moving' | 'repairFields'> {
     const knowsWriters = this.#ofWriters.mostFrequent.length > 0;
-    // A field that others change more often is in ordinary use, as a stock count is.
+    // A field that others change more often is in ordinary use. The range's main field wins a tie.
+    const main = this.#changes.fields[0]?.name;
     const fields = this.#repairable.mostFrequent
-      .filter(({ name, rows }) => rows > this.#changedSince.rowsOf(name))
+      .filter(({ name, rows }) => rows + Number(name === main) > this.#changedSince.rowsOf(name))
       .filter(({ name }) => !knowsWriters || this.#ofWriters.rowsOf(name) > 0)
       .map(({ name }) => name);
     const outermost = fields.filter((name) => !fields.some((other) => name.startsWith(`${other}.`)));
