@@ -15,9 +15,20 @@ export function mergePatch(target: string, patch: string): string {
   return merged(treeOf(new JsonReader(target), changes), changes, 'null');
 }
 
-/** Sets the member at a path to some JSON, which may be `null`, or removes it. All else stays as in a merge patch. */
-export function withMember(target: string, path: readonly string[], json: string | undefined): string {
-  const changes = path.reduceRight((inner: Tree, name): Tree => new Map([[name, inner]]), json ?? '');
+/** A new value for a field, which may be `null`. Without `json`, the field is removed. */
+export interface FieldSetting {
+  readonly path: readonly string[];
+  readonly json?: string | undefined;
+}
+
+/** Sets or removes members. All else stays as in a merge patch. */
+export function withMembers(target: string, settings: readonly FieldSetting[]): string {
+  const add = (tree: Tree | undefined, { path: [name, ...path], json = '' }: FieldSetting): Tree => {
+    if (name === undefined) return json;
+    const members = typeof tree === 'object' ? tree : new Map<string, Tree>();
+    return members.set(name, add(members.get(name), { path, json }));
+  };
+  const changes = settings.reduce<Tree>(add, new Map());
   return merged(treeOf(new JsonReader(target), changes), changes, '');
 }
 

@@ -4,9 +4,8 @@ import { unshared } from '../../formats/documents/unshared.ts';
 import type { Bytes } from '../../formats/format.ts';
 import { isSameJson } from '../../formats/json/same-json.ts';
 import { withoutSpace } from '../../formats/json/text.ts';
-import { findField, shownObject } from '../../formats/set-fields.ts';
+import { ObjectFields, shownObject } from '../../formats/set-fields.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
-import { paced } from '../../runtime/turns.ts';
 import { asApplied } from '../history/as-applied.ts';
 import type { KeyRecord } from '../protocol/records.ts';
 import type { Table } from '../table.ts';
@@ -42,8 +41,8 @@ interface Trail {
   after?: Values;
   /** Says for each field whether a record after the range has changed it. */
   readonly changedSince: boolean[];
-  /** The undo's own record. */
-  written?: Place;
+  /** The undo's own record, with the names of the fields that it has set. */
+  written?: Place & { readonly names: readonly string[] };
   /** Whether that record may have overwritten a change of which the undo knew nothing. */
   isOverrun?: boolean;
 }
@@ -68,7 +67,6 @@ export class NamedFields implements RecordFollower {
   readonly #trails = new Map<PastRow, Trail>();
   /** The turns of the batch that is being read. */
   readonly #unsettled = new Map<Trail, Turn[]>();
-  readonly #pace = paced();
 
   /** Throws `parameter_invalid`. */
   constructor(table: Pick<Table, 'format' | 'kind'>, names: readonly string[], writers: Writers, isForUndo: boolean) {
@@ -88,7 +86,6 @@ export class NamedFields implements RecordFollower {
     const trail = this.#trailOf(row);
     const { written } = trail;
     if (written !== undefined && !isBefore(record, written)) return;
-    await this.#pace();
     const { value, contentType, isDeletion } = await asApplied(this.#table.kind, record);
     const values = await this.valuesOf(isDeletion ? undefined : { latin1: value!.toString('latin1'), contentType });
     const { partition, offset, timestampMs, author } = record;
@@ -104,7 +101,7 @@ export class NamedFields implements RecordFollower {
     for (const [i, json] of values.entries()) {
       if (trail.changedSince[i] || (!isDeletion && isSameJson(json, trail.after[i]))) continue;
       trail.changedSince[i] = true;
-      if (written !== undefined) trail.isOverrun = true;
+      if (written?.names.includes(this.names[i]!)) trail.isOverrun = true;
     }
     // An owner sees other producers in time only in its own partition.
     if (written !== undefined && partition !== written.partition) trail.isOverrun = true;
@@ -128,8 +125,8 @@ export class NamedFields implements RecordFollower {
   }
 
   /** Notes the undo's own record. All records that are read from now on were unknown when it was written. */
-  wrote(row: PastRow, { partition, offset, timestampMs }: Place): void {
-    this.#trailOf(row).written = { partition, offset, timestampMs };
+  wrote(row: PastRow, { partition, offset, timestampMs }: Place, names: readonly string[]): void {
+    this.#trailOf(row).written = { partition, offset, timestampMs, names };
   }
 
   isClosed(row: PastRow): boolean {
@@ -167,9 +164,9 @@ export class NamedFields implements RecordFollower {
   }
 
   async valuesOf(value: Bytes | undefined): Promise<Values> {
-    const object = (await this.objectOf(value)) ?? '{}';
+    const object = new ObjectFields(await this.objectOf(value));
     return this.names.map((name) => {
-      const field = findField(object, name);
+      const field = object.find(name);
       // A slice would keep the text of its whole row in memory.
       return field && unshared(withoutSpace(field.json));
     });

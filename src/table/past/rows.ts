@@ -93,7 +93,7 @@ export class PastRows {
   readonly #keyBytesMin: number;
   /** The hashes of the rows' keys, by which most records are passed over without making a string. */
   readonly #hashes = new Set<number>();
-  readonly #pace = paced();
+  #pace = paced();
 
   constructor(parts: RowsParts) {
     this.#parts = parts;
@@ -153,6 +153,8 @@ export class PastRows {
     const { store, values, view, follower } = this.#parts;
     const { buffer, keyStarts, keyLengths } = slices;
     if (this.all.size === 0) return;
+    // The reader pauses too. On a busy node, each pause would use up the other's budget, and so cause the next one.
+    this.#pace = paced();
     for (let i = to - 1; i >= from; i -= 1) {
       if (keyLengths[i]! < 0 || keyLengths[i]! > keyBytesMax) continue;
       const start = keyStarts[i]!;
@@ -164,6 +166,7 @@ export class PastRows {
       if (row === undefined) continue;
       if (!follower?.isClosed(row)) this.#keep(row, stage, key, slices, i);
       if (!follower?.follows(stage) || !view.hasKey(key)) continue;
+      await this.#pace();
       await follower.note(row, stage, recordAt(slices, i), this.isByWriters(slices.headers?.get(i)));
     }
   }

@@ -2,7 +2,7 @@ import { type TableFormat, valueReading } from '../../formats/format.ts';
 import { depthMax } from '../../formats/json/depth.ts';
 import { isSameJson } from '../../formats/json/same-json.ts';
 import { isJson } from '../../formats/json/text.ts';
-import { type FieldSetting, findField, shownObject, withFields } from '../../formats/set-fields.ts';
+import { type FieldSetting, ObjectFields, shownObject, withFields } from '../../formats/set-fields.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { type Copy, rankMs } from '../../store/copies.ts';
 import type { Operation } from '../protocol/operation.ts';
@@ -47,8 +47,9 @@ export function revertOperation(table: TableFormat): Operation<Reversion, undefi
       const found = transaction.get(key);
       if (found === undefined || isBefore(found, seen)) throw writtenSince();
       const shown = shownObject(format, found);
+      const present = new ObjectFields(shown);
       const holds = ({ path, expected }: FieldReversion): boolean =>
-        shown !== undefined && isSameJson(findField(shown, path.join('.'))?.json, expected);
+        shown !== undefined && isSameJson(present.find(path.join('.'))?.json, expected);
       if (!fields.every(holds)) throw writtenSince();
       const { contentType, expiresAtMs } = found;
       const write = { key, value: withFields(format, found, fields), contentType, expiresAtMs, keepsHeaders: true };

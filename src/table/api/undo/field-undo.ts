@@ -1,7 +1,7 @@
 import { unshared } from '../../../formats/documents/unshared.ts';
 import { isSameJson } from '../../../formats/json/same-json.ts';
 import { withoutSpace } from '../../../formats/json/text.ts';
-import { findField, withFields } from '../../../formats/set-fields.ts';
+import { type FieldSetting, ObjectFields, withFields } from '../../../formats/set-fields.ts';
 import type { UndoAction } from '../../../query/past.ts';
 import { BitacoraError, hasCode, orError } from '../../../runtime/errors.ts';
 import { paced } from '../../../runtime/turns.ts';
@@ -93,7 +93,8 @@ export class FieldUndo extends Undo {
     }
     if (outcome instanceof BitacoraError) return { step: failedStep(step, outcome), refusals };
     this.noteWritten(outcome);
-    this.#named.wrote(step.change.row, outcome);
+    const names = step.fields!.filter((field) => field.outcome === 'restore').map(({ name }) => name);
+    this.#named.wrote(step.change.row, outcome, names);
     return { step, refusals, written: outcome };
   }
 
@@ -119,24 +120,25 @@ export class FieldUndo extends Undo {
       const error = new BitacoraError('value_not_json', 'The old value has no fields. Undo the whole row.');
       return { step: { change, action: 'failed', error } };
     }
-    const now = (await named.objectOf(present)) ?? '{}';
+    const now = new ObjectFields(await named.objectOf(present));
     const planned = (await named.changesOf(row, before!, after!)).map((field) => fieldStepOf(field, now));
     const wanted = planned.filter(({ outcome }) => outcome === 'restore');
     if (wanted.length > 0 && !this.rights.allow('write', bytesOf(present.key))) {
       return { step: { change, action: 'denied' } };
     }
-    const reversions = wanted.map(({ name, before: json, present: expected }) => {
-      const { path } = findField(now, name) ?? findField(old, name)!;
-      return { path, json, expected };
-    });
-    const { edit, error } = this.#fit(present, reversions);
+    const earlier = new ObjectFields(old);
+    const reversions = wanted.map((field) => ({ ...settingOf(field, earlier, now), expected: field.present }));
+    const { edit, error } = await this.#fit(present, reversions);
     const unfit = wanted.filter((_, i) => !edit?.fields.includes(reversions[i]!));
     const fields = planned.map((field): FieldStep => (unfit.includes(field) ? { ...field, outcome: 'unfit' } : field));
     return { step: { change, action: actionOf(fields), fields, error }, ...(edit && { edit }) };
   }
 
   /** Returns the edit with all fields that the row can take, and the reason if that leaves some out. */
-  #fit(present: PastRecord, all: readonly FieldReversion[]): { edit?: Judgment['edit']; error?: BitacoraError } {
+  async #fit(
+    present: PastRecord,
+    all: readonly FieldReversion[],
+  ): Promise<{ edit?: Judgment['edit']; error?: BitacoraError }> {
     const editOf = (fields: readonly FieldReversion[]) =>
       orError(() => {
         const { value } = this.writeLike(present, withFields(this.rights.table.format.value, present, fields));
@@ -145,7 +147,9 @@ export class FieldUndo extends Undo {
     const whole = all.length === 0 ? undefined : editOf(all);
     if (!(whole instanceof BitacoraError)) return { edit: whole };
     let edit: Judgment['edit'];
+    const pace = paced();
     for (const field of all) {
+      await pace();
       const larger = editOf([...(edit?.fields ?? []), field]);
       if (!(larger instanceof BitacoraError)) edit = larger;
     }
@@ -154,11 +158,20 @@ export class FieldUndo extends Undo {
 }
 
 /** `now` is the row's present object. */
-function fieldStepOf({ name, before, after, isContested }: NamedChange, now: string): FieldStep {
-  const found = findField(now, name);
+function fieldStepOf({ name, before, after, isContested }: NamedChange, now: ObjectFields): FieldStep {
+  const found = now.find(name);
   const field = { name, before, after, present: found && unshared(withoutSpace(found.json)) };
   if (isSameJson(field.present, before)) return { ...field, outcome: 'done' };
   return { ...field, outcome: isContested || !isSameJson(field.present, after) ? 'conflict' : 'restore' };
+}
+
+/** A name with a dot can mean a nested field and a member of that name. A row with both keeps the unchanged one. */
+function settingOf({ name, before }: FieldStep, old: ObjectFields, now: ObjectFields): FieldSetting {
+  const was = old.find(name);
+  const is = now.find(name);
+  if (is === undefined || isSameJson(old.at(is.path), is.json)) return { path: was!.path, json: before };
+  const hidesOld = was !== undefined && isSameJson(now.at(was.path), before);
+  return { path: is.path, json: hidesOld ? undefined : before };
 }
 
 function actionOf(fields: readonly FieldStep[]): UndoAction {
