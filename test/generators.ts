@@ -41,6 +41,7 @@ export const generators: Readonly<Record<string, Generator>> = {
   combinations: { choices: each(named('model', 'combinations'), once) },
   rights: { choices: each(named('model', 'rights'), once) },
   records: { choices: each(named('model', 'records'), once) },
+  undo: { choices: each(named('model', 'field-undo'), once) },
   swaps: { choices: each(named('model', 'swaps'), once) },
   'format-laws': { choices: each(named('integration', 'format-laws'), once) },
   queries: {

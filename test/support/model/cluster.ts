@@ -37,7 +37,7 @@ export interface ClusterOptions {
 const backdatedMs = 11_000;
 
 /** A loaded machine must not make a request fail. */
-const patience = {
+export const patience = {
   PEER_TIMEOUT_MS: '10000',
   READ_TIMEOUT_MS: '20000',
   WRITE_TIMEOUT_MS: '20000',

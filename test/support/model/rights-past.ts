@@ -5,7 +5,7 @@ import { expecting, http, type Probe } from './rights-probes.ts';
 import { items } from './rights-tables.ts';
 
 /** Leaves out the positions, the times and the order of the log, which the law does not cover. */
-function lawful({ rows, result, writes, code }: PastAnswer) {
+export function lawful({ rows, result, writes, code }: PastAnswer) {
   const { since, until, written, notes, ...rest } = result ?? {};
   return {
     ...rest,
@@ -32,6 +32,9 @@ export function pastReads(keys: KeySpace, { shard, keep }: RightsCase): Probe[] 
   return [
     expecting(diff({}), 'its own rows', ({ counts }: Lawful) => counts?.added === items.stored.length),
     ...[{ $search: 'secret' }, { salary: { $gt: 0 } }].map((where) => diff({ where })),
+    ...[{ fields: ['city'], only: ['added'] }, { fields: ['salary'] }, { only: ['changed', 'deleted', 'unknown'] }].map(
+      diff,
+    ),
     expecting(plan, 'its own rows', ({ actions, code }: Lawful) => (keep ? code === 'read_only' : actions!.added > 0)),
     http('GET', '/rpc/past', { query: { key: keys.foreign(1)[0]!.text, asOf: '0s' } }, 403),
   ];

@@ -3,6 +3,7 @@ import { ignoreTimeout, until } from '../until.ts';
 import type { Query, WatchEvent } from './doors.ts';
 import { collected } from './readers.ts';
 import { type KeySpace, keySpaces, type RightsCase } from './rights-cases.ts';
+import { undoFieldsOfTwins } from './rights-field-undo.ts';
 import { includes, refusedIncludes } from './rights-includes.ts';
 import { TwinLiveResults } from './rights-live.ts';
 import { pastReads, undos } from './rights-past.ts';
@@ -89,6 +90,7 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       await run.send('part', [...includes(keys, rightsCase, false), ...statements(keys, rightsCase, false)]);
       run.faults.push(...(await live.finish()));
       await run.keepingForeignRows(undos(rightsCase));
+      run.faults.push(...(await undoFieldsOfTwins(twins, keys, rightsCase)));
     }
     if (keep) await run.searchSnapshots();
   } catch (error) {

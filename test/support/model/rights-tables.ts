@@ -142,7 +142,7 @@ export class Twin {
 
   /**
    * The token `part` has the prefixes, `links` may read only some links, `reader` lacks the right `sql`, and `none` has
-   * no rights.
+   * no rights. `undoer` has the prefixes without the right `read`.
    */
   static async create(
     stage: Stage,
@@ -165,6 +165,7 @@ export class Twin {
       app: ['admin'],
       ...(!claims && { part: [...part, toLinks, 'sql'] }),
       links: [toLinks, 'sql'],
+      undoer: keys.prefixes.flatMap((prefix) => ['write', 'history'].map((may) => `${may}:*/${encodeBytes(prefix)}`)),
       reader: ['read'],
       none: [],
     };

@@ -52,6 +52,12 @@ export class Topic {
     return this.#reader?.records ?? [];
   }
 
+  /** Returns the name by which nodes identify the topic in their requests to each other. */
+  async nameAmongNodes(): Promise<string> {
+    const { clusterId } = await this.#admin.describeCluster();
+    return `${encodeURIComponent(clusterId)}/${this.name}`;
+  }
+
   async produce(messages: Message[]): Promise<void> {
     await this.#producer.send({ topic: this.name, messages });
   }
