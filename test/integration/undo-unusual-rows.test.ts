@@ -1,5 +1,7 @@
 import { expect } from 'chai';
 import { JsonReader } from '../../src/formats/json/text.ts';
+import { turnMs } from '../../src/runtime/turns.ts';
+import { NamedFields } from '../../src/table/past/named-fields.ts';
 import { TurnCounter } from '../support/judges/turn-counter.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
@@ -44,6 +46,23 @@ describe('an undo by field of one unusual row', () => {
     expect(await undo(both, flat, ['tax.rate'])).to.deep.equal(['restore', both]);
     expect(await undo(flat, both, ['tax.rate'])).to.deep.equal(['restore', flat]);
   }).timeout(60_000);
+
+  it('reads several records of a busy row in one turn, although other work fills each turn', async () => {
+    const [start] = await topic.read();
+    for (let n = 0; n < 60; n += 1) await topic.produce([{ key: 'row', value: `{"n":${n}}` }]);
+    const counter = new TurnCounter(0);
+    counter.count(NamedFields.prototype, 'valuesOf');
+    let otherWork = setImmediate(function fillTurn() {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, turnMs + 1);
+      otherWork = setImmediate(fillTurn);
+    });
+    const range = { since: `0:${start}`, until: `0:${start! + 1}` };
+    await pastAt(cluster.doors(0), 'undo', { ...range, fields: ['n'], only: ['deleted'] }).finally(() => {
+      clearImmediate(otherWork);
+      counter.stop();
+    });
+    expect(counter.most).to.be.above(3);
+  });
 
   // The counter moves the node's clock, so this test comes last.
   it('parses a wide row only a few times in one turn, although one of 100 fields is unfit', async () => {

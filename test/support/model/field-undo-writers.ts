@@ -66,9 +66,9 @@ export class ShopWriters {
       const versions = this.versionsOf(id).filter(({ product }) => product);
       // A writer that has an outdated value changes fields back.
       const base = versions.at(choice < 8 && versions.length > 1 ? -2 : -1);
-      if (choice === 0)
+      if (choice === 0) {
         records.push({ ...this.#recordOf(id, author, base, 0), value: null, headers: { [authorHeader]: author } });
-      else if (choice > 22 && base !== undefined) patched.push(id);
+      } else if (choice > 22 && base !== undefined) patched.push(id);
       else if (choice > 2) records.push(this.#recordOf(id, author, base, percent));
     }
     await topic.produce(records);

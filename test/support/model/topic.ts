@@ -43,7 +43,7 @@ export class Topic {
     await Promise.all([topic.#admin.connect(), topic.#producer.connect()]);
     await topic.#admin.createTopics({ topics, waitForLeaders: false });
     // A real Kafka responds before its broker knows the topic, and a table of records refuses a missing one.
-    await topic.#admin.fetchTopicOffsets(name);
+    await until(() => topic.#admin.fetchTopicOffsets(name).catch(() => false), { what: `the leaders of ${name}` });
     return topic;
   }
 
