@@ -20,12 +20,12 @@ export const fieldUndoScenarios = [
   { values: 'protobuf', spellings: true, kills: true },
 ] as const;
 
-/** A run repairs one deploy with each of these selections. A run with kills loses the node `victim` meanwhile. */
-const deploys = [
+/** The long form repairs a deploy with each selection. A run with kills loses the node `victim` meanwhile. */
+const allDeploys = [
   { fields: ['price', 'tax.rate', 'note'], author: undefined, victim: undefined },
   { fields: ['price', 'tags', 'tax', 'serial'], author: 'deploy', victim: 0 },
   { fields: ['tags', 'tax.rate', 'tax.zone', 'serial'], author: undefined, victim: 1 },
-].slice(0, isShortForm ? 2 : 3);
+];
 const rowsPerDeploy = 64;
 const rowsInUse = 16;
 const faultsMax = 5;
@@ -39,6 +39,7 @@ export async function runFieldUndo(
 ): Promise<string[]> {
   Object.assign(stage.registry.answers, registryAnswers);
   const codec = codecs[values];
+  const deploys = isShortForm ? [allDeploys[kills ? 1 : 0]!] : allDeploys;
   const topic = await Topic.create(stage, freshTopicName('field-undo'), 3, { 'min.compaction.lag.ms': '3600000' });
   const environment = {
     BROKER_LIST: stage.broker.brokerList,
