@@ -173,7 +173,7 @@ function stayingText(flags: Flags, summary: UndoSummary): string {
   const whole = {
     ...selection,
     fields: undefined,
-    only: 'added,deleted',
+    only: ['added', 'deleted'].filter((kind) => flags.only?.includes(kind) ?? true).join(),
     'delete-added': unproven > 0 && !hasLostRecords,
   };
   return `${text} To plan an undo of the added and deleted rows, run: ${undoLine(flags, whole)}`;

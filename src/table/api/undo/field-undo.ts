@@ -95,7 +95,7 @@ export class FieldUndo extends Undo {
     this.noteWritten(outcome);
     const names = step.fields!.filter((field) => field.outcome === 'restore').map(({ name }) => name);
     this.#named.wrote(step.change.row, outcome, names);
-    return { step, refusals, written: outcome };
+    return { step: { ...step, writtenTo: outcome.partition }, refusals, written: outcome };
   }
 
   #checked({ step, refusals, written }: Attempt, hasRead: boolean): Step {
