@@ -18,6 +18,11 @@ interface Burst extends Stretch {
   readonly usual: number;
 }
 
+export interface FoundBurst extends Stretch {
+  /** Writes that begin with the first ones and still go on may be a running deploy, or the table's ordinary life. */
+  readonly mayBeOrdinary: boolean;
+}
+
 /** A burst has this many times the usual rate, and at least `burstWritesMin` writes. */
 export const burstFactor = 4;
 export const burstWritesMin = 20;
@@ -29,22 +34,26 @@ const edgeEvidence = 9;
 const pauseBins = 3;
 const batchPauseBinsMax = 300;
 /** A peak within a burst is named too, if the burst is this many times as long. */
-const peakShare = 5;
+const peakShare = 2;
+/** It takes this many batches to know their usual size. */
+const batchesMin = 5;
 const burstsMax = 3;
 
 /** Returns the few bursts that stand out most between `from` and `to`, in their order. One may lie within another. */
-export function burstsAmong(bins: Bins, from: number, to: number): Stretch[] {
+export function burstsAmong(bins: Bins, from: number, to: number): FoundBurst[] {
   const stretches = steadyStretches(bins, from, to);
   const median = medianRate(stretches);
   const weightOf = (burst: Burst): number => burst.writes * Math.log(rateOf(burst) / median);
-  // Steady writes that begin after a silence and still go on are the table's ordinary life.
-  const isOrdinary = (burst: Burst): boolean =>
-    burst.from <= bins[0]![0] && burst.to === to && lengthOf(burst) > batchPauseBinsMax;
+  const mayBeOrdinary = (burst: Burst): boolean => lengthOf(burst) > batchPauseBinsMax && fills(burst, bins[0]![0], to);
   const found = burstsAbove(usualRate(stretches), stretches)
-    .flatMap((burst) => (isOrdinary(burst) ? burstsAmongParts(burst) : [burst, ...peaksOf(burst)]))
+    .flatMap((burst) => {
+      const peaks = peaksOf(burst);
+      if (mayBeOrdinary(burst) && peaks.length > 0) return peaks;
+      return [burst, ...peaks.filter((peak) => isSmallPart(peak, burst))];
+    })
     .sort((a, b) => weightOf(b) - weightOf(a))
     .slice(0, burstsMax)
-    .map((burst) => withEdges(burst, bins))
+    .map((burst) => ({ ...withEdges(burst, bins), mayBeOrdinary: mayBeOrdinary(burst) }))
     .sort((a, b) => a.from - b.from || b.to - a.to);
   return found.filter((burst, i) => burst.from !== found[i - 1]?.from || burst.to !== found[i - 1]?.to);
 }
@@ -56,28 +65,49 @@ function usualRate(stretches: readonly Stretch[]): number {
   return calmEnds.length > 0 ? Math.max(...calmEnds) : median;
 }
 
-function burstsAmongParts({ parts }: Burst): Burst[] {
-  return burstsAbove(usualRate(parts), parts);
+/** Whether a burst leaves hardly more than one of its own pauses at each end of a span. */
+function fills(burst: Burst, from: number, to: number): boolean {
+  const { parts } = burst;
+  const pause = parts.slice(1).reduce((longest, part, i) => Math.max(longest, part.from - parts[i]!.to), pauseBins);
+  return Math.max(burst.from - from, to - burst.to) <= 2 * pause;
 }
 
-/** Finds a deploy within the busy hours of a table that is mostly quiet. */
-function peaksOf(burst: Burst): Burst[] {
-  return burstsAmongParts(burst).filter(
-    (peak) => peakShare * lengthOf(peak) <= lengthOf(burst) && burst.writes - peak.writes >= burstWritesMin,
-  );
+/** Finds a deploy within the busy hours of a table that is mostly quiet, or among the batches of a regular job. */
+function peaksOf({ parts, usual }: Burst): Burst[] {
+  if (parts.length === 1) return [];
+  const faster = burstsAbove(usualRate(parts), parts);
+  const batches = runsOf(parts).map((run) => burstOf(run, usual));
+  if (batches.length < batchesMin) return faster;
+  const usualSize = batches.map(({ writes }) => writes).sort((a, b) => a - b)[Math.floor(batches.length / 2)]!;
+  const larger = batches.filter(({ writes }) => writes >= Math.max(burstWritesMin, burstFactor * usualSize));
+  // Many large batches are the job's own.
+  if (larger.length > burstsMax) return faster;
+  return [...larger, ...faster.filter(({ from, to }) => !larger.some((batch) => batch.from <= from && to <= batch.to))];
+}
+
+function isSmallPart(peak: Burst, burst: Burst): boolean {
+  return peakShare * lengthOf(peak) <= lengthOf(burst) && burst.writes - peak.writes >= burstWritesMin;
+}
+
+function burstOf(parts: readonly Stretch[], usual: number): Burst {
+  const { from, to, writes } = parts.reduce(joined);
+  return { from, to, writes, parts, usual };
+}
+
+function runsOf(parts: readonly Stretch[]): Stretch[][] {
+  return grouped(parts, (run, i) => parts[i]!.from - run.at(-1)!.to <= pauseBins);
 }
 
 function burstsAbove(usual: number, stretches: readonly Stretch[]): Burst[] {
   const high = stretches.filter(
     (stretch) => rateOf(stretch) >= burstFactor * usual && evidenceAgainst(usual, stretch) >= evidenceMin / 2,
   );
-  const runs = grouped(high, (group, i) => high[i]!.from - group.at(-1)!.to <= pauseBins);
+  const runs = runsOf(high);
   const spans = runs.map((run) => run.reduce(joined));
   const jobs = grouped(runs, (_, i) => areBatches(spans, i - 2) || areBatches(spans, i - 1)).map((job) => job.flat());
   const groups = grouped(jobs, (group, i) => isPause(group[0]![0]!, group.at(-1)!.at(-1)!, jobs[i]!.reduce(joined)));
   return groups
-    .map((group) => group.flat())
-    .map((parts) => ({ ...parts.reduce(joined), parts, usual }))
+    .map((group) => burstOf(group.flat(), usual))
     .filter((burst) => burst.writes >= burstWritesMin && evidenceAgainst(usual, burst) >= evidenceMin);
 }
 

@@ -1,5 +1,6 @@
 import type { Bar, WritesOverTime } from '../../query/past.ts';
-import { burstsAmong } from './bursts.ts';
+import { burstsAmong, type FoundBurst } from './bursts.ts';
+import type { Bins } from './rates.ts';
 
 /** Each step is a multiple of the one before it, so that bins can be joined. */
 const stepsMs = [1, 5, 10, 30, 60, 300, 600, 1_800, 3_600, 10_800, 21_600, 43_200, 86_400]
@@ -33,25 +34,37 @@ export class Histogram {
   /** The bars span the time from the first write to the last, or from `fromMs` to `toMs` if `isBounded`. */
   result(barsMax: number, isBounded: boolean): WritesOverTime {
     const binMs = stepsMs[this.#level]!;
-    const bins = [...this.#bins].sort(([a], [b]) => a - b);
+    const bins = this.#sorted();
     if (bins.length === 0) return { bars: [], bursts: [] };
     const spanMs = isBounded ? this.#toMs - this.#fromMs : (bins.at(-1)![0] + 1 - bins[0]![0]) * binMs;
     const stepMs = stepsMs.find((ms) => ms >= binMs && spanMs / ms <= barsMax) ?? stepsMs.at(-1)!;
     const bars = [...this.#joined(stepMs)].map(([bin, writes]) => barOf(bin, bin, stepMs, writes));
-    const first = isBounded ? Math.floor(this.#fromMs / binMs) : bins[0]![0];
-    const end = isBounded ? Math.ceil(this.#toMs / binMs) : bins.at(-1)![0] + 1;
-    const bursts = burstsAmong(bins, first, end).map(({ from, to, writes }) => barOf(from, to - 1, binMs, writes));
+    const bursts = this.#bursts(bins, isBounded).map(({ from, to, writes }) => barOf(from, to - 1, binMs, writes));
     return { bars: bars.sort((a, b) => a.fromMs - b.fromMs), bursts };
   }
 
   /** Returns a burst that has more than its edge on each side of a time. */
   burstAcross(timeMs: number): Bar | undefined {
-    const { bars, bursts } = this.result(Number.POSITIVE_INFINITY, true);
-    const hasMany = (fromMs: number, toMs: number): boolean =>
-      bars.reduce((sum, bar) => sum + (bar.fromMs > fromMs && bar.toMs < toMs ? bar.writes : 0), 0) >= edgeWrites;
+    const binMs = stepsMs[this.#level]!;
+    const bins = this.#sorted();
+    if (bins.length === 0) return undefined;
+    const bursts = this.#bursts(bins, true);
+    const hasMany = (from: number, to: number): boolean =>
+      bins.reduce((sum, [bin, writes]) => sum + (bin > from && bin + 1 < to ? writes : 0), 0) >= edgeWrites;
     // A burst with a peak in it may be no more than the table's busy hours.
-    const plain = bursts.filter(({ toMs }, i) => (bursts[i + 1]?.fromMs ?? toMs) >= toMs);
-    return plain.find(({ fromMs, toMs }) => hasMany(fromMs, timeMs) && hasMany(timeMs, toMs));
+    const plain = bursts.filter(({ to, mayBeOrdinary }, i) => !mayBeOrdinary && (bursts[i + 1]?.from ?? to) >= to);
+    const burst = plain.find(({ from, to }) => hasMany(from, timeMs / binMs) && hasMany(timeMs / binMs, to));
+    return burst && barOf(burst.from, burst.to - 1, binMs, burst.writes);
+  }
+
+  #sorted(): Bins {
+    return [...this.#bins].sort(([a], [b]) => a - b);
+  }
+
+  #bursts(bins: Bins, isBounded: boolean): FoundBurst[] {
+    if (!isBounded) return burstsAmong(bins, bins[0]![0], bins.at(-1)![0] + 1);
+    const binMs = stepsMs[this.#level]!;
+    return burstsAmong(bins, Math.floor(this.#fromMs / binMs), Math.ceil(this.#toMs / binMs));
   }
 
   #joined(stepMs: number): Map<number, number> {

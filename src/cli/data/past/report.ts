@@ -70,10 +70,15 @@ export function histogramLines({ bars, bursts }: WritesOverTime, zone: string | 
     const bar = '#'.repeat(Math.ceil((barWidth * writes) / most)).padEnd(barWidth);
     return `  ${iso(fromMs)}  ${bar}  ${withCommas(writes).padStart(withCommas(most).length)}`;
   });
-  const standing = bursts.flatMap(({ fromMs, toMs, writes }) => [
-    `${withCommas(writes)} writes stand out, from ${timeText(fromMs, zone)}:`,
-    `  --since ${iso(fromMs)} --until ${iso(toMs)}`,
-  ]);
+  const zoneFlag = zone === undefined ? '' : ` --zone ${zone}`;
+  const standing = bursts.flatMap(({ fromMs, toMs, writes }, i) => {
+    const outer = bursts.slice(0, i).find((burst) => burst.toMs >= toMs);
+    const among = outer === undefined ? '' : ` among those ${withCommas(outer.writes)}`;
+    return [
+      `${withCommas(writes)} writes stand out${among}, from ${timeText(fromMs, zone)}:`,
+      `  --since ${iso(fromMs)} --until ${iso(toMs)}${zoneFlag}`,
+    ];
+  });
   return ['', 'Writes, in the intervals that have any', ...lines, ...standing];
 }
 

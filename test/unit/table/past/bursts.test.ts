@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { histogramLines } from '../../../../src/cli/data/past/report.ts';
 import { Histogram } from '../../../../src/table/past/histogram.ts';
 import { seededBytes } from '../../../support/generators/seeds.ts';
 
@@ -21,10 +22,14 @@ describe('writes that stand out', () => {
   }
   const even = (from: number, to: number, every: number): number[] =>
     Array.from({ length: Math.round((to - from) / every) }, (_, i) => from + i * every);
-  function burstsOf(span: number, ...times: number[][]) {
+  function histogramOf(span: number, ...times: number[][]): Histogram {
     const histogram = new Histogram(0, 1_000 * span);
     for (const at of times.flat()) histogram.add(1_000 * at);
-    return histogram.result(24, true).bursts.map(({ fromMs, toMs }) => ({ from: fromMs / 1_000, to: toMs / 1_000 }));
+    return histogram;
+  }
+  function burstsOf(span: number, ...times: number[][]) {
+    const { bursts } = histogramOf(span, ...times).result(24, true);
+    return bursts.map(({ fromMs, toMs }) => ({ from: fromMs / 1_000, to: toMs / 1_000 }));
   }
 
   const deploys: Record<string, [spare: number, (start: number) => number[]]> = {
@@ -63,6 +68,34 @@ describe('writes that stand out', () => {
           expect(burstsOf(span, random(0, span, every)), `${writes} writes, every ${every} s`).to.deep.equal([]);
         }
       }
+    }
+  });
+
+  const job = even(30, 2 * hour + 30, 60).flatMap((at) => even(at, at + 1, 0.01));
+
+  it('has only the deploy beside a job that writes as fast every minute', () => {
+    expect(burstsOf(2 * hour, job, even(4_010, 4_020, 0.01))).to.deep.equal([{ from: 4_010, to: 4_020 }]);
+  });
+
+  it('has a deploy that takes a third of the busy hours', () => {
+    const sales = [even(0, 30_000, 500), even(30_000, 36_000, 5)];
+    const { from, to } = burstsOf(36_000, ...sales, even(32_000, 34_000, 1 / 3)).at(-1)!;
+    expect(from).to.be.within(31_950, 32_000);
+    expect(to).to.be.within(34_000, 34_050);
+  });
+
+  it('says that a peak lies within the stretch before it', () => {
+    const writes = histogramOf(hour, even(1_000, 1_100, 0.1), even(1_050, 1_051, 0.001)).result(24, true);
+    expect(histogramLines(writes, 'UTC').join()).to.match(/2,000 writes stand out, .*stand out among those 2,000/);
+  });
+
+  it('has a deploy that still runs on a silent table', () => {
+    expect(burstsOf(4_200, even(hour, 4_200, 0.02))).to.deep.equal([{ from: hour, to: 4_200 }]);
+  });
+
+  it('warns of no time within a regular job, or within the life of a young table', () => {
+    for (const times of [job, even(hour, 2 * hour, 0.5), even(hour, 2 * hour - 5, 0.1)]) {
+      expect(histogramOf(2 * hour, times).burstAcross(5_000_000)).to.equal(undefined);
     }
   });
 
