@@ -60,7 +60,7 @@ export function withFixedTimes<Flags extends Bounds>(
       const ms = flags.zone === undefined ? undefined : datedMsOf(given, zone);
       return ms === undefined ? given : new Date(ms).toISOString();
     }
-    const moments = momentsAround(sinceMs ?? nowMs, given, zone, nowMs);
+    const moments = momentsAround(sinceMs ?? nowMs, given, zone);
     const ms = sinceMs === undefined ? moments.findLast((at) => at <= nowMs)! : moments.find((at) => at >= sinceMs)!;
     const advice = flags.zone === undefined ? ' For another time zone than UTC, add --zone.' : '';
     const future = ms > nowMs ? ', which has not come yet' : '';
@@ -85,14 +85,14 @@ function datedMsOf(given: string, zone: Zone): number | undefined {
 }
 
 /** Returns the moments of a time of day on the day of `nearMs`, and on the days before and after it. */
-function momentsAround(nearMs: number, timeOfDay: string, zone: Zone, nowMs: number): number[] {
+function momentsAround(nearMs: number, timeOfDay: string, zone: Zone): number[] {
   const clockMs = Date.parse(`1970-01-01T${timeOfDay.replace(/^\d:/, '0$&')}Z`);
   const today = Math.floor((nearMs + zone.offsetAt(nearMs)) / dayMs);
-  return [today - 1, today, today + 1].map((day) => {
+  return [today - 1, today, today + 1].flatMap((day) => {
     const localMs = day * dayMs + clockMs;
     const ms = zone.momentOf(localMs);
-    // When the clocks go back, a time comes twice. The first counts until the second has come.
+    // When the clocks go back, a time comes twice.
     const firstMs = localMs - zone.offsetAt(ms - dayMs);
-    return ms > nowMs && firstMs + zone.offsetAt(firstMs) === localMs ? firstMs : ms;
+    return firstMs + zone.offsetAt(firstMs) === localMs ? [firstMs, ms] : [ms];
   });
 }

@@ -101,8 +101,9 @@ export function shortfallOf(summary: UndoSummary): number {
 }
 
 /** Whether an undo by field leaves added or deleted rows that an undo of whole rows could take back. */
-export function leavesWholeRows({ actions, hasLostRecords, unproven }: UndoSummary): boolean {
-  return actions.whole > (hasLostRecords ? unproven : 0);
+export function leavesWholeRows({ actions, hasLostRecords, unproven, earlierRecords }: UndoSummary): boolean {
+  // If the range begins before the first row, that undo would empty the table.
+  return actions.whole > (hasLostRecords || earlierRecords === 0 ? unproven : 0);
 }
 
 export function stayingWords(rows: number): string {

@@ -396,7 +396,8 @@ describe('diff and undo', function () {
       expect(whole.stdout)
         .to.include(`${clock(0)}:00 Asia/Kolkata`)
         .and.include('120 writes stand out')
-        .and.include(`T${clock(0)}:00+05:30 --until`);
+        .and.include(`T${clock(0)}:00+05:30 --until`)
+        .and.include('+05:30 --zone Asia/Kolkata');
       expect(whole.stderr).to.not.include('widen');
       const late = await zoned('undo', '--since', clock(3));
       expect(late.stderr).to.include('Writes that stand out also fill the 3 minutes before the range');
@@ -416,6 +417,17 @@ describe('diff and undo', function () {
         '--json',
       );
       expect(JSON.parse(reset.stdout)[0].after).to.equal(150);
+    });
+
+    it('advise a later start, and no deletion of all rows, if the range has the first load', async () => {
+      await start(1, {}, false);
+      for (const price of [5, 500]) await put('a', { price });
+      expect((await cli('diff', '--since', '1h')).stderr).to.include('begin the range after they were loaded');
+      expect((await cli('undo', '--since', '1h', '--fields', 'price')).stderr)
+        .to.include('begin the range after they were loaded')
+        .and.not.include('--delete-added');
+      await put('b', { price: 1 });
+      expect((await cli('diff', '--since', '0:2')).stderr).to.not.include('were loaded');
     });
 
     it('are offered by field in the console, which keeps the sales', async function () {

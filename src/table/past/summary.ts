@@ -56,9 +56,13 @@ export function summaryOf(past: Past, before: States, changes: Changes, textOf: 
     counts.unknown > 0 &&
       `The past of ${counted(counts.unknown, 'row')} is unknown, because Kafka has removed records that may have decided it.`,
   );
+  const firstLoad =
+    past.earlierRecords === 0
+      ? ' The range begins before the first row. To see or undo later changes of these rows, begin the range after they were loaded.'
+      : '';
   const doubt = hasLostRecords
     ? `${counted(unproven, 'row')}. ${losses} Take those from a backup. To keep old values from now on, give the table the setting keepPast.`
-    : `${counted(unproven, 'added row')}. ${losses}`;
+    : `${counted(unproven, 'added row')}. ${losses}${firstLoad}`;
   note('unproven', unproven > 0 && `The log has no earlier record of ${doubt}`);
   const unchanged = changes.narrowing.named?.names.filter((name) => fields.every((field) => field.name !== name)) ?? [];
   note(

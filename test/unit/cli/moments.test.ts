@@ -19,6 +19,8 @@ describe('the times of commands', () => {
     ['a time that the clocks skip', '03-29T08:00', '02:30', '03-29T01:00'],
     ['a time that has come once of twice', '10-25T00:45', '02:30', '10-25T00:30'],
     ['a time that has come twice', '10-25T08:00', '02:30', '10-25T01:30'],
+    ['an end in the first of two hours', '10-25T08:00', '2026-10-25T02:10+02:00 02:20', '10-25T00:10 10-25T00:20'],
+    ['an end that has yet to come again', '10-25T01:30', '02:10 02:50', '10-25T01:10 10-25T01:50'],
   ] as const) {
     it(`reads ${title}`, () => {
       const [since, until] = given.split(' ');
