@@ -88,6 +88,11 @@ export class FrameReader {
     return this.#state !== 'serial' || this.#wordBytes > 0;
   }
 
+  /** The number of bytes of the last chunk that `next` has not taken yet. */
+  get unreadBytes(): number {
+    return this.#input.length - this.#at;
+  }
+
   /** The memory held for an incomplete frame. */
   get heldBytes(): number {
     return this.#body?.length ?? 0;

@@ -287,7 +287,7 @@ export class Connection {
         // A message that has arrived in part goes on, because only its end frees its memory.
         // At a shutdown, calls go on to be refused, so that the client knows their outcome.
         const mayWait = !this.#reader.isWithinFrame && this.#drainingSinceMs === undefined;
-        const isLight = this.#held.bytes < lightBytesMax && this.#callBytes < lightBytesMax;
+        const isLight = this.#held.bytes + this.#reader.unreadBytes < lightBytesMax && this.#callBytes < lightBytesMax;
         isBlocked = mayWait && !this.#gate.admits(this.#credentials, isLight);
         if (isBlocked) break;
         // Compiling a protocol is slow, so all connections together compile only one in each turn of the event loop.

@@ -58,9 +58,9 @@ export class RequestSteps implements RequestHandler {
       exchange.user = tables.client?.entry.name;
       const room = api.memory.isFull && slowedPaths.test(exchange.path) && api.memory.room(request, exchange.user);
       if (!room) return this.#serve(exchange, tables);
-      // The client may lose its rights while it waits.
+      // The client may lose its rights while it waits. The first login has counted the request.
       return room
-        .then(() => (request.socket.destroyed ? 'client left' : this.#logIn(exchange)))
+        .then(() => (request.socket.destroyed ? 'client left' : this.#logIn(exchange, true)))
         .then((renewed) => (renewed === 'client left' ? undefined : this.#serve(exchange, renewed)));
     });
   }
@@ -122,14 +122,14 @@ export class RequestSteps implements RequestHandler {
   }
 
   /** Returns the tables with the client's rights. It waits only for a WebSocket's first message, or to verify a JWT. */
-  #logIn(exchange: Exchange): ClientTables | Promise<ClientTables | 'client left'> {
+  #logIn(exchange: Exchange, isFree = false): ClientTables | Promise<ClientTables | 'client left'> {
     const { request, operation, isHandshake, webSocket } = exchange;
     if (isHandshake && webSocket === undefined) return this.#openWebSocket(exchange).then(() => this.#logIn(exchange));
     const { api, access } = this.#options;
     if (access === undefined) return api.tables;
     const need = operation?.needs ?? 'login';
     const credentials = credentialsOf(request, webSocket?.authorization);
-    const entrance = { credentials, need, address: request.socket.remoteAddress };
+    const entrance = { credentials, need, address: request.socket.remoteAddress, isFree };
     const verifying = need === 'nothing' ? undefined : access.verify(credentials);
     if (verifying === undefined) return access.enter(entrance);
     return verifying.then(() => (request.socket.destroyed ? 'client left' : access.enter(entrance)));

@@ -45,6 +45,20 @@ describe('a connection whose user is slowed', () => {
     expect(String(socket.received)).to.include('shutting_down');
   });
 
+  it('begins no large Avro message, even if it has no login', async () => {
+    const rig = new ConnectionRig({ handlers: { setValue: () => null }, limits: { messageBytesMax: 200_000 } });
+    const { socket } = rig.open();
+    await socket.send(opening);
+    await settled();
+    const holding = await fill(rig.memory, { hasLogin: false });
+    const call = framed(1, originalProtocol.call('setValue', { key: 'k', value: 'v'.repeat(100_000) }));
+    for (const chunk of [call.subarray(0, 65_536), call.subarray(65_536)]) void socket.send(chunk);
+    await rig.pass(1_000);
+    expect(framesIn(socket.received)).to.have.length(1);
+    holding.release();
+    await until(() => framesIn(socket.received).length === 2);
+  });
+
   it('gets the answer to a small Redis command if it has no login', async () => {
     const rig = await RedisRig.start();
     try {

@@ -6,6 +6,8 @@ import { stalledMs, WorkingMemory } from '../../../../src/runtime/working-memory
 import { HeavyUser } from '../../../support/clients/heavy-user.ts';
 import { ask } from '../../../support/clients/http-client.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+import { bearer } from '../../../support/fakes/issuer.ts';
+import { AccessFile, tokenOf } from '../../../support/nodes/access-file.ts';
 import { startReadyNode, type TestNode } from '../../../support/nodes/http-node.ts';
 import { until } from '../../../support/until.ts';
 
@@ -63,6 +65,28 @@ describe('an HTTP server that is short of working memory', () => {
     expect((await ask(node, 'PUT', '/rpc?key=k', { body: '1' })).status).to.equal(200);
     expect((await ask(node, 'GET', '/rpc?key=k')).status).to.equal(200);
     expect(account.isFull).to.equal(true);
+  });
+
+  it('counts a request that has waited only once toward the limit of its user', async () => {
+    const file = new AccessFile({ ana: ['write', 'limit:requests=1'] });
+    try {
+      await node.stop();
+      node = await startReadyNode({ workingMemory: account, accessFile: file.path });
+      const holding = account.open('connections', { user: () => 'ana', activity: () => 1, giveWay: () => {} });
+      holding.resize(2 * account.bytesMax);
+      const room = account.room.bind(account);
+      let waiting: Promise<void> | undefined;
+      account.room = (...args) => {
+        waiting = room(...args);
+        return waiting;
+      };
+      const answer = ask(node, 'PUT', '/rpc?key=k', { body: '1', headers: bearer(tokenOf('ana')) });
+      await until(() => waiting !== undefined);
+      holding.release();
+      expect((await answer).status).to.equal(200);
+    } finally {
+      file.remove();
+    }
   });
 
   it('keeps a large scan waiting until there is memory', async () => {
