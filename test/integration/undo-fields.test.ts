@@ -56,6 +56,14 @@ describe('the commands diff and undo on a table that is in use', function () {
     expect(await values('b')).to.deep.equal([row(5, 6)]);
   });
 
+  it('warn that a repair of several fields may take back ordinary writes', async () => {
+    const since = await write({ sold: row(500, 9) });
+    const until = await write({ sold: row(5, 8) });
+    await write({ sold: '{"price":5,"stock":8,"views":1}' });
+    const { last } = await cli('undo', '--since', since, '--until', until);
+    expect(last).to.match(/Leave only the damaged fields in --fields.* --fields price,stock$/);
+  });
+
   it('keep null, missing fields and digits apart, and list what they cannot put back', async () => {
     const old = '{"price":1.50,"tax":{"rate":21}}';
     const bad = '{"price":5,"tax":{"rate":0}}';
@@ -108,6 +116,12 @@ describe('the commands diff and undo on a table that is in use', function () {
       expect((await cli('undo', '--since', '1h', ...flags)).code).to.equal(2);
     }
     expect((await cli('diff', '--since', '1h', '--fields', 'prize')).stderr).to.include('a change of prize');
+  });
+
+  it('advise no deletion if the range has the first load', async () => {
+    await write({ loaded: row(500, 9) });
+    const { stderr } = await cli('undo', '--since', '0:0', '--prefix', 'loaded');
+    expect(stderr).to.include('before the first row').and.not.include('--delete-added');
   });
 
   it('advise no deletion once Kafka has removed old values', async () => {

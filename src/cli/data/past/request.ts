@@ -71,6 +71,7 @@ export function openPast(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest
   return openResponse(flags, request).catch((error: unknown) => {
     if (!(error instanceof NodeError)) throw error;
     if (error.code === 'path_not_found') throw olderNode(flags, 'past', error);
+    if (error.code === 'parameter_unknown' && request.body) throw olderNode(flags, '--fields or --only', error);
     const asFlags = error.message.replace(
       /"(since|until|asOf|fields|only)"/g,
       (_, name) => `--${name.replace('Of', '-of')}`,

@@ -63,7 +63,7 @@ export const undoCommand = command({
     const writeCount = writeCountOf(plan);
     const { added } = plan.actions;
     for (const { message } of plan.notes) note(message);
-    if (added > 0 && !plan.hasLostRecords) {
+    if (added > 0 && !plan.hasLostRecords && plan.earlierRecords > 0) {
       note(`To delete ${rowsText(added)} without an earlier record too, add --delete-added.`);
     }
     const range = { since: plan.since.position, until: plan.until.position };
@@ -167,7 +167,8 @@ function stayingText(flags: Flags, summary: UndoSummary): string {
   const selection = selectionOf(flags, summary);
   if (repairFields !== undefined) {
     const byField = undoLine(flags, { ...selection, fields: fieldsFlag(repairFields) });
-    return `${text} To put their fields back and keep the later writes, run: ${printable(byField)}`;
+    const caution = ' Leave only the damaged fields in --fields, because the range may have ordinary writes too.';
+    return `${text}${repairFields.length > 1 ? caution : ''} To put their fields back and keep the later writes, run: ${printable(byField)}`;
   }
   if (!leavesWholeRows(summary)) return text;
   const whole = {
