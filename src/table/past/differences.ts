@@ -34,8 +34,3 @@ export function differences(before: string, after: string, path = '', depth = 1)
     return isSameJson(was, is) ? [] : { name, before: was && compact(was), after: is && compact(is) };
   });
 }
-
-/** Whether two names mean the same field, or one means a part of the other. */
-export function overlap(a: string, b: string): boolean {
-  return a === b || a.startsWith(`${b}.`) || b.startsWith(`${a}.`);
-}

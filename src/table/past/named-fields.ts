@@ -5,12 +5,13 @@ import type { Bytes } from '../../formats/format.ts';
 import { isSameJson } from '../../formats/json/same-json.ts';
 import { withoutSpace } from '../../formats/json/text.ts';
 import { ObjectFields, shownObject } from '../../formats/set-fields.ts';
+import { overlap } from '../../query/write-rule.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { asApplied } from '../history/as-applied.ts';
 import type { KeyRecord } from '../protocol/records.ts';
 import type { Table } from '../table.ts';
 import { isBefore, namedFieldsMax } from '../write/revert.ts';
-import { type FieldChange, overlap } from './differences.ts';
+import type { FieldChange } from './differences.ts';
 import {
   choosesWriters,
   type PastRecord,

@@ -1,7 +1,8 @@
 import { type PastNote, type UndoAction, type UndoSummary, undoActions } from '../../../query/past.ts';
+import { overlap } from '../../../query/write-rule.ts';
 import { counted } from '../../log/report.ts';
 import type { Changes } from '../../past/changes.ts';
-import { type FieldChange, overlap } from '../../past/differences.ts';
+import type { FieldChange } from '../../past/differences.ts';
 import { choosesWriters, type Writers } from '../../past/rows.ts';
 import { Tallies } from '../../past/tallies.ts';
 import type { Table } from '../../table.ts';
