@@ -18,6 +18,7 @@ import { Rows } from './rows.ts';
 import type { NewsPort, Share, SharedStore } from './share.ts';
 import type {
   ChangedKeys,
+  CopyTest,
   DropGuard,
   Dropped,
   ExpiredValues,
@@ -259,15 +260,16 @@ export class ArenaStore implements Store {
    * Drops, in steps, every record whose offset is below its partition's entry in `starts`. It walks the hash table, not
    * the arena, because a walk over the arena would miss entries that the compactor moves between the steps.
    */
-  *dropBefore(starts: readonly number[], dropped: Dropped): Generator<void, void> {
+  *dropBefore(starts: readonly number[], dropped: Dropped, isChosen?: CopyTest): Generator<void, void> {
     for (let hash = 0; hash < 2 ** 32; yield) {
       if (this.#building !== undefined && !this.buildIndex()) continue;
       const { slots, end } = this.#table.segmentAt(hash);
       const references: number[] = [];
       for (let at = 1; at < slots.length && references.length < droppedPerStepMax; at += 2) {
         if (slots[at] === 0) continue;
-        const { partition, offset } = this.#entries.read(slots[at]! >>> 0);
-        if (offset < (starts[partition] ?? 0)) references.push(slots[at]! >>> 0);
+        const entry = this.#entries.read(slots[at]! >>> 0);
+        if (entry.offset < (starts[entry.partition] ?? 0) && isChosen?.(entry) !== false)
+          references.push(slots[at]! >>> 0);
       }
       for (const reference of references) {
         const entry = this.#entries.read(reference);

@@ -112,8 +112,9 @@ export interface Store {
   /**
    * Drops every copy whose offset is below the start of its partition, in steps of a few milliseconds. The store may
    * change between steps, but must not be cleared. `dropped` is called for each copy, and must not change the store.
+   * With `isChosen`, only the copies that pass it are dropped.
    */
-  dropBefore(starts: readonly number[], dropped: Dropped): Generator<void, void>;
+  dropBefore(starts: readonly number[], dropped: Dropped, isChosen?: CopyTest): Generator<void, void>;
 
   /** Removes everything. */
   clear(): void;
@@ -323,3 +324,5 @@ export interface StoreSize {
   readonly keyBytes: number;
   readonly valueBytes: number;
 }
+
+export type CopyTest = (copy: Pick<Copy, 'partition' | 'offset' | 'isTombstone'>) => boolean;

@@ -1,5 +1,6 @@
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import type { Lineage } from '../../kafka/follow/lineage.ts';
+import type { CopyTest, Dropped } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import type { Basics } from '../parts.ts';
 import type { RecordWindow } from '../records/record-window.ts';
@@ -51,7 +52,7 @@ export class Dropper {
    */
   moveStarts(choose: () => readonly number[] | undefined, lineage: Lineage): Promise<void> {
     const { window, changes, waits, look } = this.#parts;
-    const drop = async (): Promise<void> => {
+    return this.#inTurn(async () => {
       const chosen = lineage === this.#parts.lineage() ? choose() : undefined;
       if (chosen === undefined) return;
       const starts = lineage.logStarts.map((start, partition) => Math.max(start, chosen[partition] ?? 0));
@@ -66,7 +67,29 @@ export class Dropper {
       window?.dropped(starts);
       changes.endRemovals();
       if (window?.wantsToSkip) look();
+    });
+  }
+
+  /** Drops the values before `ends` whose deletions the node has missed. Watchers then have to start again. */
+  dropMissed(ends: readonly number[], isMissed: CopyTest, lineage: Lineage): Promise<void> {
+    const { changes, logger } = this.#parts;
+    let hasMissed = false;
+    const isChosen: CopyTest = (copy) => {
+      if (!isMissed(copy)) return false;
+      hasMissed = true;
+      return true;
     };
+    return this.#inTurn(async () => {
+      if (lineage === this.#parts.lineage()) await this.drop(ends, isChosen);
+      if (!hasMissed) return;
+      changes.invalidate();
+      logger.warn(
+        'reading the topic took longer than its delete.retention.ms, so the node has served deleted keys until now; raise that setting',
+      );
+    });
+  }
+
+  #inTurn(drop: () => Promise<void>): Promise<void> {
     const dropping = (this.dropping ?? Promise.resolve()).then(drop).finally(() => {
       if (this.dropping === dropping) this.dropping = undefined;
     });
@@ -77,13 +100,14 @@ export class Dropper {
   /**
    * Drops the records before `starts`, step by step. Returns false if the node has stopped or failed before the end.
    */
-  async drop(starts: readonly number[]): Promise<boolean> {
+  async drop(starts: readonly number[], isChosen?: CopyTest): Promise<boolean> {
     const { store, homes, window, changes, counters, hasEnded, fail, logger } = this.#parts;
-    const steps = store.dropBefore(starts, (key, record, isIdle) => {
+    const dropped: Dropped = (key, record, isIdle) => {
       changes.removed(key, record, isIdle);
       store.listeners.arrived(key, 0, key.length);
-    });
-    homes.records.dropBefore(starts);
+    };
+    const steps = store.dropBefore(starts, dropped, isChosen);
+    if (isChosen === undefined) homes.records.dropBefore(starts);
     const { vanished, rebuilds } = counters;
     try {
       for (let isDone = false; !isDone; await yieldToEventLoop()) {

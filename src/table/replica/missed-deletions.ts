@@ -2,13 +2,15 @@ import type { RecordSlices } from '../../kafka/log.ts';
 import { type ReadableLog, readAllKeys } from '../../kafka/read/partition-reader.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
+import { firstWhere } from '../../runtime/first-where.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { paced } from '../../runtime/turns.ts';
-import type { Store } from '../../store/store.ts';
+import type { Holding } from '../../runtime/working-memory.ts';
+import type { CopyTest } from '../../store/store.ts';
+import type { MemoryBudget } from '../memory/memory-budget.ts';
 
 interface DeletionCheck {
   readonly log: ReadableLog;
-  readonly store: Store;
+  readonly memory?: Pick<MemoryBudget, 'working'> | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   /** The offsets below which rows are checked. It is 0 for a partition that the node does not read. */
@@ -17,56 +19,54 @@ interface DeletionCheck {
   settledPosition(partition: number): number;
   /** Whether memory still comes from the read that is being checked. */
   isCurrent(): boolean;
+  drop(ends: readonly number[], isMissed: CopyTest): Promise<void>;
 }
 
 const retryMs = 30_000;
 const lookAgainMs = 100;
 
 /**
- * Finds out whether memory has a row whose record has left the topic without a successor. That happens if a read is so
- * slow that it sees a value, and Kafka then removes the tombstone. The check reads the topic once more. Its result
- * means nothing if it was aborted, or if the read is no longer current.
+ * Drops the rows whose records have left the topic without a successor. That happens if a read is so slow that it sees
+ * a value, and Kafka then removes the tombstone. The check reads the topic once more. It ends early if it is aborted,
+ * or if the read is no longer current.
  */
-export async function hasMissedDeletions(check: DeletionCheck): Promise<boolean> {
+export async function dropMissedDeletions(check: DeletionCheck): Promise<void> {
+  const held = check.memory?.working.account.open('log');
   const goesOn = (): boolean => check.isCurrent() && !check.signal.aborted;
   while (goesOn()) {
     try {
-      return await compare(check, goesOn);
+      return await compare(check, goesOn, held).finally(() => held?.release());
     } catch (error) {
       if (goesOn()) check.logger.warn(`the check for missed deletions will be repeated: ${rootMessage(error)}`);
       await pause(check.clock, retryMs, check.signal);
     }
   }
-  return false;
 }
 
-async function compare(check: DeletionCheck, goesOn: () => boolean): Promise<boolean> {
-  const { log, store, clock, positions, signal } = check;
+async function compare(check: DeletionCheck, goesOn: () => boolean, held: Holding | undefined): Promise<void> {
+  const { log, clock, positions, signal } = check;
   const present = positions.map(() => new Offsets());
   const readPart: ReadableLog = {
     fetchStretch: (request) => log.fetchStretch(request),
     ends: async () => (await log.ends()).map((ends) => ({ ...ends, end: positions[ends.partition] ?? 0 })),
   };
-  await readAllKeys(readPart, (records) => present[records.partition]!.add(records), goesOn);
+  const note = (records: RecordSlices): void => {
+    const bytes = present[records.partition]!.add(records);
+    held?.add(bytes);
+  };
+  await readAllKeys(readPart, note, goesOn);
 
   // The successor of each removed record lies below these ends.
   const ends = await log.ends();
   const isBehind = (): boolean =>
     ends.some(({ partition, end }) => positions[partition] && check.settledPosition(partition) < end);
   while (goesOn() && isBehind()) await pause(clock, lookAgainMs, signal);
-
-  const pace = paced();
-  for (let start = 0; start < 2 ** 32 && goesOn(); await pace()) {
-    const { hashes, end } = store.hashesFrom(start);
-    const nowMs = clock.nowMs();
-    for (const { copy } of hashes.flatMap((hash) => store.keysWithHash(hash, nowMs))) {
-      const { partition, offset, isLive } = copy;
-      const isChecked = offset < (positions[partition] ?? 0) && offset >= (ends[partition]?.earliest ?? 0);
-      if (isLive && isChecked && !present[partition]!.has(offset)) return true;
-    }
-    start = end;
-  }
-  return false;
+  if (!goesOn()) return;
+  await check.drop(
+    positions,
+    ({ partition, offset, isTombstone }) =>
+      !isTombstone && offset >= (ends[partition]?.earliest ?? 0) && !present[partition]!.has(offset),
+  );
 }
 
 /** A set of offsets, which are added in ascending order. */
@@ -74,22 +74,19 @@ class Offsets {
   /** The first offset of each run, and the offset after it. */
   readonly #bounds: number[] = [];
 
-  add({ offsets, count }: RecordSlices): void {
+  /** Returns the bytes by which the set has grown. */
+  add({ offsets, count }: RecordSlices): number {
     const bounds = this.#bounds;
+    const { length } = bounds;
     for (const offset of offsets.subarray(0, count)) {
       const end = bounds.at(-1) ?? -1;
       if (offset === end) bounds[bounds.length - 1] = offset + 1;
       else if (offset > end) bounds.push(offset, offset + 1);
     }
+    return (bounds.length - length) * Float64Array.BYTES_PER_ELEMENT;
   }
 
   has(offset: number): boolean {
-    let low = 0;
-    for (let high = this.#bounds.length; low < high; ) {
-      const middle = (low + high) >>> 1;
-      if (this.#bounds[middle]! <= offset) low = middle + 1;
-      else high = middle;
-    }
-    return low % 2 === 1;
+    return firstWhere(this.#bounds, (bound) => bound > offset) % 2 === 1;
   }
 }

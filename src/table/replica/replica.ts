@@ -29,7 +29,7 @@ import { Dropper } from './dropper.ts';
 import { ExpiryTimer } from './expiry-timer.ts';
 import { FirstRecords } from './first-records.ts';
 import { registerReplicaMetrics } from './metrics.ts';
-import { hasMissedDeletions } from './missed-deletions.ts';
+import { dropMissedDeletions } from './missed-deletions.ts';
 import { OffsetWaits } from './offset-waits.ts';
 import { Overruns } from './overruns.ts';
 import { snapshotCoverage } from './resume.ts';
@@ -103,11 +103,6 @@ interface Upkeep extends Pick<FollowerOptions, 'narrow'>, Pick<TopicMemory, 'pre
   readonly share?: Share | undefined;
 }
 
-/** After this many reads that have missed deletions, the node keeps what it has, so that it can serve at all. */
-const slowReadsMax = 3;
-const missedDeletions =
-  'reading the topic took longer than its delete.retention.ms, so memory has keys that were deleted';
-const keptDeletions = `${missedDeletions}; raise that setting, and restart the node`;
 const closed = 'the table was closed';
 const waitsForSchema = 'the node reads no further until the schema registry returns the schema of a record';
 const misled = 'a key may have a later tombstone in another partition, which the node has dropped to save memory';
@@ -169,9 +164,7 @@ export class Replica implements Service {
   #schemaDelay: string | undefined;
   /** Says why memory may have misread records, as when one of their schemas has changed since it was last empty. */
   #outdated: string | undefined;
-  /** How many reads in a row have missed deletions. */
-  #slowReads = 0;
-  /** The read that may have missed deletions, until a check has shown that it has not. */
+  /** The read that may have missed deletions, until their keys are dropped. */
   #doubted: Lineage | undefined;
   #sweeping: Promise<void> = Promise.resolve();
 
@@ -499,9 +492,7 @@ export class Replica implements Service {
     if (this.#hasFailed) return this.#failure === undefined ? [] : [this.#failure];
     if (this.delay !== undefined) return [trouble('table_waits', `the table waits: ${this.delay}`)];
     const schema = this.#schemaDelay === undefined ? [] : [trouble('schema_unavailable', this.#schemaDelay)];
-    const hasMissed = this.#slowReads >= slowReadsMax && this.#doubted === this.#follower.lineage;
-    const deletions = hasMissed ? [trouble('topic_unusable', keptDeletions)] : [];
-    return [...this.#follower.troubles, ...schema, ...deletions, ...(this.#snapshots?.troubles ?? [])];
+    return [...this.#follower.troubles, ...schema, ...(this.#snapshots?.troubles ?? [])];
   }
 
   #logLosses({ topic }: Lineage): void {
@@ -549,27 +540,20 @@ export class Replica implements Service {
     if (lineage.hasCaughtUp && overruns.hasNew) overruns.review();
   }
 
-  /** Reads the topic again if the first read was so slow that it has missed deletions. Reads are served meanwhile. */
+  /** Drops the keys whose deletions a slow first read has missed. Reads are served meanwhile. */
   async #checkDeletions(lineage: Lineage): Promise<void> {
     if (!lineage.hasOutlastedTombstones) return;
-    const { shard, logger } = this.#options;
+    const { shard } = this.#options;
     this.#doubted = lineage;
-    const hasMissed = await hasMissedDeletions({
+    await dropMissedDeletions({
       ...this.#options,
       positions: lineage.positions.map((position, partition) => (shard?.reads(partition) === false ? 0 : position)),
       signal: this.#stopping.signal,
       settledPosition: (partition) => lineage.settledPosition(partition),
       isCurrent: () => lineage === this.#follower.lineage,
+      drop: (ends, isMissed) => this.dropper.dropMissed(ends, isMissed, lineage),
     });
-    if (this.#hasEnded || lineage !== this.#follower.lineage) return;
-    if (!hasMissed) {
-      this.#slowReads = 0;
-      this.#doubted = undefined;
-      return;
-    }
-    this.#slowReads += 1;
-    if (this.#slowReads < slowReadsMax) this.#readAgain(missedDeletions);
-    else logger.error(keptDeletions);
+    if (!this.#hasEnded && lineage === this.#follower.lineage) this.#doubted = undefined;
   }
 
   /**

@@ -216,16 +216,18 @@ export class Changes {
     for (const listener of this.#options.store.listeners.withChanged) listener.changed(key, record);
   }
 
-  /**
-   * Forgets all changes, and invalidates the watchers' positions. Call it before memory is cleared because the topic
-   * was recreated or has lost records.
-   */
+  /** Call this before memory is cleared because the topic was recreated or has lost records. */
   clear(): void {
+    this.invalidate();
+    this.#options.store.listeners.tell('cleared');
+  }
+
+  /** Forgets all changes, and invalidates the watchers' positions. */
+  invalidate(): void {
     this.positions.clearedAtMs = this.#options.clock.nowMs();
     this.#forget();
     this.#removals.clear();
     this.#wakeAll('cleared');
-    this.#options.store.listeners.tell('cleared');
   }
 
   /**

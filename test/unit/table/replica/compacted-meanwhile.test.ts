@@ -31,7 +31,7 @@ describe('a replica whose unread records are compacted', () => {
   });
 
   for (const value of [null, 'last']) {
-    it(`reads again only for a missed deletion, if a slow first read meets the successor ${value}`, async () => {
+    it(`drops only a deleted key, if a slow first read meets the successor ${value}`, async () => {
       await rig.log.holdReader();
       rig.write('a', value);
       rig.write('b', 'kept');
@@ -45,9 +45,13 @@ describe('a replica whose unread records are compacted', () => {
       rig.log.releaseReader();
       await rig.replica.caughtUp;
       expect(rig.value('a')).to.equal(value ?? 'first');
+      const { positions } = rig.replica.changes;
+      const watched = positions.now(positions.caughtUp());
       await rig.clock.pass(5_000);
       expect([rig.value('a'), rig.value('b')]).to.deep.equal([value ?? undefined, 'kept']);
-      expect(rig.lines.filter((line) => line.includes('dropping what'))).to.have.length(value === null ? 1 : 0);
+      expect(rig.lines.filter((line) => line.includes('served deleted keys'))).to.have.length(value === null ? 1 : 0);
+      if (value === null) expect(() => positions.recognize(watched)).to.throw('has lost records');
+      else positions.recognize(watched);
     });
   }
 
