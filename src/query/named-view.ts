@@ -24,6 +24,8 @@ export interface ViewSettings extends WriteSettings {
   /** Lists the relations that clients may include, such as `lines` and `lines.product`. */
   readonly relations: readonly string[];
   readonly bytesMax?: number;
+  /** Whether a repeated insert is refused if the log no longer tells whose its deleted row was. */
+  readonly strictRepeats?: boolean;
 }
 
 /** The key of a row counts towards `bytesMax` with this size, which is about the memory of an inserted one. */

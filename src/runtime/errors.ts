@@ -150,7 +150,7 @@ export const errorTable = {
   },
   idempotency_key_reused: {
     status: 409,
-    title: 'The user has used this Idempotency-Key for a row of other claims; nothing was written',
+    title: 'The user has used this Idempotency-Key for another row; nothing was written',
     cure: 'Send [a new key for each row](VIEWS.md#keys-and-retries), also in another company.',
   },
   condition_failed: {

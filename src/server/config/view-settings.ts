@@ -11,7 +11,7 @@ import { ruleMembers, type WriteKind } from '../../query/write-rule.ts';
 import { BitacoraError, FatalError, orError } from '../../runtime/errors.ts';
 import { groupBy } from '../../runtime/maps.ts';
 import { nameSuggestion } from '../../runtime/options/file-options.ts';
-import { topicName } from '../../runtime/options/option-types.ts';
+import { boolean, topicName } from '../../runtime/options/option-types.ts';
 import { byteSize } from '../../runtime/options/quantities.ts';
 import type { YamlValue } from '../../runtime/options/yaml-file.ts';
 import type { FileView } from './file-content.ts';
@@ -38,6 +38,7 @@ const members = {
   rowBytesMax: count,
   rowsMax: count,
   bytesMax: { type: ['string', 'integer'] },
+  strictRepeats: { type: 'boolean' },
   sharedTables: names,
 };
 /**
@@ -93,6 +94,11 @@ function writeSetting(member: string, entry: YamlValue): [name: string, value: u
     const bytes = size.parse(entry.text());
     if (bytes === undefined) throw entry.fault(`bytesMax must be ${size.label}`);
     return [[member, bytes]];
+  }
+  if (member === 'strictRepeats') {
+    const isStrict = boolean.parse(entry.text());
+    if (isStrict === undefined) throw entry.fault('strictRepeats must be true or false');
+    return [[member, isStrict]];
   }
   if (!kinds.includes(member as WriteKind)) return [];
   if (entry.kind !== 'map') throw entry.fault(`"${member}" takes settings, or {} if it needs none`);
@@ -209,7 +215,7 @@ function writeProblemOf(
   tables: ReadonlyMap<string, TableSettings>,
 ): string | undefined {
   if (Object.keys(rules).length === 0) {
-    const idle = (['rowBytesMax', 'rowsMax', 'bytesMax', 'sharedTables'] as const).find(
+    const idle = (['rowBytesMax', 'rowsMax', 'bytesMax', 'strictRepeats', 'sharedTables'] as const).find(
       (name) => settings[name] !== undefined,
     );
     return idle && `"${idle}" concerns writes. Add "insert" or "update", or leave it out.`;

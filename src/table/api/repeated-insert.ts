@@ -31,7 +31,7 @@ interface Repetition {
 /**
  * Rejects with `idempotency_key_reused` unless the key's row belongs, or last belonged, to the insert's claims. A row
  * that has left the view for another reason, such as its status, still makes the insert a retry. Resolves with
- * `gone` if the row is deleted, and the log no longer tells whose it was.
+ * `gone` if the row is deleted, and the log no longer tells whose it was, unless the view has `strictRepeats`.
  */
 export async function checkRepetition(rights: Rights, repetition: Repetition): Promise<'retry' | 'gone'> {
   const { table, readable: view } = rights;
@@ -44,7 +44,12 @@ export async function checkRepetition(rights: Rights, repetition: Repetition): P
   const owning = owningFields(table, view).filter(mayDiffer);
   if (claimed.length + owning.length === 0) return 'retry';
   const found = table.view(key)?.copy() ?? (await valueInLog(rights, repetition));
-  if (found === undefined) return 'gone';
+  if (found === undefined) {
+    if (!view.declaration!.settings.strictRepeats) return 'gone';
+    const detail =
+      'You have used this Idempotency-Key for a row that was deleted since. Nothing was written. Send a new key to add a row.';
+    throw new BitacoraError('idempotency_key_reused', detail);
+  }
   await awaitSchema(format.value, found);
   const differs = (path: Path): boolean => {
     const filter = Filter.equal([path], [path.parts.reduce(memberOf, json)]).typed(format.value.types);

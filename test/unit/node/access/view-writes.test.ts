@@ -388,6 +388,14 @@ describe('writes through a view', () => {
     expect(node.table.rowCount).to.equal(0);
   });
 
+  it('refuse a repetition with strictRepeats once the log no longer tells whose the row was', async () => {
+    await start({}, { strictRepeats: true });
+    await remove((await insert('1', {})).json.key);
+    expect(await insertIn('b', 'a')).to.deep.equal(['idempotency_key_reused', 200]);
+    node.log.compact(await node.log.highWatermarks(), 0);
+    expect(await insertIn('b')).to.deep.equal(['idempotency_key_reused']);
+  });
+
   it('ask for another retry if the search for a deleted row gets no memory', async () => {
     await start({});
     await remove((await insert('1', {})).json.key);
