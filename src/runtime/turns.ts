@@ -88,6 +88,12 @@ export class WorkBudget {
 }
 
 /**
+ * The budget of the paced loop that has resumed in this turn, which other loops may use up. Otherwise, each of two
+ * nested loops would take the other's pause for work, and both would pause at every step.
+ */
+const resumedBudgets = new WeakMap<Clock, WorkBudget>();
+
+/**
  * Returns a function to await in each iteration of a long loop, such as one over a client's input. It yields to other
  * tasks after each `turnMs` of work. By default, it measures real time. Pass the node's clock if a yield can change the
  * outcome, for example by letting a write in, so that tests can control when it happens. With a `user`, the loop
@@ -96,9 +102,11 @@ export class WorkBudget {
 export function paced(clock = systemClock, user?: string): () => Promise<void> | undefined {
   let budget = new WorkBudget(clock);
   return () => {
-    if (budget.spend(stepUnits)) return undefined;
+    if (budget.spend(stepUnits) || resumedBudgets.get(clock)?.spend(0)) return undefined;
     return (user === undefined ? nextTurn() : nextQueryTurn(user)).then(() => {
       budget = new WorkBudget(clock);
+      resumedBudgets.set(clock, budget);
+      setImmediate(() => resumedBudgets.delete(clock));
     });
   };
 }

@@ -93,7 +93,7 @@ export class PastRows {
   readonly #keyBytesMin: number;
   /** The hashes of the rows' keys, by which most records are passed over without making a string. */
   readonly #hashes = new Set<number>();
-  #pace = paced();
+  readonly #pace = paced();
 
   constructor(parts: RowsParts) {
     this.#parts = parts;
@@ -153,8 +153,6 @@ export class PastRows {
     const { store, values, view, follower } = this.#parts;
     const { buffer, keyStarts, keyLengths } = slices;
     if (this.all.size === 0) return;
-    // The reader pauses too. On a busy node, each pause would use up the other's budget, and so cause the next one.
-    this.#pace = paced();
     for (let i = to - 1; i >= from; i -= 1) {
       if (keyLengths[i]! < 0 || keyLengths[i]! > keyBytesMax) continue;
       const start = keyStarts[i]!;

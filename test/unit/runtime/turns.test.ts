@@ -1,6 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
-import { nextQueryTurn, nextTurn } from '../../../src/runtime/turns.ts';
+import { systemClock } from '../../../src/runtime/clock.ts';
+import { nextQueryTurn, nextTurn, paced, turnMs } from '../../../src/runtime/turns.ts';
 
 describe('turns of the event loop', () => {
   it('are given one by one, in the order asked, however many wait', async () => {
@@ -35,6 +36,22 @@ describe('turns of the event loop', () => {
     const before = others;
     await Promise.all(tasks);
     expect(before).to.equal(4);
+  });
+
+  it('are taken once for each slice of work by nested loops, however long a pause lasts', async () => {
+    let nowMs = 0;
+    let pauses = 0;
+    const clock = { ...systemClock, monotonicMs: () => nowMs };
+    const paces = [paced(clock), paced(clock)];
+    for (let step = 0; step < 10 * turnMs; step += 1) {
+      nowMs += 1;
+      const pause = paces[step % 2]!();
+      if (pause === undefined) continue;
+      pauses += 1;
+      nowMs += 100;
+      await pause;
+    }
+    expect(pauses).to.equal(10);
   });
 
   it('leave room for what else is due', async () => {
