@@ -28,7 +28,7 @@ import { checkWrittenKey } from '../write/write-checks.ts';
 import { ApiGroup } from './api-group.ts';
 import { FieldUndo } from './undo/field-undo.ts';
 import { RowUndo } from './undo/row-undo.ts';
-import { bytesOf, type Step } from './undo/undo.ts';
+import { bytesOf, type Step, stepBytesOf } from './undo/undo.ts';
 import { UndoCounts } from './undo/undo-counts.ts';
 
 export type { Moment, PastRecord };
@@ -62,8 +62,6 @@ export interface PastListener extends OutputClient, LogClient {
   onWrites(writes: WritesOverTime): Promise<void>;
   onRow(row: ChangedRow): Promise<void>;
 }
-
-type RunParts = PastParts & { readonly outbox: Outbox };
 
 export interface PastValue {
   readonly record: PastRecord;
@@ -176,17 +174,22 @@ export class PastApi extends ApiGroup {
       };
       if (writes) {
         const steps: Step[] = [];
+        const report = async (step: Step, send: () => Promise<void>): Promise<void> => {
+          if (!(await count(step))) return;
+          outbox.post(send, stepBytesOf(step));
+          await past.reader.holdMemory();
+        };
         await eachStep(async (whole) => {
           const step = withoutFields(whole);
           if (writingActions.includes(step.action)) steps.push({ ...step, fields: undefined, move: undefined });
-          else if (await count(step)) {
-            outbox.post(async () => listener.onRow({ ...step, change: await changes.withFields(step.change) }));
+          else {
+            await report(step, async () => listener.onRow({ ...step, change: await changes.withFields(step.change) }));
           }
         });
         if (steps.length > 0) await table.writes.beginOwners(bytesOf(steps[0]!.change.row.key), listener.signal);
         for await (const outcome of undo.write(steps)) {
           const step = undo.withMove(outcome);
-          if (await count(step)) outbox.post(() => listener.onRow(step));
+          await report(step, () => listener.onRow(step));
         }
       } else outbox.post(() => eachStep(async (step) => (await count(step)) && listener.onRow(step)));
       await outbox.finish();
@@ -226,7 +229,7 @@ export class PastApi extends ApiGroup {
     return queryAt(typedQuery(query, format.value.types), clock.nowMs()).filter;
   }
 
-  async #trace(parts: RunParts, request: DiffRequest, listener: PastListener) {
+  async #trace(parts: PastParts, request: DiffRequest, listener: PastListener) {
     const past = await Past.open(parts, request);
     const histogram = await past.select();
     const writes = histogram.result(request.bars, past.since.timeMs !== undefined && past.since.timeMs > 0);
@@ -236,7 +239,7 @@ export class PastApi extends ApiGroup {
 
   #run<T>(
     listener: OutputClient & LogClient & { writes?: boolean },
-    work: (parts: RunParts) => Promise<T>,
+    work: (parts: PastParts) => Promise<T>,
   ): Promise<T> {
     const { cancel, writes } = listener;
     const { rights, table } = this;

@@ -16,6 +16,8 @@ const lookEveryMs = 100;
 
 /** Sends the output of one diff or undo in its order, so that reading the log and writing never wait for the client. */
 export class Outbox {
+  /** The memory of the output that waits. */
+  bytes = 0;
   readonly #client: OutputClient;
   readonly #clock: Clock;
   readonly #onSlow: () => void;
@@ -30,12 +32,14 @@ export class Outbox {
 
   /**
    * Calls `send` when the client has taken all earlier output. An abort drops a backlog, and all output after it. A
-   * client without a backlog still learns of the writes that were under way.
+   * client without a backlog still learns of the writes that were under way. `bytes` is the memory that `send` keeps.
    */
-  post(send: () => Promise<void> | undefined): void {
+  post(send: () => Promise<void> | undefined, bytes = 0): void {
     const { signal } = this.#client;
     const followsAbort = signal.aborted;
+    this.bytes += bytes;
     this.#sent = this.#sent.then(() => {
+      this.bytes -= bytes;
       if (!followsAbort) signal.throwIfAborted();
       return send();
     });

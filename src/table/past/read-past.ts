@@ -11,6 +11,7 @@ import type { Table } from '../table.ts';
 import { hasPrefixAt, type View } from '../view.ts';
 import { Cut, type Moment } from './cut.ts';
 import { Histogram } from './histogram.ts';
+import type { Outbox } from './outbox.ts';
 import { PastReader, type ReadListener } from './reader.ts';
 import { PastRows, type RecordFollower, type Stage, stages, type Writers } from './rows.ts';
 import { States } from './states.ts';
@@ -20,6 +21,7 @@ export interface PastParts {
   readonly limits: LogLimits;
   readonly memory: Reservation;
   readonly listener: ReadListener;
+  readonly outbox: Outbox;
   /** The keys whose history the client may see. */
   readonly view: View;
   readonly follower?: RecordFollower | undefined;
@@ -99,7 +101,13 @@ export class Past {
     this.isEndHidden = ends.some(({ end, highWatermark = end }) => highWatermark > end);
     this.rows = new PastRows({ store, format, values, view, writers: selection, bytesMax, follower });
     const onBatchEnd = (): void => follower?.endBatch();
-    this.reader = new PastReader({ ...parts, log, ends, onBatchEnd, heldBytes: () => this.rows.bytes });
+    this.reader = new PastReader({
+      ...parts,
+      log,
+      ends,
+      onBatchEnd,
+      heldBytes: () => this.rows.bytes + parts.outbox.bytes,
+    });
     this.reader.offsetsTotal = ends.reduce(
       (sum, { partition, earliest, end }) =>
         sum + end - earliest + until.offsets[partition]! - since.offsets[partition]!,

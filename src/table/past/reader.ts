@@ -22,7 +22,7 @@ export interface ReaderParts {
   readonly memory: Reservation;
   readonly listener: ReadListener;
   readonly ends: readonly PartitionEnds[];
-  /** Returns the memory of the rows that the caller keeps. */
+  /** Returns the memory of the rows and the output that the caller keeps. */
   heldBytes(): number;
   /** Is called after the last visit for each batch. The visits for one batch need not go backwards. */
   onBatchEnd(): void;
@@ -90,17 +90,20 @@ export class PastReader {
 
   /** Call this between steps of long work. It throws if the work has to end, and reports the progress. */
   async tick(progress: PastProgress): Promise<void> {
-    const { listener, memory, heldBytes, checkRights } = this.#parts;
-    const report = async (): Promise<void> => {
-      listener.signal.throwIfAborted();
-      checkRights();
-      if (this.#clock.monotonicMs() < this.#progressAtMs) return;
-      if (this.#progressAtMs > 0) await listener.onProgress?.(progress);
-      this.#progressAtMs = this.#clock.monotonicMs() + progressEveryMs;
-    };
+    const { listener, checkRights } = this.#parts;
+    await this.holdMemory();
+    listener.signal.throwIfAborted();
+    checkRights();
+    if (this.#clock.monotonicMs() < this.#progressAtMs) return;
+    if (this.#progressAtMs > 0) await listener.onProgress?.(progress);
+    this.#progressAtMs = this.#clock.monotonicMs() + progressEveryMs;
+  }
+
+  /** Reports the memory that the request holds now, and waits until it may go on. */
+  async holdMemory(): Promise<void> {
+    const { listener, memory, heldBytes } = this.#parts;
     const room = memory.hold(this.#meter.roomBytes + heldBytes());
     if (room !== undefined) await unlessAborted(room, listener.signal);
-    await report();
   }
 
   #fetch(reader: PartitionReader, from: number, to: number): Promise<Piece> | undefined {

@@ -35,6 +35,8 @@ export interface Step {
 const movingActions: readonly UndoAction[] = ['restore', 'partial', 'unconfirmed'];
 const chunkRowsMax = 1_000;
 const chunkBytesMax = 4 * 1024 * 1024;
+/** The estimated memory of a step in a queue, a field and an error, without the fields' texts. */
+const overheadBytes = { step: 600, field: 150, error: 2_000 } as const;
 
 /** Decides what puts each row back, and writes that in chunks. A subclass works on whole rows, or on some fields. */
 export abstract class Undo {
@@ -117,6 +119,15 @@ export abstract class Undo {
 
 export function bytesOf(latin1: string): Buffer {
   return Buffer.from(latin1, 'latin1');
+}
+
+/** Estimates the memory that a step takes besides its row's records. */
+export function stepBytesOf({ fields = [], error }: Step): number {
+  let bytes = overheadBytes.step + (error === undefined ? 0 : overheadBytes.error);
+  for (const { name, before = '', after = '', present = '' } of fields) {
+    bytes += overheadBytes.field + name.length + before.length + after.length + present.length;
+  }
+  return bytes;
 }
 
 /** Returns the steps from the index `from` on that are written together. `recordOf` gives a write's size. */
