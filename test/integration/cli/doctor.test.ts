@@ -172,7 +172,9 @@ describe(`bitacora doctor, on ${kafkaName}`, () => {
       return JSON.parse(stdout.toString()).notes;
     };
     expect((await notesWith('all'))?.join()).to.match(/"items" are about \d+ times .* "keep: rows".* read-only/);
-    expect((await notesWith('rows'))?.join()).not.to.include('keep: rows');
+    expect(await notesWith('rows')).to.deep.equal([
+      'Topic "items": A diff is not sure to work even for the latest writes, because Kafka may compact old values at any time. To keep them, set KEEP_PAST, for example to 7d.',
+    ]);
   });
 
   it('finds nodes that do not know each other, or do not respond', async () => {
