@@ -137,29 +137,35 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
       expect(await editor().inputValue()).to.equal('select 1');
     });
 
-    it('names the days in the histogram and in a chart of SQL, without overlaps at any width', async () => {
+    /** Resizes the page. Click before this, because a click waits for animation frames, which may stall afterwards. */
+    const expectDays = async () => {
+      await page.locator('.ticks span:visible').first().waitFor();
+      for (const [width, daysMin] of [
+        [1280, 7],
+        [700, 7],
+        [360, 3],
+      ] as const) {
+        await page.setViewportSize({ width, height: 800 });
+        const labels = await page.locator('.ticks span:visible').evaluateAll((all) =>
+          all.map((each) => {
+            const { left, right } = each.getBoundingClientRect();
+            return { text: String(each.textContent), left, right };
+          }),
+        );
+        expect(labels.filter(({ text }) => /^Dec \d\d$/.test(text)).length).to.be.at.least(daysMin);
+        expect(labels.filter(({ left }, at) => left < (labels[at - 1]?.right ?? 0))).to.deep.equal([]);
+      }
+    };
+
+    it('names the days in the histogram, without overlaps at any width', async () => {
       const node = await start(tables);
-      const expectDays = async () => {
-        await page.locator('.ticks span:visible').first().waitFor();
-        for (const [width, daysMin] of [
-          [1280, 7],
-          [700, 7],
-          [360, 3],
-        ] as const) {
-          await page.setViewportSize({ width, height: 800 });
-          const labels = await page.locator('.ticks span:visible').evaluateAll((all) =>
-            all.map((each) => {
-              const { left, right } = each.getBoundingClientRect();
-              return { text: String(each.textContent), left, right };
-            }),
-          );
-          expect(labels.filter(({ text }) => /^Dec \d\d$/.test(text)).length).to.be.at.least(daysMin);
-          expect(labels.filter(({ left }, at) => left < (labels[at - 1]?.right ?? 0))).to.deep.equal([]);
-        }
-      };
       await page.goto(`${node.url}/#/keys/shop.orders?zone=Europe%2FMadrid&every=1h`);
       await expectDays();
       expect(await page.locator('.scale span').allTextContents()).to.deep.equal(['0', '1']);
+    });
+
+    it('names the days in a chart of SQL, without overlaps at any width', async () => {
+      const node = await start(tables);
       await page.goto(`${node.url}/#/sql/?sql=${encodeURIComponent('select "placedAt", "order" from "shop.orders"')}`);
       await button('Run').click();
       await expectDays();
