@@ -144,6 +144,7 @@ export class Duck {
     return runWithLog({
       ...run,
       isPinned: run.pinned !== undefined,
+      logCounts: run.statement.records === 'complete' ? run.pinned?.logCounts : undefined,
       hasStarted: this.#hasStarted,
       dialect: this.#dialect,
       postgres: this.#options.postgres,

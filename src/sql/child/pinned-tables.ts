@@ -2,10 +2,13 @@ import type { Clock } from '../../runtime/clock.ts';
 import type { Copies, OpenTables, Pin } from '../copy/copies.ts';
 import type { Ask } from '../copy/messages.ts';
 import type { TableShape } from '../copy/shape.ts';
+import type { PinnedCounts } from '../log/pinned-counts.ts';
 import { idleAfterMs, type MemoryHolder } from './open-results.ts';
 
 /** The SQL process's side of `Pins`. It keeps each table of one transaction as it was at its first use. */
 export class PinnedTables implements MemoryHolder {
+  /** What the transaction has read of each table's log. */
+  readonly logCounts = new Map<string, PinnedCounts>();
   readonly #pins = new Map<string, Pin>();
   readonly #clock: Clock;
   readonly #closing = new AbortController();

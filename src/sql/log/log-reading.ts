@@ -1,4 +1,5 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import type { Fork, OpenTables } from '../copy/copies.ts';
 import { lacksRecordsBefore } from '../copy/copy.ts';
@@ -10,6 +11,7 @@ import { areSameColumns, type Statement } from '../statement.ts';
 import type { Coverages, LogAsk } from './answers.ts';
 import { allTime, type Coverage, lacksRecords, type TimeRange, whyLog } from './coverage.ts';
 import { LogFailure, LogTable, narrowing } from './log-table.ts';
+import { PinnedCounts } from './pinned-counts.ts';
 import { concernsColumns, type Plan, Planner } from './planner.ts';
 import { mayHaveNewest } from './wanted.ts';
 
@@ -20,6 +22,8 @@ export interface ReadingParts {
   readonly statement: Statement;
   readonly tables: readonly string[];
   readonly isPinned: boolean;
+  /** This is set if the statement must fail when records that its transaction has read are gone. */
+  readonly logCounts: Map<string, PinnedCounts> | undefined;
   /** Whether the dialect has started. Until then, tables can be copied but not opened for a statement. */
   readonly hasStarted: boolean;
   readonly dialect: Promise<Dialect>;
@@ -135,10 +139,11 @@ export class LogReading {
 
   /** Finds the columns that the tables have in memory, and the offsets at which reads of the log end. */
   async #prepare(): Promise<void> {
-    const { statement, tables, isPinned, hasStarted, ask, onWorking } = this.#parts;
+    const { statement, tables, isPinned, logCounts, hasStarted, ask, onWorking } = this.#parts;
     for (const name of this.#newlyLacking) {
       const fork = await this.#parts.fork(name);
-      this.#lacking.set(name, new LogTable({ fork, range: this.#coverages.get(name)?.range, isPinned, ask }));
+      const counts = logCounts && getOrAdd(logCounts, name, () => new PinnedCounts());
+      this.#lacking.set(name, new LogTable({ fork, range: this.#coverages.get(name)?.range, isPinned, counts, ask }));
       this.#inMemory.set(name, fork.table);
     }
     const others = tables.filter((name) => isPinned || !this.#inMemory.has(name));

@@ -9,6 +9,7 @@ import { sqlErrorOf } from '../dialect/errors.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { LogAsk, LogReply } from './answers.ts';
 import { allTime, overlapOf, type TimeRange } from './coverage.ts';
+import type { PinnedCounts } from './pinned-counts.ts';
 import type { Wanted } from './wanted.ts';
 
 /** The error of a statement that the log cannot answer, although memory could give a part of the result. */
@@ -20,6 +21,7 @@ export interface LogTableOptions {
   readonly range: TimeRange | undefined;
   /** Whether a transaction has pinned the table, so that no read may go beyond `ends`. */
   readonly isPinned: boolean;
+  readonly counts: PinnedCounts | undefined;
   ask<T>(ask: LogAsk): Promise<T>;
 }
 
@@ -73,7 +75,7 @@ export class LogTable {
     const { reader, table } = this.#options.fork;
     const { count, example } = this.#undecoded;
     const undecoded = count > 0 ? [undecodedNotice(table.name, true, count, example)] : [];
-    // This is no gap, because the result has every record that the log still has before the pin.
+    // This is no gap, because the holes may be older than the pin.
     const compacted = this.#isOvertaken ? [overtakenNotice(table.name)] : [];
     return [...this.gaps, ...compacted, ...undecoded, ...reader.noticesFor(table.name)];
   }
@@ -93,6 +95,7 @@ export class LogTable {
     const stored = new StoredRows(snapshots);
     let wanted = want();
     let batchCount = 0;
+    const found = { range: this.#boundsOf(wanted.range), count: 0, hasHoles: false };
     const isPlainLimit = wanted.page?.order === '';
     this.#stored = stored;
     this.#signature = wanted.signature;
@@ -100,8 +103,13 @@ export class LogTable {
     this.#keepOnly(wanted);
     reader.hasLostCells = false;
     const needsRecord = reader.columns.some(({ name, cells }) => cells.isWanted && recordColumnNames.includes(name));
-    for await (const { rows, gaps } of this.#batches(wanted.range, { mayStopEarly: isPlainLimit, needsRecord })) {
+    for await (const { rows, gaps, hasHoles = false } of this.#batches(found.range, {
+      mayStopEarly: isPlainLimit,
+      needsRecord,
+    })) {
       batchCount += 1;
+      found.count += rows.ids.length;
+      found.hasHoles = hasHoles;
       this.#parse(rows);
       // Once the rows are invalid, the rest of the log is only parsed, so that the next read knows all types.
       if (this.#stored === undefined) continue;
@@ -115,6 +123,7 @@ export class LogTable {
       if (stored.needsFlush || isPlainLimit || gaps) await this.#flush(wanted, isPlainLimit || gaps !== undefined);
       if (isPlainLimit && stored.insertedCount >= wanted.page!.count) return;
     }
+    await this.#checkCount(found.range, found.count, found.hasHoles);
   }
 
   /**
@@ -123,7 +132,7 @@ export class LogTable {
    */
   async search(range: TimeRange | undefined, bytesMax: number, isFound: () => boolean): Promise<boolean> {
     let bytes = 0;
-    for await (const { rows } of this.#batches(range, { mayStopEarly: true, needsRecord: true })) {
+    for await (const { rows } of this.#batches(this.#boundsOf(range), { mayStopEarly: true, needsRecord: true })) {
       this.#parse(rows);
       if (isFound()) break;
       bytes += rows.bytes.length;
@@ -142,14 +151,38 @@ export class LogTable {
     await stored?.drop().catch(() => {});
   }
 
+  #boundsOf(needed: TimeRange | undefined): TimeRange {
+    return needed === undefined ? allTime : overlapOf([needed, this.#options.range ?? allTime]);
+  }
+
+  /** Throws a `LogFailure` if Kafka has removed records that the transaction has read in or around the range. */
+  async #checkCount(range: TimeRange, count: number, hasHoles: boolean): Promise<void> {
+    const { counts } = this.#options;
+    if (counts === undefined || this.gaps.length > 0) return;
+    const recount = hasHoles ? (earlier: TimeRange) => this.#count(earlier) : undefined;
+    const verdict = await counts.judge({ range, count, isDoubtful: this.#isOvertaken }, recount);
+    if (verdict === 'removed') throw pinnedRecordsGone(this.inMemory.name);
+    this.#isOvertaken = verdict === 'doubtful';
+  }
+
+  async #count(range: TimeRange): Promise<number> {
+    // Another table reads, so that this one keeps its gaps and notices.
+    const other = new LogTable(this.#options);
+    let count = 0;
+    other.ends = this.ends;
+    for await (const { rows } of other.#batches(range, { mayStopEarly: true, needsRecord: false })) {
+      count += rows.ids.length;
+    }
+    return count;
+  }
+
   /** Yields the records in the range. Throws a `LogFailure` after the last ones if the read was cut short. */
   async *#batches(
-    needed: TimeRange | undefined,
+    bounds: TimeRange,
     manner: Pick<LogSelection, 'mayStopEarly' | 'needsRecord'>,
   ): AsyncGenerator<LogBatch> {
-    const { ask, range = allTime, isPinned } = this.#options;
+    const { ask, isPinned } = this.#options;
     const table = this.inMemory.name;
-    const bounds = needed === undefined ? allTime : overlapOf([needed, range]);
     const ends = bounds.sinceMs < bounds.untilMs ? this.ends : [];
     const selection: LogSelection = { ...bounds, ends, readsOn: !isPinned, ...manner };
     this.gaps = [];
@@ -214,6 +247,11 @@ export class LogTable {
 
 function overtakenNotice(table: string): string {
   return `Compaction may have removed records of "${table}" since the transaction began. To see their successors, run the statement outside of REPEATABLE READ.`;
+}
+
+function pinnedRecordsGone(table: string): LogFailure {
+  const message = `Kafka has removed records of "${table}" that this transaction has read.`;
+  return new LogFailure({ state: '40001', message, hint: 'Run the whole transaction again.' });
 }
 
 function unreadable(message: string): LogFailure {

@@ -38,6 +38,8 @@ export interface TopicReport {
   readonly compacted?: true | undefined;
   /** This is set if compaction may have replaced records by some beyond the ends that a SQL transaction has pinned. */
   readonly overtaken?: true;
+  /** This is set if compaction has removed any records before such ends, at whatever time. */
+  readonly hasHoles?: true;
   /** The time before which the table's own setting `since` has hidden records, if the query reached further back. */
   readonly since?: string | undefined;
   /** Sentences on what is uncertain about a guessed format. */

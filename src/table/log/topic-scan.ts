@@ -151,6 +151,7 @@ export class TopicScan {
       stoppedAtUntil: this.#plan?.stoppedAtUntil ?? false,
       compacted: this.#isCompacted || undefined,
       ...(this.#isOvertaken && { overtaken: true }),
+      ...(this.#pinnedEnds && this.mayLackSuccessors && { hasHoles: true }),
       since: this.#ownSinceMs === undefined ? undefined : new Date(this.#ownSinceMs).toISOString(),
       doubts: doubts?.length ? doubts : undefined,
       error: error && { code: error.code, detail: error.detail },

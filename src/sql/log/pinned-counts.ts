@@ -1,0 +1,46 @@
+import { overlapOf, type TimeRange } from './coverage.ts';
+
+/** The number of records that a read has found in a range of time, before the pinned ends. */
+export interface Counted {
+  readonly range: TimeRange;
+  readonly count: number;
+  /** Whether compaction may have removed records between the pin and the read. */
+  readonly isDoubtful: boolean;
+}
+
+/**
+ * Remembers what one transaction has read of a table's log. Kafka does not tell when it made a hole. But it adds no
+ * record before the pinned ends, so it has removed none from a range that still has as many.
+ */
+export class PinnedCounts {
+  #reads: Counted[] = [];
+
+  /**
+   * Compares a read with the earlier ones, and remembers it unless records are gone. `recount` reads another range
+   * again. The caller leaves it out if the read has met no holes.
+   */
+  async judge(
+    read: Counted,
+    recount?: (range: TimeRange) => Promise<number>,
+  ): Promise<'whole' | 'doubtful' | 'removed'> {
+    const { range, count } = read;
+    // A read replaces those within it, so a narrower one always comes after a wider one.
+    const around = this.#reads.findLast((earlier) => contains(earlier.range, range));
+    for (const earlier of around ? [around] : this.#reads.filter((each) => overlaps(each.range, range))) {
+      const left = around && contains(range, around.range) ? count : await recount?.(earlier.range);
+      if (left !== undefined && left < earlier.count) return 'removed';
+    }
+    const isDoubtful = read.isDoubtful && (around?.isDoubtful ?? true);
+    this.#reads = [...this.#reads.filter((earlier) => !contains(range, earlier.range)), { range, count, isDoubtful }];
+    return isDoubtful ? 'doubtful' : 'whole';
+  }
+}
+
+function contains(outer: TimeRange, inner: TimeRange): boolean {
+  return outer.sinceMs <= inner.sinceMs && inner.untilMs <= outer.untilMs;
+}
+
+function overlaps(a: TimeRange, b: TimeRange): boolean {
+  const { sinceMs, untilMs } = overlapOf([a, b]);
+  return sinceMs < untilMs;
+}
