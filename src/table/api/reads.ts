@@ -143,7 +143,7 @@ export class ReadApi extends ApiGroup {
     return table.keys.haveSpellings && !resolved.every((key) => Buffer.isBuffer(key) && isInPlace(key));
   }
 
-  /** Reserves memory for the values that this node has for these keys, before they are copied. */
+  /** Reserves memory for the values of these keys, before they are copied. */
   protected reserveValues(
     memory: PageMemory | undefined,
     keys: readonly Buffer[],
@@ -151,8 +151,19 @@ export class ReadApi extends ApiGroup {
   ): Promise<void> | undefined {
     if (memory === undefined) return undefined;
     memory.keptBytes = keys.length * waitingKeyBytes;
+    if (this.table.shard !== undefined) return this.#expectValues(memory, keys, bytesMax);
     const storedBytes = keys.reduce((bytes, key) => bytes + (this.table.view(key)?.valueBytes ?? 0), 0);
     return memory.add(Math.min(storedBytes, bytesMax), 0);
+  }
+
+  /** Counts the values that shards will send, and assumes that they are as large as this node's on average. */
+  #expectValues(memory: PageMemory, keys: readonly Buffer[], bytesMax: number): Promise<void> | undefined {
+    const { store, clock } = this.table;
+    const sizes = keys.flatMap((key) => store.view(key, () => clock.nowMs())?.valueBytes ?? []);
+    const meanBytes = sizes.reduce((sum, bytes) => sum + bytes, 0) / Math.max(sizes.length, 1);
+    const room = memory.add(Math.min(meanBytes * keys.length, bytesMax), 0);
+    if (room === undefined) memory.stepAside();
+    return room?.then(() => memory.stepAside());
   }
 
   /** Rejects if a key text is not valid in the table's key format. */

@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { nextTurn } from '../../runtime/turns.ts';
-import type { User } from '../../runtime/working-memory.ts';
+import type { Holding, User } from '../../runtime/working-memory.ts';
 import type { Deadline } from '../consistency.ts';
 import type { Allowance, Reservation } from './allowance.ts';
 
@@ -30,6 +30,8 @@ export class PageMemory {
   readonly #user: User;
   readonly #request: PageRequest;
   #reservation: Reservation | undefined;
+  /** Counts the response in place of its reservation, from `stepAside` on. It is empty if it has had to give way. */
+  #aside: Holding | undefined;
   #length = 0;
   /** The memory that the request keeps beside its response, such as the matches of a query. */
   keptBytes = 0;
@@ -42,11 +44,14 @@ export class PageMemory {
 
   /**
    * Counts further characters, of which `madeLength` are in memory already. If it returns a promise, the caller must
-   * wait for that. It rejects with `query_too_slow` if the client has left, or the waiting request has to give way.
+   * wait for that. It rejects with `query_too_slow` if the client has left, or the waiting request has to give way,
+   * and with `overloaded` if no room comes in time.
    */
   add(length: number, madeLength = length): Promise<void> | undefined {
     this.#length += length;
     if (this.#length <= lightLengthMax) return undefined;
+    if (this.#aside?.bytes === 0) return Promise.reject(new BitacoraError('overloaded', tooManyWaiting));
+    if (this.#aside !== undefined) this.release();
     const given = (this.#reservation === undefined ? this.#room() : undefined) ?? this.#hold();
     return given && this.#wait(given, this.#length - length + madeLength);
   }
@@ -56,8 +61,24 @@ export class PageMemory {
     return length > this.#length ? this.add(length - this.#length) : undefined;
   }
 
+  /** Leaves the pool and the turn to others until the next `add`. Call it before a wait for another node. */
+  stepAside(): void {
+    if (this.#reservation === undefined) return;
+    this.release();
+    this.#aside = this.#keep(bytesPerCharacter * this.#length, () => {});
+  }
+
   release(): void {
+    this.#aside?.release();
+    this.#aside = undefined;
     this.#reservation?.release();
+  }
+
+  /** Counts the memory of a request that waits. */
+  #keep(bytes: number, giveWay: () => void): Holding {
+    const kept = this.#allowance.account.open('pages', { user: () => this.#user, activity: () => 'working', giveWay });
+    kept.resize(bytes);
+    return kept;
   }
 
   #hasLeft(): boolean {
@@ -81,9 +102,7 @@ export class PageMemory {
     const { deadline } = this.#request;
     const leftMs = deadline?.leftMs ?? 0;
     const ended = deferred();
-    const holder = { user: () => this.#user, activity: () => 'working' as const, giveWay: () => ended.resolve() };
-    const kept = this.#allowance.account.open('pages', holder);
-    kept.resize(waitingRequestBytes + madeLength + this.keptBytes);
+    const kept = this.#keep(waitingRequestBytes + madeLength + this.keptBytes, () => ended.resolve());
     try {
       for (let given: Promise<void> | undefined = first; given !== undefined; given = this.#room() ?? this.#hold()) {
         await Promise.race([given, ended.promise]);
