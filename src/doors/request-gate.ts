@@ -1,9 +1,23 @@
 import type { Socket } from 'node:net';
 import type { Access, Credentials } from '../node/access.ts';
-import type { WorkingMemory } from '../runtime/working-memory.ts';
+import type { BitacoraError } from '../runtime/errors.ts';
+import type { User, WorkingMemory } from '../runtime/working-memory.ts';
 
 /** A connection that holds less than this is light. See `WorkingMemory.room`. */
-export const lightBytesMax = 16 * 1024;
+const lightBytesMax = 16 * 1024;
+
+/** Asks for room for a request. `bytes` is what the connection holds or has announced, beside its output. */
+export function roomForRequest(
+  memory: WorkingMemory,
+  socket: Socket,
+  user: User,
+  bytes: number,
+  signal?: AbortSignal,
+): Promise<void> | undefined {
+  const isLight = bytes + socket.writableLength < lightBytesMax;
+  const hasLeft = (): boolean => socket.destroyed || signal?.aborted === true;
+  return memory.room(user, 'request', hasLeft, { connection: socket, isLight });
+}
 
 interface RequestGateOptions {
   readonly socket: Socket;
@@ -16,6 +30,7 @@ export class RequestGate {
   readonly #options: RequestGateOptions;
   readonly #onOpen: () => void;
   #isClosed = false;
+  #refusal: BitacoraError | undefined;
 
   constructor(options: RequestGateOptions, onOpen: () => void) {
     this.#options = options;
@@ -27,21 +42,30 @@ export class RequestGate {
   }
 
   /** Returns whether a request may start. If it may not, the gate calls `onOpen` later. */
-  admits(credentials: Credentials | undefined, isLight: boolean): boolean {
-    if (this.#options.memory.isFull && !this.#isClosed) this.#ask(credentials, isLight);
+  admits(credentials: Credentials | undefined, bytes: number): boolean {
+    if (this.#options.memory.isFull && !this.#isClosed && this.#refusal === undefined) this.#ask(credentials, bytes);
     return !this.#isClosed;
   }
 
-  #ask(credentials: Credentials | undefined, isLight: boolean): void {
+  /** Returns the error with which the admitted request must be answered, if it has waited in vain. */
+  takeRefusal(): BitacoraError | undefined {
+    const refusal = this.#refusal;
+    this.#refusal = undefined;
+    return refusal;
+  }
+
+  #ask(credentials: Credentials | undefined, bytes: number): void {
     const { socket, access, memory } = this.#options;
     const user = access?.userOf(credentials);
     // Clients without a login count as one user, so a stranger could keep everybody from logging in.
     if (access !== undefined && user === undefined) return;
-    const room = memory.room(user, 'request', () => socket.destroyed, isLight);
+    const room = roomForRequest(memory, socket, user, bytes);
     this.#isClosed = room !== undefined;
-    void room?.then(() => {
+    const open = (refusal?: BitacoraError): void => {
+      this.#refusal = refusal;
       this.#isClosed = false;
       this.#onOpen();
-    });
+    };
+    void room?.then(() => open(), open);
   }
 }

@@ -247,8 +247,8 @@ export const errorTable = {
   },
   overloaded: {
     status: 503,
-    title: 'Too many writes are waiting; nothing was written',
-    cure: 'Try again after `Retry-After`, with fewer writes at a time.',
+    title: 'Too many requests are waiting; nothing was written',
+    cure: 'Try again after `Retry-After`, with fewer writes or large requests at a time.',
   },
   too_many_log_queries: {
     status: 503,

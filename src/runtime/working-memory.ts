@@ -1,4 +1,5 @@
 import { type Clock, systemClock } from './clock.ts';
+import { BitacoraError } from './errors.ts';
 import { getOrAdd } from './maps.ts';
 import { workingBytes } from './memory-limits.ts';
 import type { Metrics } from './metrics.ts';
@@ -23,6 +24,16 @@ const ageMsMin = 500;
 const ageMsMax = 10_000;
 /** A client has stalled if it has neither sent nor read for this long. */
 export const stalledMs = 5_000;
+/** A client that has read on gets this long, because the operating system reports reading in large steps. */
+const stalledReaderMs = 60_000;
+/** Progress within this time may only have filled the buffers of the operating system. */
+const bufferingMs = 1_000;
+/** Memory is scarce once the account is exceeded by this share. */
+const scarceShare = 1 / 2;
+/** If none of a user's requests has found room for this long, they go on, or are refused if memory is scarce. */
+const blockedMsMax = 30_000;
+/** A request is refused after this long in a queue that moves. */
+const waitMsMax = 120_000;
 /** A stalled holder with less than this share of the account stays, such as an idle connection with a WATCH. */
 const stalledShareMin = 1 / 1_024;
 /** While the account is full, it looks at its holders this often. */
@@ -41,8 +52,9 @@ const busyBytes = 24 * 1024 * 1024;
  * - A number: the client. The number changes whenever the client sends or reads.
  * - `working`: work of the node that ends even if no further request starts.
  * - `waiting`: anything else, such as a change in a table, or room in this account.
+ * - `plain`: something that slowing the user cannot bound. The holder gives way at once.
  */
-export type Activity = number | 'working' | 'waiting';
+export type Activity = number | 'working' | 'waiting' | 'plain';
 
 /** The steps at which a user can be slowed: before a request starts, and before a large response is made. */
 export type Step = 'request' | 'response';
@@ -57,6 +69,8 @@ export interface Holder {
   readonly giveWay?: (() => void) | undefined;
   /** A holder with this method gives way only if its client has stalled. Otherwise its user is slowed. */
   readonly activity?: (() => Activity) | undefined;
+  /** Identifies the client's connection, which may have one holding after another. */
+  readonly connection?: object | undefined;
   /** Whether the holder has a limit of its own, up to which it may exceed an account that nobody else needs. */
   readonly mayExceedAlone?: boolean;
   /** Whether a write has arrived whose answer has not been sent. All else of its user gives way first. */
@@ -117,17 +131,30 @@ interface Group {
   readonly members: { readonly holding: Holding; readonly state: State }[];
 }
 
+interface RoomOptions {
+  /** The connection that asks, as in `Holder`. It is never closed for its own wait. */
+  readonly connection?: object | undefined;
+  /**
+   * Whether the connection holds little, and has announced no large body. Without a login, such a request never waits,
+   * because those who fill the account may be strangers to its client.
+   */
+  readonly isLight?: boolean;
+}
+
 interface Waiter {
+  readonly connection: object | undefined;
+  readonly sinceMs: number;
   readonly user: User;
   readonly step: Step;
   hasLeft(): boolean;
   resolve(): void;
+  reject(error: BitacoraError): void;
 }
 
 /**
  * The account of the memory that a node takes for its clients, beside MEMORY_MAX. A node has one for as long as it
  * runs. Holders report their bytes, and are never refused. If the sum exceeds the limit, caches give way. Then the user
- * who holds most loses stalled connections, and waits in `room` until the others have drained. Holders give way in a
+ * who holds most waits in `room` until its connections have drained, and loses stalled ones. Holders give way in a
  * microtask, so none is interrupted in the middle of a step. See docs/adr/0061-working-memory.md.
  */
 export class WorkingMemory {
@@ -141,6 +168,10 @@ export class WorkingMemory {
   /** The users who have to wait at each step, as of the last review. */
   readonly #slowed: Record<Step, Set<User>> = { request: new Set(), response: new Set() };
   readonly #waiters = new Set<Waiter>();
+  /** The time since which each slowed user's requests have waited, and none has found room. */
+  readonly #blockedSinceMs = new Map<User, number>();
+  /** The connections whose clients have been seen to read on. */
+  readonly #readers = new WeakSet<object>();
   #yieldingBytes = 0;
   #firmBytes = 0;
   #requestBytes = 0;
@@ -173,12 +204,16 @@ export class WorkingMemory {
 
   /**
    * Returns a promise if the user has to wait before this step. It also resolves soon after the client has left.
-   * `isLight` says that the request's connection holds little, and has announced no large body. Without a login, such
-   * a request never waits, because those who fill the account may be strangers to its client.
+   * It rejects with `overloaded` if no room comes in time.
    */
-  room(user: User, step: Step, hasLeft: () => boolean, isLight = false): Promise<void> | undefined {
-    if ((isLight && user === undefined) || !this.#isSlowed(user, step)) return undefined;
-    return new Promise((resolve) => this.#waiters.add({ user, step, hasLeft, resolve }));
+  room(user: User, step: Step, hasLeft: () => boolean, options: RoomOptions = {}): Promise<void> | undefined {
+    const { connection, isLight } = options;
+    if ((isLight && user === undefined) || !this.#mustWait(user, step)) return undefined;
+    const sinceMs = this.#clock.monotonicMs();
+    getOrAdd(this.#blockedSinceMs, user, () => sinceMs);
+    return new Promise((resolve, reject) =>
+      this.#waiters.add({ user, step, connection, sinceMs, hasLeft, resolve, reject }),
+    );
   }
 
   register({ gauge, counter }: Metrics): void {
@@ -213,20 +248,32 @@ export class WorkingMemory {
     if (holding.holder.giveWay === undefined) this.#firmBytes += moreBytes;
     else {
       this.#yieldingBytes += moreBytes;
-      if (holding.bytes === 0) this.#yielding.delete(holding);
-      else if (holding.bytes === moreBytes) {
+      if (holding.bytes === 0) {
+        this.#noteProgress(holding);
+        this.#yielding.delete(holding);
+      } else if (holding.bytes === moreBytes) {
         const sinceMs = this.#clock.monotonicMs();
         this.#yielding.set(holding, { sinceMs, activity: undefined, activeMs: 0 });
       }
     }
+    if (this.#blockedSinceMs.size > 0 && !this.isFull) this.#blockedSinceMs.clear();
     if (this.#waiters.size > 0 && !this.isFull) void this.#wake();
     if (moreBytes < 0 || this.#isReviewDue || this.#excessBytes <= this.#toleratedBytes) return;
     this.#isReviewDue = true;
     queueMicrotask(this.#review);
   };
 
-  #isSlowed(user: User, step: Step): boolean {
-    return this.isFull && this.#slowed[step].has(user);
+  get #isScarce(): boolean {
+    return this.#excessBytes > this.bytesMax * scarceShare;
+  }
+
+  #mustWait(user: User, step: Step): boolean {
+    return this.isFull && this.#slowed[step].has(user) && (this.#isScarce || !this.#isOverdue(user));
+  }
+
+  #isOverdue(user: User): boolean {
+    const sinceMs = this.#blockedSinceMs.get(user);
+    return sinceMs !== undefined && this.#clock.monotonicMs() - sinceMs >= blockedMsMax;
   }
 
   /** Lets waiters go on in their order. Each gets a microtask to report its bytes before the next is judged. */
@@ -235,9 +282,15 @@ export class WorkingMemory {
     this.#isWaking = true;
     const pace = paced(this.#clock);
     for (const waiter of [...this.#waiters]) {
-      if (this.#isSlowed(waiter.user, waiter.step) && !waiter.hasLeft()) continue;
+      const { user, step, sinceMs } = waiter;
+      const nowMs = this.#clock.monotonicMs();
+      if (!this.#mustWait(user, step) || waiter.hasLeft()) waiter.resolve();
+      else if (this.#isOverdue(user) || nowMs - sinceMs >= waitMsMax) waiter.reject(noRoom(step));
+      else {
+        getOrAdd(this.#blockedSinceMs, user, () => nowMs);
+        continue;
+      }
       this.#waiters.delete(waiter);
-      waiter.resolve();
       await pace();
     }
     this.#isWaking = false;
@@ -248,6 +301,9 @@ export class WorkingMemory {
     this.#slowed.request.clear();
     this.#slowed.response.clear();
     if (this.isFull) this.#reclaim();
+    for (const user of this.#blockedSinceMs.keys()) {
+      if (!this.#slowed.request.has(user)) this.#blockedSinceMs.delete(user);
+    }
     this.#toleratedBytes = this.isFull ? this.#excessBytes + this.bytesMax * smallShare : 0;
     if (this.isFull || this.#waiters.size > 0) this.#reviewLater();
     void this.#wake();
@@ -278,6 +334,7 @@ export class WorkingMemory {
   #reclaim(): void {
     const { caches, users } = this.#groups();
     const largest = [...this.#yielding.keys()].reduce((a, b) => (b.bytes > a.bytes ? b : a));
+    const only = this.#isOnlyConnection(largest) ? largest : undefined;
     let sparedBytes = 0;
     while (this.#excessBytes - sparedBytes > -this.bytesMax * smallShare) {
       const group =
@@ -290,13 +347,13 @@ export class WorkingMemory {
       group.bytes = group.members.length === 0 ? 0 : group.bytes - holding.bytes;
       // An earlier holder may have released this holding too.
       if (holding.bytes === 0) continue;
-      const isAlone = group !== caches && this.#isAlone(largest, sparedBytes);
-      if (isAlone && largest.holder.activity === undefined) return;
-      const mayEnd = state === 'stalled' || state === 'plain' || this.#excessBytes > overdraftBytes;
+      if (group !== caches && largest.holder.activity === undefined && this.#isAlone(largest, sparedBytes)) return;
+      const isOverdrawn = this.#excessBytes > overdraftBytes;
+      const mayEnd = state === 'plain' || isOverdrawn || (state === 'stalled' && this.#isWanted(holding));
       const isNeeded = this.#excessBytes > sparedBytes || (sparedBytes === 0 && !holding.holder.isWriting?.());
-      if (!mayEnd || (isAlone && this.#waiters.size === 0)) {
+      if (!mayEnd || holding === only) {
         sparedBytes += holding.bytes;
-        this.#slow(holding.holder.user?.(), state);
+        if (holding !== only || isOverdrawn) this.#slow(holding.holder.user?.(), state);
       } else if (!isNeeded) return;
       else {
         this.#reclaimsByPart[holding.part] += 1;
@@ -318,13 +375,40 @@ export class WorkingMemory {
     return holder.mayExceedAlone === true && bytes > 0 && othersBytes < this.bytesMax * smallShare;
   }
 
+  /** Whether no other client holds much. Pages do not count, because they may be the connection's own. */
+  #isOnlyConnection(holding: Holding): boolean {
+    if (!holding.holder.mayExceedAlone || holding.holder.activity === undefined) return false;
+    let othersBytes = -holding.bytes;
+    for (const { part, bytes } of this.#yielding.keys()) {
+      if (part !== 'caches' && part !== 'pages') othersBytes += bytes;
+    }
+    return othersBytes < this.bytesMax * smallShare;
+  }
+
+  /** Whether freeing the holding would help the node or another connection. */
+  #isWanted({ holder: { connection } }: Holding): boolean {
+    for (const waiter of this.#waiters) if (connection === undefined || waiter.connection !== connection) return true;
+    return this.#isScarce;
+  }
+
+  #noteProgress(holding: Holding): void {
+    const ageMs = this.#clock.monotonicMs() - this.#yielding.get(holding)!.sinceMs;
+    if (ageMs >= bufferingMs) this.#readers.add(holding.holder.connection ?? holding);
+  }
+
   /** Notes the holder's activity, and returns its state. */
-  #observe({ holder, bytes }: Holding, notes: Yielding): State {
+  #observe(holding: Holding, notes: Yielding): State {
+    const { holder, bytes } = holding;
     const activity = holder.activity?.();
-    if (activity !== notes.activity) notes.activeMs = this.#watchedMs;
+    if (activity !== notes.activity) {
+      const isProgress = typeof activity === 'number' && typeof notes.activity === 'number';
+      if (isProgress) this.#noteProgress(holding);
+      notes.activeMs = this.#watchedMs;
+    }
     notes.activity = activity;
     if (typeof activity !== 'number') return activity ?? 'plain';
-    if (this.#watchedMs - notes.activeMs < stalledMs) return 'moving';
+    const patienceMs = this.#readers.has(holder.connection ?? holding) ? stalledReaderMs : stalledMs;
+    if (this.#watchedMs - notes.activeMs < patienceMs) return 'moving';
     return bytes < this.bytesMax * stalledShareMin ? 'waiting' : 'stalled';
   }
 
@@ -349,6 +433,12 @@ export class WorkingMemory {
     }
     return { caches, users: [...users.values()] };
   }
+}
+
+function noRoom(step: Step): BitacoraError {
+  const outcome = step === 'request' ? 'the request was not run, and wrote nothing' : 'these rows were not read';
+  const advice = 'Read earlier responses, close unused cursors, and try again with fewer large requests at a time.';
+  return new BitacoraError('overloaded', `The node's working memory has stayed full, so ${outcome}. ${advice}`);
 }
 
 function zeroForEachPart(): Record<Part, number> {

@@ -22,6 +22,7 @@ import { patiently, until } from '../support/until.ts';
 const mebibyte = 2 ** 20;
 /** The memory beside the tables that docs/PRODUCTION.md gives a node with MEMORY_MAX=512MiB. */
 const sizingMiB = 192 + 224 + 480;
+const rounds = checksLimits ? 2 : 1;
 const atOnce = checksLimits ? 32 : 6;
 const heavyOrders = checksLimits ? 99_000 : 30_000;
 const ordinaryCompanies = [2, 3, 4];
@@ -115,7 +116,7 @@ async function expectRow(port: number, bytes: string | Buffer): Promise<void> {
 }
 
 describe(`a node with three views and one heavy user, on ${kafkaName}`, function () {
-  this.timeout(600_000);
+  this.timeout(400_000);
   let issuer: TestIssuer;
   let file: AccessFile;
   let node: NodeProcess;
@@ -283,8 +284,11 @@ describe(`a node with three views and one heavy user, on ${kafkaName}`, function
       }
     });
     try {
-      await sendEverything();
-      await sendAsProgram();
+      for (let round = 0; round < rounds; round += 1) {
+        heavy.leave();
+        await sendEverything();
+        await sendAsProgram();
+      }
     } finally {
       isOver = true;
       await Promise.all(visiting);

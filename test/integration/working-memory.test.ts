@@ -11,7 +11,8 @@ import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
-import { patiently, until } from '../support/until.ts';
+import { wantRoom } from '../support/rigs/full-account.ts';
+import { until } from '../support/until.ts';
 
 describe(`a node whose working memory fills, on ${kafkaName}`, () => {
   const body = JSON.stringify({ text: 'x'.repeat(900_000) });
@@ -190,7 +191,8 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
       socket.write('GET 1\r\n'.repeat(30));
       await until(() => bytesOf('connections') > 4 * body.length);
       await fillAccount();
-      await until(async () => (await node.metric('bitacora_redis_connections')) === 0, patiently);
+      wantRoom(node.openTables.memory);
+      await until(async () => (await node.metric('bitacora_redis_connections')) === 0);
       expect(bytesOf('connections')).to.equal(0);
     } finally {
       socket.destroy();

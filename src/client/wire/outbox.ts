@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { frameOverheadBytes, writeFrameHead } from './frames.ts';
+import { takenBytesOf } from './taken-bytes.ts';
 
 const slabBytes = 65_536;
 /** A new write buffer (`Slab`) is allocated when the current one has fewer free bytes than this. */
@@ -12,17 +13,6 @@ export interface Encoder<T = unknown> {
    */
   encode(value: T, buffer: Buffer, at: number): number;
 }
-
-/** Fields of a socket that node:net does not document. */
-type SocketWithHandle = Pick<Socket, 'writableLength'> & {
-  readonly bytesWritten?: number;
-  /**
-   * The number of bytes that the socket's stream has passed on to its native handle. The handle may not have written
-   * them all yet.
-   */
-  readonly _bytesDispatched?: number;
-  readonly _handle?: { readonly writeQueueSize?: number } | null;
-};
 
 /**
  * A write buffer to which messages are appended. Connections can share one, so that an idle connection needs no buffer
@@ -56,15 +46,9 @@ export class Outbox {
     return this.#slab.filled - this.#start + this.#socket.writableLength;
   }
 
-  /**
-   * The total number of bytes that the kernel has accepted. `writableLength` falls only when a whole write is complete,
-   * which can take minutes on a slow network. So this reads the queue of the socket's handle, as node:net's idle timer
-   * does. For a stream without those internal fields, only complete writes count.
-   */
+  /** The bytes that the kernel has accepted. For a stream without a native handle, only complete writes count. */
   get takenBytes(): number {
-    const { bytesWritten, _bytesDispatched, _handle, writableLength } = this.#socket as SocketWithHandle;
-    if (_bytesDispatched === undefined || bytesWritten === undefined) return this.#sentBytes - writableLength;
-    return this.#sentBytes - (bytesWritten - _bytesDispatched) - (_handle?.writeQueueSize ?? 0);
+    return takenBytesOf(this.#socket) ?? this.#sentBytes - this.#socket.writableLength;
   }
 
   open(): void {

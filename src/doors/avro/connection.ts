@@ -14,7 +14,7 @@ import { onDemand } from '../../runtime/on-demand.ts';
 import { tracedCall } from '../../runtime/tracing.ts';
 import type { Activity, Holding, User, WorkingMemory } from '../../runtime/working-memory.ts';
 import { connectionHolding } from '../connection-holding.ts';
-import { lightBytesMax, RequestGate } from '../request-gate.ts';
+import { RequestGate } from '../request-gate.ts';
 import { progressOf } from '../socket-progress.ts';
 import { certificateOf } from '../tls.ts';
 import { namedTopic } from '../topic-in-positions.ts';
@@ -176,7 +176,7 @@ export class Connection {
     this.#held = connectionHolding(options.memory, options.logger, {
       port: 'Avro',
       user: () => options.access?.userOf(this.#credentials),
-      address: () => socket.remoteAddress,
+      socket,
       activity: () => this.#activity(),
       isWriting: () => this.#isWriting,
       close: () => this.#destroy('overloaded'),
@@ -286,9 +286,9 @@ export class Connection {
         if (this.#ending !== undefined || this.#isBusy()) break;
         // A message that has arrived in part goes on, because only its end frees its memory.
         // At a shutdown, calls go on to be refused, so that the client knows their outcome.
-        const mayWait = !this.#reader.isWithinFrame && this.#drainingSinceMs === undefined;
-        const isLight = this.#held.bytes + this.#reader.unreadBytes < lightBytesMax && this.#callBytes < lightBytesMax;
-        isBlocked = mayWait && !this.#gate.admits(this.#credentials, isLight);
+        const { isWithinFrame, unreadBytes } = this.#reader;
+        const mayWait = !isWithinFrame && unreadBytes > 0 && this.#drainingSinceMs === undefined;
+        isBlocked = mayWait && !this.#gate.admits(this.#credentials, this.#held.bytes + unreadBytes + this.#callBytes);
         if (isBlocked) break;
         // Compiling a protocol is slow, so all connections together compile only one in each turn of the event loop.
         const isOthersTurn = this.#methods === undefined && this.#options.handshakes.isBusy;
@@ -390,6 +390,7 @@ export class Connection {
   /** Runs one call. `walk` must be positioned at the message name in the request. */
   #call(serial: number, handshake: Buffer | undefined, walk: Walk): void {
     const body = walk.bytes;
+    const refusal = this.#gate.takeRefusal();
     let method: Method | undefined;
     let tables: ClientTables;
     let value: unknown;
@@ -407,6 +408,7 @@ export class Connection {
       const { handler } = method;
       if (handler.isCostly) this.#work += costlyCallWork + body.length / requestBytesPerWorkUnit;
       tables = this.#enter(handler.needs);
+      if (refusal !== undefined) throw refusal;
       this.#isWriting ||= handler.needs === 'write';
       const parameters = method.parametersAt(walk) as { readonly table?: string | null };
       if (this.#drainingSinceMs !== undefined) {
@@ -643,6 +645,8 @@ export class Connection {
 
   #activity(): Activity {
     const { socket } = this.#options;
+    // The gate does not slow a client whose login is still unknown.
+    if (this.#isVerifying && this.#openCalls === 1 && socket.writableLength === 0) return 'plain';
     const awaitsClient = socket.writableLength > 0 || (this.#reader.isWithinFrame && !socket.isPaused());
     return awaitsClient ? progressOf(socket) : 'waiting';
   }

@@ -12,6 +12,7 @@ import { Exchange } from './exchange.ts';
 import type { ApiContext, BodyKind, Operation, Route } from './operation.ts';
 import { originOf } from './protected-resource.ts';
 import type { RequestMetrics } from './request-metrics.ts';
+import { excuseWait } from './transport/arrival-time.ts';
 import { countedBytesMin } from './transport/connection-memory.ts';
 import type { RequestHandler } from './transport/connections.ts';
 import { LiveSocket } from './transport/live-socket.ts';
@@ -58,6 +59,7 @@ export class RequestSteps implements RequestHandler {
       exchange.user = tables.client?.entry.name;
       const room = api.memory.isFull && slowedPaths.test(exchange.path) && api.memory.room(request, exchange.user);
       if (!room) return this.#serve(exchange, tables);
+      excuseWait(request, room, api.clock);
       // The client may lose its rights while it waits. The first login has counted the request.
       return room
         .then(() => (request.socket.destroyed ? 'client left' : this.#logIn(exchange, true)))

@@ -13,6 +13,7 @@ import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import { statementBytesMax } from '../../sql/service.ts';
 import { SqlError, type SqlFault } from '../../sql/sql-error.ts';
 import { connectionHolding } from '../connection-holding.ts';
+import { roomForRequest } from '../request-gate.ts';
 import { progressOf } from '../socket-progress.ts';
 import type { ServedConnection, SocketServerOptions } from '../socket-server.ts';
 import { certificateOf } from '../tls.ts';
@@ -71,6 +72,7 @@ const states: Partial<Record<ErrorCode, string>> = {
   table_unknown: '42P01',
   shutting_down: '57P01',
   memory_full: '53200',
+  overloaded: '53000',
   too_many_requests: '53400',
 };
 
@@ -101,7 +103,7 @@ export class Connection implements ServedConnection {
     this.#held = connectionHolding(options.memory, options.logger, {
       port: 'SQL',
       user: () => options.access?.userOf(this.#credentials),
-      address: () => socket.remoteAddress,
+      socket,
       activity: () => (this.#channel.awaitsClient ? progressOf(socket) : 'waiting'),
       close: () => this.#endForMemory(),
     });
@@ -144,12 +146,14 @@ export class Connection implements ServedConnection {
   async #serve(): Promise<void> {
     const parameters = await this.#startUp();
     if (parameters === undefined) return;
-    const { sql, tables, clock } = this.#options;
+    const { sql, tables, clock, memory, socket } = this.#options;
     const login = await this.#logIn(parameters.get('user') ?? '');
     const client = sqlClientOf(login, tables);
     sql.check(client);
     const settings = startSettings(parameters, client.explored?.recordsMode);
-    const conversation = new Conversation(this.#channel, clock, { sql, client, settings });
+    const room = (signal: AbortSignal): Promise<void> | undefined =>
+      memory.isFull ? roomForRequest(memory, socket, login.client?.entry.name, this.#held.bytes, signal) : undefined;
+    const conversation = new Conversation(this.#channel, clock, { sql, client, settings, room });
     this.#conversation = conversation;
     this.#channel.put(message('R', authentication.ok));
     this.#channel.put(message('K', this.#key));

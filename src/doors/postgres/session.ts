@@ -25,6 +25,8 @@ export interface SessionOptions {
   readonly sql: Sql;
   readonly client: SqlClient;
   readonly settings: Settings;
+  /** Returns a promise if a new query has to wait for working memory. Fetching and closing never wait. */
+  room(signal: AbortSignal): Promise<void> | undefined;
   notify(severity: 'NOTICE' | 'WARNING', state: string, message: string): void;
 }
 
@@ -223,14 +225,16 @@ export class Session {
     } else if (parsed.kind === 'show' && ownSettings.has(parsed.name)) {
       const columns = [{ name: parsed.name, ...textColumn }];
       portal.rows ??= new Rows({ columns, next: async () => undefined }, [[this.transaction.own(parsed.name)]]);
-    } else {
+    } else if (portal.rows === undefined) {
+      const room = this.#options.room(signal);
+      if (room !== undefined) await room;
       const more = {
         parameterTypes,
         parameters,
         binary,
         toldColumns: prepared.isDescribed ? prepared.told : undefined,
       };
-      portal.rows ??= await this.#run(parsed, more, signal, this.#pinsFor(parsed));
+      portal.rows = await this.#run(parsed, more, signal, this.#pinsFor(parsed));
     }
     return portal.rows;
   }
@@ -244,6 +248,7 @@ export class Session {
     const last = this.#lastDescribed;
     const described = isBinary && last !== undefined && query.text.includes(last.text) ? last.columns : undefined;
     const listedTypes = isBinary && described === undefined ? this.#listedTypes : undefined;
+    await this.#options.room(signal);
     portal.rows = await this.#run(query, { binary: [isBinary], listedTypes }, signal, this.#pinsFor(copy));
     const { columns } = portal.rows;
     // A client that casts a column around its query, as DuckDB does, expects the type of the cast.

@@ -11,7 +11,7 @@ import type { Activity, Holding, WorkingMemory } from '../../runtime/working-mem
 import type { PlainWrite, TableApi } from '../../table/api/table-api.ts';
 import type { ValueView } from '../../table/table.ts';
 import { connectionHolding } from '../connection-holding.ts';
-import { lightBytesMax, RequestGate } from '../request-gate.ts';
+import { RequestGate } from '../request-gate.ts';
 import { progressOf } from '../socket-progress.ts';
 import { Tunnel } from '../threads/tunnel.ts';
 import { certificateOf } from '../tls.ts';
@@ -141,7 +141,7 @@ export class Connection implements Session {
     this.#held = connectionHolding(options.memory, options.logger, {
       port: 'Redis',
       user: () => options.access?.userOf(this.#credentials),
-      address: () => socket.remoteAddress,
+      socket,
       activity: () => this.#activity(),
       isWriting: () => this.#isWriting,
       close: () => this.destroy(),
@@ -312,6 +312,13 @@ export class Connection implements Session {
         }
         this.#requestBeganMs = undefined;
         const found = this.#find();
+        const refusal = this.#gate.takeRefusal();
+        // A refused MULTI or WATCH would let the commands behind it run without their transaction.
+        if (refusal !== undefined && !found?.command.isAtOnce && !neverSlowed.has(found?.command.name ?? '')) {
+          this.tracking?.begins([]);
+          this.#putInOrder(this.#notQueued(this.replyTo(refusal)));
+          continue;
+        }
         const key = found?.changesOne && request.length > 0 ? keyHashOf(request[0]!) : undefined;
         if (this.#changes.length > 0 && !(key !== undefined && this.#fits(key))) {
           this.#next = request;
@@ -367,8 +374,8 @@ export class Connection implements Session {
     const { memory, socket } = this.#options;
     if (!memory.isFull) return true;
     const isExempt = request !== undefined && neverSlowed.has(this.#find()?.command.name ?? '');
-    const isLight = request !== undefined && socket.writableLength === 0 && this.#changes.bytes < lightBytesMax;
-    return (isExempt && socket.writableLength === 0) || this.#gate.admits(this.#credentials, isLight);
+    const bytes = request === undefined ? Number.POSITIVE_INFINITY : this.#changes.bytes;
+    return (isExempt && socket.writableLength === 0) || this.#gate.admits(this.#credentials, bytes);
   }
 
   /**

@@ -1,10 +1,12 @@
 import { expect } from 'chai';
+import { BitacoraError } from '../../../src/runtime/errors.ts';
 import type { Holding, WorkingMemory } from '../../../src/runtime/working-memory.ts';
 import { framed } from '../../support/avro/avro-bytes.ts';
 import { originalProtocol } from '../../support/avro/avro-rig.ts';
 import { ConnectionRig, framesIn } from '../../support/avro/connection-rig.ts';
 import { settled } from '../../support/fakes/fake-clock.ts';
 import { commandOf, RedisRig } from '../../support/redis/redis-rig.ts';
+import { slowReader } from '../../support/rigs/full-account.ts';
 import { until } from '../../support/until.ts';
 
 /** Fills the account for a user, to whom all of the rig's connections then belong. */
@@ -57,6 +59,51 @@ describe('a connection whose user is slowed', () => {
     expect(framesIn(socket.received)).to.have.length(1);
     holding.release();
     await until(() => framesIn(socket.received).length === 2);
+  });
+
+  it('gets all Avro answers if it is alone, and reads only after it has sent everything', async () => {
+    const handlers = { getValue: () => 'x'.repeat(9_000) };
+    const rig = new ConnectionRig({ handlers, heldBytesMax: 25_000, limits: { responseBytesMax: 200_000 } });
+    const { socket } = rig.open();
+    await socket.send(opening);
+    socket.isRead = false;
+    for (let serial = 1; serial <= 10; serial += 1) {
+      void socket.send(framed(serial, originalProtocol.call('getValue', { key: 'k' })));
+      await rig.pass(1_000);
+    }
+    expect([await rig.closings(), socket.isPaused()]).to.deep.equal([{}, false]);
+    socket.readOn();
+    await until(() => framesIn(socket.received).length === 11);
+  });
+
+  it('is told that an Avro write which found no room was not made', async () => {
+    let writes = 0;
+    const handlers = { setValue: () => void writes++ };
+    const rig = new ConnectionRig({ handlers, limits: { messageBytesMax: 200_000 }, heldBytesMax: 1_000_000 });
+    const { socket } = rig.open();
+    await socket.send(opening);
+    slowReader(rig.memory, 2);
+    await settled();
+    void socket.send(framed(1, originalProtocol.call('setValue', { key: 'k', value: 'v'.repeat(100_000) })));
+    await rig.pass(32_000);
+    expect(String(socket.received)).to.include('overloaded');
+    expect(writes).to.equal(0);
+  });
+
+  it('writes nothing of refused Redis commands, or of their transaction', async () => {
+    const rig = await RedisRig.start();
+    try {
+      const holding = await fill(rig.memory);
+      let refusals = 3;
+      rig.memory.room = () => (refusals-- > 0 ? Promise.reject(new BitacoraError('overloaded', 'Full.')) : undefined);
+      const client = await rig.client();
+      client.socket.write('SET a 1\r\nMULTI\r\nSET b 1\r\nSET c 1\r\nEXEC\r\nEXISTS a b c\r\n');
+      await until(() => /:\d\r\n$/.test(client.received));
+      holding.release();
+      expect(client.received.match(/^\S+/gm)).to.deep.equal(['-ERR', '+OK', '-ERR', '+QUEUED', '-EXECABORT', ':0']);
+    } finally {
+      await rig.stop();
+    }
   });
 
   it('gets the answer to a small Redis command if it has no login', async () => {

@@ -9,6 +9,7 @@ import {
   WorkingMemory,
 } from '../../../src/runtime/working-memory.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { slowReader, wantRoom } from '../../support/rigs/full-account.ts';
 
 describe('working memory', () => {
   let clock: FakeClock;
@@ -67,10 +68,57 @@ describe('working memory', () => {
   it('ends a stalled holder, but does not blame it for the time in which the node was busy', async () => {
     await hold('ana', 200, 'connections', { activity: () => 7 });
     await hold('ana', 900, 'connections', moving);
+    wantRoom(account, 'ana');
     await clock.leap(2 * stalledMs);
     expect(ended).to.deep.equal([]);
     await clock.pass(stalledMs);
     expect(ended).to.deep.equal(['ana 200']);
+  });
+
+  const idle: Holder = { activity: () => 7, mayExceedAlone: true };
+
+  it('neither slows nor ends the only connection, whatever its calls and pages take', async () => {
+    account.open('pages').resize(200);
+    await hold('ana', 2_000, 'connections', idle);
+    expect([roomFor('ana'), roomFor('ana', 'response')]).to.deep.equal([undefined, undefined]);
+    await clock.pass(2 * stalledMs);
+    expect(ended).to.deep.equal([]);
+  });
+
+  it('keeps a stalled holder until another connection waits', async () => {
+    const connection = {};
+    await hold('ana', 700, 'connections', { ...idle, connection });
+    await hold('bob', 500, 'connections', idle);
+    void account.room('ana', 'request', () => false, { connection });
+    await clock.pass(2 * stalledMs);
+    expect(ended).to.deep.equal([]);
+    wantRoom(account, 'ana');
+    await clock.pass(200);
+    expect(ended).to.deep.equal(['ana 700']);
+  });
+
+  it('is patient with a client that has read on, until it stops', async () => {
+    let progress = 0;
+    await hold('ana', 2_000, 'connections', { activity: () => progress });
+    await clock.pass(3_000);
+    progress += 1;
+    await clock.pass(50_000);
+    expect(ended).to.deep.equal([]);
+    await clock.pass(11_000);
+    expect(ended).to.deep.equal(['ana 2000']);
+  });
+
+  it('ends the waits behind a slow reader: some go on, and the rest are refused', async () => {
+    const output = slowReader(account, 1.1, 'ana');
+    await nextTurn();
+    const outcomes: string[] = [];
+    const start = (): void => {
+      outcomes.push('started');
+      output.add(300);
+    };
+    for (let i = 0; i < 3; i += 1) roomFor('ana')!.then(start, ({ code }) => outcomes.push(code));
+    await clock.pass(31_000);
+    expect(outcomes).to.deep.equal(['started', 'started', 'overloaded']);
   });
 
   it('keeps no step waiting for memory that only this step can free', async () => {

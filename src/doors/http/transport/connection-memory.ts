@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import type { Logger } from '../../../runtime/logger.ts';
 import type { Activity, Holding, User, WorkingMemory } from '../../../runtime/working-memory.ts';
 import { connectionHolding } from '../../connection-holding.ts';
+import { roomForRequest } from '../../request-gate.ts';
 import { progressOf } from '../../socket-progress.ts';
 import type { Chunk } from './streams.ts';
 
@@ -45,8 +46,8 @@ export class ConnectionMemory {
 
   /** Returns a promise if the request has to wait before it starts. */
   room({ socket, headers }: IncomingMessage, user: User): Promise<void> | undefined {
-    const isSmall = !headers['transfer-encoding'] && Number(headers['content-length'] ?? 0) < countedBytesMin;
-    return this.#account.room(user, 'request', () => socket.destroyed, isSmall && socket.writableLength === 0);
+    const bytes = headers['transfer-encoding'] ? Number.POSITIVE_INFINITY : Number(headers['content-length'] ?? 0);
+    return roomForRequest(this.#account, socket, user, bytes);
   }
 
   /** Makes the request's connection give way last, from the arrival of its body until its response is sent. */
@@ -80,7 +81,7 @@ export class ConnectionMemory {
     if (bytes < countedBytesMin || socket.writableLength === 0 || !socket.writableNeedDrain) return;
     let unsent = this.#unsent.get(key);
     if (unsent === undefined) {
-      const sockets = new Set<Socket>();
+      const sockets = new Set([socket]);
       const activity = (): Activity => [...sockets].reduce((sum, each) => sum + progressOf(each), 0);
       unsent = { holding: this.#open(sockets, user, activity, () => this.#writes.has(request)), sockets };
       this.#unsent.set(key, unsent);
@@ -112,11 +113,10 @@ export class ConnectionMemory {
     const close = (): void => {
       for (const socket of sockets) socket.destroy();
     };
-    const address = (): string | undefined => [...sockets][0]?.remoteAddress;
     return connectionHolding(this.#account, this.#logger, {
       port: 'HTTP',
       user: () => user,
-      address,
+      socket: [...sockets][0]!,
       activity,
       close,
       isWriting,

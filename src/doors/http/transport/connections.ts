@@ -10,6 +10,7 @@ import { Tunnel } from '../../threads/tunnel.ts';
 import type { ServerTls } from '../../tls.ts';
 import { announcesTooMuch, type BodyLimit, BodyTooLargeError } from '../body.ts';
 import type { RequestMetrics } from '../request-metrics.ts';
+import { refuseIfLate } from './arrival-time.ts';
 import { headerBytesMax, headersMax, refuseMalformed } from './malformed.ts';
 import type { PlainReads } from './plain-reads.ts';
 import { RequestBorder } from './request-border.ts';
@@ -171,7 +172,11 @@ export class Connections {
       const refusal = new BitacoraError('expectation_unknown', detail);
       this.#turns.start(response, () => this.#respond(request, response, refusal));
     });
-    this.#server.on('clientError', refuseMalformed);
+    this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Socket) => {
+      const refuse = (): void => refuseMalformed(error, socket);
+      if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') refuseIfLate(socket, this.#options.clock, refuse);
+      else refuse();
+    });
   }
 
   #respond(request: IncomingMessage, response: ServerResponse, refusal?: BitacoraError): void {

@@ -7,6 +7,7 @@ import { type ClientProtocol, framed, int32 } from '../../../support/avro/avro-b
 import { AvroRig, originalProtocol } from '../../../support/avro/avro-rig.ts';
 import { ConnectionRig, framesIn, type ScriptedSocket } from '../../../support/avro/connection-rig.ts';
 import { settled } from '../../../support/fakes/fake-clock.ts';
+import { wantRoom } from '../../../support/rigs/full-account.ts';
 import { until } from '../../../support/until.ts';
 
 const bytes = (text: string) => Buffer.from(text);
@@ -205,6 +206,7 @@ describe('a busy connection of the Avro socket', () => {
     await opened[3]!.socket.send(part(5_000));
     await settled();
     expect(await rig.closings()).to.deep.equal({});
+    wantRoom(rig.memory);
     await rig.pass(stalledMs);
     expect(await rig.closings()).to.deep.equal({ overloaded: 1 });
     expect(opened.map(({ socket }) => socket.destroyed)).to.deep.equal([false, true, false, false]);
@@ -221,7 +223,8 @@ describe('a busy connection of the Avro socket', () => {
       await rig.open(undefined, access).socket.send(framed(0, client.opening(), Buffer.alloc(9_000)));
       await settled();
     }
-    expect(rig.heldBytes).to.be.above(27_000);
+    expect(await rig.closings()).to.deep.equal({ overloaded: 1 });
+    expect(rig.heldBytes).to.be.within(18_000, 25_000);
   });
 
   it('counts results that wait for the socket, and meanwhile takes a small call of a stranger', async () => {

@@ -7,6 +7,7 @@ import { deferred } from '../../../../src/runtime/promises.ts';
 import { stalledMs, WorkingMemory } from '../../../../src/runtime/working-memory.ts';
 import { Allowance } from '../../../../src/table/memory/allowance.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
+import { wantRoom } from '../../../support/rigs/full-account.ts';
 import { silentLogger } from '../../../support/rigs/kafka-log.ts';
 import { logLimits } from '../../../support/rigs/log-rig.ts';
 
@@ -45,7 +46,9 @@ describe('a line from the log that is too long for working memory', () => {
           }),
         { writes },
       );
-      await clock.pass(2 * stalledMs);
+      await clock.pass(stalledMs);
+      wantRoom(account);
+      await clock.pass(stalledMs);
       expect(socket.destroyed).to.equal(isClosed);
       socket.resume();
       await streaming;

@@ -1,3 +1,6 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { once } from 'node:events';
+import type { Server } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
@@ -9,7 +12,8 @@ import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { bearer } from '../../../support/fakes/issuer.ts';
 import { AccessFile, tokenOf } from '../../../support/nodes/access-file.ts';
 import { startReadyNode, type TestNode } from '../../../support/nodes/http-node.ts';
-import { until } from '../../../support/until.ts';
+import { slowReader, wantRoom } from '../../../support/rigs/full-account.ts';
+import { idle, until } from '../../../support/until.ts';
 
 describe('an HTTP server that is short of working memory', () => {
   const headers = { 'content-type': 'application/json' };
@@ -35,6 +39,9 @@ describe('an HTTP server that is short of working memory', () => {
     await until(() => node.log.appendInstead === undefined);
     const user = new HeavyUser(node.port, 'none');
     await user.leaveUnfinished(['PUT /rpc?key=other', body]);
+    await until(() => account.isFull);
+    await idle();
+    wantRoom(account);
     await until(() => node.complaints.join().includes('working memory is full'), { pause: () => clock.pass(1_000) });
     user.leave();
     kafka.resolve();
@@ -58,6 +65,28 @@ describe('an HTTP server that is short of working memory', () => {
     expect((await ask(node, 'PUT', '/rpc?key=k', { body: '1' })).status).to.equal(200);
     for (const socket of sockets) expect(await text(socket.end(body))).to.include('200 OK');
     expect(account.bytesOf('connections')).to.equal(0);
+  });
+
+  it('refuses an upload that finds no room, and writes nothing', async () => {
+    slowReader(account, 2);
+    let status: number | undefined;
+    void ask(node, 'PUT', '/rpc?key=k', { body }).then((answer) => {
+      status = answer.status;
+    });
+    expect(await until(() => status, { pause: () => clock.pass(1_000) })).to.equal(503);
+    expect((await ask(node, 'GET', '/rpc?key=k')).status).to.equal(404);
+  });
+
+  it('does not count the wait toward the time in which an upload must arrive', async () => {
+    const holding = slowReader(account, 2);
+    const started = deferred<unknown>();
+    subscribe('http.server.request.start', started.resolve);
+    const answer = ask(node, 'PUT', '/rpc?key=k', { body });
+    const { server } = (await started.promise) as { server: Server };
+    unsubscribe('http.server.request.start', started.resolve);
+    await once(Object.assign(server, { headersTimeout: 1, requestTimeout: 1 }), 'clientError');
+    holding.release();
+    expect((await answer).status).to.equal(200);
   });
 
   it('serves small requests without a login while a slow reader fills the account', async () => {

@@ -16,6 +16,7 @@ import { orSkip } from '../../../support/kafka/kafka.ts';
 import { AccessFile, linesOf, tokenOf } from '../../../support/nodes/access-file.ts';
 import { Certificates } from '../../../support/nodes/certificates.ts';
 import { requests, WireClient, wire } from '../../../support/postgres-clients/wire-client.ts';
+import { slowReader, wantRoom } from '../../../support/rigs/full-account.ts';
 import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { idle, until } from '../../../support/until.ts';
 
@@ -89,6 +90,7 @@ class ScriptedSql implements Sql {
 
 describe('a connection to the SQL port', () => {
   let clock: FakeClock;
+  let account: WorkingMemory;
   let sql: ScriptedSql;
   let server: PostgresServer;
   let lines: string[];
@@ -107,7 +109,8 @@ describe('a connection to the SQL port', () => {
       logger: keepingLogger(lines),
       issuers: issuer && [issuer.settings()],
     };
-    parts.tables.memory = new WorkingMemory(256 * 2 ** 20, clock);
+    account = new WorkingMemory(256 * 2 ** 20, clock);
+    parts.tables.memory = account;
     const access = file && new Access({ ...parts, path: file.path, clusterSecret: undefined, nodeId: 'node:8082' });
     const [certFile = '', keyFile = '', clientCaFile] = ['node.pem', 'node.key', 'ca.pem'].map((name) =>
       certificates?.path(name),
@@ -381,9 +384,24 @@ describe('a connection to the SQL port', () => {
     };
     const greedy = await hoard(2_000_000);
     for (let count = 0; count < 4; count += 1) await hoard(1_700_000);
-    expect(lines).to.deep.equal([]);
     await clock.pass(2 * stalledMs);
+    expect(lines).to.deep.equal([]);
+    wantRoom(account);
+    await clock.pass(200);
     expect(await greedy.ask()).to.deep.equal(['E FATAL 53200', 'closed']);
+  });
+
+  it('starts no query for a slowed user, who can still end a transaction', async () => {
+    await serve();
+    const client = await started();
+    await client.query('begin');
+    await client.ask(parse('x'.repeat(100_000), 'kept'), sync);
+    slowReader(account, 2);
+    const answer = client.query('one');
+    await idle();
+    await clock.pass(31_000);
+    expect([await answer, sql.last]).to.deep.equal([['E ERROR 53000', 'Z E'], undefined]);
+    expect(await client.query('rollback')).to.deep.equal(['C ROLLBACK', 'Z I']);
   });
 
   const holdings: Record<string, Buffer[]> = {
@@ -403,6 +421,8 @@ describe('a connection to the SQL port', () => {
       expect(lines).to.deep.equal([]);
       const { socket } = await started();
       socket.pause().write(Buffer.concat(messages));
+      await until(() => account.isFull);
+      wantRoom(account);
       await until(() => lines.join().includes('working memory is full'), passing);
       socket.destroy();
     });

@@ -4,13 +4,14 @@ import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
 import { ConnectionMemory } from '../../../../../src/doors/http/transport/connection-memory.ts';
 import { chunkOf } from '../../../../../src/doors/http/transport/streams.ts';
-import { WorkingMemory } from '../../../../../src/runtime/working-memory.ts';
+import { stalledMs, WorkingMemory } from '../../../../../src/runtime/working-memory.ts';
 import { HeavyUser, type Request } from '../../../../support/clients/heavy-user.ts';
 import { ask } from '../../../../support/clients/http-client.ts';
 import { FakeClock } from '../../../../support/fakes/fake-clock.ts';
 import { startReadyNode, type TestNode } from '../../../../support/nodes/http-node.ts';
+import { wantRoom } from '../../../../support/rigs/full-account.ts';
 import { silentLogger } from '../../../../support/rigs/kafka-log.ts';
-import { until } from '../../../../support/until.ts';
+import { idle, until } from '../../../../support/until.ts';
 
 describe('the memory of HTTP connections', () => {
   it('counts a shared chunk once, until its last socket has sent it or has closed', async () => {
@@ -73,10 +74,15 @@ describe('the memory of HTTP connections', () => {
 
     it('closes as many unfinished uploads as do not fit', async () => {
       node.complaints.length = 0;
+      // The timer stands still after which an upload counts only with the bytes that have arrived.
+      const schedule = node.clock.after.bind(node.clock);
+      node.clock.after = (delayMs, callback) => (delayMs === stalledMs ? () => {} : schedule(delayMs, callback));
       for (let count = 0; count < 3; count += 1) await user.leaveUnfinished(['PUT /rpc?key=other', body]);
-      await until(() => node.complaints.length > 0 && Math.ceil(heldBytes() / body.length) === 2, {
-        pause: () => clock.pass(1_000),
-      });
+      await until(() => heldBytes() === 3 * body.length);
+      await idle();
+      wantRoom(account);
+      await clock.pass(2 * stalledMs);
+      expect(heldBytes()).to.equal(2 * body.length);
       expect(node.complaints).to.have.length(1);
     });
   });
