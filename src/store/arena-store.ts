@@ -268,8 +268,9 @@ export class ArenaStore implements Store {
       for (let at = 1; at < slots.length && references.length < droppedPerStepMax; at += 2) {
         if (slots[at] === 0) continue;
         const entry = this.#entries.read(slots[at]! >>> 0);
-        if (entry.offset < (starts[entry.partition] ?? 0) && isChosen?.(entry) !== false)
+        if (entry.offset < (starts[entry.partition] ?? 0) && isChosen?.(entry) !== false) {
           references.push(slots[at]! >>> 0);
+        }
       }
       for (const reference of references) {
         const entry = this.#entries.read(reference);

@@ -18,6 +18,8 @@ export interface Partitioning {
   readonly fitsNone?: boolean;
 }
 
+type Sample = readonly { readonly key: Buffer; readonly partition: number }[];
+
 const names = Object.keys(partitioners) as PartitionerName[];
 /**
  * Limits the number of sampled keys multiplied by the number of partitions, so that checking a sample takes one or two
@@ -49,6 +51,8 @@ export class Homes {
   agreedInSide: () => Generation | undefined = () => undefined;
   /** Returns whether the nodes have agreed on a spelling for new keys. */
   isSpellingAgreed: () => boolean = () => false;
+  /** Returns a key in the agreed spelling, or undefined if there is none or its schema is missing. */
+  inAgreedSpelling: (key: Buffer) => Buffer | undefined = () => undefined;
   readonly #store: Pick<Store, 'sample' | 'size'>;
   /** The partitioner that the user has named, or undefined for `auto`. */
   readonly #chosen: PartitionerName | undefined;
@@ -192,15 +196,16 @@ export class Homes {
   fitsNone(partitions: number): boolean {
     const { values, tombstones } = this.#store.size;
     const keys = values + tombstones;
-    // With an agreed spelling, the nodes themselves write keys outside the homes of their bytes.
-    if (partitions < 2 || keys < judgedKeysMin || this.isSpellingAgreed()) return false;
+    if (partitions < 2 || keys < judgedKeysMin) return false;
     if (isOutdated(this.#judged.keys, keys)) {
-      const { fits, sampled } = this.#sampleFits(partitions);
-      const byChance = sampled / partitions;
-      this.#judged = {
-        keys,
-        fitsNone: fits.every(({ best }) => best - byChance < explainedMin * (sampled - byChance)),
-      };
+      const sample = this.#sample(partitions);
+      // With an agreed spelling, the nodes themselves write keys to the homes of that spelling.
+      const respelled = sample.flatMap(({ key, partition }) => {
+        const agreed = this.inAgreedSpelling(key);
+        return agreed === undefined ? [] : { key: agreed, partition };
+      });
+      if (this.isSpellingAgreed() && respelled.length === 0) return false;
+      this.#judged = { keys, fitsNone: !isExplained(sample, partitions) && !isExplained(respelled, partitions) };
     }
     return this.#judged.fitsNone;
   }
@@ -219,34 +224,45 @@ export class Homes {
     return this.#found;
   }
 
-  /** Counts for each partitioner how many keys of a sample it fits. */
-  #sampleFits(partitions: number): { fits: { name: PartitionerName; best: number }[]; sampled: number } {
-    const count = Math.max(sampleKeysMin, Math.min(sampleKeysMax, Math.floor(sampleMax / partitions)));
-    const sample = this.#store.sample(count);
-    const fits = names.map((name) => {
-      // A partitioner returns `hash % partitions`, so passing 2^32 partitions yields the whole hash.
-      const hashes = sample.map(({ key }) => partitioners[name](key, 2 ** 32));
-      // Tries each smaller partition count too. Keys do not move when partitions are added, so they may have been
-      // written under an earlier count.
-      let best = 0;
-      for (let before = partitions; before > 0; before -= 1) {
-        let fitting = 0;
-        for (let i = 0; i < hashes.length; i += 1) if (hashes[i]! % before === sample[i]!.partition) fitting += 1;
-        best = Math.max(best, fitting);
-      }
-      return { name, best };
-    });
-    return { fits, sampled: sample.length };
+  #sample(partitions: number): Sample {
+    return this.#store.sample(Math.max(sampleKeysMin, Math.min(sampleKeysMax, Math.floor(sampleMax / partitions))));
   }
 
   #fittingBest(partitions: number): PartitionerName {
-    const { fits, sampled } = this.#sampleFits(partitions);
+    const sample = this.#sample(partitions);
+    const fits = fitsOf(sample, partitions);
+    const sampled = sample.length;
     const percent = (part: number) => Math.round((100 * part) / Math.max(1, sampled));
     this.#fits = Object.fromEntries(fits.map(({ name, best }) => [name, percent(best)]));
     const [usual, ...others] = fits;
     const other = others.reduce((a, b) => (b.best > a.best ? b : a));
     return other.best > usual!.best + leadMin * sampled ? other.name : usual!.name;
   }
+}
+
+/** Counts for each partitioner how many keys of a sample it fits. */
+function fitsOf(sample: Sample, partitions: number): { name: PartitionerName; best: number }[] {
+  return names.map((name) => {
+    // A partitioner returns `hash % partitions`, so passing 2^32 partitions yields the whole hash.
+    const hashes = sample.map(({ key }) => partitioners[name](key, 2 ** 32));
+    // Tries each smaller partition count too. Keys do not move when partitions are added, so they may have been
+    // written under an earlier count.
+    let best = 0;
+    for (let before = partitions; before > 0; before -= 1) {
+      let fitting = 0;
+      for (let i = 0; i < hashes.length; i += 1) if (hashes[i]! % before === sample[i]!.partition) fitting += 1;
+      best = Math.max(best, fitting);
+    }
+    return { name, best };
+  });
+}
+
+/** Whether some partitioner fits clearly more keys than chance would. */
+function isExplained(sample: Sample, partitions: number): boolean {
+  const byChance = sample.length / partitions;
+  return fitsOf(sample, partitions).some(
+    ({ best }) => best > 0 && best - byChance >= explainedMin * (sample.length - byChance),
+  );
 }
 
 /** A sample is outdated once the number of keys has doubled or halved. */

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { openTable } from '../../src/embed/embed.ts';
 import { partitioners } from '../../src/kafka/partitioner.ts';
+import { deferred } from '../../src/runtime/promises.ts';
 import { type Kafka, onKafkaOnly, ownKafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, openTransaction, produceRaw } from '../support/kafka/topics.ts';
 import { runCli } from '../support/nodes/cli-process.ts';
@@ -93,6 +94,38 @@ describe('the topic under an undo', function () {
       }
     });
   }
+
+  it('has the warning also after the nodes have agreed on a spelling', async () => {
+    await createTopic(kafka, topic, { partitions: 4, config });
+    const node = await start({ KEY_FORMAT: 'json' });
+    const absent = { method: 'PUT', headers: { 'if-none-match': '*' }, body: '1' };
+    expect((await node.fetch('/rpc?key={"id":-1}', absent)).status).to.equal(200);
+    await produceRaw(
+      kafka,
+      topic,
+      Array.from({ length: 40 }, (_, i) => ({ key: `{"id":${i}}`, value: '1', partition: i % 4 })),
+    );
+    await node.fetch('/rpc/scan?consistency=linearizable');
+    expect(await doctor(node)).to.include('fit no known partitioner');
+  });
+
+  it("reports a row whose write has beaten another producer's late record in another partition", async () => {
+    await createTopic(kafka, topic, { partitions: 2, config });
+    const key = [...'abcdef'].find((each) => partitioners.murmur2(Buffer.from(each), 2) === 1)!;
+    const recordOf = (value: string) => ({ key, value, partition: 0, timestamp: String(Date.now()) });
+    await produceRaw(kafka, topic, ['{"n":1}', '{"n":2}'].map(recordOf));
+    const node = await start();
+    const late = recordOf('{"n":2,"sold":1}');
+    // The undo's second lasts until the record has arrived, however slow this machine is.
+    const arrived = deferred();
+    const after = node.clock.after.bind(node.clock);
+    node.clock.after = (ms, call) => after(ms, ms === 1_000 ? () => void arrived.promise.then(call) : call);
+    const undo = cli(`undo --node http://127.0.0.1:${node.port} --since 0:1,1:0 --yes --fields n`);
+    await until(async () => (await (await node.fetch(`/rpc?key=${key}`)).text()).includes('"n":1'));
+    await produceRaw(kafka, topic, [late]);
+    arrived.resolve();
+    expect(await undo).to.include('may have overwritten a change');
+  });
 
   for (const flags of ['', ' --fields n']) {
     it(`says which rows an undo${flags} moves to another partition`, async () => {

@@ -1,5 +1,7 @@
 import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import { schemaHeadersIn, withoutSchemaId } from '../../formats/schema-id.ts';
+import { TopicAdmin } from '../../kafka/admin.ts';
+import { keptPastFault } from '../../kafka/follow/kept-past.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { options } from '../../server/config/options.ts';
 import { ArenaStore } from '../../store/arena-store.ts';
@@ -13,6 +15,7 @@ import { RecordWriter } from '../kafka/record-writer.ts';
 import { readTopics } from '../kafka/topic-reader.ts';
 import { ensureTopic } from '../kafka/topics.ts';
 import type { ReadGap } from '../kafka/whole-read.ts';
+import { withBrokers } from '../kafka/with-brokers.ts';
 import { anyText } from '../value-types.ts';
 import { withSnapshot } from './snapshot-commands.ts';
 
@@ -64,6 +67,13 @@ export const snapshotLoadCommand = kafkaCommand({
       ] as const;
       const wanted = { topic, partitions: positions.length, replicationFactor: undefined, configs };
       await ensureTopic(connection, wanted, note);
+      if (flags.keepPast) {
+        const description = await withBrokers(connection, `describe topic "${topic}"`, (brokers) =>
+          new TopicAdmin({ brokers, topic, clock: brokers.clock }).describe(),
+        );
+        const fault = description && keptPastFault(description, flags.keepPast);
+        if (fault !== undefined) note(`bitacora: warning: ${fault.problem} ${fault.advice}`);
+      }
 
       const newer = new Set<string>();
       const compare = async (records: readonly { key: Buffer | null; timestampMs: number }[]): Promise<void> => {

@@ -102,7 +102,7 @@ export function openUndo(host: Host, shown: Place, diff: DiffSummary, leave: Abo
     return h(
       'div.actions',
       { id: 'undo-staying' },
-      h('strong', stayingWords(staying - deletions)),
+      h('strong', stayingWords(staying - deletions, result)),
       repairFields && button(`Repair ${repairFields.join(', ')} by field…`, () => makePlan(byFields(repairFields))),
       offersRest && button('Undo the added and deleted rows…', () => makePlan(addedAndDeleted)),
     );

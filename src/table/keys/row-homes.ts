@@ -23,6 +23,7 @@ export class RowHomes {
 
   constructor(options: RowHomesOptions) {
     this.#options = options;
+    options.homes.inAgreedSpelling = (key) => (this.isPrepared ? this.#agreedFor(key) : undefined);
   }
 
   /** Whether every node that may own a partition takes row terms. */

@@ -66,6 +66,17 @@ export interface Transaction {
   /** Returns the key's current record, even if it is a tombstone or has expired. */
   last(key: Buffer): KeyCopy | undefined;
   write(write: KeyWrite): void;
+  /** Returns the row's streak with the same terms, or else begins this one. It lasts even if the operation fails. */
+  joinStreak?(key: Buffer, streak: Streak): Streak;
+}
+
+/** A run of an owner's writes to one row that all pass a test. */
+export interface Streak {
+  /** The row's record when the streak began. */
+  readonly since: Version & { readonly timestampMs: number };
+  /** Identifies the test. */
+  readonly terms: string;
+  admits(write: KeyWrite): boolean;
 }
 
 export interface KeyWrite {

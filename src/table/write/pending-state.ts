@@ -3,7 +3,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
-import type { KeyPlace, KeyWrite, OwnedWrite, Transaction } from '../protocol/operation.ts';
+import type { KeyPlace, KeyWrite, OwnedWrite, Streak, Transaction } from '../protocol/operation.ts';
 import { endingRecord, type HomeRecord, homeRecord, keptHeaders, noCopies } from '../protocol/records.ts';
 import { beginsWith } from '../view.ts';
 import type { Job } from './call.ts';
@@ -188,6 +188,15 @@ export class PendingState implements Transaction {
       record = endingRecord(record, complete, ending, partitions);
     }
     this.writes.push(new PendingValue(write, record, this.from + this.writes.length));
+    if (!this.#tenure.streaks.isEmpty) this.#tenure.streaks.note(this.#rowNameOf(key), write);
+  }
+
+  joinStreak(key: Buffer, streak: Streak): Streak {
+    return this.#tenure.streaks.join(this.#rowNameOf(key), streak);
+  }
+
+  #rowNameOf(key: Buffer): string {
+    return this.#options.keyIndex()?.rowNameOf(key) ?? key.toString('latin1');
   }
 
   #begin(job: Job): void {

@@ -1,11 +1,11 @@
-import { type TableFormat, valueReading } from '../../formats/format.ts';
+import { type Bytes, type TableFormat, valueReading } from '../../formats/format.ts';
 import { depthMax } from '../../formats/json/depth.ts';
 import { isSameJson } from '../../formats/json/same-json.ts';
 import { isJson } from '../../formats/json/text.ts';
 import { type FieldSetting, ObjectFields, shownObject, withFields } from '../../formats/set-fields.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { type Copy, rankMs } from '../../store/copies.ts';
-import type { Operation } from '../protocol/operation.ts';
+import type { Operation, Streak } from '../protocol/operation.ts';
 import { writtenSince } from './revive.ts';
 import { checkHash } from './write-checks.ts';
 
@@ -29,7 +29,8 @@ export interface Reversion {
 
 /**
  * Returns the operation that sets fields on the condition of their values. It serves a row whose other fields change
- * so often that a condition on its version never holds.
+ * so often that a condition on its version never holds. A field may have been changed and changed back since the sender
+ * has read the row. So the first try only begins a streak, and a later one succeeds if the sender has read up to that.
  */
 export function revertOperation(table: TableFormat): Operation<Reversion, undefined> {
   const { value: format } = table;
@@ -46,16 +47,36 @@ export function revertOperation(table: TableFormat): Operation<Reversion, undefi
       }
       const found = transaction.get(key);
       if (found === undefined || isBefore(found, seen)) throw writtenSince();
-      const shown = shownObject(format, found);
-      const present = new ObjectFields(shown);
-      const holds = ({ path, expected }: FieldReversion): boolean =>
-        shown !== undefined && isSameJson(present.find(path.join('.'))?.json, expected);
-      if (!fields.every(holds)) throw writtenSince();
+      if (!hasExpected(format, fields, found)) throw writtenSince();
+      const fresh = streakOf(format, fields, found);
+      if (isBefore(seen, (transaction.joinStreak?.(key, fresh) ?? fresh).since)) throw writtenSince();
       const { contentType, expiresAtMs } = found;
       const write = { key, value: withFields(format, found, fields), contentType, expiresAtMs, keepsHeaders: true };
       checkHash(write);
       transaction.write(write);
     },
+  };
+}
+
+function hasExpected(format: TableFormat['value'], fields: readonly FieldReversion[], value: Bytes): boolean {
+  const shown = shownObject(format, value);
+  const present = new ObjectFields(shown);
+  return (
+    shown !== undefined &&
+    fields.every(({ path, expected }) => isSameJson(present.find(path.join('.'))?.json, expected))
+  );
+}
+
+function streakOf(
+  format: TableFormat['value'],
+  fields: readonly FieldReversion[],
+  { partition, offset, timestampMs }: Streak['since'],
+): Streak {
+  return {
+    since: { partition, offset, timestampMs },
+    terms: JSON.stringify(fields),
+    admits: ({ value, contentType }) =>
+      value !== null && hasExpected(format, fields, { latin1: value.toString('latin1'), contentType }),
   };
 }
 

@@ -5,6 +5,7 @@ import { isLaterEpoch, isSameEpoch, isStale, NewTicket } from '../protocol/ticke
 import type { OwnerParts } from './agreement.ts';
 import type { Call } from './call.ts';
 import { RecordHeaders } from './record-headers.ts';
+import { Streaks } from './streaks.ts';
 
 export interface PartitionParts extends OwnerParts {
   readonly partition: number;
@@ -23,6 +24,7 @@ export class Tenure implements BatchSender {
   readonly terms: object | undefined;
   readonly topic: TopicDescription | undefined;
   readonly headers: RecordHeaders;
+  readonly streaks: Streaks;
   /** The offset after the last record that this owner knows of. */
   end = 0;
   /** True once Kafka has refused the epoch, because another node has taken over. */
@@ -38,6 +40,7 @@ export class Tenure implements BatchSender {
     this.terms = agreement.terms;
     this.topic = replica.topic;
     this.headers = new RecordHeaders(log);
+    this.streaks = new Streaks(clock);
     this.#since = momentNow(clock);
   }
 

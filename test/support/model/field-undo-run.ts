@@ -124,6 +124,13 @@ class Repair {
       }
       const isWritten = row?.action === 'restore' || row?.action === 'partial';
       if (law.repairs.length !== Number(isWritten)) return `was written ${law.repairs.length} times`;
+      const { partition } = law.versions[law.repairs[0] ?? -1] ?? {};
+      const { since, until } = this.#terms;
+      const undone = law.versions.filter(
+        (each) => each.offset >= since[each.partition]! && each.offset < until[each.partition]!,
+      );
+      const movedTo = undone.some((each) => each.partition !== partition) ? partition : undefined;
+      if ((row as { move?: { to: number } } | undefined)?.move?.to !== movedTo) return `needs the move to ${movedTo}`;
       // The number of tries is bounded, but sales alone must not use them up.
       const mayStay = row?.action === 'failed' && (role === 'produced' || role === 'edited');
       return mayStay || law.due().length === 0 ? undefined : `keeps the damaged ${law.due()}`;

@@ -74,8 +74,10 @@ async function deploy(twin: Twin, keys: KeySpace, hasSecrets: boolean): Promise<
 /** Any token can forward the operation `revert` as a node does. Its condition must not tell of a value. */
 async function forwardReversions({ topic, cluster }: Twin, keys: KeySpace, { values }: RightsCase): Promise<string[]> {
   const name = await topic.nameAmongNodes();
+  await topic.read();
   const forward = async (token: string, key: Buffer, expected: string): Promise<string> => {
-    const seen = { partition: 0, offset: 0, timestampMs: 0 };
+    const { offset = 0 } = topic.records.findLast((record) => record.key?.equals(key)) ?? {};
+    const seen = { partition: 0, offset, timestampMs: 0 };
     const args = { key, fields: [{ path: ['age'], json: '0', expected }], seen, format: values ?? 'auto' };
     const bytes = encodeCalls({ topic: name, partition: 0, calls: [{ name: 'revert', args }], timeoutMs: 20_000 });
     const request = {

@@ -163,7 +163,7 @@ function selectionOf({ prefix, author, header, where, filter, fields, only }: Fl
 /** Says how many rows stay changed, and which command would go on with them. */
 function stayingText(flags: Flags, summary: UndoSummary): string {
   const { staying = 0, repairFields, unproven, hasLostRecords } = summary;
-  const text = stayingWords(staying);
+  const text = stayingWords(staying, summary);
   const selection = selectionOf(flags, summary);
   if (repairFields !== undefined) {
     const byField = undoLine(flags, { ...selection, fields: fieldsFlag(repairFields) });
@@ -183,10 +183,7 @@ function stayingText(flags: Flags, summary: UndoSummary): string {
 /** Prints the last line, which is an error if the undo has not done all that it was asked for. */
 function conclude(flags: Flags, summary: UndoSummary, { note }: CliContext): void {
   const count = shortfallOf(summary);
-  const mayLackRows = summary.notes.some(({ code }) =>
-    ['changes_lost', 'keys_lost', 'fields_unchanged'].includes(code),
-  );
-  const isKnown = summary.staying !== undefined && (summary.staying > 0 || !mayLackRows);
+  const isKnown = summary.staying !== undefined && stayingWords(summary.staying, summary) !== '';
   const lines = isKnown ? [stayingText(flags, summary)] : [];
   if (count > 0) {
     throw new FatalError([`the undo is not complete: it could not put back ${rowsText(count)}`, ...lines].join('. '));

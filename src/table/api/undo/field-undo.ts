@@ -3,6 +3,7 @@ import { isSameJson } from '../../../formats/json/same-json.ts';
 import { withoutSpace } from '../../../formats/json/text.ts';
 import { type FieldSetting, ObjectFields, withFields } from '../../../formats/set-fields.ts';
 import type { UndoAction } from '../../../query/past.ts';
+import { pause } from '../../../runtime/clock.ts';
 import { BitacoraError, hasCode, orError } from '../../../runtime/errors.ts';
 import { paced } from '../../../runtime/turns.ts';
 import type { RowChange } from '../../past/changes.ts';
@@ -33,8 +34,10 @@ interface Attempt {
 }
 
 /** This many writes of a row have a condition on its version. The later ones have one on the fields' values. */
-const versionTriesMax = 3;
+const versionTriesMax = 2;
 const triesMax = 6;
+/** Another producer's record may take this long from its timestamp to the log. docs/UNDO.md states the number. */
+const underWayMs = 1_000;
 
 /** Puts back some fields of rows that are in use. See docs/adr/0062-undo-by-field.md. */
 export class FieldUndo extends Undo {
@@ -68,6 +71,7 @@ export class FieldUndo extends Undo {
       open = attempts.filter(({ isOpen }) => isOpen);
       // Another producer's write concerns only its row.
       isStuck = attempts.some(({ step }) => endsUndo(step) && step.error!.code !== 'condition_unconfirmed');
+      if (attempts.some(hasOtherPartitions)) await pause(this.rights.table.clock, underWayMs);
       const [reading] = await Promise.allSettled([this.past.readOn()]);
       for (const attempt of attempts) if (!attempt.isOpen) yield this.#checked(attempt, reading.status === 'fulfilled');
       if (reading.status === 'rejected' && !isStuck) throw reading.reason;
@@ -155,6 +159,12 @@ export class FieldUndo extends Undo {
     }
     return { edit, error: whole };
   }
+}
+
+/** In another partition, a record that arrives after the undo's loses to it if its timestamp is earlier. */
+function hasOtherPartitions({ step, written }: Attempt): boolean {
+  const records = step.change.row.lanes.flatMap((lane) => lane.records);
+  return written !== undefined && records.some((record) => record && record.partition !== written.partition);
 }
 
 /** `now` is the row's present object. */

@@ -36,7 +36,8 @@ export class UndoCounts {
 
   get summary(): Pick<UndoSummary, 'actions' | 'staying' | 'unfit' | 'moving' | 'repairFields'> {
     const knowsWriters = this.#ofWriters.mostFrequent.length > 0;
-    // A field that others change more often is in ordinary use. The range's main field wins a tie.
+    // A field that others change more often is in ordinary use. If the counts are equal, only the field
+    // that the range has changed in most rows is suggested.
     const main = this.#changes.fields[0]?.name;
     const fields = this.#repairable.mostFrequent
       .filter(({ name, rows }) => rows + Number(name === main) > this.#changedSince.rowsOf(name))
