@@ -63,8 +63,8 @@ const messagesAtOnceBytes = 64 * 1024;
 /** A connection runs at most this many commands in a row before other connections get their turn. */
 const commandsAtOnceMax = 200;
 const commandsAtOnceMsMax = 20;
-/** Clients connect and check a node's health with these commands, so they do not wait for working memory. */
-const neverSlowed = new Set(['auth', 'client', 'hello', 'info', 'ping', 'quit', 'select']);
+/** Clients connect, clean up and check a node's health with these commands, so they do not wait for working memory. */
+const neverSlowed = new Set(['auth', 'client', 'hello', 'info', 'ping', 'quit', 'select', 'unwatch']);
 
 /** The first word of the error reply for each code, which tells clients what to do. All other codes get ERR. */
 const errorPrefixes: Partial<Record<ErrorCode, string>> = {

@@ -106,6 +106,20 @@ describe('a connection whose user is slowed', () => {
     }
   });
 
+  it('can end a WATCH, which would otherwise abort its next transaction', async () => {
+    const rig = await RedisRig.start();
+    try {
+      await fill(rig.memory);
+      rig.memory.room = () => Promise.reject(new BitacoraError('overloaded', 'Full.'));
+      const client = await rig.client();
+      client.socket.write('WATCH a\r\nUNWATCH\r\nPING\r\n');
+      await until(() => client.received.includes('PONG'));
+      expect(client.received).to.equal('+OK\r\n+OK\r\n+PONG\r\n');
+    } finally {
+      await rig.stop();
+    }
+  });
+
   it('gets the answer to a small Redis command if it has no login', async () => {
     const rig = await RedisRig.start();
     try {
