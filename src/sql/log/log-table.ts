@@ -9,7 +9,7 @@ import { sqlErrorOf } from '../dialect/errors.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { LogAsk, LogReply } from './answers.ts';
 import { allTime, overlapOf, type TimeRange } from './coverage.ts';
-import type { PinnedCounts } from './pinned-counts.ts';
+import type { Counted, PinnedCounts } from './pinned-counts.ts';
 import type { Wanted } from './wanted.ts';
 
 /** The error of a statement that the log cannot answer, although memory could give a part of the result. */
@@ -95,7 +95,7 @@ export class LogTable {
     const stored = new StoredRows(snapshots);
     let wanted = want();
     let batchCount = 0;
-    const found = { range: this.#boundsOf(wanted.range), count: 0, hasHoles: false };
+    const found = { range: this.#boundsOf(wanted.range), count: 0, hasHoles: false, deletedOffsets: 0 };
     const isPlainLimit = wanted.page?.order === '';
     this.#stored = stored;
     this.#signature = wanted.signature;
@@ -103,13 +103,14 @@ export class LogTable {
     this.#keepOnly(wanted);
     reader.hasLostCells = false;
     const needsRecord = reader.columns.some(({ name, cells }) => cells.isWanted && recordColumnNames.includes(name));
-    for await (const { rows, gaps, hasHoles = false } of this.#batches(found.range, {
+    for await (const { rows, gaps, hasHoles = false, deletedOffsets = 0 } of this.#batches(found.range, {
       mayStopEarly: isPlainLimit,
       needsRecord,
     })) {
       batchCount += 1;
       found.count += rows.ids.length;
       found.hasHoles = hasHoles;
+      found.deletedOffsets = deletedOffsets;
       this.#parse(rows);
       // Once the rows are invalid, the rest of the log is only parsed, so that the next read knows all types.
       if (this.#stored === undefined) continue;
@@ -123,7 +124,7 @@ export class LogTable {
       if (stored.needsFlush || isPlainLimit || gaps) await this.#flush(wanted, isPlainLimit || gaps !== undefined);
       if (isPlainLimit && stored.insertedCount >= wanted.page!.count) return;
     }
-    await this.#checkCount(found.range, found.count, found.hasHoles);
+    await this.#checkCount(found);
   }
 
   /**
@@ -156,11 +157,10 @@ export class LogTable {
   }
 
   /** Throws a `LogFailure` if Kafka has removed records that the transaction has read in or around the range. */
-  async #checkCount(range: TimeRange, count: number, hasHoles: boolean): Promise<void> {
+  async #checkCount(found: Omit<Counted, 'isDoubtful'>): Promise<void> {
     const { counts } = this.#options;
     if (counts === undefined || this.gaps.length > 0) return;
-    const recount = hasHoles ? (earlier: TimeRange) => this.#count(earlier) : undefined;
-    const verdict = await counts.judge({ range, count, isDoubtful: this.#isOvertaken }, recount);
+    const verdict = await counts.judge({ ...found, isDoubtful: this.#isOvertaken }, (range) => this.#count(range));
     if (verdict === 'removed') throw pinnedRecordsGone(this.inMemory.name);
     this.#isOvertaken = verdict === 'doubtful';
   }

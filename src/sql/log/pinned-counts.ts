@@ -4,6 +4,8 @@ import { overlapOf, type TimeRange } from './coverage.ts';
 export interface Counted {
   readonly range: TimeRange;
   readonly count: number;
+  readonly hasHoles: boolean;
+  readonly deletedOffsets: number;
   /** Whether compaction may have removed records between the pin and the read. */
   readonly isDoubtful: boolean;
 }
@@ -17,21 +19,23 @@ export class PinnedCounts {
 
   /**
    * Compares a read with the earlier ones, and remembers it unless records are gone. `recount` reads another range
-   * again. The caller leaves it out if the read has met no holes.
+   * again, which is needed only after compaction or retention.
    */
   async judge(
     read: Counted,
-    recount?: (range: TimeRange) => Promise<number>,
+    recount: (range: TimeRange) => Promise<number>,
   ): Promise<'whole' | 'doubtful' | 'removed'> {
     const { range, count } = read;
     // A read replaces those within it, so a narrower one always comes after a wider one.
     const around = this.#reads.findLast((earlier) => contains(earlier.range, range));
     for (const earlier of around ? [around] : this.#reads.filter((each) => overlaps(each.range, range))) {
-      const left = around && contains(range, around.range) ? count : await recount?.(earlier.range);
-      if (left !== undefined && left < earlier.count) return 'removed';
+      const isSame = around !== undefined && contains(range, around.range);
+      if (!isSame && !read.hasHoles && read.deletedOffsets === earlier.deletedOffsets) continue;
+      const left = isSame ? count : await recount(earlier.range);
+      if (left < earlier.count) return 'removed';
     }
     const isDoubtful = read.isDoubtful && (around?.isDoubtful ?? true);
-    this.#reads = [...this.#reads.filter((earlier) => !contains(range, earlier.range)), { range, count, isDoubtful }];
+    this.#reads = [...this.#reads.filter((earlier) => !contains(range, earlier.range)), { ...read, isDoubtful }];
     return isDoubtful ? 'doubtful' : 'whole';
   }
 }

@@ -38,6 +38,8 @@ export interface LogBatch {
   readonly overtaken?: true | undefined;
   /** Set only in the last batch. See `TopicReport.hasHoles`. */
   readonly hasHoles?: true | undefined;
+  /** Set only in the last batch. See `TopicReport.deletedOffsets`. */
+  readonly deletedOffsets?: number | undefined;
 }
 
 /** A batch ends at the first of these limits. */
@@ -117,8 +119,8 @@ export class LogFeed {
     const gaps = report.gaps.map((gap): Gap => (gap.code === 'cancelled' ? { ...gap, code: 'bytes_limit' } : gap));
     const reached = new Map(report.tables[0]?.covered.map(({ partition, to }) => [partition, to]));
     const laterEnds = ends.map((end, i) => Math.max(end, reached.get(i) ?? 0));
-    const { overtaken, hasHoles } = report.tables[0] ?? {};
-    return { rows: this.#writer.batch, gaps, ends: laterEnds, overtaken, hasHoles };
+    const { overtaken, hasHoles, deletedOffsets } = report.tables[0] ?? {};
+    return { rows: this.#writer.batch, gaps, ends: laterEnds, overtaken, hasHoles, deletedOffsets };
   }
 
   #newWriter(): BatchWriter {

@@ -39,8 +39,13 @@ export interface PlanOptions {
   isSpent(): boolean;
 }
 
+export interface FreshPlan extends TopicPlan {
+  /** See `TopicReport.deletedOffsets`. A cursor does not keep it. */
+  readonly deletedOffsets?: number;
+}
+
 /** Finds the offsets to read in each partition. They end at the latest where the partitions end now. */
-export async function planTopic(options: PlanOptions): Promise<TopicPlan> {
+export async function planTopic(options: PlanOptions): Promise<FreshPlan> {
   const { log, sinceMs, untilMs, endsMax, nowMs } = options;
   const topic = options.topic ?? (await describeTopic(log));
   const { topicId = '' } = topic;
@@ -64,7 +69,8 @@ export async function planTopic(options: PlanOptions): Promise<TopicPlan> {
     if (to === end) hidden += highWatermark - end;
     else stoppedAtUntil = true;
   }
-  return { topicId, ranges, hidden, stoppedAtUntil };
+  const deletedOffsets = ends.reduce((sum, { earliest }) => sum + earliest, 0);
+  return { topicId, ranges, hidden, stoppedAtUntil, deletedOffsets };
 }
 
 /** Waits briefly until all records that the topic has now can be read, and resolves with whether they can. */

@@ -40,6 +40,8 @@ export interface TopicReport {
   readonly overtaken?: true;
   /** This is set if compaction has removed any records before such ends, at whatever time. */
   readonly hasHoles?: true;
+  /** With such ends, this counts the offsets that retention had deleted when the read began. */
+  readonly deletedOffsets?: number | undefined;
   /** The time before which the table's own setting `since` has hidden records, if the query reached further back. */
   readonly since?: string | undefined;
   /** Sentences on what is uncertain about a guessed format. */

@@ -6,7 +6,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { TopicPlan } from './cursor.ts';
 import type { Meter } from './limits.ts';
 import { PartitionScan } from './partition-scan.ts';
-import { awaitTransactions, describeTopic, lowerBoundMsOf, planTopic, slackMs } from './plan.ts';
+import { awaitTransactions, describeTopic, type FreshPlan, lowerBoundMsOf, planTopic, slackMs } from './plan.ts';
 import type { TopicReport } from './report.ts';
 import type { LogRequest } from './request.ts';
 import type { LogSource, NamedSource } from './source.ts';
@@ -29,7 +29,7 @@ export class TopicScan {
   /** Says why the query has given up the topic. */
   error: BitacoraError | undefined;
   readonly #named: NamedSource;
-  #plan: TopicPlan | undefined;
+  #plan: FreshPlan | undefined;
   /** The bound of the table's own setting `since`, if it is later than that of the query. */
   #ownSinceMs: number | undefined;
   #lost = 0;
@@ -152,6 +152,7 @@ export class TopicScan {
       compacted: this.#isCompacted || undefined,
       ...(this.#isOvertaken && { overtaken: true }),
       ...(this.#pinnedEnds && this.mayLackSuccessors && { hasHoles: true }),
+      ...(this.#pinnedEnds && { deletedOffsets: this.#plan?.deletedOffsets }),
       since: this.#ownSinceMs === undefined ? undefined : new Date(this.#ownSinceMs).toISOString(),
       doubts: doubts?.length ? doubts : undefined,
       error: error && { code: error.code, detail: error.detail },

@@ -2,7 +2,14 @@ import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
-import { createTopic, freshTopicName, keepsOldRecords, produceRaw, rawRecords } from '../../support/kafka/topics.ts';
+import {
+  createTopic,
+  freshTopicName,
+  keepsOldRecords,
+  produceRaw,
+  rawRecords,
+  withAdmin,
+} from '../../support/kafka/topics.ts';
 import { AccessFile, tokenOf } from '../../support/nodes/access-file.ts';
 import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 import { WireClient, wire } from '../../support/postgres-clients/wire-client.ts';
@@ -41,10 +48,10 @@ describe('complete statements of a REPEATABLE READ transaction over a compacted 
 
   before(async function () {
     kafka = await sharedKafka(this);
-    const soon = { 'cleanup.policy': 'compact', 'segment.ms': '100', 'min.cleanable.dirty.ratio': '0' };
+    const soon = { 'cleanup.policy': 'compact,delete', 'segment.ms': '100', 'min.cleanable.dirty.ratio': '0' };
     await createTopic(kafka, topic, { partitions: 1, config: { ...keepsOldRecords, ...soon } });
     const value = JSON.stringify({ pad: 'x'.repeat(15_000) });
-    for (const first of [0, 50]) {
+    for (const first of [0, 50, 100]) {
       const ids = Array.from({ length: 50 }, (_, i) => first + i);
       await produceRaw(
         kafka,
@@ -91,5 +98,19 @@ describe('complete statements of a REPEATABLE READ transaction over a compacted 
     expect(await wider(0, 60)).to.include('40001');
     expect(await apart(0, 2)).to.include('D 2');
     expect(await (await begin())(5, 50)).to.include('D 43');
+  });
+
+  it('fail if retention has removed such a record, which leaves no hole', async () => {
+    const [narrower, wider, later] = await Promise.all([begin(), begin(), begin()]);
+    // Only the first batch of 50 records has holes.
+    for (const count of [narrower, wider]) expect(await count(51, 70)).to.include('D 19');
+    expect(await later(53, 70)).to.include('D 17');
+    await withAdmin(kafka, async (admin) => {
+      await admin.fetchTopicOffsets(topic);
+      await admin.deleteTopicRecords({ topic, partitions: [{ partition: 0, offset: '52' }] });
+    });
+    expect(await narrower(51, 60)).to.include('40001');
+    expect(await wider(51, 80)).to.include('40001');
+    expect(await later(53, 60)).to.include('D 7');
   });
 });
