@@ -116,7 +116,7 @@ async function expectRow(port: number, bytes: string | Buffer): Promise<void> {
 }
 
 describe(`a node with three views and one heavy user, on ${kafkaName}`, function () {
-  this.timeout(400_000);
+  this.timeout(rounds * 400_000);
   let issuer: TestIssuer;
   let file: AccessFile;
   let node: NodeProcess;

@@ -51,7 +51,8 @@ export class HeavyUser {
     await new Promise((resolve) => {
       socket.on('close', resolve).on('data', (received: Buffer) => {
         if (received.includes(mark)) this.statuses.add(name);
-        if (received.includes(mark) || /too_many|SERROR|"code":/.test(String(received))) resolve(socket.pause());
+        const isRefused = /too_many|stayed full|SERROR|"code":/.test(String(received));
+        if (received.includes(mark) || isRefused) resolve(socket.pause());
       });
     });
   }
