@@ -29,7 +29,7 @@ const stalledReaderMs = 60_000;
 /** Progress within this time may only have filled the buffers of the operating system. */
 const bufferingMs = 1_000;
 /** Memory is scarce once the account is exceeded by this share. */
-const scarceShare = 1 / 2;
+const scarceShare = 1 / 10;
 /** If none of a user's requests has found room for this long, they go on, or are refused if memory is scarce. */
 const blockedMsMax = 30_000;
 /** A request is refused after this long in a queue that moves. */

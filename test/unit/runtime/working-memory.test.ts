@@ -88,7 +88,7 @@ describe('working memory', () => {
   it('keeps a stalled holder until another connection waits', async () => {
     const connection = {};
     await hold('ana', 700, 'connections', { ...idle, connection });
-    await hold('bob', 500, 'connections', idle);
+    await hold('bob', 350, 'connections', idle);
     void account.room('ana', 'request', () => false, { connection });
     await clock.pass(2 * stalledMs);
     expect(ended).to.deep.equal([]);
@@ -109,12 +109,12 @@ describe('working memory', () => {
   });
 
   it('ends the waits behind a slow reader: some go on, and the rest are refused', async () => {
-    const output = slowReader(account, 1.1, 'ana');
+    const output = slowReader(account, 1.02, 'ana');
     await nextTurn();
     const outcomes: string[] = [];
     const start = (): void => {
       outcomes.push('started');
-      output.add(300);
+      output.add(50);
     };
     for (let i = 0; i < 3; i += 1) roomFor('ana')!.then(start, ({ code }) => outcomes.push(code));
     await clock.pass(31_000);
