@@ -30,13 +30,13 @@ import {
 import { type OffsetRange, readStretch } from './read/partition-reader.ts';
 import { fingerprintAt, hasFinishedWrites, headersAt, type IsolationLevel } from './read/single-fetch.ts';
 import { fetchStretch } from './read/stretch.ts';
+import { topicConfigs } from './topic-configs.ts';
 import { transactionHolders } from './transactions.ts';
 
 export { createWithAllowedConfigs, leftOutText } from './create-topic.ts';
 
 /** Kafka's own default of max.message.bytes. */
 export const defaultMaxMessageBytes = 1_048_588;
-const topicResource = 2;
 const configNames = [
   'cleanup.policy',
   'delete.retention.ms',
@@ -88,10 +88,13 @@ export class TopicAdmin {
   describe(): Promise<TopicDescription | undefined> {
     const { brokers, topic } = this.#options;
     return this.#retry('describe', async () => {
+      const asked = topicConfigs(brokers, topic, configNames);
+      // The settings of a topic that does not exist are never awaited.
+      asked.catch(() => {});
       const metadata = await brokers.metadata(topic);
       if (metadata.errorCode === kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code) return undefined;
       const { clusterId, topicId, partitions } = existing(metadata);
-      const configs = await this.#configs();
+      const configs = await asked;
       const number = (name: string, fallback: number): number => {
         const value = Number.parseInt(configs.get(name) ?? '', 10);
         return Number.isSafeInteger(value) ? value : fallback;
@@ -132,8 +135,7 @@ export class TopicAdmin {
   }
 
   ends(): Promise<readonly PartitionEnds[]> {
-    return this.#retry('find the ends of', async () => {
-      const partitions = await this.#partitions();
+    const ask = async (partitions: readonly PartitionMetadata[]): Promise<PartitionEnds[]> => {
       const [starts, ends, highWatermarks] = await Promise.all([
         this.#offsets(partitions, earliest),
         this.#offsets(partitions, latest),
@@ -144,7 +146,8 @@ export class TopicAdmin {
         const highWatermark = highWatermarks.get(partition)!;
         return { partition, earliest: starts.get(partition)!, end, ...(highWatermark > end && { highWatermark }) };
       });
-    });
+    };
+    return this.#retry('find the ends of', () => this.#withPartitions(ask));
   }
 
   /** Reads the last value of each key of a small compacted topic with one partition. Deleted keys go to `onDeleted`. */
@@ -222,6 +225,11 @@ export class TopicAdmin {
     return this.#retry('read', () => fetchStretch(brokers, topic, request, isolation));
   }
 
+  leaderOf(partition: number): number | undefined {
+    const { brokers, topic } = this.#options;
+    return brokers.known(topic)?.partitions[partition]?.leader;
+  }
+
   /** Whether the partition has a record that a consumer can read, at an offset of at least `from` and below `to`. */
   async hasRecords(partition: number, from: number, to: number, isolation: IsolationLevel): Promise<boolean> {
     let isFound = false;
@@ -257,8 +265,8 @@ export class TopicAdmin {
   async firstOffsetsSince(timesMs: readonly (number | undefined)[]): Promise<readonly (number | undefined)[]> {
     const last = timesMs.findLastIndex((timeMs) => timeMs !== undefined);
     if (last < 0) return [];
-    return this.#retry('find the offset of a time in', async () => {
-      const asked = (await this.#partitions()).filter(({ partition }) => timesMs[partition] !== undefined);
+    const ask = async (partitions: readonly PartitionMetadata[]): Promise<(number | undefined)[]> => {
+      const asked = partitions.filter(({ partition }) => timesMs[partition] !== undefined);
       if (asked.at(-1)?.partition !== last) throw new BitacoraError('log_unavailable', `there is no partition ${last}`);
       // A partition without a record at or after its timestamp gets its end as the result. Fetch the ends before
       // searching by timestamp. In the opposite order, a record could arrive between the two requests, and the caller
@@ -269,7 +277,8 @@ export class TopicAdmin {
         const offset = offsets.get(partition) ?? -1;
         return offset >= 0 ? offset : ends.get(partition);
       });
-    });
+    };
+    return this.#retry('find the offset of a time in', () => this.#withPartitions(ask));
   }
 
   #freshEndsOf(only: number | undefined, isolationLevel: number): Promise<readonly (number | undefined)[]> {
@@ -387,15 +396,15 @@ export class TopicAdmin {
     }
   }
 
-  async #configs(): Promise<ReadonlyMap<string, string | null>> {
+  /** Runs `ask` for the topic's present partitions. To save a round trip, it first tries those that are known. */
+  async #withPartitions<T>(ask: (partitions: readonly PartitionMetadata[]) => Promise<T>): Promise<T> {
     const { brokers, topic } = this.#options;
-    const { results } = await brokers.ask(apis.describeConfigs, {
-      resources: [{ resourceType: topicResource, resourceName: topic, configurationKeys: configNames }],
-    });
-    const { errorCode, errorMessage, configs } = results[0] ?? { errorCode: kafkaErrors.UNKNOWN_SERVER_ERROR.code };
-    if (errorCode === kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code) return new Map();
-    if (errorCode !== 0 || configs === undefined) throw kafkaErrorOf(errorCode, errorMessage ?? '');
-    return new Map(configs.map(({ name, value }) => [name, value]));
+    const known = brokers.known(topic);
+    const metadata = brokers.metadata(topic);
+    const early = known && ask(known.partitions);
+    early?.catch(() => {});
+    const present = existing(await metadata);
+    return known && hasSameLeaders(known, present) ? early! : ask(present.partitions);
   }
 
   async #partitions(): Promise<readonly PartitionMetadata[]> {
@@ -415,6 +424,12 @@ export class TopicAdmin {
     const { brokers, topic } = this.#options;
     return listOffsets(brokers, { topic, partitions, timestamp, isolationLevel });
   }
+}
+
+function hasSameLeaders(a: TopicMetadata, b: TopicMetadata): boolean {
+  const isSame = ({ leader, leaderEpoch }: PartitionMetadata, i: number): boolean =>
+    leader === b.partitions[i]!.leader && leaderEpoch === b.partitions[i]!.leaderEpoch;
+  return a.topicId === b.topicId && a.partitions.length === b.partitions.length && a.partitions.every(isSame);
 }
 
 function existing(metadata: TopicMetadata): TopicMetadata {

@@ -323,6 +323,10 @@ class KafkaTopic implements Log {
     });
   }
 
+  leaderOf(partition: number): number | undefined {
+    return this.#admin.leaderOf(partition);
+  }
+
   fingerprintAt(partition: number, offset: number): Promise<string | undefined> {
     return this.#admin.fingerprintAt(partition, offset);
   }

@@ -125,6 +125,9 @@ export interface Log extends Service {
    */
   fetchStretch(request: StretchRequest): Promise<Stretch | undefined>;
 
+  /** Returns the id of the broker that was last known to lead the partition. It sends no request. */
+  leaderOf?(partition: number): number | undefined;
+
   /** Returns a record's fingerprint (see `fingerprintOf`), or undefined if the offset has no record. */
   fingerprintAt(partition: number, offset: number): Promise<string | undefined>;
 
@@ -180,6 +183,11 @@ export interface StretchRequest {
   readonly to: number;
   /** The size limit of the response. The first batch always comes whole. The default is 1 MiB. */
   readonly bytesMax?: number | undefined;
+  /**
+   * With this function, the request shares a Fetch with others. If its first batch does not fit there, the request
+   * awaits the function, and is then sent alone.
+   */
+  readonly beforeAlone?: (() => Promise<void>) | undefined;
 }
 
 /** The result of `fetchStretch`. It has all committed records from `first` up to `next`. */

@@ -1,3 +1,4 @@
+import { ReadAhead } from '../kafka/read/read-ahead.ts';
 import { gapsOf, type LogSource, parseLogRequest, planTopic } from '../table/log/log-query.ts';
 
 export { boundMsOf } from '../table/log/log-query.ts';
@@ -14,6 +15,7 @@ export interface TimeBounds {
  */
 export function timeRangeOf({ since, until, readToEnd }: TimeBounds, nowMs: number) {
   const { sinceMs, untilMs } = parseLogRequest({ since, until }, nowMs);
+  const ahead = new ReadAhead();
   return {
     has: (timeMs: number): boolean => timeMs >= (sinceMs ?? timeMs) && (untilMs === undefined || timeMs < untilMs),
     /** Returns the offsets of a topic that may have records of the range, and the reasons why they may miss some. */
@@ -21,7 +23,7 @@ export function timeRangeOf({ since, until, readToEnd }: TimeBounds, nowMs: numb
       const bounds = { sinceMs, untilMs: readToEnd ? undefined : untilMs, nowMs };
       const { ranges, hidden, stoppedAtUntil } = await planTopic({
         log,
-        limited: log,
+        ahead,
         ...bounds,
         isSpent: () => false,
       });

@@ -1,15 +1,17 @@
 import { TopicAdmin } from '../../kafka/admin.ts';
 import type { Brokers } from '../../kafka/connection/brokers.ts';
-import { asLogError, WireClientError } from '../../kafka/connection/client-error.ts';
+import { asLogError } from '../../kafka/connection/client-error.ts';
 import { type ClockReading, momentNow } from '../../kafka/follow/lineage.ts';
-import { type Log, type PartitionEnds, type TopicDescription, WithheldError } from '../../kafka/log.ts';
+import { type PartitionEnds, type TopicDescription, WithheldError } from '../../kafka/log.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
-import { isRetriable, KafkaError } from '../../kafka/protocol/errors.ts';
+import { KafkaError } from '../../kafka/protocol/errors.ts';
 import { WireError } from '../../kafka/protocol/wire.ts';
 import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
+import { Patience, type ReadLog } from '../../kafka/read/patience.ts';
+import { ReadAhead } from '../../kafka/read/read-ahead.ts';
 import { batchesAt, batchProbe } from '../../kafka/read/single-fetch.ts';
 import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
-import { BitacoraError, FatalError } from '../../runtime/errors.ts';
+import { type BitacoraError, FatalError } from '../../runtime/errors.ts';
 import { keepingAlive } from '../keep-alive.ts';
 import { withAdmin } from './kafkajs-admin.ts';
 import { oldStretch } from './old-messages.ts';
@@ -26,8 +28,7 @@ export type Start =
 
 /** `end` is where a read ends. Only a read of uncommitted records has another `stableEnd`. */
 type Ends = PartitionEnds & { readonly stableEnd?: number };
-type TopicLog = Pick<Log, 'describe' | 'firstOffsetsSince' | 'fetchStretch'> &
-  Pick<TopicAdmin, 'hasFinishedWrites'> & { ends(): Promise<readonly Ends[]> };
+type TopicLog = Omit<ReadLog, 'ends'> & Pick<TopicAdmin, 'hasFinishedWrites'> & { ends(): Promise<readonly Ends[]> };
 
 export interface ReadRequest {
   readonly topics: readonly string[];
@@ -69,17 +70,11 @@ interface Lane {
   to: number;
 }
 
-const pieceBytesMax = 1024 * 1024;
-const pieceBytesMin = 64 * 1024;
-const piecesAheadMax = 4;
+const unpackedBytesAtOnce = 1024 * 1024;
 const recordsAtOnce = 500;
 /** A reader that follows asks for the ends of the partitions more and more rarely while they stay the same. */
 const lookAgainMsMin = 25;
 const lookAgainMsMax = 250;
-const retryMs = 500;
-const giveUpAfterMs = 30_000;
-/** A broker that has just started may not know a topic yet. After this time, the topic counts as deleted. */
-const unknownTopicMsMax = 3_000;
 
 /**
  * Reads topics without a consumer group, each partition in its order, until `signal` aborts or the request is
@@ -110,19 +105,24 @@ export class Reading {
   readonly #sink: RecordSink;
   readonly #signal: AbortSignal;
   readonly #topics: Topic[] = [];
-  #pieceBytes = pieceBytesMax;
+  readonly #patience: Patience;
+  readonly #ahead = new ReadAhead();
 
   constructor(brokers: Brokers, request: ReadRequest, sink: RecordSink, signal: AbortSignal) {
     this.#brokers = brokers;
     this.#request = request;
     this.#sink = sink;
     this.#signal = signal;
+    const isEndless = (): boolean => !this.#isFinite || brokers.throttles.current() !== undefined;
+    this.#patience = new Patience({ clock: brokers.clock, signal, unattended: { isEndless } });
+    signal.addEventListener('abort', () => this.#ahead.close());
   }
 
   async run(): Promise<void> {
     const signal = this.#signal;
     const backoff = new Backoff(lookAgainMsMin, lookAgainMsMax);
-    for (const name of this.#request.topics) await unlessAborted(this.#open(name), signal);
+    const opened = await unlessAborted(Promise.all(this.#request.topics.map((name) => this.#open(name))), signal);
+    this.#topics.push(...(opened ?? []));
     let isLastRound = this.#request.stopsAtEnd;
     while (!signal.aborted) {
       if (await this.#readLanes()) backoff.reset();
@@ -159,7 +159,7 @@ export class Reading {
     return this.#request.stopsAtEnd || this.#request.finish?.aborted === true;
   }
 
-  async #open(name: string): Promise<void> {
+  async #open(name: string): Promise<Topic> {
     const { start, partition: only, narrow } = this.#request;
     const { topicId: id, partitions } = await ledMetadata(this.#brokers, name);
     if (only !== undefined && only >= partitions.length) {
@@ -181,7 +181,7 @@ export class Reading {
       this.#addLane(topic, partition, from, to);
     }
     planRound(topic, ends, at);
-    this.#topics.push(topic);
+    return topic;
   }
 
   #addLane(topic: Topic, partition: number, from: number, to: number): void {
@@ -197,19 +197,18 @@ export class Reading {
     const admin = new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#brokers.clock });
     const isolation = readUncommitted ? 'read_uncommitted' : 'read_committed';
     return {
-      describe: () => this.#patiently(() => admin.describe()),
-      firstOffsetsSince: (timesMs) => this.#patiently(() => admin.firstOffsetsSince(timesMs)),
-      hasFinishedWrites: (partition, range) => this.#patiently(() => admin.hasFinishedWrites(partition, range)),
+      ...this.#patience.with(admin),
+      hasFinishedWrites: (partition, range) => this.#patience.ask(() => admin.hasFinishedWrites(partition, range)),
       ends: async () =>
-        (await this.#patiently(() => admin.ends())).map((each) =>
+        (await this.#patience.ask(() => admin.ends())).map((each) =>
           readUncommitted ? { ...each, stableEnd: each.end, end: each.highWatermark ?? each.end } : each,
         ),
       fetchStretch: (request) =>
-        this.#patiently(() => {
+        this.#patience.ask(() => {
           const known = this.#topics.find(({ name }) => name === topic);
           if (known !== undefined && this.#isReplaced(known)) throw replaced(topic);
-          const bytesMax = Math.min(request.bytesMax ?? pieceBytesMax, this.#pieceBytes);
-          return admin.fetchStretch({ ...request, bytesMax }, isolation).catch(async (error: Error) => {
+          const { bytesMax } = request;
+          return admin.fetchStretch(request, isolation).catch(async (error: Error) => {
             if (!(error.cause instanceof WireError)) throw error;
             const place = { topic, partition: request.partition, offset: request.from };
             const { bytes, found } = await batchesAt(this.#brokers, place, { bytesMax }).catch((cause: unknown) => {
@@ -221,36 +220,6 @@ export class Reading {
           });
         }),
     };
-  }
-
-  /**
-   * Repeats a request while Kafka is away. A reader that has an end gives up after `giveUpAfterMs`, unless Kafka is
-   * only electing a leader or throttling it.
-   */
-  async #patiently<T>(request: () => Promise<T>): Promise<T> {
-    const { clock, throttles } = this.#brokers;
-    let unknownSinceMs: number | undefined;
-    for (let sinceMs = clock.monotonicMs(); ; ) {
-      try {
-        return await request();
-      } catch (error) {
-        if (!mayPass(error) || this.#signal.aborted) throw error;
-        const { cause } = error;
-        const lacksLeader = cause instanceof KafkaError && cause.error === 'LEADER_NOT_AVAILABLE';
-        if (!this.#isFinite || lacksLeader || throttles.current() !== undefined) sinceMs = clock.monotonicMs();
-        const isUnknown = cause instanceof KafkaError && cause.error === 'UNKNOWN_TOPIC_OR_PARTITION';
-        const nowMs = clock.monotonicMs();
-        unknownSinceMs = isUnknown ? (unknownSinceMs ?? nowMs) : undefined;
-        const isDeleted = nowMs - Math.max(sinceMs, unknownSinceMs ?? nowMs) >= unknownTopicMsMax;
-        if (isDeleted || nowMs - sinceMs >= giveUpAfterMs) throw error;
-        // A slow network may be unable to carry the pieces within the time that a request may take.
-        if (cause instanceof WireClientError && cause.kind === 'timed-out') {
-          this.#pieceBytes = Math.max(pieceBytesMin, this.#pieceBytes / 2);
-        }
-      }
-      await pause(clock, retryMs, this.#signal);
-      this.#signal.throwIfAborted();
-    }
   }
 
   /** Moves the lanes' ends to those that the partitions have now, and adds lanes for new partitions. */
@@ -278,37 +247,25 @@ export class Reading {
 
   /** Rejects if a topic has been replaced, because the records may then be a part of each. */
   async #checkSame(): Promise<void> {
-    for (const topic of this.#topics) {
-      // The records have arrived, so a broker that is away now does not make the read fail.
-      await this.#brokers.metadata(topic.name).catch(() => undefined);
-      if (this.#isReplaced(topic)) throw replaced(topic.name);
-    }
+    // The records have arrived, so a broker that is away now does not make the read fail.
+    await Promise.allSettled(this.#topics.map(({ name }) => this.#brokers.metadata(name)));
+    for (const topic of this.#topics) if (this.#isReplaced(topic)) throw replaced(topic.name);
   }
 
-  /** Reads the lanes in turn, each up to its end. Returns false if there was nothing to read. */
+  /** Reads the lanes, each up to its end. Returns false if there was nothing to read. */
   async #readLanes(): Promise<boolean> {
     const waiting = this.#topics.flatMap(({ lanes }) => [...lanes.values()]).filter(({ from, to }) => from < to);
-    const ahead: { readonly lane: Lane; readonly fetched: Promise<Piece> }[] = [];
-    const fetchAhead = (): void => {
-      for (const lane of waiting.splice(0, piecesAheadMax - ahead.length)) {
-        const fetched = lane.reader.first(lane, pieceBytesMax);
-        // The reader may end without this piece.
-        fetched.catch(() => {});
-        ahead.push({ lane, fetched });
-      }
-    };
     if (waiting.length === 0) return false;
-    fetchAhead();
-    while (ahead.length > 0 && !this.#signal.aborted) {
-      const { lane, fetched } = ahead.shift()!;
-      const piece = await unlessAborted(fetched, this.#signal).catch((error) => this.#skipWithheld(lane, error));
-      if (piece === undefined) break;
-      lane.from = piece.to;
-      if (lane.from < lane.to) waiting.push(lane);
-      fetchAhead();
-      await this.#deliver(lane, piece);
+    const ranges = waiting.map(({ reader, from, to }) => ({ reader, range: { from, to } }));
+    const pieces = this.#ahead.pieces(ranges, (index, error) => this.#skipWithheld(waiting[index]!, error));
+    while (!this.#signal.aborted) {
+      const next = await unlessAborted(pieces.next(), this.#signal);
+      if (next?.done !== false) break;
+      const [index, piece] = next.value;
+      waiting[index]!.from = piece.to;
+      await this.#deliver(waiting[index]!, piece);
     }
-    for (const topic of this.#signal.aborted ? [] : this.#topics) await unlessAborted(judgeHoles(topic), this.#signal);
+    if (!this.#signal.aborted) await unlessAborted(Promise.all(this.#topics.map(judgeHoles)), this.#signal);
     return true;
   }
 
@@ -327,7 +284,7 @@ export class Reading {
     let sent = to;
     for (let withheld = from; sent - withheld > 1 && !this.#signal.aborted; ) {
       const middle = Math.floor((withheld + sent) / 2);
-      const probed = this.#patiently(() => firstSentFrom(middle));
+      const probed = this.#patience.ask(() => firstSentFrom(middle));
       if ((await unlessAborted(probed, this.#signal)) === undefined) withheld = middle;
       else sent = middle;
     }
@@ -359,7 +316,7 @@ export class Reading {
         bytes += slices.buffer.length;
       }
       // Records keep their unpacked batches in memory, and those may be far larger than the piece.
-      if (bytes < pieceBytesMax) continue;
+      if (bytes < unpackedBytesAtOnce) continue;
       await flush();
       bytes = 0;
     }
@@ -392,15 +349,6 @@ function startOf(start: Start, ends: Ends): number {
     case 'back':
       return Math.max(earliest, end - start.records);
   }
-}
-
-/** Whether the same request may succeed later. */
-function mayPass(error: unknown): error is BitacoraError {
-  if (!(error instanceof BitacoraError)) return false;
-  const { code, cause } = error;
-  if (code !== 'log_unavailable') return code === 'quota_exceeded';
-  if (cause instanceof WireClientError) return ['unreachable', 'closed', 'timed-out'].includes(cause.kind);
-  return cause === undefined || isRetriable(cause);
 }
 
 function replaced(topic: string): FatalError {

@@ -112,6 +112,7 @@ function commonErrors({ needs, query: { parameters }, body, returns }: Operation
   return [
     ...login,
     'access_denied',
+    'overloaded',
     ...(['parameter_unknown', 'parameter_invalid', 'uri_too_long', 'origin_not_allowed', 'host_not_allowed'] as const),
     ...('table' in parameters ? (['table_unknown'] as const) : []),
     ...(parameters.key === requiredKey ? (['key_missing'] as const) : []),
@@ -134,7 +135,6 @@ const writeErrors = [
   'read_only',
   'log_unavailable',
   'log_rejected',
-  'overloaded',
   'quota_exceeded',
   'topic_unusable',
   'swap_in_progress',

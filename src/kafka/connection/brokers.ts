@@ -1,12 +1,14 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { mechanismOf } from '../login/mechanisms.ts';
 import { defaultRequestBytesMax, type KafkaConnection } from '../options.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 import type { Api, Message, MessageInput, MessageValue } from '../protocol/schema.ts';
 import { apis } from './apis.ts';
-import { WireClientError } from './client-error.ts';
+import { NoBrokerError, WireClientError } from './client-error.ts';
 import { type BrokerAddress, BrokerConnection, type ConnectionOptions } from './connection.ts';
+import { Gatherer } from './gatherer.ts';
 import { Throttles } from './throttles.ts';
 import { KnownTopic, type TopicMetadata, topicMetadata } from './topic-metadata.ts';
 
@@ -77,6 +79,10 @@ export class Brokers {
   readonly #connections = new Map<string, Promise<BrokerConnection>>();
   readonly #topics = new Map<string, KnownTopic>();
   readonly #metadataRequests = new Map<string, Promise<TopicMetadata>>();
+  readonly #metadataQuestions = new Gatherer<string, TopicMetadata>({
+    subjectOf: (topic) => topic,
+    send: (topics) => this.#metadata(topics),
+  });
   /**
    * Maps the address of a broker that failed to answer to a time on the monotonic clock. Until that time, all other
    * brokers are tried before this one.
@@ -156,7 +162,7 @@ export class Brokers {
   metadata(topic: string): Promise<TopicMetadata> {
     let request = this.#metadataRequests.get(topic);
     if (request === undefined) {
-      request = this.#metadata(topic).finally(() => this.#metadataRequests.delete(topic));
+      request = this.#metadataQuestions.ask(topic).finally(() => this.#metadataRequests.delete(topic));
       this.#metadataRequests.set(topic, request);
     }
     return request;
@@ -164,7 +170,7 @@ export class Brokers {
 
   /** Fetches the topic's metadata from one broker, whose answer may be out of date. */
   async metadataFrom(nodeId: number, topic: string): Promise<TopicMetadata> {
-    return this.#metadataBy(await this.node(nodeId), topic);
+    return (await this.#metadataBy(await this.node(nodeId), [topic]))[0]!;
   }
 
   /**
@@ -228,29 +234,36 @@ export class Brokers {
     for (const key of this.#connections.keys()) this.#drop(key, { atOnce: true });
   }
 
-  async #metadata(topic: string): Promise<TopicMetadata> {
+  async #metadata(topics: readonly string[]): Promise<TopicMetadata[]> {
     let answeredBy: BrokerAddress | undefined;
-    const ask = (connection: BrokerConnection): Promise<TopicMetadata> => {
+    const ask = (connection: BrokerConnection): Promise<TopicMetadata[]> => {
       answeredBy = connection.address;
-      return this.#metadataBy(connection, topic);
+      return this.#metadataBy(connection, topics);
     };
-    let metadata = await this.#askAny(ask);
-    // Two brokers must agree that the topic does not exist, because one that has just started may not have heard of it
+    const first = await this.#askAny(ask);
+    // Two brokers must agree that a topic does not exist, because one that has just started may not have heard of it
     // yet.
-    const isUnknown = metadata.errorCode === kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code;
-    if (isUnknown) metadata = await this.#askAny(ask, { last: answeredBy });
-    return metadata.errorCode === 0 ? this.#topics.get(topic)!.metadata : metadata;
+    const isUnknown = ({ errorCode }: TopicMetadata): boolean =>
+      errorCode === kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code;
+    const second = first.some(isUnknown) ? await this.#askAny(ask, { last: answeredBy }) : first;
+    return first
+      .map((metadata, i) => (isUnknown(metadata) ? second[i]! : metadata))
+      .map((metadata) => (metadata.errorCode === 0 ? this.known(metadata.topic)! : metadata));
   }
 
-  async #metadataBy(connection: BrokerConnection, topic: string): Promise<TopicMetadata> {
+  async #metadataBy(connection: BrokerConnection, topics: readonly string[]): Promise<TopicMetadata[]> {
     if ((connection.version(apis.metadata) ?? 0) < metadataVersionMin) {
       throw new WireClientError('unsupported', 'the broker is older than Kafka 0.11, the oldest that is supported');
     }
-    const question = { topics: [{ name: topic }], allowAutoTopicCreation: false };
-    const response = await connection.request(apis.metadata, question);
+    const question = { topics: topics.map((name) => ({ name })), allowAutoTopicCreation: false };
+    const response = await connection.request(apis.metadata, question, { isLarge: true });
     // Keep the addresses of brokers that the response no longer lists, because they may be down only briefly.
     for (const broker of response.brokers) this.#learnAddress(broker);
-    const metadata = topicMetadata(topic, response);
+    return topics.map((topic) => this.#learn(topicMetadata(topic, response)));
+  }
+
+  #learn(metadata: TopicMetadata): TopicMetadata {
+    const { topic } = metadata;
     if (metadata.errorCode !== 0) return metadata;
     const nowMs = this.clock.monotonicMs();
     const known = this.#topics.get(topic);
@@ -416,6 +429,12 @@ export class Brokers {
   }
 }
 
+/** Returns a function that makes one object for each client, at its first use. */
+export function perClient<T>(make: (brokers: Brokers) => T): (brokers: Brokers) => T {
+  const made = new WeakMap<Brokers, T>();
+  return (brokers) => getOrAdd(made, brokers, () => make(brokers));
+}
+
 /** Returns the most informative error. A broker's refusal says more than a failure to reach another broker. */
 function mostInformativeError(errors: readonly WireClientError[]): WireClientError {
   for (const kind of ['login-refused', 'unsupported', 'malformed', 'timed-out'] as const) {
@@ -423,7 +442,7 @@ function mostInformativeError(errors: readonly WireClientError[]): WireClientErr
     if (error !== undefined) return error;
   }
   const reasons = errors.map(({ message }) => message).join('; ');
-  return new WireClientError('unreachable', `no broker can be reached: ${reasons}`, { cause: errors[0] });
+  return new NoBrokerError('unreachable', `no broker can be reached: ${reasons}`, { cause: errors[0] });
 }
 
 const closed = (): WireClientError => new WireClientError('closed', 'this node is closing its connections');

@@ -44,8 +44,8 @@ export interface ConnectionOptions {
 export interface RequestOptions {
   readonly timeoutMs?: number;
   /**
-   * If true, the timeout restarts whenever a part of the response arrives. Set this for large responses, which take
-   * long on a slow network.
+   * If true, the timeout restarts whenever bytes arrive, even of an earlier response.
+   * Set this for large responses, which take long on a slow network.
    */
   readonly isLarge?: boolean;
   /** The highest version to use. */
@@ -265,8 +265,7 @@ export class BrokerConnection {
   #failAfter(timeoutMs: number, isLarge: boolean, message: string): () => void {
     const { clock } = this.#options;
     const check = (): void => {
-      const isArriving = isLarge && this.#frames.isWithinFrame;
-      const sinceMs = isArriving ? Math.max(this.#receivedAtMs, this.#throttledUntilMs) : this.#throttledUntilMs;
+      const sinceMs = isLarge ? Math.max(this.#receivedAtMs, this.#throttledUntilMs) : this.#throttledUntilMs;
       const leftMs = sinceMs + timeoutMs - clock.monotonicMs();
       if (leftMs > 0) cancel = clock.after(leftMs, check);
       else this.#fail('timed-out', message);

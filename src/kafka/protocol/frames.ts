@@ -41,11 +41,6 @@ export class FrameReader {
     this.#pool = pool;
   }
 
-  /** Whether part of a frame has arrived. */
-  get isWithinFrame(): boolean {
-    return this.#heldBytes > 0;
-  }
-
   /** How many bytes the incomplete frame still lacks. */
   get missingBytes(): number {
     return this.#neededBytes - this.#heldBytes;

@@ -7,6 +7,7 @@
 import { apis } from '../connection/apis.ts';
 import type { Brokers } from '../connection/brokers.ts';
 import type { PartitionMetadata } from '../connection/topic-metadata.ts';
+import { topicConfigs } from '../topic-configs.ts';
 import { listOffsets, places, readUncommitted } from './list-offsets.ts';
 
 /**
@@ -20,7 +21,6 @@ export interface EmptyRange {
   readonly end: number;
 }
 
-const topicResource = 2;
 /**
  * The lowest versions of ListOffsets that support two special queries. `newest` asks for the record with the highest
  * timestamp. `earliestLocal` asks for the first offset that is on the broker's own disk, and not only in tiered
@@ -104,10 +104,7 @@ async function searchNewest(offsetAt: (timestampMs: number) => Promise<number>, 
 }
 
 async function storageOf(brokers: Brokers, topic: string): Promise<{ mayBeCompacted: boolean; isTiered: boolean }> {
-  const configurationKeys = ['cleanup.policy', ...tieringSettings];
-  const resources = [{ resourceType: topicResource, resourceName: topic, configurationKeys }];
-  const { results } = await brokers.ask(apis.describeConfigs, { resources });
-  const settings = new Map(results[0]?.configs.map(({ name, value }) => [name, value]));
+  const settings = await topicConfigs(brokers, topic, ['cleanup.policy', ...tieringSettings]);
   return {
     mayBeCompacted: settings.get('cleanup.policy')?.includes('compact') ?? true,
     isTiered: tieringSettings.some((name) => settings.get(name) === 'true'),

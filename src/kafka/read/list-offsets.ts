@@ -1,5 +1,7 @@
+import { groupBy } from '../../runtime/maps.ts';
 import { apis } from '../connection/apis.ts';
-import type { Brokers } from '../connection/brokers.ts';
+import { type Brokers, perClient } from '../connection/brokers.ts';
+import { Gatherer } from '../connection/gatherer.ts';
 import type { PartitionMetadata } from '../connection/topic-metadata.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 
@@ -26,7 +28,7 @@ export interface OffsetsQuestion {
 
 /**
  * Returns each partition's first offset at or after the question's timestamp, or -1 if it has no such record. It sends
- * one request to each leader.
+ * one request to each leader, which concurrent questions about other topics share.
  */
 export async function listOffsets(brokers: Brokers, question: OffsetsQuestion): Promise<ReadonlyMap<number, number>> {
   const offsets = await Promise.all(
@@ -38,13 +40,31 @@ export async function listOffsets(brokers: Brokers, question: OffsetsQuestion): 
 }
 
 export function byLeader(partitions: readonly PartitionMetadata[]): Map<number, PartitionMetadata[]> {
-  const led = new Map<number, PartitionMetadata[]>();
-  for (const each of partitions) {
-    if (!led.has(each.leader)) led.set(each.leader, []);
-    led.get(each.leader)!.push(each);
-  }
-  return led;
+  return groupBy(partitions, ({ leader }) => leader);
 }
+
+interface LeaderQuestion {
+  readonly leader: number;
+  readonly isolationLevel: number;
+  readonly name: string;
+  readonly partitions: readonly { partitionIndex: number; currentLeaderEpoch: number; timestamp: number }[];
+}
+
+const gathererOf = perClient((brokers) => {
+  const send = async (topics: readonly LeaderQuestion[]) => {
+    const { leader, isolationLevel } = topics[0]!;
+    const connection = await brokers.node(leader);
+    const request = { replicaId: consumerReplicaId, isolationLevel, topics };
+    const answer = await connection.request(apis.listOffsets, request, { isLarge: true });
+    const byTopic = groupBy(answer.topics, ({ name }) => name);
+    return topics.map(({ name }) => byTopic.get(name) ?? []);
+  };
+  return new Gatherer({
+    send,
+    kindOf: ({ leader, isolationLevel }) => `${leader} ${isolationLevel}`,
+    subjectOf: ({ leader, name }) => `${leader} ${name}`,
+  });
+});
 
 async function askLeader(
   brokers: Brokers,
@@ -58,11 +78,8 @@ async function askLeader(
     currentLeaderEpoch: leaderEpoch,
     timestamp: typeof timestamp === 'number' ? timestamp : timestamp(partition),
   }));
-  const request = { replicaId: consumerReplicaId, isolationLevel, topics: [{ name: topic, partitions: wanted }] };
-  const { topics } = await brokers.fromLeader(
-    brokers.node(leader).then((connection) => connection.request(apis.listOffsets, request)),
-    { topic, partitions: numbers, leader },
-  );
+  const asked = gathererOf(brokers).ask({ leader, isolationLevel, name: topic, partitions: wanted });
+  const topics = await brokers.fromLeader(asked, { topic, partitions: numbers, leader });
   const answers = new Map(topics.flatMap((each) => each.partitions).map((each) => [each.partitionIndex, each]));
   return numbers.map((partition) => {
     const { errorCode, offset } = answers.get(partition) ?? { errorCode: kafkaErrors.UNKNOWN_SERVER_ERROR.code };

@@ -20,7 +20,8 @@ export interface Piece extends OffsetRange {
   readonly isLost: boolean;
 }
 
-export type ReadableLog = Pick<Log, 'fetchStretch' | 'ends'>;
+export type ReadableLog = Pick<Log, 'fetchStretch' | 'ends' | 'leaderOf'>;
+type Sharing = Pick<StretchRequest, 'beforeAlone'>;
 
 /** The assumed size of a record, until the reader has seen some. */
 const usualBytesPerOffset = 512;
@@ -37,6 +38,11 @@ const fetchBytesMin = 4 * 1024;
  */
 export class PartitionReader {
   readonly partition: number;
+  /** The size of the last response, and the mean size of its batches. */
+  fetchedBytes = 0;
+  batchBytes = 0;
+  /** The size of the last response if it has exceeded its limit, as WarpStream's may, and otherwise 0. */
+  forcedBytes = 0;
   readonly #log: ReadableLog;
   #bytesPerOffset: number | undefined;
   /** Kafka has deleted the records before this offset. */
@@ -48,9 +54,19 @@ export class PartitionReader {
     this.#bytesPerOffset = bytesPerOffset;
   }
 
-  /** Fetches the beginning of a range that is not empty. The piece has up to `bytesMax`, or one larger batch. */
-  async first({ from, to }: OffsetRange, bytesMax: number): Promise<Piece> {
-    const stretch = from < this.#earliest ? undefined : await this.#fetch(from, to, bytesMax);
+  get leader(): number | undefined {
+    return this.#log.leaderOf?.(this.partition);
+  }
+
+  /** Returns the size of the response that a piece of about `bytesWanted` needs. */
+  fetchBytesFor({ from, to }: OffsetRange, bytesWanted: number): number {
+    const rangeBytes = (to - from) * (this.#bytesPerOffset ?? usualBytesPerOffset) + this.batchBytes + fetchBytesMin;
+    return Math.ceil(margin * Math.min(this.#inWholeBatches(bytesWanted), rangeBytes));
+  }
+
+  /** Fetches the beginning of a range that is not empty. The piece has about `bytesWanted`, or one larger batch. */
+  async first({ from, to }: OffsetRange, bytesWanted: number, { beforeAlone }: Sharing = {}): Promise<Piece> {
+    const stretch = from < this.#earliest ? undefined : await this.#fetch({ from, to }, bytesWanted, beforeAlone);
     if (stretch === undefined) return lostPiece(from, Math.min(to, this.#earliest));
     const { next, batches, bytes, hasHoles } = stretch;
     return { from, to: Math.min(to, next), batches, bytes, hasHoles, isLost: false };
@@ -63,16 +79,22 @@ export class PartitionReader {
    * With `isStrict`, the piece has no record that was fetched before a hole behind it was seen. Compaction may have
    * removed such a record meanwhile, together with its successor.
    */
-  async last(range: OffsetRange, bytesWanted: number, { isStrict = false } = {}): Promise<Piece> {
+  async last(
+    range: OffsetRange,
+    bytesWanted: number,
+    { isStrict, beforeAlone }: Sharing & { isStrict?: boolean } = {},
+  ): Promise<Piece> {
     const { to } = range;
     for (let lowest = range.from; ; ) {
       if (to <= this.#earliest) return lostPiece(range.from, to);
-      const span = Math.ceil(bytesWanted / (this.#bytesPerOffset ?? usualBytesPerOffset));
+      const pieceBytes = Math.max(this.#inWholeBatches(bytesWanted), this.forcedBytes);
+      // Any offset of a batch fetches all of it, so the reader aims at the middle of the first one.
+      const span = Math.ceil((pieceBytes - this.batchBytes / 2) / (this.#bytesPerOffset ?? usualBytesPerOffset));
       const stretches: Stretch[] = [];
       let next = Math.max(lowest, this.#earliest, to - span);
       let bytes = 0;
-      while (next < to && bytes < 2 * bytesWanted) {
-        const stretch = await this.#fetch(next, to, margin * bytesWanted);
+      while (next < to && bytes < 2 * Math.max(bytesWanted, pieceBytes)) {
+        const stretch = await this.#fetch({ from: next, to }, bytesWanted, beforeAlone);
         if (stretch === undefined) break;
         if (isStrict && stretch.hasHoles) stretches.length = 0;
         stretches.push(stretch);
@@ -89,15 +111,29 @@ export class PartitionReader {
     }
   }
 
+  /** Rounds a size to whole batches, because Kafka sends a cut one at the limit, which is of no use. */
+  #inWholeBatches(bytes: number): number {
+    return Math.max(bytes - (bytes % (this.batchBytes || 1)), this.batchBytes);
+  }
+
   /** Fetches from an offset on. Returns undefined if retention has deleted that offset, and then knows `#earliest`. */
-  async #fetch(from: number, to: number, bytesMax: number): Promise<Stretch | undefined> {
+  async #fetch(
+    { from, to }: OffsetRange,
+    bytesWanted: number,
+    beforeAlone: Sharing['beforeAlone'],
+  ): Promise<Stretch | undefined> {
     const { partition } = this;
     const known = this.#bytesPerOffset;
-    const neededBytes = margin * (to - from) * (known ?? usualBytesPerOffset) + fetchBytesMin;
-    const request = { partition, from, to, bytesMax: Math.ceil(Math.min(bytesMax, neededBytes)) };
-    const stretch = await this.#log.fetchStretch(request);
+    const bytesMax = this.fetchBytesFor({ from, to }, bytesWanted);
+    const stretch = await this.#log.fetchStretch({ partition, from, to, bytesMax, beforeAlone });
     if (stretch !== undefined) {
-      const seen = stretch.bytes / (stretch.next - stretch.first);
+      this.fetchedBytes = stretch.fetchedBytes;
+      const { bytes, batches, first, next } = stretch;
+      // Aborted batches count in `bytes`, but are not among `batches`.
+      const offsets = batches.reduce((sum, { baseOffset, nextOffset }) => sum + nextOffset - baseOffset, 0);
+      this.batchBytes = Math.ceil((bytes * offsets) / (next - first) / Math.max(1, batches.length));
+      this.forcedBytes = stretch.fetchedBytes > bytesMax ? stretch.fetchedBytes : 0;
+      const seen = bytes / (next - first);
       this.#bytesPerOffset = Math.max(seen, (known ?? usualBytesPerOffset) / growthMax, Number.MIN_VALUE);
       return stretch;
     }

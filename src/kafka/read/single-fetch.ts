@@ -1,19 +1,19 @@
 import { Backoff, pause } from '../../runtime/clock.ts';
 import { firstWhere } from '../../runtime/first-where.ts';
-import { apis } from '../connection/apis.ts';
-import type { Brokers } from '../connection/brokers.ts';
+import { type Brokers, type Purpose, perClient } from '../connection/brokers.ts';
 import type { PartitionMetadata } from '../connection/topic-metadata.ts';
-import { WithheldError } from '../log.ts';
+import { type StretchRequest, WithheldError } from '../log.ts';
 import type { HeaderList } from '../protocol/batch-encoder.ts';
 import { readMarker } from '../protocol/control-batch.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 import { fingerprintOf } from '../protocol/fingerprint.ts';
-import { type BatchHeader, headerBytesMax, recordBytes, walkRecords } from '../protocol/record-batch.ts';
-import { noUuid } from '../protocol/schema.ts';
+import { headerBytesMax, recordBytes, walkRecords } from '../protocol/record-batch.ts';
 import { WireError, WireReader } from '../protocol/wire.ts';
 import { type FetchedBatches, fetchedBatches } from './fetched-batches.ts';
 import { type GapOptions, isGap } from './gaps.ts';
 import { listOffsets, places, readUncommitted } from './list-offsets.ts';
+import { type OpenBatch, RecentBatches } from './recent-batches.ts';
+import { fetcherOf } from './shared-fetch.ts';
 import type { AbortedTransaction } from './transaction-filter.ts';
 
 export type IsolationLevel = 'read_committed' | 'read_uncommitted';
@@ -34,7 +34,7 @@ export interface Fetched {
   readonly led: PartitionMetadata;
 }
 
-export interface FetchOptions {
+export interface FetchOptions extends Pick<StretchRequest, 'beforeAlone'> {
   /** The size limit of the answer. The first batch always comes whole, however small the limit is. */
   readonly bytesMax?: number | undefined;
   readonly isolation?: IsolationLevel | undefined;
@@ -42,8 +42,6 @@ export interface FetchOptions {
   readonly waitMs?: number;
 }
 
-/** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
-const byNameVersionMax = 12;
 export const unpackedBytesMax = 128 * 1024 * 1024;
 const sentWithinMs = 8_000;
 /**
@@ -70,12 +68,13 @@ export function endOf(
 export async function batchesAt(
   brokers: Brokers,
   { topic, partition, offset }: Place,
-  { bytesMax = 1024 * 1024, isolation = 'read_uncommitted', waitMs = 0 }: FetchOptions = {},
+  { bytesMax = 1024 * 1024, isolation = 'read_uncommitted', waitMs = 0, beforeAlone }: FetchOptions = {},
 ): Promise<Fetched> {
   const isolationLevel = Number(isolation === 'read_committed');
-  // Slow Fetches get a connection of their own, so that they do not delay the quick ones by which writes look up a
-  // record's headers.
-  const purpose = isolation === 'read_committed' || waitMs > 0 ? 'fetch old records' : 'fetch single records';
+  // Slow and large Fetches get connections of their own, so that they do not delay the quick ones by which writes look
+  // up a record's headers.
+  const small = isolation === 'read_committed' || waitMs > 0 ? 'fetch old records' : 'fetch single records';
+  const purpose: Purpose = beforeAlone === undefined ? small : 'fetch pieces';
   const metadata = brokers.known(topic) ?? (await brokers.metadata(topic));
   try {
     if (metadata.errorCode !== 0) throw kafkaErrorOf(metadata.errorCode, `topic ${topic}`);
@@ -83,38 +82,23 @@ export async function batchesAt(
     if (led?.partition !== partition || led.leader < 0) {
       throw new KafkaError('LEADER_NOT_AVAILABLE', `partition ${partition} has no leader`);
     }
-    const { leader, leaderEpoch } = led;
-    const wanted = { partition, currentLeaderEpoch: leaderEpoch, fetchOffset: offset, partitionMaxBytes: bytesMax };
-    const request = {
-      replicaId: -1,
-      maxWaitMs: waitMs,
-      minBytes: Math.sign(waitMs),
-      maxBytes: bytesMax,
-      isolationLevel,
-    };
-    const topics = [{ topic, topicId: noUuid, partitions: [wanted] }];
-    const answer = await brokers.fromLeader(
-      brokers
-        .node(leader, purpose)
-        .then((connection) => connection.request(apis.fetch, { ...request, topics }, { versionMax: byNameVersionMax })),
-      { topic, partitions: [partition], leader },
-    );
-    // A throttled Fetch gets an empty answer. Throw a retriable error; the connection delays the retry until the
-    // throttle ends.
-    if (answer.throttleTimeMs > 0 && answer.responses.length === 0) {
-      throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', 'consumer_byte_rate');
+    const question = { topic, led, offset, bytesMax, isolationLevel, waitMs, purpose };
+    for (let mayShare = beforeAlone !== undefined && waitMs === 0; ; mayShare = false) {
+      const asked = fetcherOf(brokers).fetch(question, mayShare);
+      const { part, isShared } = await brokers.fromLeader(asked, {
+        topic,
+        partitions: [partition],
+        leader: led.leader,
+      });
+      const { errorCode = kafkaErrors.UNKNOWN_SERVER_ERROR.code, records } = part ?? {};
+      if (errorCode !== 0) throw kafkaErrorOf(errorCode, `partition ${partition} of ${topic}`);
+      const bytes = records ?? Buffer.alloc(0);
+      const found = fetchedBatches(bytes, offset);
+      if (found.count > 0 || !isShared) {
+        return { bytes, found, aborted: part!.abortedTransactions, end: endOf(part!, isolation), led };
+      }
+      await beforeAlone!();
     }
-    const part = answer.responses[0]?.partitions[0];
-    const { errorCode = kafkaErrors.UNKNOWN_SERVER_ERROR.code, records } = part ?? {};
-    if (errorCode !== 0) throw kafkaErrorOf(answer.errorCode || errorCode, `partition ${partition} of ${topic}`);
-    const bytes = records ?? Buffer.alloc(0);
-    return {
-      bytes,
-      found: fetchedBatches(bytes, offset),
-      aborted: part!.abortedTransactions,
-      end: endOf(part!, isolation),
-      led,
-    };
   } catch (error) {
     // Refresh the metadata, so that the next attempt knows the current leader.
     await brokers.metadata(topic).catch(() => {});
@@ -145,7 +129,7 @@ export async function nextBatches(
 ): Promise<Fetched | undefined> {
   const { clock } = brokers;
   const { topic, partition, offset } = place;
-  const deadlineMs = clock.monotonicMs() + sentWithinMs;
+  let deadlineMs: number | undefined;
   const backoff = new Backoff(20, 500);
   for (let waitMs = 0; ; waitMs = remoteWaitMs) {
     const fetched = await batchesAt(brokers, place, { ...options, waitMs }).catch((error: unknown) => {
@@ -158,9 +142,11 @@ export async function nextBatches(
     const { fault } = found;
     if (fault !== undefined) throw new WireError(`offset ${fault.offset} of partition ${partition}: ${fault.detail}`);
     const range = { topic, led, offset, end };
+    deadlineMs ??= clock.monotonicMs() + sentWithinMs;
     const hasWaited = clock.monotonicMs() >= deadlineMs;
     const gapOptions = { nextBatchOffset: batchProbe(brokers, place), hasWaited };
-    if (bytes.length === 0 && (end <= offset || (await isGap(brokers, range, gapOptions)))) return fetched;
+    // A broker that reports no end has not looked at the partition.
+    if (bytes.length === 0 && end >= 0 && (end <= offset || (await isGap(brokers, range, gapOptions)))) return fetched;
     if (hasWaited) throw new WithheldError(topic, partition, offset, end);
     await pause(clock, backoff.nextMs());
   }
@@ -192,7 +178,7 @@ export async function hasFinishedWrites(brokers: Brokers, place: Place, to: numb
  * Returns the batch that has the offset, or the next batch, with its records unpacked. Returns undefined if there is
  * none.
  */
-async function batchAt(brokers: Brokers, place: Place): Promise<{ header: BatchHeader; bytes: Buffer } | undefined> {
+async function batchAt(brokers: Brokers, place: Place): Promise<OpenBatch | undefined> {
   const { topic, partition, offset } = place;
   const fetched = await nextBatches(brokers, place, { bytesMax: 1 });
   if (fetched === undefined) return undefined;
@@ -227,12 +213,18 @@ export async function fingerprintAt(brokers: Brokers, place: Place): Promise<str
   return fingerprint;
 }
 
+const recentBatchesOf = perClient(({ clock }) => new RecentBatches(clock));
+
 /**
  * Returns all headers of one record, in their order. Duplicate names and null values are preserved. Returns undefined
- * if the offset has no record, or if `key` is given and the record has a different key.
+ * if the offset has no record, or if `key` is given and the record has a different key. It may find a record
+ * that Kafka has removed a few seconds ago.
  */
 export async function headersAt(brokers: Brokers, place: Place, key?: Buffer): Promise<HeaderList | undefined> {
-  const batch = await batchAt(brokers, place);
+  const { topic, partition, offset } = place;
+  const { topicId, partitions } = brokers.known(topic) ?? {};
+  const name = `${topic} ${topicId} ${partition} ${partitions?.[partition]?.leaderEpoch}`;
+  const batch = await recentBatchesOf(brokers).at(name, offset, topicId !== undefined, () => batchAt(brokers, place));
   if (batch === undefined) return undefined;
   const { header, bytes } = batch;
   let headers: HeaderList | undefined;

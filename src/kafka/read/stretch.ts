@@ -21,10 +21,10 @@ interface Origin {
 export async function fetchStretch(
   brokers: Brokers,
   topic: string,
-  { partition, from, to, bytesMax }: StretchRequest,
+  { partition, from, to, bytesMax, beforeAlone }: StretchRequest,
   isolation: IsolationLevel = 'read_committed',
 ): Promise<Stretch | undefined> {
-  const fetched = await nextBatches(brokers, { topic, partition, offset: from }, { bytesMax, isolation });
+  const fetched = await nextBatches(brokers, { topic, partition, offset: from }, { bytesMax, isolation, beforeAlone });
   if (fetched === undefined) return undefined;
   const batches: StretchBatch[] = [];
   const stretch = { first: from, next: from, batches, bytes: 0, fetchedBytes: fetched.bytes.length, hasHoles: false };

@@ -1,5 +1,7 @@
 import { contentBytes } from '../../formats/encodings/gzip.ts';
 import type { PartitionEnds, RecordSlices } from '../../kafka/log.ts';
+import { Patience } from '../../kafka/read/patience.ts';
+import { ReadAhead } from '../../kafka/read/read-ahead.ts';
 import { workMs } from '../../runtime/clock.ts';
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { bestOf, rankMs } from '../../store/copies.ts';
@@ -59,6 +61,7 @@ export interface HistoryPage {
 
 const searchesMax = 4;
 const searchBytesMax = 64 * 1024 * 1024;
+const aheadBytesMax = 16 * 1024 * 1024;
 const searchMsMax = 2_000;
 /**
  * The time limit for reading one page of a key's history, counted from the start of the search in Kafka. It applies
@@ -93,7 +96,16 @@ export class History {
       throw new BitacoraError('too_many_histories', detail);
     }
     this.#searches += 1;
-    return this.#page(request, find, view).finally(() => (this.#searches -= 1));
+    const working = this.#parts.memory?.working;
+    const held = working?.account.open('log');
+    const bytesMax = Math.min(aheadBytesMax, (working?.log.poolBytes ?? aheadBytesMax) / searchesMax);
+    const ahead = new ReadAhead({ bytesMax: () => bytesMax, onChange: (bytes) => held?.add(bytes) });
+    try {
+      return await this.#page(request, find, view, ahead);
+    } finally {
+      ahead.close();
+      this.#searches -= 1;
+    }
   }
 
   /**
@@ -110,7 +122,12 @@ export class History {
     for (const partition of new Set([last.partition, homes.of(row.key, ends.length)])) {
       const { earliest, end } = ends[partition]!;
       const place = { below: partition === last.partition ? last.offset + 1 : end, latestMs: 0 };
-      const search = new PartitionSearch({ log, matches, recordsMax: 1 }, partition, earliest, place);
+      const search = new PartitionSearch(
+        { log, ahead: new ReadAhead(), matches, recordsMax: 1 },
+        partition,
+        earliest,
+        place,
+      );
       while (search.offsetsLeft > 0 && search.bytes < searchBytesMax) {
         await search.readWindow();
         const record = search.take();
@@ -120,8 +137,9 @@ export class History {
     return undefined;
   }
 
-  async #page(request: HistoryRequest, find: () => Promise<Row>, view: View): Promise<HistoryPage> {
-    const { log, replica, finder } = this.#parts;
+  async #page(request: HistoryRequest, find: () => Promise<Row>, view: View, ahead: ReadAhead): Promise<HistoryPage> {
+    const { replica, finder, clock } = this.#parts;
+    const log = new Patience({ clock, signal: request.consistency.deadline?.signal }).with(this.#parts.log);
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot tell yet which version of a key counts.');
     const row = await find();
     checkWrittenKey(row.key, this.#parts.format);
@@ -134,11 +152,11 @@ export class History {
     const { after, limit } = request;
     const start = after === undefined ? this.#start(row, contest, ends) : parseCursor(name, after, ends.length);
     if (start.places.some(({ below }, partition) => below > ends[partition]!.end)) throw badCursor();
-    const parts = { log, matches: matchesOf(row, finder?.values, view), recordsMax: limit };
+    const parts = { log, ahead, matches: matchesOf(row, finder?.values, view), recordsMax: limit };
     const searches = start.places.map((place, i) => new PartitionSearch(parts, i, ends[i]!.earliest, place));
     const left = (): number => searches.reduce((sum, { offsetsLeft }) => sum + offsetsLeft, 0);
     const leftBefore = left();
-    const records = await this.#merge(searches, limit, searches[contest.winner?.copy.partition ?? -1]);
+    const records = await this.#merge(searches, limit, ahead, searches[contest.winner?.copy.partition ?? -1]);
     const hasHoles = start.hasHoles || searches.some((search) => search.hasHoles);
     const places = searches.map(({ place }) => place);
     return {
@@ -162,6 +180,7 @@ export class History {
   async #merge(
     searches: readonly PartitionSearch[],
     limit: number,
+    ahead: ReadAhead,
     favoured?: PartitionSearch,
   ): Promise<FoundRecord[]> {
     const { clock, hasGzip } = this.#parts;
@@ -174,7 +193,18 @@ export class History {
     let readBytes = 0;
     let windows = 0;
     while (open.length > 0 && records.length < limit && pageBytes < pageBytesMax) {
-      const search = open.reduce((a, b) => (b.place.latestMs >= a.place.latestMs ? b : a));
+      const latest = open.reduce((a, b) => (b.place.latestMs >= a.place.latestMs ? b : a));
+      // The partitions in which memory has no record of the key come last, and are searched side by side.
+      const isRest = latest.place.latestMs === 0 && latest !== favoured;
+      for (const each of isRest ? open : []) each.order();
+      const search = isRest && latest.next ? open.find(({ next }) => next?.state === 'arrived') : latest;
+      const isLate = workMs(clock) - startedMs >= (records.length > 0 ? patienceMs : searchMsMax);
+      const isOver = windows > 0 && (isLate || readBytes >= searchBytesMax);
+      if (search === undefined) {
+        if (isOver) break;
+        await ahead.change;
+        continue;
+      }
       const record = search.take();
       if (record !== undefined) {
         records.push(record);
@@ -182,8 +212,7 @@ export class History {
         pageBytes += record.key.length + valueBytes + (record.contentType?.length ?? 0);
         pageBytes += bytesOfHeaders(record.headers) + headerJsonBytes * record.headers.length;
       } else {
-        const isLate = workMs(clock) - startedMs >= (records.length > 0 ? patienceMs : searchMsMax);
-        if (windows > 0 && (isLate || readBytes >= searchBytesMax)) break;
+        if (isOver) break;
         const before = search.bytes;
         await search.readWindow();
         readBytes += search.bytes - before;

@@ -1,6 +1,7 @@
 import type { KeyValues } from '../../formats/key-values.ts';
 import { copyOfHeaderList, type HeaderList, type RecordSlices } from '../../kafka/log.ts';
 import { PartitionReader, type ReadableLog } from '../../kafka/read/partition-reader.ts';
+import type { Ahead, ReadAhead } from '../../kafka/read/read-ahead.ts';
 import { paced } from '../../runtime/turns.ts';
 import { rankMs } from '../../store/copies.ts';
 import { keyBytesMax } from '../key-limits.ts';
@@ -15,6 +16,7 @@ export interface FoundRecord extends KeyRecord {
 
 export interface SearchParts {
   readonly log: ReadableLog;
+  readonly ahead: ReadAhead;
   /** Returns the indexes of the key's records in the slices, in order. */
   readonly matches: (slices: RecordSlices) => Promise<readonly number[]>;
   /** The most records to keep from one range of offsets that the search reads. A page of history cannot use more. */
@@ -42,6 +44,8 @@ export class PartitionSearch {
   hasHoles = false;
   /** How many bytes the search has read from Kafka, or has unpacked if those are more. */
   bytes = 0;
+  /** The next window, once it has been ordered. */
+  next: Ahead | undefined;
   readonly #parts: SearchParts;
   readonly #reader: PartitionReader;
   readonly #earliest: number;
@@ -78,10 +82,19 @@ export class PartitionSearch {
     return this.#found.pop();
   }
 
+  /** Orders the next window, unless that has been done, or the search has records to hand out first. */
+  order(): void {
+    if (this.#found.length > 0 || this.#below <= this.#earliest) return;
+    const range = { from: this.#earliest, to: this.#below };
+    this.next ??= this.#parts.ahead.order({ reader: this.#reader, range, bytes: this.#windowBytes, isBackward: true });
+  }
+
   /** Searches the next range of offsets, going backwards. */
   async readWindow(): Promise<void> {
     const { matches, recordsMax } = this.#parts;
-    const piece = await this.#reader.last({ from: this.#earliest, to: this.#below }, this.#windowBytes);
+    this.order();
+    const piece = await this.next!.take();
+    this.next = undefined;
     const pace = paced();
     let found: FoundRecord[] = [];
     let below = piece.from;

@@ -1,10 +1,11 @@
+import { setMaxListeners } from 'node:events';
 import type { Stretch, StretchRequest } from '../../kafka/log.ts';
-import type { ReadableLog } from '../../kafka/read/partition-reader.ts';
+import { Patience, type ReadLog } from '../../kafka/read/patience.ts';
+import { ReadAhead, windowBytesMax } from '../../kafka/read/read-ahead.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
-import type { User } from '../../runtime/working-memory.ts';
+import type { Holding, User } from '../../runtime/working-memory.ts';
 import type { Allowance, Reservation } from '../memory/allowance.ts';
-import type { LogSource } from './source.ts';
 
 export interface LogLimitsOptions {
   /** One query ends early once it has fetched this many bytes. */
@@ -27,8 +28,8 @@ export interface LogClient {
 const queriesMax = 4;
 /** A user who runs no query yet may start one up to this number, so that one user cannot take all places. */
 const firstQueriesMax = 2 * queriesMax;
-const pieceBytesMin = 16 * 1024;
-const pieceBytesMax = 4 * 1024 * 1024;
+/** Kafka throttles for as long as a client has exceeded its quota, so a small window means short throttles. */
+const throttledWindowBytes = 192 * 1024;
 const lookEveryMs = 250;
 /** A table may lag for a reason that never ends, such as a full memory. So a query fetches once in this time. */
 const lagPauseMsMax = 2_000;
@@ -38,11 +39,14 @@ export class LogLimits {
   readonly options: LogLimitsOptions;
   /** The time before which the limit on the rate allows no fetch. */
   restUntilMs = 0;
+  /** The bytes that all queries have fetched ahead beyond their own room. */
+  readonly borrowed: Holding;
   /** The user of each running query. */
   readonly #users: User[] = [];
 
   constructor(options: LogLimitsOptions) {
     this.options = options;
+    this.borrowed = options.allowance.account.open('log');
   }
 
   get runningCount(): number {
@@ -77,39 +81,74 @@ export function outOfMemory(): BitacoraError {
 /** Counts the bytes that one query fetches, and delays its fetches as the limits demand. */
 export class Meter {
   bytes = 0;
-  /** Says why the query is waiting, unless it waits only for a response or for the limit on the rate. */
-  whyPaused: string | undefined;
+  /** Fetches the query's pieces. It is closed when the signal aborts. */
+  readonly ahead: ReadAhead;
   /** The memory that the query sets aside for fetched bytes and waiting matches. */
   readonly roomBytes: number;
   readonly #limits: LogLimits;
   readonly #signal: AbortSignal;
-  #pieceBytes: number;
+  readonly #patience: Patience;
+  #whyPaused: string | undefined;
+  #windowBytesMax: number;
+  #aheadBytes = 0;
   /** When the query last found that no table lags. */
   #withoutLagAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(limits: LogLimits, signal: AbortSignal) {
-    const { allowance, bytesPerSecond = Number.POSITIVE_INFINITY } = limits.options;
+    const { allowance, clock, bytesPerSecond = Number.POSITIVE_INFINITY } = limits.options;
     this.#limits = limits;
     this.#signal = signal;
     this.roomBytes = allowance.poolBytes / firstQueriesMax;
-    this.#pieceBytes = Math.min(pieceBytesMax, this.roomBytes / 8, bytesPerSecond / 4);
+    this.#windowBytesMax = Math.min(windowBytesMax, bytesPerSecond / 2);
+    this.#patience = new Patience({ clock, signal });
+    this.ahead = new ReadAhead({ bytesMax: () => this.#windowBytes, onChange: (more) => this.#countAhead(more) });
+    // Each partition may wait on the signal.
+    setMaxListeners(0, signal);
+    signal.addEventListener('abort', () => this.ahead.close());
+  }
+
+  /** Says why the query is waiting, unless it waits only for a response or for the limit on the rate. */
+  get whyPaused(): string | undefined {
+    return this.#whyPaused ?? (this.#patience.isWaiting ? 'a broker does not answer, and is asked again' : undefined);
+  }
+
+  get bytesMax(): number {
+    return this.#limits.options.bytesMax;
   }
 
   get isSpent(): boolean {
-    return this.bytes >= this.#limits.options.bytesMax;
+    return this.bytes >= this.bytesMax;
   }
 
-  /** The most bytes that the next fetch should ask for. */
-  get pieceBytes(): number {
-    return Math.max(pieceBytesMin, Math.min(this.#pieceBytes, (this.#limits.options.bytesMax - this.bytes) / 2));
+  /**
+   * Returns the log with requests that outlast faults, and with fetches that count and wait. They reject with the
+   * signal's reason after an abort.
+   */
+  limited(log: ReadLog): ReadLog {
+    const patient = this.#patience.with(log);
+    return { ...patient, fetchStretch: (request) => this.#fetch(patient, request) };
   }
 
-  /** Returns the log with fetches that count, and that wait. They reject with the signal's reason after an abort. */
-  limited(log: LogSource['log']): ReadableLog {
-    return { ends: () => log.ends(), fetchStretch: (request) => this.#fetch(log, request) };
+  /** Half of the query's room is for pieces. All queries together may borrow half as much as their pool has. */
+  get #windowBytes(): number {
+    const { options, borrowed, runningCount } = this.#limits;
+    const sharedBytes = options.allowance.poolBytes / 2;
+    const freeBytes = Math.max(0, sharedBytes - borrowed.bytes + this.#borrowedBytes);
+    const memoryBytes = this.roomBytes / 2 + Math.min(freeBytes, sharedBytes / runningCount);
+    return Math.max(1, Math.min(this.#windowBytesMax, memoryBytes, (options.bytesMax - this.bytes) / 2));
   }
 
-  async #fetch(log: LogSource['log'], request: StretchRequest): Promise<Stretch | undefined> {
+  get #borrowedBytes(): number {
+    return Math.max(0, this.#aheadBytes - Math.floor(this.roomBytes / 2));
+  }
+
+  #countAhead(moreBytes: number): void {
+    const before = this.#borrowedBytes;
+    this.#aheadBytes += moreBytes;
+    this.#limits.borrowed.add(this.#borrowedBytes - before);
+  }
+
+  async #fetch(log: ReadLog, request: StretchRequest): Promise<Stretch | undefined> {
     const limits = this.#limits;
     const { clock, bytesPerSecond = Number.POSITIVE_INFINITY } = limits.options;
     for (;;) {
@@ -139,7 +178,7 @@ export class Meter {
    * Waits until a fetch harms nobody. All connections of a process share one quota, so a query that went on while Kafka
    * throttles them would leave the tables stale.
    */
-  async #giveWay(log: LogSource['log']): Promise<void> {
+  async #giveWay(log: ReadLog): Promise<void> {
     const { clock } = this.#limits.options;
     const lagEndMs = clock.monotonicMs() + lagPauseMsMax;
     for (;;) {
@@ -147,12 +186,10 @@ export class Meter {
       const nowMs = clock.monotonicMs();
       const throttle = log.quotaError?.()?.reason;
       const lags = nowMs < lagEndMs && this.#lagsAt(nowMs);
-      this.whyPaused = throttle ?? (lags ? 'a table has fallen behind its topic, and goes first' : undefined);
-      if (this.whyPaused === undefined && nowMs >= this.#limits.restUntilMs) return;
-      // Kafka throttles for as long as the last fetch has exceeded the quota, so smaller fetches mean shorter
-      // throttles.
-      if (throttle !== undefined) this.#pieceBytes = Math.min(this.#pieceBytes, 4 * pieceBytesMin);
-      const restMs = this.whyPaused === undefined ? this.#limits.restUntilMs - nowMs : lookEveryMs;
+      this.#whyPaused = throttle ?? (lags ? 'a table has fallen behind its topic, and goes first' : undefined);
+      if (this.#whyPaused === undefined && nowMs >= this.#limits.restUntilMs) return;
+      if (throttle !== undefined) this.#windowBytesMax = Math.min(this.#windowBytesMax, throttledWindowBytes);
+      const restMs = this.#whyPaused === undefined ? this.#limits.restUntilMs - nowMs : lookEveryMs;
       await pause(clock, Math.min(lookEveryMs, Math.ceil(restMs)), this.#signal);
     }
   }

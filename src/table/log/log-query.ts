@@ -1,4 +1,3 @@
-import type { Piece } from '../../kafka/read/partition-reader.ts';
 import type { Hint } from '../../query/hints/field-check.ts';
 import { passedOverHints } from '../../query/hints/passed-over.ts';
 import { type Clock, pause, unlessAborted, withDeadline } from '../../runtime/clock.ts';
@@ -61,9 +60,8 @@ interface Lane {
 
 const progressEveryMs = 250;
 const lookForRoomEveryMs = 20;
-/** The most topics that are opened at a time, and the most pieces that are fetched before they are needed. */
-const opensMax = 4;
-const aheadMax = 2;
+/** The most topics that are opened at a time. Their requests to Kafka are shared. */
+const opensMax = 1_000;
 /** These errors concern the query or its client, so they end all topics. */
 const fatalCodes: ReadonlySet<ErrorCode> = new Set(['too_many_groups', 'access_denied', 'parameter_invalid']);
 
@@ -104,6 +102,9 @@ class LogRun {
   #lanes: readonly Lane[] = [];
   /** The matches of a stream in the batch that is being examined. */
   #found: BatchMatches | undefined;
+  /** The most bytes of a piece. It is set whenever a lane is chosen. */
+  #pieceBytes = 0;
+  #openedAhead: PartitionScan | undefined;
   #waitingBytes = 0;
   #matches = 0;
   #sent = 0;
@@ -128,11 +129,12 @@ class LogRun {
     await this.#open(sources);
     await this.#read();
     if (this.#request.readsOn) await this.#readOn();
+    for (const { scan } of this.#lanes) scan.forgetAhead();
     const isCut = !this.#isPageFull && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
     const isCancelled = this.#signal.aborted;
-    for (const topic of isCancelled ? [] : this.#topics) {
-      if (topic.error === undefined) await this.#guarded(topic, () => this.#waitFor(topic.checkSame()));
-    }
+    await this.#forEach(isCancelled ? [] : this.#topics.filter(({ error }) => error === undefined), (topic) =>
+      topic.checkSame(),
+    );
     return this.#result(isCancelled ? 'cancelled' : isCut ? 'bytes_limit' : undefined);
   }
 
@@ -174,7 +176,7 @@ class LogRun {
       }
     };
     this.#topics = topics;
-    await this.#waitFor(Promise.all(Array.from({ length: opensMax }, openEach)));
+    await this.#waitFor(Promise.all(Array.from({ length: Math.min(opensMax, topics.length) }, openEach)));
     if (topics.length > 0 && topics.every(({ error }) => error !== undefined)) throw topics[0]!.error;
     this.#lanes = topics.flatMap((topic) => topic.partitions.map((scan) => ({ topic, scan })));
   }
@@ -190,17 +192,43 @@ class LogRun {
       if (sender !== undefined && (reader === undefined || isCrowded || sender.scan.rank >= reader.scan.urgency)) {
         await this.#sendFirst(sender);
       } else if (reader === undefined) return;
-      else await this.#guarded(reader.topic, () => this.#readPiece(reader));
+      else {
+        const lane = this.#choose(reader);
+        if (lane === undefined) await this.#waitFor(this.#meter.ahead.change);
+        else await this.#guarded(lane.topic, () => this.#readPiece(lane));
+      }
     }
+  }
+
+  /** Returns the lane to read next, or undefined if any will do, and no piece has arrived. */
+  #choose(mostUrgent: Lane): Lane | undefined {
+    const { ahead, isSpent } = this.#meter;
+    const readable = this.#lanes.filter((lane) => this.#mayRead(lane));
+    this.#pieceBytes = ahead.pieceBytesFor(readable.length);
+    if (isSpent) for (const { scan } of this.#lanes) if (scan.ahead?.state === 'queued') scan.forgetAhead();
+    if (mostUrgent.scan.ahead === undefined) {
+      // The query has to wait for Kafka anyway, so all lanes share that round trip.
+      const byUrgency = readable.toSorted((a, b) => b.scan.urgency - a.scan.urgency || 0);
+      for (const { scan } of byUrgency) scan.order(ahead, this.#pieceBytes);
+    }
+    if (mostUrgent.scan.ahead!.state === 'arrived' || this.#needsOrder) return mostUrgent;
+    return best(readable, ({ scan }) => (scan.ahead?.state === 'arrived' ? scan.urgency : undefined));
+  }
+
+  /** Whether a slow partition must hold up the others: for the newest matches, or because the read may be cut. */
+  get #needsOrder(): boolean {
+    const { isStream, isOldestFirst } = this.#request;
+    const bytes = this.#topics.reduce((sum, { bytesEstimate }) => sum + (bytesEstimate || 0), 0);
+    return (isStream && !isOldestFirst) || 2 * bytes > this.#meter.bytesMax;
   }
 
   /** Reads further rounds until one meets no holes. The limit on bytes ends a read that compaction always outruns. */
   async #readOn(): Promise<void> {
-    for (const topic of this.#topics) {
-      while (topic.mayLackSuccessors && this.#goesOn) {
-        await this.#guarded(topic, () => this.#waitFor(topic.extend()));
-        await this.#read();
-      }
+    while (this.#goesOn) {
+      const topics = this.#topics.filter(({ mayLackSuccessors }) => mayLackSuccessors);
+      if (topics.length === 0) return;
+      await this.#forEach(topics, (topic) => topic.extend());
+      await this.#read();
     }
   }
 
@@ -245,7 +273,8 @@ class LogRun {
 
   #mayRead({ topic, scan }: Lane): boolean {
     const isNeeded = topic.error === undefined && !scan.isExamined && scan.waitingCount < this.#placesLeft;
-    return isNeeded && (scan.ahead !== undefined || !this.#meter.isSpent);
+    const hasStarted = scan.ahead !== undefined && scan.ahead.state !== 'queued';
+    return isNeeded && (hasStarted || !this.#meter.isSpent);
   }
 
   #sendFirst({ topic, scan }: Lane): Promise<void> {
@@ -264,7 +293,7 @@ class LogRun {
 
   async #readPiece(lane: Lane): Promise<void> {
     const { topic, scan } = lane;
-    const piece = await this.#waitFor(scan.fetch(this.#meter.pieceBytes));
+    const piece = await this.#waitFor(scan.ahead!.take());
     if (piece === undefined) return;
     const matcher = topic.matcher!;
     matcher.source.checkRights?.();
@@ -272,7 +301,10 @@ class LogRun {
     topic.arrived(piece);
     if (!hadEstimate && this.#hasEstimate) this.#progressAtMs = 0;
     const batches = scan.begin(piece);
-    this.#fetchAhead(lane, piece);
+    // The first pieces often fill a page. Otherwise, Kafka should work while this piece is examined.
+    const isFirst = scan.from === scan.planned.from && scan.to === scan.planned.to;
+    const maySuffice = isFirst && this.#request.isStream && Number.isFinite(this.#placesLeft);
+    if (!maySuffice && !this.#meter.isSpent) scan.order(this.#meter.ahead, this.#pieceBytes, piece);
     const open = (i: number) => batches[i] && scan.open(batches[i].batch);
     const { roomBytes } = this.#meter;
     // Matches that may go on waiting must not keep the pieces of other partitions small.
@@ -282,7 +314,11 @@ class LogRun {
     for (let opened = open(0); opened !== undefined; ) {
       const { batch, earlierMs } = batches[done]!;
       const upcoming = open(done + 1);
-      if (upcoming === undefined) this.#nextAhead(lane)?.scan.openAhead();
+      // An unpacked batch may be large, so only one lane keeps one.
+      if (upcoming === undefined && !this.#openedAhead?.hasOpenedAhead) {
+        this.#openedAhead = this.#nextAhead(lane).scan;
+        this.#openedAhead.openAhead();
+      }
       const range = { from: Math.max(piece.from, batch.baseOffset), to: Math.min(piece.to, batch.nextOffset) };
       const found = new BatchMatches(range, scan.isBackward, this.#placesLeft);
       this.#found = found;
@@ -303,24 +339,10 @@ class LogRun {
     if (!this.#request.isStream) await this.#waitFor(this.#memory.hold(roomBytes + this.#collector.bytes));
   }
 
-  /** Begins to fetch the pieces that will probably be needed next, so that Kafka works while this piece is examined. */
-  #fetchAhead(current: Lane, piece: Piece): void {
-    const readable = this.#lanes.filter((lane) => this.#mayRead(lane));
-    const idle = new Set(readable.filter(({ scan }) => scan.ahead === undefined && scan.waitingCount === 0));
-    const others = readable.filter(({ scan }) => scan.ahead !== undefined).length;
-    const urgencyOf = (lane: Lane): number | undefined =>
-      !idle.has(lane) ? undefined : lane === current ? Number.NEGATIVE_INFINITY : lane.scan.urgency;
-    for (let count = others; count < aheadMax && !this.#meter.isSpent; count += 1) {
-      const lane = best(readable, urgencyOf);
-      if (lane === undefined) return;
-      idle.delete(lane);
-      void lane.scan.fetch(this.#meter.pieceBytes, lane === current ? piece : undefined);
-    }
-  }
-
   /** Returns the lane that will probably be read after this one, among those that have fetched ahead. */
-  #nextAhead(current: Lane): Lane | undefined {
-    const others = best(this.#lanes, (lane) => (lane !== current && lane.scan.ahead ? lane.scan.urgency : undefined));
+  #nextAhead(current: Lane): Lane {
+    const hasArrived = (lane: Lane): boolean => lane !== current && lane.scan.ahead?.state === 'arrived';
+    const others = best(this.#lanes, (lane) => (hasArrived(lane) ? lane.scan.urgency : undefined));
     return others ?? current;
   }
 
@@ -332,7 +354,13 @@ class LogRun {
       if (this.#signal.aborted) return;
       if (!(error instanceof BitacoraError) || fatalCodes.has(error.code)) throw error;
       topic.error = error;
+      for (const scan of topic.partitions) scan.forgetAhead();
     }
+  }
+
+  /** Runs a step of several topics at once, so that they share their requests. */
+  async #forEach(topics: readonly TopicScan[], step: (topic: TopicScan) => Promise<void>): Promise<void> {
+    await this.#waitFor(Promise.all(topics.map((topic) => this.#guarded(topic, () => step(topic)))));
   }
 
   /** Waits for a promise, and tells the progress meanwhile. Returns undefined if the query is cancelled. */

@@ -1,5 +1,6 @@
 import type { RecordSlices, StretchBatch } from '../../kafka/log.ts';
 import type { OffsetRange, PartitionReader, Piece } from '../../kafka/read/partition-reader.ts';
+import type { Ahead, ReadAhead } from '../../kafka/read/read-ahead.ts';
 import type { LogMatch } from './match.ts';
 
 /** The first piece of a partition is small, because a page often needs no more. Later pieces are larger. */
@@ -20,14 +21,16 @@ export class PartitionScan {
   /** The offsets that have not been examined. */
   from: number;
   to: number;
-  /** The piece that is being fetched, or has been fetched ahead. */
-  ahead: Promise<Piece> | undefined;
+  /** The next piece, once it has been ordered. */
+  ahead: Ahead | undefined;
   /** Whether a piece has had holes since the planned end was set. */
   hasHoles = false;
   readonly #reader: PartitionReader;
   /** A timestamp from this one on comes from a wrong clock, and says nothing about the record's place. */
   readonly #futureMs: number;
   #pieceBytes = firstPieceBytes;
+  /** Whether the matches of the last piece have left room for those of a larger one. */
+  #mayGrow = true;
   /** The batch of `ahead` that will be examined first, once that piece has arrived. */
   #firstAhead: StretchBatch | undefined;
   #opened: { readonly batch: StretchBatch; readonly records: Promise<Iterable<RecordSlices>> } | undefined;
@@ -52,6 +55,10 @@ export class PartitionScan {
 
   get isExamined(): boolean {
     return this.from >= this.to;
+  }
+
+  get hasOpenedAhead(): boolean {
+    return this.#opened !== undefined;
   }
 
   get waitingCount(): number {
@@ -109,23 +116,22 @@ export class PartitionScan {
     return true;
   }
 
-  /** Begins to fetch the next piece, unless that has begun. `after` is a piece that is still being examined. */
-  fetch(bytesMax: number, after?: Piece): Promise<Piece> | undefined {
-    if (this.ahead !== undefined) return this.ahead;
+  /** Orders the next piece, unless that has been done. `after` is a piece that is still being examined. */
+  order(window: ReadAhead, bytesMax: number, after?: Piece): void {
+    if (this.ahead !== undefined) return;
     const { isBackward } = this;
     const range = { from: after && !isBackward ? after.to : this.from, to: after && isBackward ? after.from : this.to };
-    if (range.from >= range.to) return undefined;
-    const bytes = Math.min(bytesMax, this.#pieceBytes);
-    this.#pieceBytes = bytes;
-    this.ahead = isBackward ? this.#reader.last(range, bytes) : this.#reader.first(range, bytes);
+    if (range.from >= range.to) return;
+    const bytes = Math.min(bytesMax, this.#pieceBytes * (after && this.#mayGrow ? growth : 1));
+    this.#pieceBytes = Math.min(bytesMax, this.#pieceBytes);
+    this.ahead = window.order({ reader: this.#reader, range, bytes, isBackward });
     this.#firstAhead = undefined;
     const { ahead } = this;
     const note = ({ batches }: Piece): void => {
       if (this.ahead === ahead) this.#firstAhead = batches.at(isBackward ? -1 : 0);
     };
     // The query may end without this piece, so its error is ignored here.
-    ahead.then(note, () => {});
-    return ahead;
+    ahead.piece.then(note, () => {});
   }
 
   /**
@@ -146,7 +152,7 @@ export class PartitionScan {
   }
 
   /**
-   * Takes the piece that `fetch` has brought. Returns its batches in the order of reading, each with the latest
+   * Takes the piece that was ordered. Returns its batches in the order of reading, each with the latest
    * timestamp of the batches before it.
    */
   begin(piece: Piece): { readonly batch: StretchBatch; readonly earlierMs: number }[] {
@@ -192,8 +198,9 @@ export class PartitionScan {
     examined: readonly StretchBatch[],
     { isWhole, hasRoom }: Record<'isWhole' | 'hasRoom', boolean>,
   ): void {
+    this.#mayGrow = hasRoom;
     if (examined.length < piece.batches.length || !isWhole) {
-      this.#forgetAhead();
+      this.forgetAhead();
       this.#pieceBytes = Math.ceil((piece.bytes * examined.length) / piece.batches.length) + 1;
     } else {
       this.advance(piece, [], []);
@@ -225,11 +232,12 @@ export class PartitionScan {
     const { match } = this.#waiting.pop()!;
     this.to = match.stored.offset + 1;
     this.#frontierMs = Number.NEGATIVE_INFINITY;
-    this.#forgetAhead();
+    this.forgetAhead();
     return match;
   }
 
-  #forgetAhead(): void {
+  forgetAhead(): void {
+    this.ahead?.drop();
     this.ahead = undefined;
     this.#firstAhead = undefined;
     this.#opened = undefined;

@@ -1,6 +1,7 @@
 import { isCompacted } from '../../kafka/follow/retention.ts';
 import { DamagedBatchError, type PartitionEnds, type TopicDescription } from '../../kafka/log.ts';
-import { type OffsetRange, PartitionReader, type ReadableLog } from '../../kafka/read/partition-reader.ts';
+import { type OffsetRange, PartitionReader } from '../../kafka/read/partition-reader.ts';
+import type { ReadAhead } from '../../kafka/read/read-ahead.ts';
 import { neededBy } from '../../query/expr.ts';
 import type { Filter } from '../../query/filter.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
@@ -26,8 +27,7 @@ export interface PlanOptions {
   readonly log: LogSource['log'];
   /** The topic's description, if the caller has it. */
   readonly topic?: TopicDescription;
-  /** Fetches from `log`, and counts the fetched bytes against the query's limits on bytes and on their rate. */
-  readonly limited: ReadableLog;
+  readonly ahead: ReadAhead;
   /** No earlier record can match. */
   readonly sinceMs: number | undefined;
   /** It is undefined if the partitions are read to their ends. */
@@ -51,16 +51,23 @@ export async function planTopic(options: PlanOptions): Promise<FreshPlan> {
   const { topicId = '' } = topic;
   const looksBack = endsMax !== undefined && isCompacted(topic);
   const ends = await log.ends();
-  const starts = await offsetsSince(log, ends, sinceMs);
   const beyondMs = untilMs !== undefined && untilMs + slackMs < nowMs ? untilMs + slackMs : undefined;
-  const firstBeyond = beyondMs === undefined ? undefined : await offsetsSince(log, ends, beyondMs);
+  const [starts, firstBeyond] = await Promise.all([
+    offsetsSince(log, ends, sinceMs),
+    beyondMs === undefined ? undefined : offsetsSince(log, ends, beyondMs),
+  ]);
+  const stops = await Promise.all(
+    ends.map(({ partition, end }) => {
+      const late = firstBeyond && { from: Math.max(starts[partition]!, firstBeyond[partition]!), to: end };
+      return late === undefined ? end : stopIn(options, partition, late, beyondMs!);
+    }),
+  );
   const ranges: [number, number, number][] = [];
   let hidden = 0;
   let stoppedAtUntil = false;
   for (const { partition, earliest, end, highWatermark = end } of ends) {
     const from = starts[partition]!;
-    const late = firstBeyond && { from: Math.max(from, firstBeyond[partition]!), to: end };
-    const to = late === undefined ? end : await stopIn(options, partition, late, beyondMs!);
+    const to = stops[partition]!;
     const last = endsMax === undefined ? to : Math.min(to, endsMax[partition] ?? 0);
     // A search by time skips what compaction has removed since `endsMax` was fixed. The offset before shows that hole.
     const first = looksBack ? Math.max(earliest, Math.min(from, last) - 1) : from;
@@ -118,9 +125,9 @@ export async function offsetsSince(
  * then bisects the rest.
  */
 async function stopIn(options: PlanOptions, partition: number, range: OffsetRange, beyondMs: number): Promise<number> {
-  const reader = new PartitionReader(options.limited, partition);
+  const reader = new PartitionReader(options.log, partition);
   const runFrom = (from: number): Promise<number | undefined> =>
-    runIn(reader, { from, to: Math.min(range.to, from + lookOffsetsMax) }, beyondMs, options.nowMs + slackMs);
+    runIn(options, reader, { from, to: Math.min(range.to, from + lookOffsetsMax) }, beyondMs);
   if (range.to - range.from <= runLength || options.isSpent()) return range.to;
   const first = await runFrom(range.from);
   if (first !== undefined) return first;
@@ -137,20 +144,27 @@ async function stopIn(options: PlanOptions, partition: number, range: OffsetRang
 
 /**
  * Returns the offset at which a run of records at or beyond `beyondMs` begins, or undefined if there is none near the
- * start of the range. A record from `futureMs` on has a wrong clock, and says nothing about its neighbors.
+ * start of the range. A record from the future has a wrong clock, and says nothing about its neighbors.
  */
 async function runIn(
+  { ahead, nowMs, isSpent }: PlanOptions,
   reader: PartitionReader,
   { from, to }: OffsetRange,
   beyondMs: number,
-  futureMs: number,
 ): Promise<number | undefined> {
+  const futureMs = nowMs + slackMs;
   const pace = paced();
   let start = from;
   let length = 0;
   let earlier = 0;
-  for (let next = from; next < to && earlier < earlierRecordsMax; ) {
-    const piece = await reader.first({ from: next, to }, lookBytes);
+  for (let next = from; next < to && earlier < earlierRecordsMax && !isSpent(); ) {
+    // After the first piece, the reader knows how many bytes the rest of a run takes.
+    const restBytes = reader.fetchBytesFor({ from: 0, to: runLength - length }, ahead.pieceBytesFor(1));
+    const piece = await ahead.fetch({
+      reader,
+      range: { from: next, to },
+      bytes: next === from ? lookBytes : restBytes,
+    });
     for (const batch of piece.batches) {
       try {
         for (const { count, offsets, timestampsMs } of await batch.open()) {

@@ -1,10 +1,10 @@
 import type { TableFormat } from '../../formats/format.ts';
-import type { Log } from '../../kafka/log.ts';
+import type { ReadLog } from '../../kafka/read/patience.ts';
 import type { View } from '../view.ts';
 
 /** A topic as a query over the log reads it. Each record is a row, as in a table of records. */
 export interface LogSource {
-  readonly log: Pick<Log, 'describe' | 'ends' | 'firstOffsetsSince' | 'fetchStretch' | 'quotaError'>;
+  readonly log: ReadLog;
   /** The format that `recordsFormat` has made. */
   readonly format: TableFormat;
   /** The records that exist for the client, from `View.ofRecords`. By default, all do. */

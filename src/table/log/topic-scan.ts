@@ -60,7 +60,8 @@ export class TopicScan {
     { request, meter, clock, nowMs, signal, row, sink }: TopicScanParts,
     continued?: TopicPlan,
   ): Promise<void> {
-    const source = await this.#named.open(signal);
+    const opened = await this.#named.open(signal);
+    const source = { ...opened, log: meter.limited(opened.log) };
     const { query, untilMs } = request;
     const askedMs = Math.max(
       request.sinceMs ?? Number.NEGATIVE_INFINITY,
@@ -69,7 +70,6 @@ export class TopicScan {
     const ownMs = nowMs - (source.ageMsMax ?? Number.POSITIVE_INFINITY);
     if (ownMs > askedMs) this.#ownSinceMs = ownMs;
     const sinceMs = this.#ownSinceMs ?? request.sinceMs;
-    const limited = meter.limited(source.log);
     const topic = await (continued === undefined ? describeTopic(source.log) : checkTopic(source, continued));
     this.#isCompacted = isCompacted(topic);
     const hidesNoEarlier = request.readsOn && !request.ends && (await awaitTransactions(source.log, clock, signal));
@@ -79,7 +79,7 @@ export class TopicScan {
       (await planTopic({
         log: source.log,
         topic,
-        limited,
+        ahead: meter.ahead,
         sinceMs: Math.max(askedMs, ownMs),
         untilMs: request.readsToEnd ? undefined : untilMs,
         endsMax: request.ends,
@@ -87,12 +87,13 @@ export class TopicScan {
         isSpent: () => meter.isSpent,
       }));
     signal.throwIfAborted();
-    const isBackward = request.isStream && !request.isOldestFirst;
+    // A count that the limit on bytes cuts should cover the recent past.
+    const isBackward = request.isStream ? !request.isOldestFirst : query.isCount || query.grouping !== undefined;
     this.matcher = new TopicMatcher({ name: this.name, source, query, sinceMs, untilMs, row, sink });
     this.#plan = hidesNoEarlier ? { ...plan, hidden: 0 } : plan;
     this.partitions = plan.ranges.map(
       ([partition, from, to]) =>
-        new PartitionScan(new PartitionReader(limited, partition), { from, to }, isBackward, nowMs + slackMs),
+        new PartitionScan(new PartitionReader(source.log, partition), { from, to }, isBackward, nowMs + slackMs),
     );
   }
 
@@ -161,9 +162,12 @@ export class TopicScan {
 }
 
 async function checkTopic({ log }: LogSource, { topicId, ranges }: TopicPlan): Promise<TopicDescription> {
+  const asked = log.ends();
+  // The ends of a topic that is gone are never awaited.
+  asked.catch(() => {});
   const topic = await describeTopic(log);
   const isSame = (topic.topicId ?? '') === topicId;
-  const ends = await log.ends();
+  const ends = await asked;
   if (isSame && ranges.every(([partition, , to]) => to <= (ends[partition]?.end ?? 0))) return topic;
   throw new BitacoraError('position_gone', 'The topic was replaced or truncated during the query. Begin again.');
 }

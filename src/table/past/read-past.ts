@@ -1,9 +1,10 @@
 import { invalid } from '../../formats/documents/path.ts';
 import type { PartitionEnds, RecordSlices, TopicDescription } from '../../kafka/log.ts';
+import type { ReadLog } from '../../kafka/read/patience.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import { asApplied } from '../history/as-applied.ts';
-import type { LogLimits } from '../log/limits.ts';
+import { type LogLimits, Meter } from '../log/limits.ts';
 import { describeTopic } from '../log/plan.ts';
 import type { Reservation } from '../memory/allowance.ts';
 import { notCaughtUp } from '../read/lookup.ts';
@@ -27,6 +28,8 @@ export interface PastParts {
   readonly follower?: RecordFollower | undefined;
   checkRights(): void;
 }
+
+type MeteredParts = PastParts & { readonly meter: Meter; readonly log: ReadLog };
 
 export interface Selection extends Writers {
   readonly since: Moment;
@@ -53,31 +56,34 @@ export class Past {
   ends: readonly number[];
   /** The number of records before `since` whose keys the client's view has. */
   earlierRecords = 0;
-  readonly #parts: PastParts;
+  readonly #parts: MeteredParts;
   readonly #prefix: Buffer | undefined;
   readonly #firsts: { readonly offset: number; readonly timestampMs: number }[] = [];
   #isTraced = false;
 
   /** Finds the cuts. `names` has the names by which the client has given the two moments. */
   static async open(parts: PastParts, selection: Selection, names = ['since', 'until']): Promise<Past> {
-    const { log, replica, keys, clock } = parts.table;
+    const { replica, keys, clock } = parts.table;
+    const meter = new Meter(parts.limits, parts.listener.signal);
+    const log = meter.limited(parts.table.log);
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot tell yet how keys are spelled.');
     await keys.whole();
     const topic = await describeTopic(log);
     const known = { log, ends: await log.ends(), nowMs: clock.nowMs() };
-    const since = await Cut.of(names[0]!, selection.since, known);
-    const until = selection.until === selection.since ? since : await Cut.of(names[1]!, selection.until, known);
+    const first = Cut.of(names[0]!, selection.since, known);
+    const second = selection.until === selection.since ? first : Cut.of(names[1]!, selection.until, known);
+    const [since, until] = await Promise.all([first, second]);
     const isReversed = (since.timeMs ?? Number.NaN) > (until.timeMs ?? Number.NaN);
     if (isReversed || since.offsets.some((offset, partition) => offset > until.offsets[partition]!)) {
       throw invalid(
         '"since" must be earlier than "until". A duration counts back from now, as in since 2h and until 1h.',
       );
     }
-    return new Past(parts, selection, { ...known, topic, since, until });
+    return new Past({ ...parts, log, meter }, selection, { ...known, topic, since, until });
   }
 
   private constructor(
-    parts: PastParts,
+    parts: MeteredParts,
     selection: Selection,
     {
       topic,
@@ -88,7 +94,7 @@ export class Past {
     }: Pick<Past, 'topic' | 'since' | 'until' | 'nowMs'> & { ends: readonly PartitionEnds[] },
   ) {
     const { table, limits, view, follower } = parts;
-    const { store, format, keys, log } = table;
+    const { store, format, keys } = table;
     const values = keys.haveSpellings ? keys.finder!.values : undefined;
     const bytesMax = Math.min(rowBytesMax, poolsMax * limits.options.allowance.poolBytes);
     this.#parts = parts;
@@ -103,7 +109,6 @@ export class Past {
     const onBatchEnd = (): void => follower?.endBatch();
     this.reader = new PastReader({
       ...parts,
-      log,
       ends,
       onBatchEnd,
       heldBytes: () => this.rows.bytes + parts.outbox.bytes,
@@ -147,13 +152,13 @@ export class Past {
   /** Reads the whole log for the added rows. Returns the means to tell their states at the two cuts. */
   async trace(): Promise<Record<'before' | 'after', States>> {
     const { reader, since, until } = this;
-    const { log, store, keys, areHomesKept } = this.#parts.table;
+    const { store, keys, areHomesKept } = this.#parts.table;
     this.rows.checkSize();
     await this.#read(stages.within, since.offsets, until.offsets);
     await this.#read(stages.before, [], since.offsets);
     await this.readOn(until.offsets);
     this.#isTraced = true;
-    if ((await describeTopic(log)).topicId !== this.topic.topicId) throw replaced();
+    if ((await describeTopic(this.#parts.log)).topicId !== this.topic.topicId) throw replaced();
     await this.#decode();
     const facts = {
       losses: reader.losses,
@@ -173,7 +178,7 @@ export class Past {
    */
   async readOn(start = this.ends): Promise<void> {
     for (let from = start, hasHoles = true; hasHoles; from = this.ends) {
-      const ends = (await this.#parts.table.log.ends()).map(({ end }) => end);
+      const ends = (await this.#parts.log.ends()).map(({ end }) => end);
       if (this.ends.some((end, partition) => end > (ends[partition] ?? 0))) throw replaced();
       this.ends = ends;
       hasHoles = await this.#read(stages.later, from, ends);

@@ -1,11 +1,11 @@
 import type { PartitionEnds, RecordSlices } from '../../kafka/log.ts';
-import { PartitionReader, type Piece, type ReadableLog } from '../../kafka/read/partition-reader.ts';
+import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
 import type { PastProgress } from '../../query/past.ts';
 import { type Clock, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { paced } from '../../runtime/turns.ts';
-import { type LogLimits, Meter } from '../log/limits.ts';
+import type { LogLimits, Meter } from '../log/limits.ts';
 import type { LogSource } from '../log/source.ts';
 import type { Reservation } from '../memory/allowance.ts';
 import { Losses } from './losses.ts';
@@ -17,7 +17,9 @@ export interface ReadListener {
 }
 
 export interface ReaderParts {
+  /** The log as `meter` limits it. */
   readonly log: LogSource['log'];
+  readonly meter: Meter;
   readonly limits: LogLimits;
   readonly memory: Reservation;
   readonly listener: ReadListener;
@@ -47,18 +49,16 @@ export class PastReader {
   readonly #parts: ReaderParts;
   readonly #clock: Clock;
   readonly #meter: Meter;
-  readonly #log: ReadableLog;
   readonly #readers = new Map<number, PartitionReader>();
   readonly #pace = paced();
   #offsetsDone = 0;
   #progressAtMs = 0;
 
   constructor(parts: ReaderParts) {
-    const { log, limits, listener, ends } = parts;
+    const { meter, limits, ends } = parts;
     this.#parts = parts;
     this.#clock = limits.options.clock;
-    this.#meter = new Meter(limits, listener.signal);
-    this.#log = this.#meter.limited(log);
+    this.#meter = meter;
     this.losses = new Losses(ends.map(({ earliest }) => earliest));
   }
 
@@ -67,23 +67,28 @@ export class PastReader {
    * whether compaction has removed any. Rejects with `past_too_large`, with the signal's reason, and as `Log` does.
    */
   async read(from: readonly number[], to: readonly number[], visit: Visit): Promise<boolean> {
+    const { log, listener } = this.#parts;
+    const ranges = to.map((end, partition) => ({
+      reader: getOrAdd(this.#readers, partition, () => new PartitionReader(log, partition)),
+      range: { from: Math.max(from[partition] ?? 0, this.losses.deletedTo(partition)), to: end },
+      isBackward: true,
+      isStrict: true,
+    }));
+    const recover = async (_: number, error: unknown): Promise<never> => {
+      throw listener.signal.aborted ? listener.signal.reason : error;
+    };
     let hasHoles = false;
-    for (const [partition, end] of to.entries()) {
-      const reader = getOrAdd(this.#readers, partition, () => new PartitionReader(this.#log, partition));
-      const start = Math.max(from[partition] ?? 0, this.losses.deletedTo(partition));
-      for (let ahead = this.#fetch(reader, start, end); ahead !== undefined; ) {
-        const piece = await ahead;
-        ahead = this.#fetch(reader, start, piece.from);
-        this.losses.note(partition, piece);
-        hasHoles ||= piece.hasHoles;
-        await this.#examine(piece, visit);
-        this.#offsetsDone += piece.to - piece.from;
-        await this.tick({
-          stage: 'reading',
-          done: this.#offsetsDone,
-          total: Math.max(this.offsetsTotal, this.#offsetsDone),
-        });
-      }
+    let offsetsLeft = ranges.reduce((sum, { range }) => sum + Math.max(0, range.to - range.from), 0);
+    this.#checkBytes(offsetsLeft);
+    for await (const [partition, piece] of this.#meter.ahead.pieces(ranges, recover)) {
+      offsetsLeft -= piece.to - piece.from;
+      this.#checkBytes(offsetsLeft);
+      this.losses.note(partition, piece);
+      hasHoles ||= piece.hasHoles;
+      await this.#examine(piece, visit);
+      this.#offsetsDone += piece.to - piece.from;
+      const done = this.#offsetsDone;
+      await this.tick({ stage: 'reading', done, total: Math.max(this.offsetsTotal, done) });
     }
     return hasHoles;
   }
@@ -106,16 +111,10 @@ export class PastReader {
     if (room !== undefined) await unlessAborted(room, listener.signal);
   }
 
-  #fetch(reader: PartitionReader, from: number, to: number): Promise<Piece> | undefined {
-    if (from >= to) return undefined;
-    if (this.#meter.isSpent) {
-      const detail = "The table's log has more bytes than one request may read. Raise BITACORA_LOG_BYTES_MAX.";
-      throw new BitacoraError('past_too_large', detail);
-    }
-    const piece = reader.last({ from, to }, this.#meter.pieceBytes, { isStrict: true });
-    // The read may end without this piece.
-    piece.catch(() => {});
-    return piece;
+  #checkBytes(offsetsLeft: number): void {
+    if (offsetsLeft === 0 || !this.#meter.isSpent) return;
+    const detail = "The table's log has more bytes than one request may read. Raise BITACORA_LOG_BYTES_MAX.";
+    throw new BitacoraError('past_too_large', detail);
   }
 
   async #examine(piece: Piece, visit: Visit): Promise<void> {

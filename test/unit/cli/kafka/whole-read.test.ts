@@ -8,7 +8,7 @@ import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { until } from '../../../support/until.ts';
 
 /** A value of this size fills a piece, so the reader is one record ahead of its sink. */
-const large = 'x'.repeat(600_000);
+const large = 'x'.repeat(2_400_000);
 
 describe('a read that has to be whole', function () {
   this.timeout(60_000);

@@ -360,7 +360,7 @@ describe('a query over the log', () => {
   });
 
   describe('as a guest', () => {
-    it('fetches few pieces at a time, however many brokers there are', async () => {
+    it('keeps the bytes under way within its window, however many brokers there are', async () => {
       const topic = await start('orders', 12, 600, 6);
       const { log } = topic;
       let open = 0;
@@ -372,8 +372,10 @@ describe('a query over the log', () => {
           return log.fetchStretch(request).finally(() => (open -= request.bytesMax!));
         },
       });
-      expect((await askLog([topic], { count: true })).count).to.equal(7_200);
+      const limits = logLimits({ allowance: Object.assign(new Allowance(0), { poolBytes: 256 * 1024 }) });
+      expect((await askLog([topic], { count: true }, { limits })).count).to.equal(7_200);
       expect(openMax).to.be.at.most(3 * 64 * 1024);
+      expect(limits.borrowed.bytes).to.equal(0);
     });
 
     it('tells an estimate of its bytes early, and keeps to a rate', async () => {

@@ -1,0 +1,99 @@
+import { groupBy } from '../../runtime/maps.ts';
+import { apis } from '../connection/apis.ts';
+import { type Brokers, type Purpose, perClient } from '../connection/brokers.ts';
+import { Gatherer } from '../connection/gatherer.ts';
+import type { PartitionMetadata } from '../connection/topic-metadata.ts';
+import { KafkaError, kafkaErrorOf } from '../protocol/errors.ts';
+import { type MessageValue, noUuid } from '../protocol/schema.ts';
+
+export interface PartQuestion {
+  readonly topic: string;
+  readonly led: PartitionMetadata;
+  readonly offset: number;
+  readonly bytesMax: number;
+  readonly isolationLevel: number;
+  readonly waitMs: number;
+  readonly purpose: Purpose;
+}
+
+export interface PartAnswer {
+  readonly part: MessageValue<typeof apis.fetch.response>['responses'][number]['partitions'][number] | undefined;
+  /** Whether the Fetch has named other partitions too. Kafka then leaves out a batch that exceeds `bytesMax`. */
+  readonly isShared: boolean;
+}
+
+/** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
+const byNameVersionMax = 12;
+/** A reader works on one response of about this size while the next ones arrive. */
+const responseBytes = 4 * 1024 * 1024;
+/** Kafka's own consumers let a broker wait for this long. */
+const usualWaitMs = 500;
+
+/** Fetches parts of partitions without a fetch session. */
+class PartFetcher {
+  readonly #brokers: Brokers;
+  readonly #gatherer = new Gatherer<PartQuestion, PartAnswer>({
+    kindOf: ({ led, isolationLevel, waitMs, purpose }) => `${led.leader} ${isolationLevel} ${waitMs} ${purpose}`,
+    subjectOf: ({ topic, led }) => `${topic} ${led.partition}`,
+    shareOf: ({ bytesMax }) => bytesMax / responseBytes,
+    send: (questions) => this.#send(questions),
+  });
+  /** AutoMQ sends old records only to a Fetch that may wait. It answers any other with the end -1. */
+  #waitMsMin = 0;
+
+  constructor(brokers: Brokers) {
+    this.#brokers = brokers;
+  }
+
+  async fetch(question: PartQuestion, mayShare: boolean): Promise<PartAnswer> {
+    return mayShare ? this.#gatherer.ask(question) : (await this.#send([question]))[0]!;
+  }
+
+  async #send(questions: readonly PartQuestion[]): Promise<PartAnswer[]> {
+    const { led, purpose, waitMs } = questions[0]!;
+    const connection = await this.#brokers.node(led.leader, purpose);
+    const maxWaitMs = Math.max(waitMs, this.#waitMsMin);
+    const options = { versionMax: byNameVersionMax, isLarge: true };
+    const { answer, release } = await connection.requestHeld(apis.fetch, requestOf(questions, maxWaitMs), options);
+    // A throttled Fetch gets an empty answer. The connection delays the retry until the throttle ends.
+    if (answer.throttleTimeMs > 0 && answer.responses.length === 0) {
+      throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', 'consumer_byte_rate');
+    }
+    if (answer.errorCode !== 0) throw kafkaErrorOf(answer.errorCode, `a Fetch from broker ${led.leader}`);
+    const parts = new Map(
+      answer.responses.flatMap(({ topic, partitions }) =>
+        partitions.map((part) => [`${topic} ${part.partitionIndex}`, part]),
+      ),
+    );
+    if (maxWaitMs === 0 && [...parts.values()].some((part) => part.errorCode === 0 && part.highWatermark < 0)) {
+      this.#waitMsMin = usualWaitMs;
+      return this.#send(questions);
+    }
+    const isShared = questions.length > 1;
+    const answers = questions.map(({ topic, led: { partition } }) => {
+      const part = parts.get(`${topic} ${partition}`);
+      // Without a copy, a part that is read late would keep the whole response in memory.
+      return { part: isShared && part?.records ? { ...part, records: Buffer.from(part.records) } : part, isShared };
+    });
+    if (isShared) release();
+    return answers;
+  }
+}
+
+export const fetcherOf = perClient((brokers) => new PartFetcher(brokers));
+
+function requestOf(questions: readonly PartQuestion[], maxWaitMs: number) {
+  const topics = [...groupBy(questions, ({ topic }) => topic)].map(([topic, own]) => ({
+    topic,
+    topicId: noUuid,
+    partitions: own.map(({ led, offset, bytesMax }) => ({
+      partition: led.partition,
+      currentLeaderEpoch: led.leaderEpoch,
+      fetchOffset: offset,
+      partitionMaxBytes: bytesMax,
+    })),
+  }));
+  const maxBytes = questions.reduce((sum, { bytesMax }) => sum + bytesMax, 0);
+  const { isolationLevel } = questions[0]!;
+  return { replicaId: -1, maxWaitMs, minBytes: Math.sign(maxWaitMs), maxBytes, isolationLevel, topics };
+}
