@@ -4,7 +4,7 @@ export type Rounds = Readonly<Record<string, readonly number[]>> & { readonly bi
 /** One row of docs/BENCHMARKS.md. More is better for the unit `a second`, and less is better for the others. */
 export interface Figure {
   readonly what: string;
-  readonly unit: 'a second' | 'ms' | 'bytes' | 'MiB';
+  readonly unit: 'a second' | 'ms' | 'bytes' | 'MiB' | 'round trips';
   readonly rounds: Rounds;
 }
 

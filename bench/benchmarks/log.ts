@@ -1,5 +1,4 @@
 import { deepStrictEqual } from 'node:assert/strict';
-import { runWell } from '../../test/support/conformance/program.ts';
 import type { Figure } from '../figures.ts';
 import { checkedMs, inWords, type Stage } from '../stage.ts';
 import {
@@ -11,18 +10,9 @@ import {
   weekHours,
   weekStartMs,
 } from '../support/log-orders.ts';
-import { command, commandTimeoutMs, linesOf } from '../support/nodes.ts';
-import { requireProgram } from '../support/peers.ts';
+import { Kcat, MeasuredCommands } from '../support/log-readers.ts';
 
 const word = rareNumber.toLowerCase();
-/**
- * With its default queue, kcat rests for a second whenever that is full. With its default wait, it notices the end of a
- * partition late.
- */
-const kcatFlags = '-X queued.min.messages=10000000 -X queued.max.messages.kbytes=1048576 -X fetch.wait.max.ms=10';
-/** Makes a process print its peak resident memory. Linux's `maxRSS` would include the memory of the parent process. */
-const printsPeak = `data:text/javascript,${encodeURIComponent(String.raw`import fs from 'node:fs';
-process.on('exit', () => fs.writeSync(2, /VmHWM:.*\n/.exec(fs.readFileSync('/proc/self/status', 'utf8'))[0]));`)}`;
 
 export async function log(stage: Stage): Promise<Figure[]> {
   const week = await Week.create(stage, stage.size(2_000_000), 3);
@@ -31,19 +21,20 @@ export async function log(stage: Stage): Promise<Figure[]> {
 
 export async function largeLog(stage: Stage): Promise<Figure[]> {
   const week = await Week.create(stage, stage.size(30_000_000), 1);
-  return [await week.search(), await week.failuresByHour(), await week.oldHour(), week.peakMemory()];
+  return [await week.search(), await week.failuresByHour(), await week.oldHour(), week.commands.peakMemory];
 }
 
 /** Runs commands and pipelines of kcat on a topic with a week of orders. */
 class Week {
   readonly #stage: Stage;
   readonly #orders: OrderTopic;
-  readonly #kcat: string;
+  readonly #kcat: Kcat;
   readonly #rounds: number;
   readonly #size: string;
-  #peakMib = 0;
+  readonly commands: MeasuredCommands;
 
-  private constructor(stage: Stage, orders: OrderTopic, kcat: string, rounds: number) {
+  private constructor(stage: Stage, orders: OrderTopic, kcat: Kcat, rounds: number) {
+    this.commands = new MeasuredCommands(stage.kafka);
     this.#stage = stage;
     this.#orders = orders;
     this.#kcat = kcat;
@@ -52,8 +43,7 @@ class Week {
   }
 
   static async create(stage: Stage, records: number, rounds: number): Promise<Week> {
-    const program = { name: 'kcat', file: 'kcat', variable: 'KCAT', howToGet: 'apt-get install kcat' };
-    const kcat = await requireProgram(stage, program, '-V');
+    const kcat = await Kcat.find(stage, stage.kafka);
     return new Week(stage, await orderTopic(stage, records), kcat, rounds);
   }
 
@@ -116,10 +106,6 @@ class Week {
     });
   }
 
-  peakMemory(): Figure {
-    return { what: 'The peak memory of these commands', unit: 'MiB', rounds: { bitacora: [this.#peakMib] } };
-  }
-
   async #compare<Name extends string>(
     what: string,
     programs: Record<Name | 'bitacora', () => Promise<number>>,
@@ -127,20 +113,11 @@ class Week {
     return { what, unit: 'ms', rounds: await this.#stage.alternate(programs, this.#rounds) };
   }
 
-  /** Runs a command on the topic, and returns its lines of JSON. */
-  async #command<Line>(...words: string[]): Promise<Line[]> {
-    const place = ['--broker-list', this.#stage.kafka.brokerList, '--topics', this.#orders.name, '--json'];
-    const { stdout, stderr } = await command([...words, ...place], ['--import', printsPeak]);
-    for (const [, kib] of stderr.matchAll(/VmHWM:\s+(\d+) kB/g)) {
-      this.#peakMib = Math.max(this.#peakMib, Number(kib) / 1_024);
-    }
-    return linesOf(stdout).map((line) => JSON.parse(line));
+  #command<Line>(...words: string[]): Promise<Line[]> {
+    return this.commands.run(this.#orders.name, ...words);
   }
 
-  /** Pipes the topic's values into a shell command. The locale `C` makes grep and sort as fast as they get. */
-  async #piped(filter: string, range = ''): Promise<string[]> {
-    const pipeline = `"$0" -b "$1" -C -t "$2" -e -q ${kcatFlags} ${range} | ${filter}`;
-    const words = ['-c', pipeline, this.#kcat, this.#stage.kafka.brokerList, this.#orders.name];
-    return linesOf((await runWell('sh', words, { timeoutMs: commandTimeoutMs, env: { LC_ALL: 'C' } })).stdout);
+  #piped(filter: string, range = ''): Promise<string[]> {
+    return this.#kcat.piped(`-C -t ${this.#orders.name} ${range}`, filter);
   }
 }

@@ -28,7 +28,7 @@ import {
   type TransactionHolder,
 } from './log.ts';
 import type { KafkaConnection } from './options.ts';
-import { newestRecords, type TopicSample } from './read/newest-records.ts';
+import { Sampler, type TopicSample } from './read/newest-records.ts';
 import { OwnBatches } from './read/own-batches.ts';
 import { ReaderStats, TopicReader, type TopicReaderOptions } from './read/reader.ts';
 import { registerReaderMetrics } from './read/reader-metrics.ts';
@@ -89,10 +89,12 @@ export class KafkaClient implements Service {
   readonly name = 'Kafka client';
   readonly #options: KafkaClientOptions;
   readonly #brokers: Brokers;
+  readonly #sampler: Sampler;
 
   constructor(options: KafkaClientOptions) {
     this.#options = options;
     this.#brokers = new Brokers(options);
+    this.#sampler = new Sampler(this.#brokers);
   }
 
   async run(): Promise<void> {}
@@ -135,8 +137,7 @@ export class KafkaClient implements Service {
    * exist.
    */
   sample(topic: string, signal?: AbortSignal): Promise<TopicSample | undefined> {
-    const { clock, logger } = this.#options;
-    return newestRecords({ brokers: this.#brokers, topic, clock, logger, signal });
+    return this.#sampler.sample(topic, signal);
   }
 
   /** Returns how many offsets of a topic are hidden from readers of committed records by open transactions. */

@@ -19,7 +19,7 @@ import { loginFault } from '../kafka/login-fault.ts';
  * tables in memory.
  */
 const unnamedMax = 100;
-const guessedAtOnce = 8;
+const guessedAtOnce = unnamedMax;
 
 export const suggestCommand = kafkaCommand({
   path: ['config', 'suggest'],

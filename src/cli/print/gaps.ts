@@ -7,6 +7,7 @@ const advice: Readonly<Record<string, string>> = {
   undecoded: 'If the format is wrong, set --value-format, --schema-registry-url or --schema-path.',
   hidden: 'If it stays open, find it with "bitacora transactions list".',
   stopped_at_until: 'To find those too, add --read-to-end.',
+  other_partitions: 'To find those too, remove --partitioner.',
 };
 
 /** Returns the line for a reason why a read of the log may have missed records, with the flag that helps. */

@@ -331,6 +331,7 @@ export const schemas = {
     'until?': { ...string, description: 'Like `since`. Records with this timestamp are left out.' },
     'readToEnd?': { type: 'boolean', description: 'Do not stop where the records stay beyond `until`.' },
     'oldestFirst?': { type: 'boolean' },
+    'partitioner?': { ...string, description: 'Read only the partitions of the keys that `where` names.' },
     'interim?': { type: 'boolean', description: 'Send the count or the groups so far with each line of progress.' },
   }),
   LogLine: object({

@@ -1,17 +1,20 @@
-import { type Clock, pause } from '../../runtime/clock.ts';
+import { unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
 import { TopicAdmin } from '../admin.ts';
+import type { Brokers } from '../connection/brokers.ts';
+import { asLogError } from '../connection/client-error.ts';
 import {
   copyOfHeaderList,
   excessiveHeaders,
   type PartitionEnds,
-  type ReadFrom,
-  type ReadHandler,
   type RecordHeaders,
   type RecordSlices,
   type TopicDescription,
 } from '../log.ts';
-import { ReaderStats, TopicReader, type TopicReaderOptions } from './reader.ts';
+import { PartitionReader, type Piece, type ReadableLog } from './partition-reader.ts';
+import { Patience } from './patience.ts';
+import { ReadAhead } from './read-ahead.ts';
 
 export interface SampledRecord {
   readonly partition: number;
@@ -30,10 +33,19 @@ export interface TopicSample {
   readonly problem: string | undefined;
 }
 
-export type SampleOptions = Pick<TopicReaderOptions, 'brokers' | 'topic' | 'logger'> & {
-  readonly clock: Clock;
-  readonly signal?: AbortSignal | undefined;
-};
+/** The state of one attempt to read a sample. */
+interface Attempt {
+  readonly log: ReadableLog;
+  readonly signal: AbortSignal;
+  /** The most values, and the most tombstones, of one partition. */
+  readonly share: number;
+  /** Whether the attempt goes on when the pool is full. */
+  readonly hasTurn: boolean;
+  readonly records: SampledRecord[];
+  bytes: number;
+  hasGivenWay: boolean;
+  error?: BitacoraError;
+}
 
 const partitionsMax = 8;
 /**
@@ -42,104 +54,118 @@ const partitionsMax = 8;
  */
 const valuesMax = 200;
 const bytesMax = 16 * 1024 * 1024;
-const readWithinMs = 15_000;
+/** The records of all running samples. A sample that finds this pool full begins again when it has the turn. */
+const poolBytes = 4 * bytesMax;
+const pieceBytes = 1024 * 1024;
 /**
  * If the first read finds only tombstones and aborted records, a second read goes back further from the end, by this
  * factor.
  */
 const widening = 50;
 
-/**
- * Reads a few of the newest records of the largest partitions, without a consumer group. Returns undefined if the topic
- * does not exist.
- */
-export async function newestRecords(options: SampleOptions): Promise<TopicSample | undefined> {
-  const admin = new TopicAdmin(options);
-  const description = await admin.describe();
-  if (description === undefined) return undefined;
-  const bySize = (await admin.ends()).toSorted((a, b) => b.end - b.earliest - (a.end - a.earliest));
-  // Check the right to read first. This call rejects if the login lacks it, whereas a reader would retry forever.
-  await admin.fingerprintAt(bySize[0]!.partition, bySize[0]!.end);
-  const chosen = bySize.filter(({ earliest, end }) => end > earliest).slice(0, partitionsMax);
-  if (chosen.length === 0) return { description, records: [], problem: undefined };
-  const share = Math.ceil(valuesMax / chosen.length);
-  let tails = await readTails(options, description, chosen, share, share);
-  if (tails.isCut) {
-    // The read hit its size limit before it reached the newest records, so read again, starting closer to the end.
-    const fewer = Math.ceil(tails.records.length / chosen.length / 2);
-    const newest = await readTails(options, description, chosen, fewer, fewer);
-    if (newest.records.some(({ value }) => value !== null)) tails = newest;
+/** Reads samples for one client. Concurrent samples share their requests, and a bounded amount of memory. */
+export class Sampler {
+  readonly #brokers: Brokers;
+  readonly #ahead = new ReadAhead({ bytesMax: () => bytesMax });
+  #bytes = 0;
+  #turn: Promise<unknown> = Promise.resolve();
+
+  constructor(brokers: Brokers) {
+    this.#brokers = brokers;
   }
-  const hasMore = chosen.some(({ earliest, end }) => end - earliest > share);
-  if (hasMore && tails.problem === undefined && tails.records.every(({ value }) => value === null)) {
-    tails = await readTails(options, description, chosen, share, share * widening);
+
+  /** Reads a few of the newest records of the largest partitions. Returns undefined if the topic does not exist. */
+  async sample(topic: string, given?: AbortSignal): Promise<TopicSample | undefined> {
+    // With a signal of its own, the sample adds no listeners to one that many share.
+    const signal = AbortSignal.any(given ? [given] : []);
+    const sample = await unlessAborted(this.#sample(topic, signal), signal);
+    if (signal.aborted) throw new BitacoraError('shutting_down', `The read of topic "${topic}" was cancelled.`);
+    return sample;
   }
-  if (tails.records.length === 0 && tails.problem !== undefined) {
-    throw new BitacoraError('log_unavailable', `Cannot read topic "${options.topic}": ${tails.problem}`);
+
+  async #sample(topic: string, signal: AbortSignal): Promise<TopicSample | undefined> {
+    const { clock } = this.#brokers;
+    const admin = new TopicAdmin({ brokers: this.#brokers, topic, clock });
+    const patience = new Patience({ clock, signal });
+    const log = patience.with(admin);
+    const description = await log.describe();
+    if (description === undefined) return undefined;
+    const bySize = (await log.ends()).toSorted((a, b) => b.end - b.earliest - (a.end - a.earliest));
+    const chosen = bySize.filter(({ earliest, end }) => end > earliest).slice(0, partitionsMax);
+    // Only a Fetch shows whether the login may read the topic.
+    if (chosen.length === 0) await patience.ask(() => admin.fingerprintAt(bySize[0]!.partition, bySize[0]!.end));
+    const share = Math.ceil(valuesMax / chosen.length);
+    const read = async (offsets: number, hasTurn = false): Promise<Attempt> => {
+      const attempt: Attempt = { log, signal, share, hasTurn, records: [], bytes: 0, hasGivenWay: false };
+      await Promise.all(chosen.map((ends) => this.#readTail(attempt, ends, offsets)));
+      this.#bytes -= attempt.bytes;
+      if (!attempt.hasGivenWay) return attempt;
+      attempt.records.length = 0;
+      const again = this.#turn.then(() => read(offsets, true));
+      this.#turn = Promise.allSettled([again]).then(() => {});
+      return again;
+    };
+    let { records, error } = await read(share);
+    const hasMore = chosen.some(({ earliest, end }) => end - earliest > share);
+    if (hasMore && error === undefined && records.every(({ value }) => value === null)) {
+      ({ records, error } = await read(share * widening));
+    }
+    if (records.length === 0 && error !== undefined) throw error;
+    return { description, records: newestFirst(records), problem: error?.detail.replace(/\.$/, '') };
   }
-  return { description, records: tails.records, problem: tails.problem };
+
+  /** Reads the last `offsets` offsets of a partition backwards. */
+  async #readTail(attempt: Attempt, { partition, earliest, end }: PartitionEnds, offsets: number): Promise<void> {
+    const reader = new PartitionReader(attempt.log, partition);
+    const left = { values: attempt.share, tombstones: attempt.share };
+    const from = Math.max(earliest, end - offsets);
+    for (let to = end; from < to && left.values > 0 && goesOn(attempt); ) {
+      const ahead = this.#ahead.order({ reader, range: { from, to }, bytes: pieceBytes, isBackward: true });
+      try {
+        const piece = await unlessAborted(ahead.piece, AbortSignal.any([attempt.signal]));
+        if (piece === undefined) return;
+        await this.#keepNewest(attempt, piece, left);
+        to = piece.from;
+      } catch (error) {
+        attempt.error = asLogError(error, `read partition ${partition}`);
+        return;
+      } finally {
+        ahead.drop();
+      }
+    }
+  }
+
+  async #keepNewest(
+    attempt: Attempt,
+    { from, to, batches }: Piece,
+    left: Record<'values' | 'tombstones', number>,
+  ): Promise<void> {
+    const pace = paced();
+    for (const batch of batches.toReversed()) {
+      const records: SampledRecord[] = [];
+      for (const slices of await batch.open({ freesBytes: true })) {
+        for (let i = 0; i < slices.count; i += 1) {
+          if (slices.offsets[i]! >= from && slices.offsets[i]! < to) records.push(copyOf(slices, i));
+        }
+      }
+      for (const record of records.reverse()) {
+        attempt.hasGivenWay ||= !attempt.hasTurn && this.#bytes >= poolBytes;
+        if (!goesOn(attempt)) return;
+        const kind = record.value === null ? 'tombstones' : 'values';
+        if (left[kind] === 0) continue;
+        const bytes = (record.key?.length ?? 0) + (record.value?.length ?? 0);
+        left[kind] -= 1;
+        attempt.records.push(record);
+        attempt.bytes += bytes;
+        this.#bytes += bytes;
+      }
+      await pace();
+    }
+  }
 }
 
-/**
- * Reads the end of each partition, starting `offsets` offsets before it. For each partition, it keeps the last `share`
- * values and the last `share` tombstones.
- */
-async function readTails(
-  { brokers, topic, clock, logger, signal }: SampleOptions,
-  { topicId }: TopicDescription,
-  partitions: readonly PartitionEnds[],
-  share: number,
-  offsets: number,
-): Promise<Omit<TopicSample, 'description'> & { readonly isCut: boolean }> {
-  const from: (ReadFrom | undefined)[] = [];
-  for (const { partition, earliest, end } of partitions) {
-    from[partition] = { offset: Math.max(earliest, end - offsets), leaderEpoch: -1 };
-  }
-  const unread = new Map(partitions.map(({ partition, end }) => [partition, end]));
-  const kept = new Map<string, SampledRecord[]>();
-  const done = new AbortController();
-  let bytes = 0;
-  let problem: string | undefined;
-  const finish = (partition: number): void => {
-    unread.delete(partition);
-    if (unread.size === 0 || bytes >= bytesMax) done.abort();
-  };
-  const reached = (partition: number, position: number): void => {
-    if (position >= (unread.get(partition) ?? 0) || bytes >= bytesMax) finish(partition);
-  };
-  const handler: ReadHandler = {
-    async onBatch(slices) {
-      const end = unread.get(slices.partition) ?? 0;
-      for (let i = 0; i < slices.count && slices.offsets[i]! < end && bytes < bytesMax; i += 1) {
-        const record = copyOf(slices, i);
-        const name = `${record.partition} ${record.value === null}`;
-        const list = kept.get(name) ?? [];
-        kept.set(name, list);
-        if (list.push(record) > share) list.shift();
-        bytes += (record.key?.length ?? 0) + (record.value?.length ?? 0);
-      }
-      reached(slices.partition, slices.nextOffset);
-    },
-    onGap: reached,
-    onUnreadable(partition, reason) {
-      problem = reason;
-      finish(partition);
-    },
-    onDisturbance: stopFor,
-    onLineageLost: stopFor,
-  };
-  function stopFor(reason: string): void {
-    problem = reason;
-    done.abort();
-  }
-  const reading = { brokers, topic, topicId, groupId: undefined, from: [...from], handler, clock, logger };
-  const reader = new TopicReader({ ...reading, isolation: 'read_committed' }, new ReaderStats());
-  await pause(clock, readWithinMs, AbortSignal.any([done.signal, ...(signal ? [signal] : [])]));
-  const isLate = !done.signal.aborted;
-  await reader.stop();
-  if (signal?.aborted) throw new BitacoraError('shutting_down', `The read of topic "${topic}" was cancelled.`);
-  if (isLate) problem ??= `Kafka did not send its newest records within ${readWithinMs / 1_000} s`;
-  return { records: newestFirst([...kept.values()].flat()), problem, isCut: bytes >= bytesMax };
+function goesOn({ bytes, hasGivenWay, signal }: Attempt): boolean {
+  return bytes < bytesMax && !hasGivenWay && !signal.aborted;
 }
 
 /** Sorts records by time, newest first. Within a partition the offset decides, whatever the producers' clocks say. */

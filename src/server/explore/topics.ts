@@ -3,7 +3,7 @@ import { embedsSchemas, fileTypeOf, formatNames, isFileFormatName, valueFormatNa
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient, ListedTopic } from '../../kafka/client.ts';
 import type { TableSettings } from '../../node/table-settings.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import type { LogSource } from '../../table/log/log-query.ts';
 import type { Config } from '../config/config.ts';
 import { type ChosenSetting, type Guess, guessTopic } from '../guess/guess-topic.ts';
@@ -158,10 +158,13 @@ export class Topics {
     if (registry === undefined && [chosen.keyFormat, chosen.valueFormat].includes('registry')) {
       throw invalid('The format "registry" needs a schema registry. Run the command with --schema-registry-url.');
     }
-    const [listed] = await kafka.listTopics(topic);
-    if (listed === undefined) throw new BitacoraError('table_unknown', `The topic "${topic}" does not exist.`);
-    if (!listed.isReadable) throw new BitacoraError('topic_unreadable', listed.problem!);
-    const guess = await guessTopic({ kafka, topic, registry, schemaFiles, settings: chosen, signal });
+    const explain = async (error: unknown): Promise<never> => {
+      if (!hasCode(error, 'log_rejected') && !hasCode(error, 'table_unknown')) throw error;
+      const [listed] = await kafka.listTopics(topic);
+      if (listed === undefined) throw new BitacoraError('table_unknown', `The topic "${topic}" does not exist.`);
+      throw listed.isReadable ? error : new BitacoraError('topic_unreadable', listed.problem!);
+    };
+    const guess = await guessTopic({ kafka, topic, registry, schemaFiles, settings: chosen, signal }).catch(explain);
     for (const [name, wish] of Object.entries({ since, until })) {
       if (wish === undefined || wish.isOnlyForRecords || guess.settings.rows === 'records') continue;
       throw invalid(`"${name}" limits a table of records. Set "rows" to "records" too, or leave it out.`);

@@ -102,9 +102,12 @@ export class LogTable {
     this.#skipped.clear();
     this.#keepOnly(wanted);
     reader.hasLostCells = false;
+    // A transaction that compares counts needs all records of a range of time.
+    const places = this.#options.counts === undefined ? wanted.places : undefined;
     const needsRecord = reader.columns.some(({ name, cells }) => cells.isWanted && recordColumnNames.includes(name));
     for await (const { rows, gaps, hasHoles = false, deletedOffsets = 0 } of this.#batches(found.range, {
       mayStopEarly: isPlainLimit,
+      places,
       needsRecord,
     })) {
       batchCount += 1;
@@ -179,7 +182,7 @@ export class LogTable {
   /** Yields the records in the range. Throws a `LogFailure` after the last ones if the read was cut short. */
   async *#batches(
     bounds: TimeRange,
-    manner: Pick<LogSelection, 'mayStopEarly' | 'needsRecord'>,
+    manner: Pick<LogSelection, 'mayStopEarly' | 'needsRecord' | 'places'>,
   ): AsyncGenerator<LogBatch> {
     const { ask, isPinned } = this.#options;
     const table = this.inMemory.name;

@@ -20,6 +20,8 @@ export interface Wanted {
   readonly storedNames: ReadonlySet<string>;
   /** No wanted row has a timestamp outside this range. */
   readonly range: TimeRange;
+  /** The JSON of a filter on partition and offset that all wanted rows pass. */
+  readonly places: string | undefined;
   /** The condition on the rows, in DuckDB's SQL. */
   readonly filter: string;
   /** Set if the first `count` rows that pass the filter are enough. `order` is empty if any such rows will do. */
@@ -31,12 +33,14 @@ export interface Wanted {
 interface Filter {
   readonly sql: string;
   readonly range: TimeRange;
+  readonly places?: string | undefined;
   readonly signature: unknown;
   /** Whether `sql` holds for exactly the rows of the condition. Otherwise it holds for more. */
   readonly isExact: boolean;
 }
 
 const tests = { null: 'is null', notNull: 'is not null', true: 'is true', false: 'is false' } as const;
+const operators: Partial<Record<Sign, string>> = { '=': '$eq', '<': '$lt', '<=': '$lte', '>': '$gt', '>=': '$gte' };
 const unknown: Filter = { sql: 'true', range: allTime, signature: null, isExact: false };
 const never: TimeRange = { sinceMs: allTime.untilMs, untilMs: allTime.sinceMs };
 
@@ -81,6 +85,7 @@ class Chooser {
     return {
       storedNames: new Set(needs.flatMap(({ columns }) => columns.map((i) => this.#table.storedNames[i]!))),
       range: filter.range,
+      places: filter.places,
       filter: filter.sql,
       page,
       signature: JSON.stringify([filter.signature, page && [page.count, sorted]]),
@@ -104,9 +109,12 @@ class Chooser {
       const { kind } = condition;
       const parts = condition.parts.map((part) => this.#filter(part));
       const ranges = parts.map(({ range }) => range);
+      const places = parts.flatMap((part) => part.places ?? []);
+      const narrows = places.length > 0 && (kind === 'and' || places.length === parts.length);
       return {
         sql: `(${parts.map(({ sql }) => sql).join(` ${kind} `) || kind === 'and'})`,
         range: kind === 'and' ? overlapOf(ranges) : ranges.reduce(hullOf, never),
+        places: narrows ? `{"$${kind}":[${places}]}` : undefined,
         signature: [kind, parts.map(({ signature }) => signature)],
         isExact: parts.every((part) => part.isExact),
       };
@@ -127,7 +135,8 @@ class Chooser {
     const [key, ...others] = this.#keys(column, items, kind === 'any' ? '=' : kind) ?? [];
     if (key === undefined) return unknown;
     const range = column.sql === '_timestamp' && kind !== 'any' ? this.#range(kind, operand.type, text!) : allTime;
-    return { ...exact, sql: `(${key} ${kind === 'any' ? 'in' : kind} (${others.join(', ')}))`, range };
+    const places = placesOf(column, kind, items);
+    return { ...exact, places, sql: `(${key} ${kind === 'any' ? 'in' : kind} (${others.join(', ')}))`, range };
   }
 
   /** Returns the SQL by which the statement itself compares the column with the items. */
@@ -165,6 +174,14 @@ class Chooser {
     const { type } = this.#table.columns[index]!;
     return `${this.#table.storedNames[index]} ${isExact(type) ? 'exact' : type}`;
   }
+}
+
+function placesOf(column: Value, kind: Sign | 'any', items: readonly Value[]): string | undefined {
+  const numbers = items.map((item) => item.constant ?? '');
+  const isPlace = column.sql === '_partition' || column.sql === '_offset';
+  const areIntegers = integerTypes.includes(items[0]!.type) && numbers.every((text) => /^\d+$/.test(text));
+  const test = kind === 'any' ? `"$in":[${numbers}]` : operators[kind] && `"${operators[kind]}":${numbers}`;
+  return isPlace && areIntegers && test ? `{"$record.${column.sql.slice(1)}":{${test}}}` : undefined;
 }
 
 function hullOf(a: TimeRange, b: TimeRange): TimeRange {

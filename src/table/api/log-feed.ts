@@ -1,4 +1,6 @@
+import { attempt } from '../../formats/codec.ts';
 import { awaitSchema } from '../../formats/documents/documents.ts';
+import { Filter } from '../../query/filter.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import {
@@ -20,6 +22,8 @@ export interface LogSelection {
   readonly untilMs: number;
   /** The offset at which each partition ends for the feed. */
   readonly ends: readonly number[];
+  /** The JSON of a filter on partition and offset. The feed may leave out the records that fail it. */
+  readonly places?: string | undefined;
   /** See `LogRequest.readsOn`. */
   readonly readsOn: boolean;
   /** Whether the reader may need only the first rows. Otherwise the feed gives up once it expects too many bytes. */
@@ -104,7 +108,9 @@ export class LogFeed {
     const [sinceMs, untilMs] = [bounds.sinceMs, bounds.untilMs].map((ms) => (Number.isFinite(ms) ? ms : undefined));
     // With `readToEnd`, the upper bound only filters. Otherwise it would end the read, and lose late records.
     const usual = parseLogRequest({ oldestFirst: true, readToEnd: true }, clock.nowMs());
-    const request = { ...usual, matchesMax: Number.POSITIVE_INFINITY, sinceMs, untilMs, ends, readsOn };
+    // A statement may have more conditions than a filter takes.
+    const places = attempt(() => Filter.parse(selection.places ?? '{}'));
+    const request = { ...usual, matchesMax: Number.POSITIVE_INFINITY, sinceMs, untilMs, ends, readsOn, places };
     const givingUp = new AbortController();
     const onProgress = ({ bytes = 0, bytesEstimate = 0 }: LogProgress): undefined => {
       const isHopeless = bytes > bytesMax * estimateAfterShare && bytesEstimate > bytesMax * estimateMargin;

@@ -12,6 +12,8 @@ export interface TopicPlan {
   readonly hidden: number;
   /** Whether a range ends before its partition does, because of `until`. */
   readonly stoppedAtUntil: boolean;
+  /** Whether a partitioner has chosen the partitions. */
+  readonly isByKey?: boolean | undefined;
 }
 
 /**

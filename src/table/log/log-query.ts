@@ -195,31 +195,38 @@ class LogRun {
       else {
         const lane = this.#choose(reader);
         if (lane === undefined) await this.#waitFor(this.#meter.ahead.change);
-        else await this.#guarded(lane.topic, () => this.#readPiece(lane));
+        else await this.#guarded(lane.topic, () => this.#readPiece(lane, lane === reader || !this.#mayBeCut));
       }
     }
   }
 
-  /** Returns the lane to read next, or undefined if any will do, and no piece has arrived. */
+  /** Returns the lane to read next, or undefined if the query has to wait for a piece. */
   #choose(mostUrgent: Lane): Lane | undefined {
-    const { ahead, isSpent } = this.#meter;
+    const { ahead } = this.#meter;
     const readable = this.#lanes.filter((lane) => this.#mayRead(lane));
     this.#pieceBytes = ahead.pieceBytesFor(readable.length);
-    if (isSpent) for (const { scan } of this.#lanes) if (scan.ahead?.state === 'queued') scan.forgetAhead();
-    if (mostUrgent.scan.ahead === undefined) {
-      // The query has to wait for Kafka anyway, so all lanes share that round trip.
-      const byUrgency = readable.toSorted((a, b) => b.scan.urgency - a.scan.urgency || 0);
-      for (const { scan } of byUrgency) scan.order(ahead, this.#pieceBytes);
-    }
-    if (mostUrgent.scan.ahead!.state === 'arrived' || this.#needsOrder) return mostUrgent;
-    return best(readable, ({ scan }) => (scan.ahead?.state === 'arrived' ? scan.urgency : undefined));
+    // A piece that cannot be read would hold its room in the window.
+    for (const lane of this.#lanes) if (!this.#mayRead(lane)) lane.scan.forgetAhead();
+    const order = (lanes: readonly Lane[]): void => {
+      const idle = lanes.flatMap(({ scan }) => (scan.ahead === undefined ? scan : []));
+      for (const scan of idle.sort((a, b) => b.urgency - a.urgency || 0)) scan.order(ahead, this.#pieceBytes);
+    };
+    // If the query has to wait for Kafka anyway, all lanes share that round trip.
+    if (mostUrgent.scan.ahead === undefined) order(readable);
+    const state = mostUrgent.scan.ahead?.state;
+    if (state === 'arrived') return mostUrgent;
+    // Other lanes go on meanwhile, unless their matches would pile up. They may hold the room that this one needs.
+    const hasRoom = this.#waitingBytes < this.#meter.roomBytes / 8;
+    if (!hasRoom || (state !== 'queued' && this.#mayBeCut)) return mostUrgent;
+    const others = readable.filter(({ scan }) => state === 'queued' || scan.waitingCount === 0);
+    const other = best(others, ({ scan }) => (scan.ahead?.state === 'arrived' ? scan.urgency : undefined));
+    if (other === undefined && state === 'fetching') order(others);
+    return other;
   }
 
-  /** Whether a slow partition must hold up the others: for the newest matches, or because the read may be cut. */
-  get #needsOrder(): boolean {
-    const { isStream, isOldestFirst } = this.#request;
-    const bytes = this.#topics.reduce((sum, { bytesEstimate }) => sum + (bytesEstimate || 0), 0);
-    return (isStream && !isOldestFirst) || 2 * bytes > this.#meter.bytesMax;
+  /** Whether the limit on bytes may end the read. Those bytes then belong to the most urgent lanes. */
+  get #mayBeCut(): boolean {
+    return 2 * this.#topics.reduce((sum, { bytesEstimate }) => sum + (bytesEstimate || 0), 0) > this.#meter.bytesMax;
   }
 
   /** Reads further rounds until one meets no holes. The limit on bytes ends a read that compaction always outruns. */
@@ -291,7 +298,7 @@ class LogRun {
     await this.#tellProgress();
   }
 
-  async #readPiece(lane: Lane): Promise<void> {
+  async #readPiece(lane: Lane, mayOrderNext: boolean): Promise<void> {
     const { topic, scan } = lane;
     const piece = await this.#waitFor(scan.ahead!.take());
     if (piece === undefined) return;
@@ -304,7 +311,7 @@ class LogRun {
     // The first pieces often fill a page. Otherwise, Kafka should work while this piece is examined.
     const isFirst = scan.from === scan.planned.from && scan.to === scan.planned.to;
     const maySuffice = isFirst && this.#request.isStream && Number.isFinite(this.#placesLeft);
-    if (!maySuffice && !this.#meter.isSpent) scan.order(this.#meter.ahead, this.#pieceBytes, piece);
+    if (mayOrderNext && !maySuffice && !this.#meter.isSpent) scan.order(this.#meter.ahead, this.#pieceBytes, piece);
     const open = (i: number) => batches[i] && scan.open(batches[i].batch);
     const { roomBytes } = this.#meter;
     // Matches that may go on waiting must not keep the pieces of other partitions small.

@@ -8,6 +8,7 @@ import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { TopicPlan } from './cursor.ts';
+import type { Narrowing } from './narrowing.ts';
 import type { LogSource } from './source.ts';
 
 /**
@@ -34,6 +35,7 @@ export interface PlanOptions {
   readonly untilMs: number | undefined;
   /** See `LogRequest.ends`. */
   readonly endsMax?: readonly number[] | undefined;
+  readonly narrowing?: Narrowing;
   readonly nowMs: number;
   /** Whether the read has used up its bytes. */
   isSpent(): boolean;
@@ -50,7 +52,8 @@ export async function planTopic(options: PlanOptions): Promise<FreshPlan> {
   const topic = options.topic ?? (await describeTopic(log));
   const { topicId = '' } = topic;
   const looksBack = endsMax !== undefined && isCompacted(topic);
-  const ends = await log.ends();
+  const whole = await log.ends();
+  const ends = whole.map((each) => (options.narrowing ? within(each, options.narrowing(each.partition)) : each));
   const beyondMs = untilMs !== undefined && untilMs + slackMs < nowMs ? untilMs + slackMs : undefined;
   const [starts, firstBeyond] = await Promise.all([
     offsetsSince(log, ends, sinceMs),
@@ -76,8 +79,17 @@ export async function planTopic(options: PlanOptions): Promise<FreshPlan> {
     if (to === end) hidden += highWatermark - end;
     else stoppedAtUntil = true;
   }
-  const deletedOffsets = ends.reduce((sum, { earliest }) => sum + earliest, 0);
+  const deletedOffsets = whole.reduce((sum, { earliest }) => sum + earliest, 0);
   return { topicId, ranges, hidden, stoppedAtUntil, deletedOffsets };
+}
+
+function within(
+  { partition, earliest, end, highWatermark = end }: PartitionEnds,
+  { from, to }: OffsetRange,
+): PartitionEnds {
+  const last = Math.min(end, to);
+  const hidden = Math.max(0, Math.min(highWatermark, to) - Math.max(end, from));
+  return { partition, earliest: Math.min(last, Math.max(earliest, from)), end: last, highWatermark: last + hidden };
 }
 
 /** Waits briefly until all records that the topic has now can be read, and resolves with whether they can. */

@@ -34,6 +34,8 @@ export interface TopicReport {
   /** Offsets that retention deleted before the query reached them. */
   readonly lost: number;
   readonly stoppedAtUntil: boolean;
+  /** This is set if the query has read only the partitions that a partitioner gives its keys. */
+  readonly byKey?: true;
   /** This is set if Kafka compacts the topic, so that it may have removed all but the last record of a key. */
   readonly compacted?: true | undefined;
   /** This is set if compaction may have replaced records by some beyond the ends that a SQL transaction has pinned. */
@@ -60,6 +62,7 @@ export const gapCodes = [
   'lost',
   'stopped_at_until',
   'table_since',
+  'other_partitions',
 ] as const;
 
 /** A reason why a result may lack matches. */
@@ -113,6 +116,11 @@ export function gapsOf(
       code: 'stopped_at_until',
       message: `The read stopped where the records stay more than ${slackMs / 60_000} minutes beyond the end of the range. It has missed any that were written later with an earlier timestamp.`,
     });
+  }
+  if (topics.some(({ byKey }) => byKey)) {
+    const message =
+      "Only the partitions that the partitioner gives the filter's keys were read. Records lie elsewhere if a producer partitions or spells keys differently, or if partitions were added.";
+    gaps.push({ code: 'other_partitions', message });
   }
   return gaps;
 }

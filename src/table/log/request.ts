@@ -1,6 +1,8 @@
 import { invalid, shown } from '../../formats/documents/path.ts';
 import { Span, spanUnits } from '../../formats/times/span.ts';
 import { isClock, parseTime } from '../../formats/times/time.ts';
+import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
+import type { Filter } from '../../query/filter.ts';
 import { parseQuery, type Query, type QueryTexts, queryAt } from '../../query/query.ts';
 import { type LogCursor, parseLogCursor } from './cursor.ts';
 
@@ -14,6 +16,8 @@ export interface LogTexts extends QueryTexts {
   readonly readToEnd?: boolean | undefined;
   /** Whether a page without `sort` begins at the start of each partition, and not at the end. */
   readonly oldestFirst?: boolean | undefined;
+  /** The producers' partitioner. The query then reads only the partitions of the keys that its filter names. */
+  readonly partitioner?: string | undefined;
 }
 
 export interface LogRequest {
@@ -27,6 +31,9 @@ export interface LogRequest {
   readonly sinceMs: number | undefined;
   readonly untilMs: number | undefined;
   readonly readsToEnd: boolean;
+  readonly partitioner?: PartitionerName | undefined;
+  /** The filter by which partitions and offsets are chosen. By default, it is that of the query. */
+  readonly places?: Filter | undefined;
   /**
    * Whether a stream with `isOldestFirst` goes beyond a partition's end, or beyond `ends`, after it has met holes. It
    * then has the records for whose sake compaction has removed others meanwhile. Without `ends`, it also waits briefly
@@ -49,6 +56,10 @@ export function parseLogRequest(texts: LogTexts, nowMs: number): LogRequest {
   if (texts.prefix?.length) throw invalid('A query over the log takes no "prefix". Filter by "$record.key" instead.');
   const isStream = !texts.count && texts.group === undefined && !texts.sort?.length;
   if (oldestFirst && !isStream) throw invalid('"oldestFirst" goes without "sort", "count" and "group".');
+  const partitioner = texts.partitioner as PartitionerName | undefined;
+  if (partitioner !== undefined && !Object.hasOwn(partitioners, partitioner)) {
+    throw invalid(`"partitioner" must be one of ${Object.keys(partitioners).join(', ')}.`);
+  }
   const query = queryAt(parseQuery(isStream ? { ...texts, after: undefined } : texts), nowMs);
   const cursor = isStream && after !== undefined ? parseLogCursor(after, oldestFirst) : undefined;
   const sinceMs = since === undefined ? undefined : boundMsOf('since', since, nowMs);
@@ -68,6 +79,7 @@ export function parseLogRequest(texts: LogTexts, nowMs: number): LogRequest {
     sinceMs: bounds.sinceMs,
     untilMs: bounds.untilMs,
     readsToEnd: readToEnd,
+    partitioner,
     cursor,
   };
 }

@@ -5,6 +5,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { TopicPlan } from './cursor.ts';
 import type { Meter } from './limits.ts';
+import { narrowingOf } from './narrowing.ts';
 import { PartitionScan } from './partition-scan.ts';
 import { awaitTransactions, describeTopic, type FreshPlan, lowerBoundMsOf, planTopic, slackMs } from './plan.ts';
 import type { TopicReport } from './report.ts';
@@ -83,6 +84,12 @@ export class TopicScan {
         sinceMs: Math.max(askedMs, ownMs),
         untilMs: request.readsToEnd ? undefined : untilMs,
         endsMax: request.ends,
+        narrowing: await narrowingOf(
+          request.places ?? query.filter,
+          source.format,
+          topic.partitions,
+          request.partitioner,
+        ),
         nowMs,
         isSpent: () => meter.isSpent,
       }));
@@ -90,7 +97,8 @@ export class TopicScan {
     // A count that the limit on bytes cuts should cover the recent past.
     const isBackward = request.isStream ? !request.isOldestFirst : query.isCount || query.grouping !== undefined;
     this.matcher = new TopicMatcher({ name: this.name, source, query, sinceMs, untilMs, row, sink });
-    this.#plan = hidesNoEarlier ? { ...plan, hidden: 0 } : plan;
+    const isByKey = continued ? continued.isByKey : request.partitioner !== undefined && topic.partitions > 1;
+    this.#plan = { ...plan, hidden: hidesNoEarlier ? 0 : plan.hidden, isByKey };
     this.partitions = plan.ranges.map(
       ([partition, from, to]) =>
         new PartitionScan(new PartitionReader(source.log, partition), { from, to }, isBackward, nowMs + slackMs),
@@ -131,8 +139,8 @@ export class TopicScan {
       from < to ? [[partition, from, to] as const] : [],
     );
     if (this.error !== undefined || ranges.length === 0) return undefined;
-    const { topicId, hidden, stoppedAtUntil } = this.#plan!;
-    return { name: this.name, topicId, ranges, hidden, stoppedAtUntil };
+    const { topicId, hidden, stoppedAtUntil, isByKey } = this.#plan!;
+    return { name: this.name, topicId, ranges, hidden, stoppedAtUntil, isByKey };
   }
 
   get report(): TopicReport {
@@ -150,6 +158,7 @@ export class TopicScan {
       hidden: this.#plan?.hidden ?? 0,
       lost: this.#lost,
       stoppedAtUntil: this.#plan?.stoppedAtUntil ?? false,
+      ...(this.#plan?.isByKey && { byKey: true }),
       compacted: this.#isCompacted || undefined,
       ...(this.#isOvertaken && { overtaken: true }),
       ...(this.#pinnedEnds && this.mayLackSuccessors && { hasHoles: true }),

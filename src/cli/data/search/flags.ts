@@ -1,4 +1,5 @@
-import { listOf, type OptionType } from '../../../runtime/options/option-types.ts';
+import { partitioners } from '../../../kafka/partitioner.ts';
+import { listOf, type OptionType, oneOf } from '../../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../../runtime/options/read-options.ts';
 import { timeFlags } from '../../time-flags.ts';
 import { readerOptions } from '../explore-command.ts';
@@ -27,6 +28,10 @@ export const logOptions = {
 export const logFlags = {
   topics: { type: topicPatterns, many: true, help: 'Topics to read. * stands for any text.' },
   ...timeFlags,
+  partitioner: {
+    type: oneOf(...Object.keys(partitioners)),
+    help: "The producers' partitioner. With --where '$record.key=KEY', only that key's partition is read.",
+  },
   keyFormat: wishFlags.keyFormat,
   valueFormat: wishFlags.valueFormat,
   types: wishFlags.types,

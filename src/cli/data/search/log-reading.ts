@@ -109,8 +109,8 @@ export class LogReading {
 
   /** Parses a query, with the bounds that the flags set. */
   request(texts: LogTexts): LogRequest {
-    const { since, until, readToEnd } = this.#flags;
-    return parseLogRequest({ ...texts, since, until, readToEnd }, this.#nowMs);
+    const { since, until, readToEnd, partitioner } = this.#flags;
+    return parseLogRequest({ ...texts, since, until, readToEnd, partitioner }, this.#nowMs);
   }
 
   async timeFields() {

@@ -12,7 +12,7 @@ import { objectInBody, queryMembers, textsOf, withoutUnset } from './query.ts';
 const bodyBytesMax = 1024 * 1024;
 /** A page ends once its entries have this many bytes. */
 const pageBytesMax = 16 * 1024 * 1024;
-const members = [...queryMembers, 'tables', 'since', 'until', 'readToEnd', 'oldestFirst', 'interim'];
+const members = [...queryMembers, 'tables', 'since', 'until', 'readToEnd', 'oldestFirst', 'partitioner', 'interim'];
 
 export const logBodyLimit: BodyLimit = {
   bytesMax: bodyBytesMax,
@@ -60,11 +60,14 @@ export function logQuestionOf(
   if (!Array.isArray(names) || !names.every((name) => typeof name === 'string')) {
     throw invalid('"tables" must be an array of names, such as ["orders","pay*"].');
   }
-  const [since, until] = ['since', 'until'].map((name) =>
+  const [since, until, partitioner] = ['since', 'until', 'partitioner'].map((name) =>
     given.has(name) ? text(JSON.parse(given.get(name)!), `"${name}"`).toString() : undefined,
   );
   const switches = { readToEnd: isSet(given, 'readToEnd'), oldestFirst: isSet(given, 'oldestFirst') };
-  return { names, request: parseLogRequest({ ...textsOf(given, undefined), since, until, ...switches }, nowMs) };
+  return {
+    names,
+    request: parseLogRequest({ ...textsOf(given, undefined), since, until, partitioner, ...switches }, nowMs),
+  };
 }
 
 export function isSet(given: ReadonlyMap<string, string>, name: string): boolean {
