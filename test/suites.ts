@@ -46,7 +46,7 @@ const onKafka = named(
   'cli/topics',
   'cli/transactions',
 );
-const onThreeBrokers = named('integration', 'cluster-faults', 'cli/no-leader', 'rolling-restart');
+const onThreeBrokers = named('integration', 'cluster-faults', 'cli/no-leader', 'broker-restarts');
 const brokers = named('integration', 'broker/*');
 /** These files also prove that the embedded broker behaves as Kafka does. */
 const onBoth = named(
