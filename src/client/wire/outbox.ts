@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { frameOverheadBytes, writeFrameHead } from './frames.ts';
+import { piecesOf, wholeLengthMax } from './pieces.ts';
 import { takenBytesOf } from './taken-bytes.ts';
 
 const slabBytes = 65_536;
@@ -82,6 +83,12 @@ export class Outbox {
     const piece = buffer.subarray(this.#start, filled);
     this.#start = filled;
     this.#sentBytes += piece.length;
+    if (piece.length > wholeLengthMax) {
+      this.#socket.cork();
+      for (const each of piecesOf(piece)) this.#socket.write(each);
+      this.#socket.uncork();
+      return;
+    }
     // Copy a small piece if it has to wait in the socket's queue. Otherwise it would keep the whole write buffer in
     // memory while it waits.
     const isWasteful = this.#socket.writableLength > 0 && 2 * piece.length < buffer.length;

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { wholeLengthMax } from '../../client/wire/pieces.ts';
 import type { Memory, ValueView } from '../../table/table.ts';
 import { encodeReply, type Reply, type Version } from './resp.ts';
 
@@ -39,6 +40,10 @@ export class ReplyWriter {
 
   /** Appends text that has one character for each byte. */
   putText(text: string): void {
+    if (text.length > wholeLengthMax) {
+      for (let at = 0; at < text.length; at += bufferBytes) this.putText(text.slice(at, at + bufferBytes));
+      return;
+    }
     this.#reserve(text.length);
     const { bytes } = this.#buffer;
     if (text.length > shortText) bytes.write(text, this.length, 'latin1');
@@ -113,6 +118,7 @@ export class ReplyWriter {
   #reserve(bytes: number): void {
     if (this.#buffer.bytes.length - this.length >= bytes) return;
     this.send();
+    if (this.#buffer.bytes.length === bufferBytes && bytes <= bufferBytes) return;
     this.#buffer = bytes > bufferBytes ? memoryOf(bytes) : (free.pop() ?? memoryOf(bufferBytes));
   }
 }

@@ -122,7 +122,7 @@ async function respond(
   const query = parseQuery(texts);
   const page = await table.queries.page(query, consistencyOf(values.consistency, request, table), pageOptions);
   const { fields, body } = responseOf(table, page, values.types ? await typesMember(table, page) : '');
-  api.responses.send(request, response, 200, fields, Buffer.from(body));
+  api.responses.send(request, response, 200, fields, body);
 }
 
 /** Returns the member `types` with a comma before it, or nothing if no schema is known. */

@@ -1,5 +1,6 @@
 import { type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
+import { piecesOf, wholeLengthMax } from '../../../client/wire/pieces.ts';
 import type { Clock } from '../../../runtime/clock.ts';
 import { resetOnDestroy } from '../../socket-reset.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
@@ -86,9 +87,8 @@ export class ResponseWriter {
     const socket = freeSocket(request, response);
     if (socket === undefined || length > lengthMax) {
       response.writeHead(status, pairsOf(all));
-      // A text would stay in memory beside its bytes until the client has read them.
-      const bytes = typeof body === 'string' && length > lengthMax ? Buffer.from(body) : body;
-      response.end(isHead ? undefined : bytes);
+      if (isHead || body === undefined) response.end();
+      else endWith(response, body, length);
       return;
     }
     response.statusCode = status;
@@ -144,6 +144,16 @@ export function beginStreaming(response: ServerResponse, status: number, fields:
   resetOnClose(true);
   // This listener must run before node:http's, which closes the connection.
   response.prependOnceListener('finish', () => resetOnClose(false));
+}
+
+function endWith(response: ServerResponse, body: string | Buffer, length: number): void {
+  if (length > wholeLengthMax) {
+    for (const piece of piecesOf(body)) response.write(piece);
+    response.end();
+    return;
+  }
+  // A text would stay in memory beside its bytes until the client has read them.
+  response.end(typeof body === 'string' && length > lengthMax ? Buffer.from(body) : body);
 }
 
 function cachingOf(response: ServerResponse): FieldText {

@@ -182,8 +182,9 @@ describe('the outbox of a connection', () => {
     outbox.open();
     putIn(outbox, messageOf(3, 50_000));
     outbox.send();
-    expect(written.map(({ buffer }) => buffer === slab.buffer.buffer)).to.deep.equal([false, false, true]);
-    expect(written[1]!.buffer.byteLength).to.equal(written[1]!.length);
+    const lastThree = written.slice(-3);
+    expect(lastThree.map(({ buffer }) => buffer === slab.buffer.buffer)).to.deep.equal([false, false, true]);
+    expect(lastThree[1]!.buffer.byteLength).to.equal(lastThree[1]!.length);
   });
 });
 
