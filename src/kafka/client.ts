@@ -30,6 +30,7 @@ import {
 import type { KafkaConnection } from './options.ts';
 import { Sampler, type TopicSample } from './read/newest-records.ts';
 import { OwnBatches } from './read/own-batches.ts';
+import { Patience } from './read/patience.ts';
 import { ReaderStats, TopicReader, type TopicReaderOptions } from './read/reader.ts';
 import { registerReaderMetrics } from './read/reader-metrics.ts';
 import { type ListedTopic, listTopics } from './topic-list.ts';
@@ -141,8 +142,10 @@ export class KafkaClient implements Service {
   }
 
   /** Returns how many offsets of a topic are hidden from readers of committed records by open transactions. */
-  async hiddenOffsets(topic: string): Promise<number> {
-    const ends = await new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock }).ends();
+  async hiddenOffsets(topic: string, signal?: AbortSignal): Promise<number> {
+    const { clock } = this.#options;
+    const admin = new TopicAdmin({ brokers: this.#brokers, topic, clock });
+    const ends = await new Patience({ clock, signal }).ask(() => admin.ends());
     return ends.reduce((sum, { end, highWatermark = end }) => sum + highWatermark - end, 0);
   }
 

@@ -2,11 +2,13 @@ import { expect } from 'chai';
 import { readTopics } from '../../src/cli/kafka/topic-reader.ts';
 import { recordsFormat } from '../../src/formats/records/record-format.ts';
 import { KafkaClient } from '../../src/kafka/client.ts';
+import { apis } from '../../src/kafka/connection/apis.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
 import { Allowance } from '../../src/table/memory/allowance.ts';
 import { FarLink } from '../support/kafka/far-link.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
+import { CliProcess, outputOf } from '../support/nodes/cli-process.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { silentLogger } from '../support/rigs/kafka-log.ts';
 import { askLog, hourMs, logLimits } from '../support/rigs/log-rig.ts';
@@ -136,6 +138,34 @@ describe(`the round trips to ${kafkaName}`, function () {
       expect(closed.size).to.equal(2);
     });
   }
+
+  it('of a search go on whichever request loses its connection', async () => {
+    const empty = freshTopicName('empty');
+    await createTopic(kafka, empty, { partitions: 1 });
+    link.stop();
+    link = await FarLink.start(kafka, 0);
+    for (let lost = 1, requests = 1; lost <= requests; lost += 1) {
+      requests = 0;
+      link.onRequest = (client) => ++requests === lost && client.destroy();
+      expect(await outputOf(link, ['search', '--count', '--topics', `${pair[0]},${empty}*`])).to.equal('1806\n');
+    }
+  });
+
+  it('of config suggest go on after its only connection has closed', async () => {
+    let count = 0;
+    link.onRequest = (client, key) => key === apis.listOffsets.request.apiKey && ++count === 1 && client.destroy();
+    expect((await new CliProcess(link, ['config', 'suggest', pair[0]!]).result()).code).to.equal(0);
+  });
+
+  it("of a diff do not decide its rows' order", async () => {
+    const topic = freshTopicName('order');
+    await createTopic(kafka, topic, { partitions: 2, config });
+    // The first partition needs a further request.
+    for (const key of ['a', 'b']) await produceRaw(kafka, topic, [{ key, partition: 0, value: '1'.repeat(20_000) }]);
+    await produceRaw(kafka, topic, [{ key: 'c', partition: 1, value: '1' }]);
+    const response = await (await startNode(topic)).fetch('/rpc/diff', { method: 'POST', body: '{"since":"1h"}' });
+    expect((await response.text()).match(/(?<="key":")\w/g)).to.deep.equal(['b', 'a', 'c']);
+  });
 
   it('of a search are about as many with ten times the topics', async () => {
     const topics = await Promise.all(Array.from({ length: 20 }, () => topicWith(2)));

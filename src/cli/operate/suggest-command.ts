@@ -13,6 +13,7 @@ import { type GuessOptions, guessTopic } from '../../server/guess/guess-topic.ts
 import { type SuggestedTable, suggestedYaml } from '../../server/guess/suggest.ts';
 import { kafkaCommand } from '../command.ts';
 import { loginFault } from '../kafka/login-fault.ts';
+import { keepingAlive } from '../keep-alive.ts';
 
 /**
  * The most topics that the command suggests if the user names none. The limit exists because a node keeps all its
@@ -49,9 +50,8 @@ export const suggestCommand = kafkaCommand({
       const tables: SuggestedTable[] = [];
       for (let at = 0; at < topics.length; at += guessedAtOnce) {
         const some = topics.slice(at, at + guessedAtOnce);
-        tables.push(
-          ...(await Promise.all(some.map((topic) => tableOf({ kafka, topic, registry, schemaFiles }, known)))),
-        );
+        const guesses = some.map((topic) => tableOf({ kafka, topic, registry, schemaFiles }, known));
+        tables.push(...(await keepingAlive(Promise.all(guesses))));
       }
       const leftOut = tables.filter(({ problem }) => problem !== undefined);
       for (const { topic, problem, notes = [] } of tables) {

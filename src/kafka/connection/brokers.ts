@@ -130,7 +130,8 @@ export class Brokers {
     const question = { topics: null, allowAutoTopicCreation: false, includeTopicAuthorizedOperations: withRights };
     const ask = (connection: BrokerConnection) =>
       connection.request(apis.metadata, question, { timeoutMs: listTimeoutMs, isLarge: true });
-    const response = await this.#askAny(ask, { answerPatienceMs: listPatienceMs }).catch((error: unknown) => {
+    const asked = againIfClosed(() => this.#askAny(ask, { answerPatienceMs: listPatienceMs }));
+    const response = await asked.catch((error: unknown) => {
       if (!(error instanceof WireClientError) || error.kind !== 'too-large') throw error;
       throw new WireClientError('too-large', `${error.message}; use a login that may describe fewer topics`);
     });
@@ -240,7 +241,7 @@ export class Brokers {
       answeredBy = connection.address;
       return this.#metadataBy(connection, topics);
     };
-    const first = await this.#askAny(ask);
+    const first = await againIfClosed(() => this.#askAny(ask));
     // Two brokers must agree that a topic does not exist, because one that has just started may not have heard of it
     // yet.
     const isUnknown = ({ errorCode }: TopicMetadata): boolean =>
@@ -433,6 +434,15 @@ export class Brokers {
 export function perClient<T>(make: (brokers: Brokers) => T): (brokers: Brokers) => T {
   const made = new WeakMap<Brokers, T>();
   return (brokers) => getOrAdd(made, brokers, () => make(brokers));
+}
+
+/** Asks once more after a closed connection, because a client may know no other broker to turn to. */
+function againIfClosed<T>(ask: () => Promise<T>): Promise<T> {
+  return ask().catch((error: unknown) => {
+    const cause = error instanceof NoBrokerError && error.cause;
+    if (cause instanceof WireClientError && cause.kind === 'closed') return ask();
+    throw error;
+  });
 }
 
 /** Returns the most informative error. A broker's refusal says more than a failure to reach another broker. */

@@ -10,6 +10,8 @@ export interface PieceOrder {
   readonly isBackward?: boolean;
   /** See `PartitionReader.last`. */
   readonly isStrict?: boolean;
+  /** Is asked when the window has room for the piece. If it returns true, the piece is dropped. */
+  readonly isNeedless?: () => boolean;
 }
 
 /** An ordered piece. It holds its bytes in the window until the caller takes or drops it. */
@@ -183,6 +185,7 @@ export class ReadAhead {
       this.#resize(entry, 0);
       await promise;
     }
+    if (entry.order.isNeedless?.()) this.#drop(entry);
     if (!this.#entries.has(entry)) throw new Error('the read has ended');
   }
 

@@ -133,7 +133,7 @@ export async function guessTopic({
   const types = given.types ?? (Object.keys(guessed!.types).length > 0 ? guessed!.types : undefined);
   const unchosen = [...(given.keyFormat ? [] : ofKeys), ...(given.valueFormat ? [] : ofValues)];
   const doubts = [
-    records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic)),
+    records.length === 0 && whyNoRecords(await kafka.hiddenOffsets(topic, signal)),
     problem !== undefined && `Not all of the newest records could be read: ${problem}.`,
     ...notesOn(key, ofKeys, given.keyFormat),
     ...notesOn(value, ofValues, given.valueFormat),

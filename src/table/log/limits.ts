@@ -104,7 +104,8 @@ export class Meter {
     this.ahead = new ReadAhead({ bytesMax: () => this.#windowBytes, onChange: (more) => this.#countAhead(more) });
     // Each partition may wait on the signal.
     setMaxListeners(0, signal);
-    signal.addEventListener('abort', () => this.ahead.close());
+    // Node.js keeps a signal of `AbortSignal.any` for as long as it has a listener, even after the abort.
+    signal.addEventListener('abort', () => this.ahead.close(), { once: true });
   }
 
   /** Says why the query is waiting, unless it waits only for a response or for the limit on the rate. */

@@ -7,6 +7,7 @@ import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import type { OffsetRange } from '../../kafka/read/partition-reader.ts';
 import { type Expr, holds, needsShownRow, type Test } from '../../query/expr.ts';
 import type { Filter } from '../../query/filter.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { errorAsAnswer } from '../slices.ts';
 
 /** Returns a range that has all offsets of a partition at which a record can match. */
@@ -16,6 +17,9 @@ const all: OffsetRange = { from: 0, to: Number.POSITIVE_INFINITY };
 const none: OffsetRange = { from: Number.POSITIVE_INFINITY, to: 0 };
 /** In these formats, a text or a number tells the bytes of its key. */
 const plainKeyFormats = ['auto', 'string', 'json', 'int', 'long'] as const;
+/** A test may have thousands of constants, so all topics of a query share its narrowings and its keys. */
+const narrowings = { true: new WeakMap<Test, Narrowing>(), false: new WeakMap<Test, Narrowing>() };
+const spelledKeys = new WeakMap<Expr, Map<string, Promise<Buffer[]>>>();
 
 /**
  * Derives from a filter's conditions on partition and offset where its matches lie. With a partitioner, those on the
@@ -31,7 +35,8 @@ export async function narrowingOf(
   for (const { path, json, expr } of partitioner === undefined ? [] : filter.fields) {
     const constants = path.name === '$record.key' ? constantsOf(json) : undefined;
     if (constants === undefined) continue;
-    const keys = await keysOf(constants, format);
+    const byFormat = getOrAdd(spelledKeys, expr, () => new Map<string, Promise<Buffer[]>>());
+    const keys = await getOrAdd(byFormat, format.names.key, () => keysOf(constants, format));
     homes.set(expr, new Set(keys.map((key) => partitioners[partitioner!](key, partitions))));
   }
   const needsKey = (expr: Expr): boolean =>
@@ -46,8 +51,8 @@ export async function narrowingOf(
   /** `outcome` is false below an odd number of negations. */
   const compile = (expr: Expr, outcome: boolean): Narrowing => {
     if (outcome && homes.has(expr)) return (partition) => (homes.get(expr)!.has(partition) ? all : none);
-    if (expr.op === 'search') return () => all;
-    if (expr.op === 'test') return format.value.types?.has(expr.path.name) ? () => all : ofTest(expr, outcome);
+    if (expr.op === 'search' || (expr.op === 'test' && format.value.types?.has(expr.path.name))) return () => all;
+    if (expr.op === 'test') return getOrAdd(narrowings[`${outcome}`], expr, () => ofTest(expr, outcome));
     if (expr.op === 'not') return compile(expr.args[0]!, !outcome);
     const parts = expr.args.map((each) => compile(each, outcome));
     const [join, start] = (expr.op === 'and') === outcome ? [overlapOf, all] : [hullOf, none];

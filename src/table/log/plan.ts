@@ -172,11 +172,11 @@ async function runIn(
   for (let next = from; next < to && earlier < earlierRecordsMax && !isSpent(); ) {
     // After the first piece, the reader knows how many bytes the rest of a run takes.
     const restBytes = reader.fetchBytesFor({ from: 0, to: runLength - length }, ahead.pieceBytesFor(1));
-    const piece = await ahead.fetch({
-      reader,
-      range: { from: next, to },
-      bytes: next === from ? lookBytes : restBytes,
-    });
+    const bytes = next === from ? lookBytes : restBytes;
+    const piece = await ahead
+      .fetch({ reader, range: { from: next, to }, bytes, isNeedless: isSpent })
+      .catch((error: unknown) => (isSpent() ? undefined : Promise.reject(error)));
+    if (piece === undefined) break;
     for (const batch of piece.batches) {
       try {
         for (const { count, offsets, timestampsMs } of await batch.open()) {

@@ -5,7 +5,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { TopicPlan } from './cursor.ts';
 import type { Meter } from './limits.ts';
-import { narrowingOf } from './narrowing.ts';
+import { type Narrowing, narrowingOf } from './narrowing.ts';
 import { PartitionScan } from './partition-scan.ts';
 import { awaitTransactions, describeTopic, type FreshPlan, lowerBoundMsOf, planTopic, slackMs } from './plan.ts';
 import type { TopicReport } from './report.ts';
@@ -30,6 +30,7 @@ export class TopicScan {
   /** Says why the query has given up the topic. */
   error: BitacoraError | undefined;
   readonly #named: NamedSource;
+  #narrowing: Narrowing | undefined;
   #plan: FreshPlan | undefined;
   /** The bound of the table's own setting `since`, if it is later than that of the query. */
   #ownSinceMs: number | undefined;
@@ -75,6 +76,8 @@ export class TopicScan {
     this.#isCompacted = isCompacted(topic);
     const hidesNoEarlier = request.readsOn && !request.ends && (await awaitTransactions(source.log, clock, signal));
     this.#pinnedEnds = request.readsOn ? undefined : request.ends;
+    const places = request.places ?? query.filter;
+    this.#narrowing = await narrowingOf(places, source.format, topic.partitions, request.partitioner);
     const plan =
       continued ??
       (await planTopic({
@@ -84,12 +87,7 @@ export class TopicScan {
         sinceMs: Math.max(askedMs, ownMs),
         untilMs: request.readsToEnd ? undefined : untilMs,
         endsMax: request.ends,
-        narrowing: await narrowingOf(
-          request.places ?? query.filter,
-          source.format,
-          topic.partitions,
-          request.partitioner,
-        ),
+        narrowing: this.#narrowing,
         nowMs,
         isSpent: () => meter.isSpent,
       }));
@@ -116,10 +114,12 @@ export class TopicScan {
     return this.error === undefined && !this.#plan?.stoppedAtUntil && this.partitions.some(({ hasHoles }) => hasHoles);
   }
 
-  /** Moves the end of each partition that has had holes to the end that it has now. */
+  /** Moves the end of each partition that has had holes to the end that it has now, as far as records can match. */
   async extend(): Promise<void> {
     const ends = await this.matcher!.source.log.ends();
-    for (const scan of this.partitions) if (scan.hasHoles) scan.extend(ends[scan.partition]?.end ?? 0);
+    for (const scan of this.partitions) {
+      if (scan.hasHoles) scan.extend(Math.min(ends[scan.partition]?.end ?? 0, this.#narrowing!(scan.partition).to));
+    }
   }
 
   /**

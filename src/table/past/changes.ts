@@ -84,7 +84,7 @@ export class Changes {
     const sinceMs = past.since.momentMs;
     const untilMs = past.until.momentMs;
     const pace = paced();
-    for (const row of past.rows.all.values()) {
+    for (const row of past.rows.inOrder()) {
       await pace();
       const earlier = states.before.of(row);
       const later = states.after.of(row);

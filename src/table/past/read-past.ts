@@ -143,7 +143,7 @@ export class Past {
         if (key === undefined || !view.hasKey(key) || !rows.isByWriters(slices.headers?.get(i))) continue;
         if (prefix !== undefined && !hasPrefixAt(key, 0, key.length, prefix)) continue;
         histogram.add(slices.timestampsMs[i]!);
-        await rows.add(key);
+        await rows.add(key, slices.partition);
       }
     });
     return histogram;

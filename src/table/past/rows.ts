@@ -38,6 +38,8 @@ export interface Lane {
 export interface PastRow {
   /** The spelling by which the row was selected. */
   readonly key: string;
+  /** The lowest partition that has a selected record. */
+  readonly partition: number;
   readonly lanes: Lane[];
   /** The authors of the selected records. */
   readonly authors: string[];
@@ -104,6 +106,11 @@ export class PastRows {
     return this.#bytes + (this.#parts.follower?.bytes ?? 0);
   }
 
+  /** Returns the rows in an order that does not depend on which partition was read first. */
+  inOrder(): PastRow[] {
+    return [...this.all.values()].sort((a, b) => a.partition - b.partition);
+  }
+
   /** Throws `past_too_large` if the rows need too much memory. */
   checkSize(): void {
     if (this.bytes <= this.#parts.bytesMax) return;
@@ -112,14 +119,17 @@ export class PastRows {
   }
 
   /** Adds the key's row, unless the memory is used up. */
-  async add(key: Buffer): Promise<void> {
+  async add(key: Buffer, partition = 0): Promise<void> {
     const { store, values, bytesMax } = this.#parts;
     if (this.bytes > bytesMax) return;
     const latin1 = key.toString('latin1');
     const name = values === undefined ? latin1 : await this.#spelledName(key);
-    if (this.all.has(name)) return;
+    const known = this.all.get(name);
+    if (known !== undefined && known.partition <= partition) return;
+    this.all.delete(name);
     this.all.set(name, {
       key: latin1,
+      partition,
       lanes: [],
       authors: [],
       isWritten: false,
@@ -127,7 +137,7 @@ export class PastRows {
       isTouched: false,
     });
     this.#hashes.add(store.hashOf(key, 0, key.length));
-    this.#bytes += overheadBytes.row + name.length + key.length;
+    if (known === undefined) this.#bytes += overheadBytes.row + name.length + key.length;
   }
 
   /** Returns the key of a record that the table applies, or undefined if it skips the record. */

@@ -203,6 +203,19 @@ describe('SQL over the whole log', function () {
         left join customers c on c._key = a.customer where a.level in ('error', 'warn')`,
     ]));
 
+  it('reads only the partitions and offsets that can match', async () => {
+    await compare([
+      'select sum(id) from T where _partition in (0, 2) and 10 < _offset and _offset <= 20',
+      'select sum(id) from T where _offset = 5 or id = 700',
+      'select sum(id) from T where _partition <> 1 and not _offset >= 9 and _offset not in (2, 3)',
+      'select sum(a.id + b.id) from T a join T b on b.id = a.id + 1 where a._partition = 0 and b._offset < 5',
+    ]);
+    // All of this table exceeds the limit on bytes.
+    const { rows } = await session('ana', 'complete');
+    expect(await rows('select count(*) from huge where _partition = 1')).to.deep.equal([[`${count}`]]);
+    expect(await rows('select count(*) from huge where _offset < $1', [10])).to.deep.equal([['30']]);
+  });
+
   it('gives those results for further and for generated statements [nightly]', async () => {
     const random = new Random(testSeed);
     const test = (t: string): string =>

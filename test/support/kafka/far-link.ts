@@ -16,6 +16,8 @@ export class FarLink {
   bytes = 0;
   /** Is called before a Fetch is passed on. */
   onFetch: ((client: Socket) => void) | undefined;
+  /** Is called before any request is passed on. */
+  onRequest: ((client: Socket, apiKey: number) => void) | undefined;
   readonly #delay: number | 'in step';
   readonly #port: number;
   readonly #server = createServer({ noDelay: true }, (client) => this.#serve(client));
@@ -66,6 +68,7 @@ export class FarLink {
       const isFollowing = this.#delay === 'in step' && key === apiKeys.fetch && frame.readInt16BE(6) > fetchVersionMax;
       asked.push({ key, trip: isFollowing ? 0 : this.trips + 1, isFollowing });
       if (key === apiKeys.fetch && !isFollowing) this.onFetch?.(client);
+      this.onRequest?.(client, key);
       broker.write(frame);
     });
     // TCP's handshake takes a round trip's time too.

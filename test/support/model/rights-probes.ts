@@ -250,7 +250,11 @@ export function logQueries(random: Random, keep: boolean): Probe[] {
     : (['some records', ({ examined = 0 }: LogAnswer) => examined > 0] as const);
   const filters = [{}, anyFilter(random), { $search: 'secret' }, { $search: 'a@' }, { salary: { $gt: 0 } }];
   const queries = [...filters.flatMap((where) => [{ where }, { where, count: true }]), { group }];
-  return queries.map((query) => expecting(probeOf(query), what, holds));
+  const narrowed = [
+    { where: { '$record.partition': { $lte: 1 }, '$record.offset': { $gte: 0 } } },
+    ...['north/1', 'south/1'].map((key) => ({ where: { '$record.key': key }, partitioner: 'murmur2' })),
+  ];
+  return [...queries.map((query) => expecting(probeOf(query), what, holds)), ...narrowed.map(probeOf)];
 }
 
 export function statusPages(rows?: number): Probe[] {

@@ -14,8 +14,8 @@ describe("SQL's feed from a log that was compacted after its ends were fixed", (
 
   afterEach(() => topic.stop());
 
-  async function read(end: number, readsOn: boolean, sinceMs = 0) {
-    const manner = { readsOn, mayStopEarly: false, needsRecord: false };
+  async function read(end: number, readsOn: boolean, sinceMs = 0, places?: string) {
+    const manner = { readsOn, mayStopEarly: false, needsRecord: false, places };
     const selection = { sinceMs, untilMs: Number.POSITIVE_INFINITY, ends: [end], ...manner };
     const feed = new LogFeed(logLimits(), topic.name, topic.open(), selection, new AbortController().signal);
     const { rows, gaps, ends, overtaken } = await feed.next().finally(() => feed.close());
@@ -24,6 +24,10 @@ describe("SQL's feed from a log that was compacted after its ends were fixed", (
 
   it('reads on to the successors', async () => {
     expect(await read(2, true)).to.deep.equal({ rows: 2, gaps: [], ends: [3] });
+  });
+
+  it('does not read on beyond the offsets that can match', async () => {
+    expect(await read(2, true, 0, '{"$record.offset":{"$lt":2}}')).to.deep.equal({ rows: 1, gaps: [], ends: [2] });
   });
 
   it('notices the removal of the first records since a time', async () => {

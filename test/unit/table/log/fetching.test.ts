@@ -4,12 +4,15 @@ import { apis } from '../../../../src/kafka/connection/apis.ts';
 import type { Log } from '../../../../src/kafka/log.ts';
 import { partitioners } from '../../../../src/kafka/partitioner.ts';
 import { Patience } from '../../../../src/kafka/read/patience.ts';
-import { holds } from '../../../../src/query/expr.ts';
+import { holds, neededBy, type Test } from '../../../../src/query/expr.ts';
 import { Filter } from '../../../../src/query/filter.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { deferred } from '../../../../src/runtime/promises.ts';
+import { nextTurn } from '../../../../src/runtime/turns.ts';
+import { narrowingOf } from '../../../../src/table/log/narrowing.ts';
+import { collectGarbage } from '../../../support/judges/garbage.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
-import { askLog, logLimits, recordOf, ScriptedTopic, startMs } from '../../../support/rigs/log-rig.ts';
+import { askLog, hourMs, logLimits, recordOf, ScriptedTopic, startMs } from '../../../support/rigs/log-rig.ts';
 
 describe('the fetches of a query over the log', () => {
   let topic: ScriptedTopic;
@@ -76,6 +79,36 @@ describe('the fetches of a query over the log', () => {
     const limits = logLimits({ bytesMax: 500_000 });
     const result = await askLog([topic], { count: true, where: { n: { $gte: 900 } } }, { limits });
     expect(result).to.deep.include({ count: 300, gaps: ['bytes_limit'] });
+  });
+
+  it('keep to the limit on bytes while they look for the end of a range of time', async () => {
+    await start(30, 600, { bytes: 100 });
+    const limits = logLimits({ bytesMax: 200_000 });
+    const until = new Date(startMs - hourMs).toISOString();
+    const { report, gaps } = await askLog([topic], { count: true, until }, { limits });
+    expect(gaps).to.include('bytes_limit').and.not.include('unreadable');
+    expect(report.bytes).to.be.below(400_000);
+  });
+
+  it('leave nothing in memory', async () => {
+    await start(1, 5);
+    const limits = new WeakRef(logLimits());
+    await askLog([topic], { count: true }, { limits: limits.deref()! });
+    await nextTurn();
+    collectGarbage();
+    expect(limits.deref() === undefined).to.equal(true);
+  });
+
+  it('are narrowed once for all topics', async () => {
+    await start(1, 0);
+    const filter = Filter.parse('{"$record.offset":{"$in":[1,2,3]}}');
+    const narrowed = async () => (await narrowingOf(filter, topic.open().format, 1))(0);
+    expect(await narrowed()).to.deep.equal({ from: 1, to: 4 });
+    let reads = 0;
+    const [test] = neededBy(filter.expr) as Test[];
+    const { numbers } = test!;
+    Object.defineProperty(test, 'numbers', { get: () => ++reads && numbers });
+    expect([await narrowed(), reads]).to.deep.equal([{ from: 1, to: 4 }, 0]);
   });
 
   it('go on at the other brokers while one is silent', async () => {
