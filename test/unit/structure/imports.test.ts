@@ -96,6 +96,8 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'connection/diagnosis.ts',
     'read/single-fetch.ts',
     'read/partition-reader.ts',
+    'read/patience.ts',
+    'read/read-ahead.ts',
     'connection/throttles.ts',
     'write/writer.ts',
     'write/produce-lanes.ts',
