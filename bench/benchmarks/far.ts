@@ -48,7 +48,13 @@ class FarRun {
     await this.#compare('A search through 200 small topics', {
       bitacora: () => hasLines(this.commands.run(`${prefix}*`, 'search', word), 1),
       'kcat with grep': () =>
-        hasLines(this.#kcat.piped(`-o beginning -G ${prefix}${++groups} '^${prefix}.*'`, `grep -i ${word}`), 1),
+        hasLines(
+          this.#kcat.piped(
+            `-X auto.offset.reset=earliest -G ${prefix}${++groups} '^${prefix}.*'`,
+            `grep -i ${word} | uniq`,
+          ),
+          1,
+        ),
     });
   }
 
@@ -91,7 +97,11 @@ class FarRun {
       },
       1,
     );
-    await explored.ask('DELETE', `/explore/table?topic=${name}`);
+    const close = () => explored.ask('DELETE', `/explore/table?topic=${name}`);
+    await close();
+    const readAll = async (): Promise<void> => deepStrictEqual((await explored.read(name)).keys, timesMs.length);
+    await this.#compare('`explore`, from a click to the whole table', { bitacora: readAll }, 1);
+    await close();
   }
 
   async withNode({ name }: FarTopic): Promise<void> {

@@ -9,7 +9,7 @@ import type { Clock } from './clock.ts';
 const delayMs = 1_000;
 
 /** A tight heap grows by this much between two collections. */
-const tightGrowthPercent = 20;
+const tightGrowthPercent = 10;
 
 let collect: (() => void) | undefined;
 let isDue = false;

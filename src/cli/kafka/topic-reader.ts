@@ -131,27 +131,29 @@ export class Reading {
       isLastRound = this.#isFinite;
       if (!signal.aborted) await unlessAborted(Promise.all(this.#topics.map((topic) => this.#extend(topic))), signal);
     }
-    for (const topic of this.#topics) await this.#readOn(topic);
+    await this.#readOn();
     if (!signal.aborted) await unlessAborted(this.#checkSame(), signal);
   }
 
   /** Reads further rounds of the partitions that are not whole yet. */
-  async #readOn(topic: Topic): Promise<void> {
+  async #readOn(): Promise<void> {
     const { clock } = this.#brokers;
     const signal = this.#signal;
-    const unfinished = (): Lane[] => [...topic.lanes.values()].filter(({ whole }) => whole?.isDone === false);
-    const extend = async (): Promise<void> => {
+    const unfinished = (topic: Topic): Lane[] =>
+      [...topic.lanes.values()].filter(({ whole }) => whole?.isDone === false);
+    const open = (): Topic[] => this.#topics.filter((topic) => unfinished(topic).length > 0);
+    const extend = async (topic: Topic): Promise<void> => {
       const at = momentNow(clock);
       const ends = await topic.log.ends();
-      for (const lane of unfinished()) {
+      for (const lane of unfinished(topic)) {
         const found = ends[lane.reader.partition];
         if (found === undefined || found.end < lane.from || this.#isReplaced(topic)) throw replaced(topic.name);
         lane.to = await lane.whole!.readOn(found, at);
       }
     };
-    while (unfinished().length > 0 && !signal.aborted) {
-      await unlessAborted(extend(), signal);
-      if (!(await this.#readLanes()) && unfinished().length > 0) await pause(clock, lookAgainMsMax, signal);
+    while (open().length > 0 && !signal.aborted) {
+      await unlessAborted(Promise.all(open().map(extend)), signal);
+      if (!(await this.#readLanes()) && open().length > 0) await pause(clock, lookAgainMsMax, signal);
     }
   }
 

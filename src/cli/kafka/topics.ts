@@ -177,7 +177,9 @@ export async function exportedTopic(
 ): Promise<{ topic: string; partitions: number; settings: Record<string, string> }> {
   return withAdmin(connection, `export topic "${topic}"`, async (admin, brokers) => {
     const [metadata] = await topicMetadata(brokers, [topic]);
-    const configs = await ownConfigs(admin, topic, alwaysExported);
+    const ask = (): Promise<OwnConfig[]> => ownConfigs(admin, topic, alwaysExported);
+    // kafkajs does not repeat this request after its connection was closed.
+    const configs = await ask().catch(ask);
     const settings = configs.filter(({ name }) => !neverExported.test(name)).map(({ name, value }) => [name, value]);
     return { topic, partitions: metadata!.partitions.length, settings: Object.fromEntries(settings) };
   });

@@ -1,7 +1,7 @@
 import type { KafkaClient } from '../../kafka/client.ts';
 import { unfit } from '../../kafka/follow/topic-guard.ts';
 import type { Log, RecordSlices, TopicDescription } from '../../kafka/log.ts';
-import { readAllKeys } from '../../kafka/read/partition-reader.ts';
+import { readAllKeys } from '../../kafka/read/all-keys.ts';
 import type { PartitionRecords } from '../../kafka/write/transactional-writer.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';

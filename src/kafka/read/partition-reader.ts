@@ -160,37 +160,19 @@ export async function readStretch(
   onRecords: (slices: RecordSlices) => void,
 ): Promise<Stretch | undefined> {
   const stretch = await log.fetchStretch(request);
-  const pace = paced();
-  for (const batch of stretch?.batches ?? []) {
-    for (const slices of await batch.open()) {
-      onRecords(slices);
-      await pace();
-    }
-  }
+  await passOn(stretch?.batches ?? [], onRecords);
   return stretch;
 }
 
-/**
- * Passes all records of a compacted topic to `onRecords`, for as long as `goesOn` returns true. A record may be removed
- * for the sake of one beyond the end, so the function reads on to the new ends until it meets no more holes.
- */
-export async function readAllKeys(
-  log: ReadableLog,
+export async function passOn(
+  batches: readonly StretchBatch[],
   onRecords: (slices: RecordSlices) => void,
-  goesOn: () => boolean = () => true,
 ): Promise<void> {
-  const positions: number[] = [];
-  for (let hasHoles = true; hasHoles && goesOn(); ) {
-    hasHoles = false;
-    for (const { partition, earliest, end } of await log.ends()) {
-      let from = Math.max(earliest, positions[partition] ?? 0);
-      while (from < end && goesOn()) {
-        const stretch = await readStretch(log, { partition, from, to: end }, onRecords);
-        if (stretch === undefined) throw new BitacoraError('log_unavailable', 'The topic changed while it was read.');
-        hasHoles ||= stretch.hasHoles;
-        from = stretch.next;
-      }
-      positions[partition] = from;
+  const pace = paced();
+  for (const batch of batches) {
+    for (const slices of await batch.open()) {
+      onRecords(slices);
+      await pace();
     }
   }
 }

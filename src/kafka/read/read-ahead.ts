@@ -226,6 +226,8 @@ export class ReadAhead {
     const lines = [...this.#lines.values()].filter(({ queued, bytes }) => queued.size > 0 || bytes > 0);
     const bytesMax = this.#options.bytesMax();
     for (const line of lines) {
+      // A window that is refilled only when half empty needs few and large requests.
+      if (line.bytes > bytesMax / lines.length / 2) continue;
       for (const entry of line.queued) {
         if (this.#bytes >= bytesMax || line.bytes >= bytesMax / lines.length) break;
         this.#start(entry);

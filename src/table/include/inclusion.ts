@@ -221,16 +221,17 @@ export class Inclusion {
         const { entries, after } = yield* source.resultOf(query, this.#deadline, pinned);
         const matches = entries.length + pinned.size;
         if (after === undefined || matches >= limit) {
-          const rows: string[] = [];
+          // Concatenate the rows, because `join` would copy all values once more.
+          let rows = '';
           for (let i = 0; i < Math.min(matches, limit); i += 1) {
             const turn = this.#pace();
             if (turn !== undefined) yield* this.#awaitTurn(turn);
             const stored = (entries[i] ?? pinned.take())[1];
             const document = include.include.length === 0 ? undefined : yield* documentOf(source, stored);
-            rows.push(yield* this.#row(include, stored, document, `${place}.${i}`));
+            rows += (i === 0 ? '' : ',') + (yield* this.#row(include, stored, document, `${place}.${i}`));
           }
           if (after !== undefined || matches > limit) this.#cut.push(place);
-          return `[${rows.join()}]`;
+          return `[${rows}]`;
         }
       } finally {
         pinned.release();

@@ -89,6 +89,8 @@ interface Account {
    * queries has an account, and so has the work of finding the queries that a change affects.
    */
   debtMs: number;
+  /** The part of the debt that comes from one user's long runs. Other users do not wait for it. */
+  owed?: { readonly user: Job['user']; ms: number };
 }
 
 interface Lane extends Account {
@@ -248,7 +250,9 @@ export class Scheduler {
         const own = lane.runningByUser.get(job.user) ?? 0;
         const awaited = Math.min(blocking, lane.runningByUser.size + Math.max(0, own - 1));
         const blockedMs = awaited === 0 ? 0 : lane.lastStartMs + awaited * lane.boundMs - nowMs;
-        const restMs = Math.max(blockedMs, (lane.debtMs - debtMsMax) / rate);
+        const isDebtor = lane.owed !== undefined && lane.owed.user === job.user;
+        const debtMs = lane.debtMs - (isDebtor ? 0 : (lane.owed?.ms ?? 0));
+        const restMs = Math.max(blockedMs, (debtMs - debtMsMax) / rate);
         if (restMs <= 0) {
           this.#lastLane = at;
           void this.#run(lane, job, nowMs);
@@ -257,7 +261,7 @@ export class Scheduler {
         }
         waitMs = Math.min(waitMs, restMs);
         // No later user would wait less.
-        if (own <= 1) break;
+        if (own <= 1 && !isDebtor) break;
       }
     }
     this.#timer.watch(nowMs + Math.ceil(waitMs));
@@ -295,7 +299,7 @@ export class Scheduler {
     if (isLight) job.lightMs += (costMs - job.lightMs) * weightOfLastRun;
     else job.expectedMs += (costMs - job.expectedMs) * (job.runs <= 2 ? 1 : weightOfLastRun);
     if (job.runs > 1) {
-      this.#laneOf(job, isLight).debtMs += chargedMs;
+      charge(this.#laneOf(job, isLight), job.user, chargedMs);
       this.usedMs += chargedMs;
     }
     if (job.isDue) this.#enqueue(job);
@@ -339,9 +343,18 @@ export class Scheduler {
       const partMs = Math.min(account.debtMs, earnedMs / (owing.length - i));
       account.debtMs -= partMs;
       earnedMs -= partMs;
+      // The debtor gets at least half, so that it runs again however busy the others are.
+      if (account.owed) account.owed.ms = Math.min(account.debtMs, Math.max(0, account.owed.ms - partMs / 2));
     }
     return nowMs;
   }
+}
+
+function charge(lane: Lane, user: Job['user'], ms: number): void {
+  const owedMs = Math.min(lane.owed?.ms ?? 0, lane.debtMs);
+  if (lane.owed !== undefined && lane.owed.user === user) lane.owed.ms = owedMs + ms;
+  else if (ms > Math.max(owedMs, debtMsMax)) lane.owed = { user, ms };
+  lane.debtMs += ms;
 }
 
 function newLane(boundMs: number): Lane {

@@ -1,5 +1,6 @@
 import type { RecordSlices } from '../../kafka/log.ts';
-import { type ReadableLog, readAllKeys } from '../../kafka/read/partition-reader.ts';
+import { readAllKeys } from '../../kafka/read/all-keys.ts';
+import type { ReadableLog } from '../../kafka/read/partition-reader.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import { firstWhere } from '../../runtime/first-where.ts';

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
-import { readAllKeys } from '../../kafka/read/partition-reader.ts';
+import { readAllKeys } from '../../kafka/read/all-keys.ts';
 import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
 import { valuesAmong } from '../../store/copies.ts';

@@ -95,6 +95,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'kafkajs-client.ts',
     'connection/diagnosis.ts',
     'read/single-fetch.ts',
+    'read/all-keys.ts',
     'read/partition-reader.ts',
     'read/patience.ts',
     'read/read-ahead.ts',

@@ -58,6 +58,17 @@ class Thread implements Clock {
 }
 
 describe('the scheduler of live queries', () => {
+  it("makes no user wait for the debt of another's long run", async () => {
+    const thread = new Thread();
+    thread.load = 1;
+    const heavy = thread.restless(4_000, false, 'heavy');
+    const other = thread.restless(600, false, 'other');
+    await thread.runFor(200_000);
+    expect(Math.max(...other.slice(1).map((ms, i) => ms - other[i]!))).to.be.below(12_000);
+    expect(heavy.length).to.be.above(4);
+    expect(((heavy.length - 1) * 4_000 + (other.length - 1) * 600) / thread.timeMs).to.be.closeTo(0.25, 0.03);
+  });
+
   for (const { costsMs, share } of [
     { costsMs: [1], share: 0.5 },
     { costsMs: [200], share: 0.25 },
