@@ -211,9 +211,9 @@ export interface StretchBatch {
   readonly count: number;
   readonly maxTimestampMs: number;
   /**
-   * Returns the batch's records. Those of one stretch share their arrays, so iterate over one batch at a time. The
+   * Returns the batch's records. Their arrays are used again, so they are valid only until the next step. The
    * promise and the iterator throw a `DamagedBatchError` if the batch cannot be read. With `freesBytes`, the
-   * records' buffer may be freed at the end of the iteration, without waiting for the garbage collector.
+   * records' buffer may be overwritten after the iteration, and the batch cannot be opened again.
    */
   open(options?: { readonly freesBytes?: boolean }): Promise<Iterable<RecordSlices>>;
 }

@@ -3,6 +3,7 @@ import { apis } from '../connection/apis.ts';
 import { type Brokers, type Purpose, perClient } from '../connection/brokers.ts';
 import { Gatherer } from '../connection/gatherer.ts';
 import type { PartitionMetadata } from '../connection/topic-metadata.ts';
+import { BufferPool } from '../protocol/buffer-pool.ts';
 import { KafkaError, kafkaErrorOf } from '../protocol/errors.ts';
 import { type MessageValue, noUuid } from '../protocol/schema.ts';
 
@@ -20,18 +21,23 @@ export interface PartAnswer {
   readonly part: MessageValue<typeof apis.fetch.response>['responses'][number]['partitions'][number] | undefined;
   /** Whether the Fetch has named other partitions too. Kafka then leaves out a batch that exceeds `bytesMax`. */
   readonly isShared: boolean;
+  /** Lets a later Fetch overwrite the part's records. It may be called once, or not at all. */
+  release(): void;
 }
 
 /** The last version of Fetch that identifies topics by name. Later versions use ids (KIP-516). */
 const byNameVersionMax = 12;
 /** A reader works on one response of about this size while the next ones arrive. */
 const responseBytes = 4 * 1024 * 1024;
+/** Buffers are used again, because new ones would take a sixth of a search's time. */
+const idleBytesMax = 32 * 1024 * 1024;
 /** Kafka's own consumers let a broker wait for this long. */
 const usualWaitMs = 500;
 
 /** Fetches parts of partitions without a fetch session. */
 class PartFetcher {
   readonly #brokers: Brokers;
+  readonly #pool: BufferPool;
   readonly #gatherer = new Gatherer<PartQuestion, PartAnswer>({
     kindOf: ({ led, isolationLevel, waitMs, purpose }) => `${led.leader} ${isolationLevel} ${waitMs} ${purpose}`,
     subjectOf: ({ topic, led }) => `${topic} ${led.partition}`,
@@ -43,6 +49,7 @@ class PartFetcher {
 
   constructor(brokers: Brokers) {
     this.#brokers = brokers;
+    this.#pool = new BufferPool(idleBytesMax, brokers.clock);
   }
 
   async fetch(question: PartQuestion, mayShare: boolean): Promise<PartAnswer> {
@@ -72,8 +79,11 @@ class PartFetcher {
     const isShared = questions.length > 1;
     const answers = questions.map(({ topic, led: { partition } }) => {
       const part = parts.get(`${topic} ${partition}`);
+      if (!isShared || !part?.records) return { part, isShared, release };
       // Without a copy, a part that is read late would keep the whole response in memory.
-      return { part: isShared && part?.records ? { ...part, records: Buffer.from(part.records) } : part, isShared };
+      const records = this.#pool.take(part.records.length);
+      part.records.copy(records);
+      return { part: { ...part, records }, isShared, release: () => this.#pool.give(records) };
     });
     if (isShared) release();
     return answers;

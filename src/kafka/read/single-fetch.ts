@@ -13,7 +13,7 @@ import { type FetchedBatches, fetchedBatches } from './fetched-batches.ts';
 import { type GapOptions, isGap } from './gaps.ts';
 import { listOffsets, places, readUncommitted } from './list-offsets.ts';
 import { type OpenBatch, RecentBatches } from './recent-batches.ts';
-import { fetcherOf } from './shared-fetch.ts';
+import { fetcherOf, type PartAnswer } from './shared-fetch.ts';
 import type { AbortedTransaction } from './transaction-filter.ts';
 
 export type IsolationLevel = 'read_committed' | 'read_uncommitted';
@@ -24,7 +24,7 @@ export interface Place {
   readonly offset: number;
 }
 
-export interface Fetched {
+export interface Fetched extends Pick<PartAnswer, 'release'> {
   readonly bytes: Buffer;
   readonly found: FetchedBatches;
   /** The aborted transactions. Kafka lists them only in a Fetch of committed records. */
@@ -85,7 +85,7 @@ export async function batchesAt(
     const question = { topic, led, offset, bytesMax, isolationLevel, waitMs, purpose };
     for (let mayShare = beforeAlone !== undefined && waitMs === 0; ; mayShare = false) {
       const asked = fetcherOf(brokers).fetch(question, mayShare);
-      const { part, isShared } = await brokers.fromLeader(asked, {
+      const { part, isShared, release } = await brokers.fromLeader(asked, {
         topic,
         partitions: [partition],
         leader: led.leader,
@@ -95,7 +95,7 @@ export async function batchesAt(
       const bytes = records ?? Buffer.alloc(0);
       const found = fetchedBatches(bytes, offset);
       if (found.count > 0 || !isShared) {
-        return { bytes, found, aborted: part!.abortedTransactions, end: endOf(part!, isolation), led };
+        return { bytes, found, aborted: part!.abortedTransactions, end: endOf(part!, isolation), led, release };
       }
       await beforeAlone!();
     }

@@ -14,8 +14,13 @@ interface Origin {
   readonly topic: string;
   readonly partition: number;
   readonly bytes: Buffer;
-  columns?: BatchColumns;
+  /** The number of batches that still need the bytes. */
+  users: number;
+  release(): void;
 }
+
+/** The columns of the batch that was read last. They are large, so the next batch takes them over. */
+let spareColumns: BatchColumns | undefined;
 
 /** Implements `Log.fetchStretch`. */
 export async function fetchStretch(
@@ -33,7 +38,7 @@ export async function fetchStretch(
     return { ...stretch, next: to, hasHoles: true };
   }
   const filter = new TransactionFilter(isolation === 'read_committed' ? fetched.aborted : null);
-  const origin: Origin = { topic, partition, bytes: fetched.bytes };
+  const origin: Origin = { topic, partition, bytes: fetched.bytes, users: 0, release: fetched.release };
   for (const { at, header } of fetched.found.batches) {
     const { baseOffset, lastOffset } = header;
     if (baseOffset > stretch.next) stretch.hasHoles = true;
@@ -58,6 +63,7 @@ class PackedBatch implements StretchBatch {
   readonly #origin: Origin;
   readonly #at: number;
   readonly #header: BatchHeader;
+  #isFreed = false;
 
   constructor(origin: Origin, at: number, header: BatchHeader) {
     this.baseOffset = header.baseOffset;
@@ -65,11 +71,13 @@ class PackedBatch implements StretchBatch {
     this.count = header.count;
     this.maxTimestampMs = header.maxTimestampMs;
     this.#origin = origin;
+    origin.users += 1;
     this.#at = at;
     this.#header = header;
   }
 
   async open({ freesBytes = false } = {}): Promise<Iterable<RecordSlices>> {
+    if (this.#isFreed) throw new Error('the batch has been freed');
     const { bytes } = this.#origin;
     if (!hasSoundCrc(bytes, this.#at, this.#header.bytes)) throw this.#damage('it has a wrong CRC');
     try {
@@ -80,15 +88,21 @@ class PackedBatch implements StretchBatch {
   }
 
   *#slicesOf(records: Buffer, freesBytes: boolean): Generator<RecordSlices, void> {
-    this.#origin.columns ??= new BatchColumns();
-    const { columns, partition } = this.#origin;
-    columns.start(partition, records, this.#header, this.baseOffset);
+    const columns = spareColumns ?? new BatchColumns();
+    spareColumns = undefined;
+    columns.start(this.#origin.partition, records, this.#header, this.baseOffset);
     try {
       for (let slices = columns.next(); slices !== undefined; slices = columns.next()) yield slices;
     } catch (error) {
       throw error instanceof WireError ? this.#damage(error.message) : error;
     }
-    if (freesBytes) freeUnpacked(records);
+    columns.end();
+    spareColumns = columns;
+    if (!freesBytes || this.#isFreed) return;
+    this.#isFreed = true;
+    freeUnpacked(records);
+    this.#origin.users -= 1;
+    if (this.#origin.users === 0) this.#origin.release();
   }
 
   #damage(detail: string): DamagedBatchError {
