@@ -49,5 +49,6 @@ export function inDigits(value: number): string {
 /** Formats the median with its unit. */
 export function amountOf(values: readonly number[], unit: Figure['unit']): string {
   const value = median(values);
+  if (unit === 'round trips') return String(value);
   return unit === 'ms' && value >= 1_000 ? `${inDigits(value / 1_000)} s` : `${inDigits(value)} ${unit}`;
 }

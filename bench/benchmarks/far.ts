@@ -137,7 +137,7 @@ class FarRun {
         number[]
       >;
     this.figures.push({ what, unit: 'ms', rounds: roundsOf('ms') });
-    this.figures.push({ what: `${what}: waits for Kafka`, unit: 'round trips', rounds: roundsOf('result') });
+    this.figures.push({ what: `${what}, in round trips`, unit: 'round trips', rounds: roundsOf('result') });
   }
 }
 

@@ -89,8 +89,8 @@ interface Account {
    * queries has an account, and so has the work of finding the queries that a change affects.
    */
   debtMs: number;
-  /** The part of the debt that comes from one user's long runs. Other users do not wait for it. */
-  owed?: { readonly user: Job['user']; ms: number };
+  /** The parts of the debt that come from each user's long runs. Other users do not wait for the largest part. */
+  readonly owedMs: Map<Job['user'], number>;
 }
 
 interface Lane extends Account {
@@ -130,7 +130,7 @@ export class Scheduler {
    * Tracks the time spent on *sifting*, which is finding out which live queries a change affects. Sifting shares the
    * time budget with the queries' runs.
    */
-  readonly #sifting: Account = { debtMs: 0 };
+  readonly #sifting: Account = { debtMs: 0, owedMs: new Map() };
   readonly #accounts = [this.#sifting, ...this.#paying];
   /** The lane in which each running job has started. */
   readonly #running = new Map<Job, Lane>();
@@ -243,6 +243,7 @@ export class Scheduler {
       const lane = this.#lanes[at]!;
       const rate = lane === this.#quickest && this.#usesIdleTime ? share + quickShare : share;
       const blocking = lane.running - lane.yielding;
+      const largestMs = Math.max(0, ...lane.owedMs.values());
       for (const job of lane.queue.heads()) {
         // A queue (`lane`) normally starts its next job when its running jobs have ended. But it waits at most
         // `boundMs` for each of them, so that a job that is slow or waits for the schema registry cannot block the
@@ -250,8 +251,8 @@ export class Scheduler {
         const own = lane.runningByUser.get(job.user) ?? 0;
         const awaited = Math.min(blocking, lane.runningByUser.size + Math.max(0, own - 1));
         const blockedMs = awaited === 0 ? 0 : lane.lastStartMs + awaited * lane.boundMs - nowMs;
-        const isDebtor = lane.owed !== undefined && lane.owed.user === job.user;
-        const debtMs = lane.debtMs - (isDebtor ? 0 : (lane.owed?.ms ?? 0));
+        const isDebtor = lane.owedMs.get(job.user) === largestMs;
+        const debtMs = lane.debtMs - (isDebtor ? 0 : largestMs);
         const restMs = Math.max(blockedMs, (debtMs - debtMsMax) / rate);
         if (restMs <= 0) {
           this.#lastLane = at;
@@ -343,18 +344,27 @@ export class Scheduler {
       const partMs = Math.min(account.debtMs, earnedMs / (owing.length - i));
       account.debtMs -= partMs;
       earnedMs -= partMs;
-      // The debtor gets at least half, so that it runs again however busy the others are.
-      if (account.owed) account.owed.ms = Math.min(account.debtMs, Math.max(0, account.owed.ms - partMs / 2));
+      repayUsers(account, partMs);
     }
     return nowMs;
   }
 }
 
 function charge(lane: Lane, user: Job['user'], ms: number): void {
-  const owedMs = Math.min(lane.owed?.ms ?? 0, lane.debtMs);
-  if (lane.owed !== undefined && lane.owed.user === user) lane.owed.ms = owedMs + ms;
-  else if (ms > Math.max(owedMs, debtMsMax)) lane.owed = { user, ms };
+  if (ms > debtMsMax) addToCount(lane.owedMs, user, ms);
   lane.debtMs += ms;
+}
+
+/** Each debtor gets at least as much as all short runs, so that it runs again however busy the others are. */
+function repayUsers({ debtMs, owedMs }: Account, repaidMs: number): void {
+  if (owedMs.size === 0) return;
+  const excessMs = [...owedMs.values()].reduce((sum, ms) => sum + ms, -debtMs);
+  const eachMs = Math.max(repaidMs / (owedMs.size + 1), excessMs / owedMs.size);
+  for (const [user, ms] of owedMs) {
+    const leftMs = Math.min(debtMs, ms - eachMs);
+    if (leftMs > 0) owedMs.set(user, leftMs);
+    else owedMs.delete(user);
+  }
 }
 
 function newLane(boundMs: number): Lane {
@@ -362,6 +372,7 @@ function newLane(boundMs: number): Lane {
     boundMs,
     queue: new TurnQueue(),
     debtMs: 0,
+    owedMs: new Map(),
     running: 0,
     runningByUser: new Map(),
     yielding: 0,

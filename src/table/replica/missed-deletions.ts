@@ -49,6 +49,7 @@ async function compare(check: DeletionCheck, goesOn: () => boolean, held: Holdin
   const present = positions.map(() => new Offsets());
   const readPart: ReadableLog = {
     fetchStretch: (request) => log.fetchStretch(request),
+    leaderOf: (partition) => log.leaderOf?.(partition),
     ends: async () => (await log.ends()).map((ends) => ({ ...ends, end: positions[ends.partition] ?? 0 })),
   };
   const note = (records: RecordSlices): void => {
