@@ -198,7 +198,7 @@ export class MemoryLog implements Log {
     if (record === undefined) return { first: from, next: to, batches: [], bytes: 0, fetchedBytes: 0, hasHoles: true };
     const { offset, timestampMs, key, value, headers } = record;
     const bytes = Buffer.concat([key ?? nothing, value ?? nothing]);
-    const builder = new SliceBuilder();
+    const builder = new SliceBuilder(1);
     builder.start(partition, bytes);
     const keyEnd = key?.length ?? 0;
     builder.add(offset, timestampMs, key && bytes.subarray(0, keyEnd), value && bytes.subarray(keyEnd), headers);

@@ -7,17 +7,26 @@ const capacityMax = 4096;
  * once and used for every batch.
  */
 export class SliceBuilder {
-  readonly #offsets = new Float64Array(capacityMax);
-  readonly #timestampsMs = new Float64Array(capacityMax);
-  readonly #keyStarts = new Float64Array(capacityMax);
-  readonly #keyLengths = new Int32Array(capacityMax);
-  readonly #valueStarts = new Float64Array(capacityMax);
-  readonly #valueLengths = new Int32Array(capacityMax);
+  readonly #offsets: Float64Array;
+  readonly #timestampsMs: Float64Array;
+  readonly #keyStarts: Float64Array;
+  readonly #keyLengths: Int32Array;
+  readonly #valueStarts: Float64Array;
+  readonly #valueLengths: Int32Array;
   #headers: Map<number, RecordHeaders> | undefined;
   #buffer: Buffer = Buffer.alloc(0);
   #block: ArrayBufferLike = this.#buffer.buffer;
   #partition = 0;
   #count = 0;
+
+  constructor(capacity = capacityMax) {
+    this.#offsets = new Float64Array(capacity);
+    this.#timestampsMs = new Float64Array(capacity);
+    this.#keyStarts = new Float64Array(capacity);
+    this.#keyLengths = new Int32Array(capacity);
+    this.#valueStarts = new Float64Array(capacity);
+    this.#valueLengths = new Int32Array(capacity);
+  }
 
   /** Begins a batch over the memory block that `slice` is a view of. */
   start(partition: number, slice: Buffer | null): void {
@@ -30,7 +39,7 @@ export class SliceBuilder {
 
   /** Whether the batch has room, and `slice` lies in its memory block. */
   takes(slice: Buffer | null): boolean {
-    return this.#count < capacityMax && (slice === null || slice.buffer === this.#block);
+    return this.#count < this.#offsets.length && (slice === null || slice.buffer === this.#block);
   }
 
   get count(): number {

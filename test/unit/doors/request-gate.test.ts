@@ -9,12 +9,15 @@ import { commandOf, RedisRig } from '../../support/redis/redis-rig.ts';
 import { slowReader } from '../../support/rigs/full-account.ts';
 import { until } from '../../support/until.ts';
 
+const holdings: Holding[] = [];
+
 /** Fills the account for a user, to whom all of the rig's connections then belong. */
 async function fill(memory: WorkingMemory, { hasLogin = true } = {}): Promise<Holding> {
   const user = hasLogin ? 'ana' : undefined;
   const room = memory.room.bind(memory);
   memory.room = (_, ...rest) => room(user, ...rest);
   const holding = memory.open('connections', { user: () => user, activity: () => 'working', giveWay: () => {} });
+  holdings.push(holding);
   holding.resize(memory.bytesMax + 1);
   await settled();
   return holding;
@@ -22,6 +25,11 @@ async function fill(memory: WorkingMemory, { hasLogin = true } = {}): Promise<Ho
 
 describe('a connection whose user is slowed', () => {
   const opening = framed(0, originalProtocol.opening(), Buffer.from([0, 0]));
+
+  // A full account would keep its timer running during later tests.
+  afterEach(() => {
+    for (const holding of holdings.splice(0)) holding.release();
+  });
 
   it('is not blamed for the time that its Avro handshake waits', async () => {
     const rig = new ConnectionRig();
