@@ -88,10 +88,11 @@ export class TopicAdmin {
   describe(): Promise<TopicDescription | undefined> {
     const { brokers, topic } = this.#options;
     return this.#retry('describe', async () => {
+      const described = brokers.metadata(topic);
       const asked = topicConfigs(brokers, topic, configNames);
       // The settings of a topic that does not exist are never awaited.
       asked.catch(() => {});
-      const metadata = await brokers.metadata(topic);
+      const metadata = await described;
       if (metadata.errorCode === kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code) return undefined;
       const { clusterId, topicId, partitions } = existing(metadata);
       const configs = await asked;
