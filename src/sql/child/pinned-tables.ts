@@ -7,7 +7,7 @@ import { idleAfterMs, type MemoryHolder } from './open-results.ts';
 
 /** The SQL process's side of `Pins`. It keeps each table of one transaction as it was at its first use. */
 export class PinnedTables implements MemoryHolder {
-  /** What the transaction has read of each table's log. */
+  /** Counts, for each table, the records that the transaction has read from the log. */
   readonly logCounts = new Map<string, PinnedCounts>();
   readonly #pins = new Map<string, Pin>();
   readonly #clock: Clock;
