@@ -1,6 +1,6 @@
 import { type Clock, DeadlineTimer, workMs } from '../../runtime/clock.ts';
 import { addToCount } from '../../runtime/maps.ts';
-import { nextTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
+import { nextQueryTurn, stepUnits, WorkBudget } from '../../runtime/turns.ts';
 import { TurnQueue } from './turn-queue.ts';
 
 /**
@@ -54,6 +54,8 @@ const firstBoundMs = 20;
  * expected duration, if that is more.
  */
 const usualWaitMsMax = 100;
+/** The scheduler takes turns with the users of queries under this name. */
+const schedulerName = 'live results';
 /** The weight of the latest run in the moving average that gives a job's expected time. */
 const weightOfLastRun = 0.25;
 
@@ -227,7 +229,8 @@ export class Scheduler {
   #wake(): void {
     if (this.#waitsForTurn) return;
     this.#waitsForTurn = true;
-    void nextTurn().then(() => {
+    // The scheduler may start only one job in a turn, so it must not wait behind every scan and watch.
+    void nextQueryTurn(schedulerName).then(() => {
       this.#waitsForTurn = false;
       this.#turn = new WorkBudget(this.#clock, turnMs);
       this.#startNext();

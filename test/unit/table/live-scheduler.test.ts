@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import type { Clock } from '../../../src/runtime/clock.ts';
+import { nextTurn } from '../../../src/runtime/turns.ts';
 import { Job, Scheduler } from '../../../src/table/live/scheduler.ts';
 import { settled } from '../../support/fakes/fake-clock.ts';
 import { until } from '../../support/until.ts';
@@ -58,6 +59,14 @@ class Thread implements Clock {
 }
 
 describe('the scheduler of live queries', () => {
+  it('does not wait behind all scans and watches', async () => {
+    const thread = new Thread();
+    const others = Array.from({ length: 200 }, () => nextTurn().then(() => (thread.timeMs += 5)));
+    const startsMs = thread.restless(0);
+    await Promise.all(others);
+    expect(startsMs).to.deep.equal([10]);
+  });
+
   it("makes no user wait for the debt of another's long run", async () => {
     const thread = new Thread();
     thread.load = 1;
