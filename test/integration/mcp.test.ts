@@ -204,6 +204,8 @@ describe(`MCP, on ${kafkaName}`, function () {
     const search = (given: object) => as('admin').call('search_log', { tables: ['order*'], ...given });
     const { count, complete } = (await search({ count: true })).data;
     expect([count > 2, complete]).to.deep.equal([true, true]);
+    const byKey = await search({ where: { '$record.key': 'none' }, partitioner: 'murmur2' });
+    expect(byKey.data.entries).to.deep.equal([]);
     const keys = new Set<string>();
     let after: string | undefined;
     do {

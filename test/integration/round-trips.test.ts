@@ -4,7 +4,9 @@ import { recordsFormat } from '../../src/formats/records/record-format.ts';
 import { KafkaClient } from '../../src/kafka/client.ts';
 import { apis } from '../../src/kafka/connection/apis.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
+import { type SampleParts, sampleTopics } from '../../src/server/explore/samples.ts';
 import { Allowance } from '../../src/table/memory/allowance.ts';
+import { FakeClock } from '../support/fakes/fake-clock.ts';
 import { FarLink } from '../support/kafka/far-link.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
@@ -53,15 +55,12 @@ describe(`the round trips to ${kafkaName}`, function () {
   });
 
   const connection = () => ({ brokers: [link.brokerList], clientId: 'test', tls: undefined, sasl: undefined });
+  const newClient = () =>
+    new KafkaClient({ connection: connection(), writeTimeoutMs: 0, clock: systemClock, logger: silentLogger });
 
   /** Samples the topics as the commands do, and then queries them. */
   function search(topics: string[], texts: Parameters<typeof askLog>[1]) {
-    const client = new KafkaClient({
-      connection: connection(),
-      writeTimeoutMs: 0,
-      clock: systemClock,
-      logger: silentLogger,
-    });
+    const client = newClient();
     const sources = topics.map((topic) => ({
       name: topic,
       async open() {
@@ -176,13 +175,21 @@ describe(`the round trips to ${kafkaName}`, function () {
     expect(await tripsFor(20)).to.be.at.most((await tripsFor(2)) + 2);
   });
 
+  it("of the samples for SQL's catalogue are about as many with ten times the topics", async () => {
+    const topics = await Promise.all(Array.from({ length: 30 }, () => topicWith(1)));
+    const tripsFor = (count: number) =>
+      link.tripsOf(async () => {
+        const client = newClient();
+        const parts = { kafka: client, config: {}, clock: new FakeClock() } as unknown as SampleParts;
+        const samples = await sampleTopics(parts, topics.slice(0, count), new AbortController().signal);
+        await client.stop();
+        expect([...samples.values()].filter((sample) => typeof sample === 'object')).to.have.length(count);
+      });
+    expect(await tripsFor(30)).to.be.at.most((await tripsFor(3)) + 2);
+  });
+
   it('for the headers of many records fetch their batch once', async () => {
-    const log = new KafkaClient({
-      connection: connection(),
-      writeTimeoutMs: 0,
-      clock: systemClock,
-      logger: silentLogger,
-    });
+    const log = newClient();
     stops.push(() => log.stop());
     const topic = log.topic(pair[0]!);
     await topic.describe();

@@ -93,6 +93,7 @@ export const descriptions = {
       since: string('A date, a time, or a duration such as 5d, which counts back from now.'),
       until: string('Like "since". Records from this time on are left out.'),
       readToEnd: { type: 'boolean', description: 'Also finds records that were written long after "until".' },
+      partitioner: string('The producers\' partitioner, such as murmur2. A filter on "$record.key" then reads less.'),
       fields: strings('Returns only these fields of each row.'),
       count: { type: 'boolean', description: 'Returns only the number of matches.' },
       group: { type: 'object', description: 'Returns groups in place of rows, as the tool "query" does.' },

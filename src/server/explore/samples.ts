@@ -17,8 +17,8 @@ export type SampleParts = Pick<TopicsOptions, 'config' | 'kafka' | 'registry' | 
   readonly clock: Clock;
 };
 
-/** This many topics are sampled at a time. Each sample may hold megabytes of records. */
-const concurrency = 8;
+/** The samples share their requests and their memory, in which the first topics go first. */
+const leadingTopics = 8;
 
 /**
  * Samples topics until `sampleWithinMs` has passed. Returns the rows of each topic that it has reached, or the reason
@@ -31,20 +31,17 @@ export async function sampleTopics(
 ): Promise<Map<string, TableSample | string>> {
   const samples = new Map<string, TableSample | string>();
   const ending = new AbortController();
-  const waiting = [...topics];
-  const work = async (): Promise<void> => {
-    while (waiting.length > 0 && !signal.aborted && !ending.signal.aborted) {
-      const topic = waiting.shift()!;
-      const sample = await sampleTopic(parts, topic, ending.signal).catch((error: Error) =>
-        error instanceof BitacoraError ? error.detail : error.message,
-      );
-      if (!ending.signal.aborted) samples.set(topic, sample);
-    }
-  };
-  await withDeadline(Promise.all(Array.from({ length: concurrency }, work)), sampleWithinMs, parts.clock);
+  const ended = AbortSignal.any([signal, ending.signal]);
+  const sampling = topics.map(async (topic) => {
+    const sample = await sampleTopic(parts, topic, ended).catch((error: Error) =>
+      error instanceof BitacoraError ? error.detail : error.message,
+    );
+    if (!ended.aborted) samples.set(topic, sample);
+  });
+  await withDeadline(Promise.all(sampling), sampleWithinMs, parts.clock);
   ending.abort();
   // These topics have had all the time. Without a reason, they would hold up the others in each further call.
-  for (const topic of topics.slice(0, concurrency)) {
+  for (const topic of signal.aborted ? [] : topics.slice(0, leadingTopics)) {
     getOrAdd(samples, topic, () => 'Kafka did not send its records in time.');
   }
   return samples;
