@@ -73,7 +73,7 @@ export const othersNote = 'Others have written during the undo. Without authors,
 export const producersNote: PastNote = {
   code: 'other_producers',
   message:
-    'Writes through nodes may go on. Pause any program that writes straight to Kafka, because no node can hold it back. A row that it writes at the same moment may lose that write, and is then listed as unconfirmed.',
+    'Writes through nodes may go on. Pause any program that writes straight to Kafka, because no node can hold it back. A row that it writes at the same moment may lose that write, and is listed as unconfirmed if the undo sees that.',
 };
 
 /** An undo writes a row to the partition `to`, and so leaves the undone change in the partition `from`. */
@@ -136,7 +136,11 @@ export const noteCodes = [
   'fields_unchanged',
   'other_producers',
   'rows_move',
+  'late_records',
 ] as const;
+
+/** These notes concern the undo's own writes, so its outcome has them too. */
+export const partitionNotes: readonly PastNote['code'][] = ['rows_move', 'late_records'];
 
 /** Says what a result does not prove. */
 export interface PastNote {

@@ -146,7 +146,8 @@ describe('the topic under an undo', function () {
       }
       expect(outcome)
         .to.include(`${moving.length} of the written rows moved`)
-        .and.include(`The undo moves ${moving.length} row`);
+        .and.include(`The undo moves ${moving.length} row`)
+        .and.include(`Another producer has written ${moving.length} row`);
     });
   }
 

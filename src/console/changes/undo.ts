@@ -8,6 +8,7 @@ import {
   leavesWholeRows,
   othersNote,
   ownersNote,
+  partitionNotes,
   shortfallOf,
   stayingWords,
   type UndoSummary,
@@ -156,7 +157,9 @@ export function openUndo(host: Host, shown: Place, diff: DiffSummary, leave: Abo
         isWhole ? 'The undo is done.' : 'The undo is not complete.',
       ),
       ...actionsView(read, result, false),
-      ...result.notes.map(({ code, message }) => code === 'rows_move' && h('p', { class: 'problem advice' }, message)),
+      ...result.notes.map(
+        ({ code, message }) => partitionNotes.includes(code) && h('p', { class: 'problem advice' }, message),
+      ),
       stayingView(result),
       written?.hasOthers && written.author === undefined && h('p.hint', othersNote),
       h('div.actions', button('Close', close), href && h('a', { href }, 'Show what the undo has changed')),

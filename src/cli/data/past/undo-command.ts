@@ -7,6 +7,7 @@ import {
   leavesWholeRows,
   othersNote,
   ownersNote,
+  partitionNotes,
   shortfallOf,
   stayingWords,
   type UndoSummary,
@@ -87,7 +88,9 @@ export const undoCommand = command({
         `${error.message.replace(/\.$/, '')}. Some rows may have been written. To finish, run: ${fixed}`,
       );
     });
-    for (const { code, message } of done.notes) if (code === 'rows_move' && done.moving !== plan.moving) note(message);
+    for (const { code, message } of done.notes) {
+      if (partitionNotes.includes(code) && !plan.notes.some((told) => told.message === message)) note(message);
+    }
     if (done.written !== undefined) {
       const { hasOthers, ...own } = done.written;
       note(

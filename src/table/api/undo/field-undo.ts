@@ -16,7 +16,7 @@ import { errorAsAnswer } from '../../slices.ts';
 import type { Written } from '../../write/after-append.ts';
 import type { FieldReversion } from '../../write/revert.ts';
 import type { WriteApi } from '../writes.ts';
-import { bytesOf, chunkOf, endsUndo, type FieldStep, failedStep, type Step, Undo } from './undo.ts';
+import { bytesOf, chunkOf, endsUndo, type FieldStep, failedStep, recordsOutside, type Step, Undo } from './undo.ts';
 
 /** A step, and the write that it needs, if any. */
 interface Judgment {
@@ -161,10 +161,8 @@ export class FieldUndo extends Undo {
   }
 }
 
-/** In another partition, a record that arrives after the undo's loses to it if its timestamp is earlier. */
 function hasOtherPartitions({ step, written }: Attempt): boolean {
-  const records = step.change.row.lanes.flatMap((lane) => lane.records);
-  return written !== undefined && records.some((record) => record && record.partition !== written.partition);
+  return written !== undefined && recordsOutside(step, written.partition).length > 0;
 }
 
 /** `now` is the row's present object. */

@@ -27,6 +27,7 @@ export class UndoCounts {
   #staying = 0;
   #unfit = 0;
   #moving = 0;
+  #spread = 0;
 
   constructor(table: Table, changes: Changes, writers: Writers) {
     this.#samplesLeft = choosesWriters(writers) && changes.narrowing.named === undefined ? samplesMax : 0;
@@ -49,6 +50,15 @@ export class UndoCounts {
   }
 
   get notes(): PastNote[] {
+    if (this.#spread === 0) return [];
+    const message =
+      `Another producer has written ${counted(this.#spread, 'row')} to another partition than nodes do. ` +
+      'Between partitions the later timestamp wins, so a record that this producer has made before the undo and delivers after it has no effect. ' +
+      'Pause that producer and let it send all its records first, or read the history of these rows afterwards.';
+    return [...this.#moveNotes, { code: 'late_records', message }];
+  }
+
+  get #moveNotes(): PastNote[] {
     if (this.#moving === 0) return [];
     const message =
       `The undo moves ${counted(this.#moving, 'row')} to another partition, because nodes write each key where their partitioner puts it. ` +
@@ -61,6 +71,7 @@ export class UndoCounts {
     const { action, change, error } = step;
     this.#actions[action] += 1;
     if (step.move !== undefined) this.#moving += 1;
+    if (step.isSpread) this.#spread += 1;
     if (action === 'partial' && error !== undefined) this.#unfit += 1;
     if (action === 'restore' && this.#samplesLeft > 0) {
       this.#samplesLeft -= 1;

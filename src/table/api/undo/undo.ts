@@ -29,6 +29,8 @@ export interface Step {
   /** The partition of the undo's record, once that is written. */
   readonly writtenTo?: number;
   readonly move?: Move | undefined;
+  /** Whether the row has a record outside the partition to which the undo writes it. */
+  readonly isSpread?: boolean;
 }
 
 /** A deletion moves nothing, because it writes a tombstone to every partition in which the row has a value. */
@@ -69,7 +71,8 @@ export abstract class Undo {
     const to = step.writtenTo ?? table.homeOf(table.keys.anchorOf(bytesOf(key)));
     const undone = row.lanes.flatMap(({ records }) => records[stages.within] ?? []);
     const left = undone.find(({ partition, isHidden }) => partition !== to && !isHidden);
-    return left === undefined ? step : { ...step, move: { from: left.partition, to } };
+    const isSpread = recordsOutside(step, to).some(({ isHidden }) => !isHidden);
+    return { ...step, isSpread, ...(left && { move: { from: left.partition, to } }) };
   }
 
   /** The range in which the written records lie, and whether it has other records too. */
@@ -115,6 +118,12 @@ export abstract class Undo {
     const detail = 'The record has a content type that nodes do not write. Use a Kafka client.';
     throw new BitacoraError('parameter_invalid', detail);
   }
+}
+
+/** In another partition, a record that arrives after the undo's loses to it if its timestamp is earlier. */
+export function recordsOutside({ change }: Step, partition: number): PastRecord[] {
+  const records = change.row.lanes.flatMap((lane) => lane.records);
+  return records.flatMap((record) => (record && record.partition !== partition ? record : []));
 }
 
 export function bytesOf(latin1: string): Buffer {
