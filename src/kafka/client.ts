@@ -135,10 +135,10 @@ export class KafkaClient implements Service {
 
   /**
    * Reads a few of a topic's newest records, and writes nothing to Kafka. Returns undefined if the topic does not
-   * exist.
+   * exist. The records count toward the memory of all samples until `used` resolves.
    */
-  sample(topic: string, signal?: AbortSignal): Promise<TopicSample | undefined> {
-    return this.#sampler.sample(topic, signal);
+  sample(topic: string, signal?: AbortSignal, used?: Promise<void>): Promise<TopicSample | undefined> {
+    return this.#sampler.sample(topic, signal, used);
   }
 
   /** Returns how many offsets of a topic are hidden from readers of committed records by open transactions. */

@@ -176,7 +176,7 @@ describe(`the round trips to ${kafkaName}`, function () {
   });
 
   it("of the samples for SQL's catalogue are about as many with ten times the topics", async () => {
-    const topics = await Promise.all(Array.from({ length: 30 }, () => topicWith(1)));
+    const topics = await Promise.all(Array.from({ length: 90 }, () => topicWith(1)));
     const tripsFor = (count: number) =>
       link.tripsOf(async () => {
         const client = newClient();
@@ -185,7 +185,7 @@ describe(`the round trips to ${kafkaName}`, function () {
         await client.stop();
         expect([...samples.values()].filter((sample) => typeof sample === 'object')).to.have.length(count);
       });
-    expect(await tripsFor(30)).to.be.at.most((await tripsFor(3)) + 2);
+    expect(await tripsFor(90)).to.be.at.most((await tripsFor(9)) + 2);
   });
 
   it('for the headers of many records fetch their batch once', async () => {

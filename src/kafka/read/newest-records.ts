@@ -67,6 +67,8 @@ const widening = 50;
 export class Sampler {
   readonly #brokers: Brokers;
   readonly #ahead = new ReadAhead({ bytesMax: () => bytesMax });
+  /** Each promise resolves when a caller is done with its sample. */
+  readonly #inUse = new Set<Promise<void>>();
   #bytes = 0;
   #turn: Promise<unknown> = Promise.resolve();
 
@@ -75,15 +77,15 @@ export class Sampler {
   }
 
   /** Reads a few of the newest records of the largest partitions. Returns undefined if the topic does not exist. */
-  async sample(topic: string, given?: AbortSignal): Promise<TopicSample | undefined> {
+  async sample(topic: string, given?: AbortSignal, used?: Promise<void>): Promise<TopicSample | undefined> {
     // With a signal of its own, the sample adds no listeners to one that many share.
     const signal = AbortSignal.any(given ? [given] : []);
-    const sample = await unlessAborted(this.#sample(topic, signal), signal);
+    const sample = await unlessAborted(this.#sample(topic, signal, used), signal);
     if (signal.aborted) throw new BitacoraError('shutting_down', `The read of topic "${topic}" was cancelled.`);
     return sample;
   }
 
-  async #sample(topic: string, signal: AbortSignal): Promise<TopicSample | undefined> {
+  async #sample(topic: string, signal: AbortSignal, used?: Promise<void>): Promise<TopicSample | undefined> {
     const { clock } = this.#brokers;
     const admin = new TopicAdmin({ brokers: this.#brokers, topic, clock });
     const patience = new Patience({ clock, signal });
@@ -101,17 +103,29 @@ export class Sampler {
       this.#bytes -= attempt.bytes;
       if (!attempt.hasGivenWay) return attempt;
       attempt.records.length = 0;
-      const again = this.#turn.then(() => read(offsets, true));
+      const again = this.#turn.then(() => this.#room()).then(() => read(offsets, true));
       this.#turn = Promise.allSettled([again]).then(() => {});
       return again;
     };
-    let { records, error } = await read(share);
+    let { records, error, bytes } = await read(share);
     const hasMore = chosen.some(({ earliest, end }) => end - earliest > share);
     if (hasMore && error === undefined && records.every(({ value }) => value === null)) {
-      ({ records, error } = await read(share * widening));
+      ({ records, error, bytes } = await read(share * widening));
     }
     if (records.length === 0 && error !== undefined) throw error;
+    if (used !== undefined) {
+      this.#bytes += bytes;
+      this.#inUse.add(used);
+      void used.then(() => {
+        this.#bytes -= bytes;
+        this.#inUse.delete(used);
+      });
+    }
     return { description, records: newestFirst(records), problem: error?.detail.replace(/\.$/, '') };
+  }
+
+  async #room(): Promise<void> {
+    while (this.#bytes >= poolBytes && this.#inUse.size > 0) await Promise.race(this.#inUse);
   }
 
   /** Reads the last `offsets` offsets of a partition backwards. */

@@ -1,10 +1,11 @@
 import { tableFormat } from '../../formats/formats.ts';
 import { recordsFormat } from '../../formats/records/record-format.ts';
 import { rowKeyBytes } from '../../formats/records/record-row.ts';
-import type { SampledRecord } from '../../kafka/read/newest-records.ts';
+import type { SampledRecord, TopicSample } from '../../kafka/read/newest-records.ts';
 import { type Clock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import { deferred } from '../../runtime/promises.ts';
 import { sampleWithinMs } from '../../sql/limits.ts';
 import { type SampledRow, type TableSample, tableSample } from '../../table/api/table-api.ts';
 import { isReserved } from '../../table/protocol/old-records.ts';
@@ -17,8 +18,10 @@ export type SampleParts = Pick<TopicsOptions, 'config' | 'kafka' | 'registry' | 
   readonly clock: Clock;
 };
 
-/** The samples share their requests and their memory, in which the first topics go first. */
+/** This many topics go first. Large samples are read this many at a time, so that some end before the deadline. */
 const leadingTopics = 8;
+/** Smaller samples share their round trips, as far as they are expected to have this many bytes together. */
+const sharedBytesMax = 16 * 1024 * 1024;
 
 /**
  * Samples topics until `sampleWithinMs` has passed. Returns the rows of each topic that it has reached, or the reason
@@ -32,13 +35,31 @@ export async function sampleTopics(
   const samples = new Map<string, TableSample | string>();
   const ending = new AbortController();
   const ended = AbortSignal.any([signal, ending.signal]);
-  const sampling = topics.map(async (topic) => {
-    const sample = await sampleTopic(parts, topic, ended).catch((error: Error) =>
-      error instanceof BitacoraError ? error.detail : error.message,
-    );
-    if (!ended.aborted) samples.set(topic, sample);
-  });
-  await withDeadline(Promise.all(sampling), sampleWithinMs, parts.clock);
+  const waiting = [...topics];
+  let running = 0;
+  let bytes = 1;
+  const sampleNext = async (topic: string): Promise<void> => {
+    const used = deferred();
+    const sample = await parts.kafka
+      .sample(topic, ended, used.promise)
+      .then((found) => {
+        for (const { value } of found?.records ?? []) bytes += value?.length ?? 0;
+        return decodeSample(parts, topic, found);
+      })
+      .catch((error: Error) => (error instanceof BitacoraError ? error.detail : error.message));
+    used.resolve();
+    running -= 1;
+    if (ended.aborted) return;
+    samples.set(topic, sample);
+    await startMore();
+  };
+  const startMore = (): Promise<unknown> => {
+    const fitting = samples.size < leadingTopics ? 0 : (sharedBytesMax * samples.size) / bytes;
+    const next = waiting.splice(0, Math.max(leadingTopics, fitting) - running);
+    running += next.length;
+    return Promise.all(next.map(sampleNext));
+  };
+  await withDeadline(startMore(), sampleWithinMs, parts.clock);
   ending.abort();
   // These topics have had all the time. Without a reason, they would hold up the others in each further call.
   for (const topic of signal.aborted ? [] : topics.slice(0, leadingTopics)) {
@@ -47,11 +68,10 @@ export async function sampleTopics(
   return samples;
 }
 
-/** Reads the newest records of a topic with the settings that a SQL statement would open it with. */
-async function sampleTopic(parts: SampleParts, topic: string, signal: AbortSignal): Promise<TableSample> {
-  const { kafka, registry } = parts;
+/** Decodes the newest records of a topic with the settings that a SQL statement would open it with. */
+async function decodeSample(parts: SampleParts, topic: string, sample: TopicSample | undefined): Promise<TableSample> {
+  const { registry } = parts;
   const { schemaFiles } = parts.config;
-  const sample = await kafka.sample(topic, signal);
   const { settings } = await guessTopic({
     kafka: { sample: async () => sample, hiddenOffsets: async () => 0 },
     topic,
