@@ -91,7 +91,7 @@ interface Account {
    * queries has an account, and so has the work of finding the queries that a change affects.
    */
   debtMs: number;
-  /** The parts of the debt that come from each user's long runs. Other users do not wait for the largest part. */
+  /** The parts of the debt that come from each user's long runs. A user does not wait for larger parts than its own. */
   readonly owedMs: Map<Job['user'], number>;
 }
 
@@ -246,7 +246,6 @@ export class Scheduler {
       const lane = this.#lanes[at]!;
       const rate = lane === this.#quickest && this.#usesIdleTime ? share + quickShare : share;
       const blocking = lane.running - lane.yielding;
-      const largestMs = Math.max(0, ...lane.owedMs.values());
       for (const job of lane.queue.heads()) {
         // A queue (`lane`) normally starts its next job when its running jobs have ended. But it waits at most
         // `boundMs` for each of them, so that a job that is slow or waits for the schema registry cannot block the
@@ -254,8 +253,9 @@ export class Scheduler {
         const own = lane.runningByUser.get(job.user) ?? 0;
         const awaited = Math.min(blocking, lane.runningByUser.size + Math.max(0, own - 1));
         const blockedMs = awaited === 0 ? 0 : lane.lastStartMs + awaited * lane.boundMs - nowMs;
-        const isDebtor = lane.owedMs.get(job.user) === largestMs;
-        const debtMs = lane.debtMs - (isDebtor ? 0 : largestMs);
+        const ownMs = lane.owedMs.get(job.user) ?? 0;
+        let { debtMs } = lane;
+        for (const ms of lane.owedMs.values()) if (ms > ownMs) debtMs -= ms;
         const restMs = Math.max(blockedMs, (debtMs - debtMsMax) / rate);
         if (restMs <= 0) {
           this.#lastLane = at;
@@ -265,7 +265,7 @@ export class Scheduler {
         }
         waitMs = Math.min(waitMs, restMs);
         // No later user would wait less.
-        if (own <= 1 && !isDebtor) break;
+        if (own <= 1 && ownMs === 0) break;
       }
     }
     this.#timer.watch(nowMs + Math.ceil(waitMs));

@@ -78,6 +78,16 @@ describe('the scheduler of live queries', () => {
     expect(((heavy.length - 1) * 4_000 + (other.length - 1) * 600) / thread.timeMs).to.be.closeTo(0.25, 0.03);
   });
 
+  it('gives a user its part beside two users with long runs', async () => {
+    const thread = new Thread();
+    thread.load = 1;
+    const heavy = ['a', 'b'].map((user) => thread.restless(4_000, false, user));
+    const other = thread.restless(600, false, 'other');
+    await thread.runFor(600_000);
+    expect((other.length * 600) / thread.timeMs).to.be.closeTo(0.25 / 3, 0.02);
+    expect(((heavy.flat().length - 2) * 4_000 + other.length * 600) / thread.timeMs).to.be.closeTo(0.25, 0.03);
+  });
+
   for (const { costsMs, share } of [
     { costsMs: [1], share: 0.5 },
     { costsMs: [200], share: 0.25 },
