@@ -7,6 +7,8 @@ COPY package.json package-lock.json .npmrc ./
 # No package needs its install script, so none may run one.
 RUN npm ci --ignore-scripts
 COPY tsconfig.json tsconfig.build.json ./
+COPY scripts ./scripts
+COPY kernels ./kernels
 COPY src ./src
 RUN npm run build
 

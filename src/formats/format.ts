@@ -103,6 +103,8 @@ export interface Format {
   readonly types?: ReadonlyMap<string, FieldType> | undefined;
   /** Extracts the record's value from the stored bytes. Without this method, the stored bytes are the value. */
   rawOf?(stored: Buffer): Buffer;
+  /** In a table of records, the format of the records' own values, unless they are read as texts or bytes. */
+  readonly recordValues?: Format | undefined;
   /** The ways in which one key can be written as bytes. If it is absent, keys are compared only as bytes. */
   readonly spellings?: Spellings | undefined;
 }

@@ -106,6 +106,7 @@ export function recordsFormat(options: TableFormatOptions): TableFormat {
 class RecordFormat implements Format {
   readonly bytesOf = asItIs;
   readonly schemas: Format['schemas'];
+  readonly recordValues: Format | undefined;
   readonly documents: Documents = {
     isAsStored: () => false,
     shown: (latin1, contentType) => this.#text(latin1, contentType, 'shown'),
@@ -122,6 +123,7 @@ class RecordFormat implements Format {
   constructor(keys: TableFormat, values: TableFormat) {
     this.#keys = keys;
     this.#values = values;
+    this.recordValues = values.names.value === 'bytes' || values.names.value === 'string' ? undefined : values.value;
     this.schemas = values.value.schemas ?? keys.value.schemas;
   }
 

@@ -49,6 +49,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'edit.ts',
     'json/',
     'fields/',
+    'vectors/',
     'numbers.ts',
     'avro/',
     'codec.ts',

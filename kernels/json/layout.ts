@@ -1,0 +1,37 @@
+// The kernel's memory has these regions, and never grows. The system gives memory only to the pages that are used.
+
+export const rowsMax = 4_096;
+export const fieldsMax = 2_048;
+export const cellsMax = 131_072;
+export const inputBytesMax = 8 << 20;
+export const namesMax = 4_096;
+export const nameBytes = 128;
+export const fieldBytes = 128;
+export const memberBytes = 32;
+/** A load or a store of 16 bytes may begin at the end of a region. */
+const padding = 64;
+
+/** Each row's start and end within `input`. */
+export const spans: usize = 65_536;
+/** A byte for each row. The host sets it to 1 if the row is to be read, and the kernel clears it to decline the row. */
+export const sources: usize = spans + 8 * rowsMax;
+/** The nodes along the path that `gather` follows. */
+export const chain: usize = sources + rowsMax;
+/** The next four regions and `texts` hold the vector that `gather` makes. */
+export const numbers: usize = chain + 1_024;
+export const offsets: usize = numbers + 8 * rowsMax;
+export const kinds: usize = offsets + 4 * rowsMax + padding;
+export const depths: usize = kinds + rowsMax;
+export const names: usize = depths + rowsMax;
+/** The summarized members of the current row. */
+export const members: usize = names + namesMax * nameBytes;
+export const fields: usize = members + fieldsMax * memberBytes;
+/** The numbers of the fields, in the order of their first appearance. */
+export const fieldOrder: usize = fields + fieldsMax * fieldBytes;
+/** Each row has a cell for each node: the value's address, its length and flags, and its double. */
+export const cells: usize = fieldOrder + 4 * fieldsMax;
+export const input: usize = cells + 16 * cellsMax;
+export const texts: usize = input + inputBytesMax + padding;
+/** An entry has four bytes. Each stands for a member, which takes at least five bytes of the input. */
+export const firstRows: usize = texts + inputBytesMax + padding;
+export const memoryEnd: usize = firstRows + inputBytesMax;

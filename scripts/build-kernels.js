@@ -1,0 +1,15 @@
+// Compiles each AssemblyScript file at the top of kernels/ to dist/kernels/, unless that is newer than all sources.
+import { readdirSync, statSync } from 'node:fs';
+
+const flags = ['-O3', '--enable', 'simd', '--runtime', 'stub', '--noAssert'];
+const changedMsOf = (path) => statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0;
+const sources = readdirSync('kernels', { recursive: true }).map((name) => `kernels/${name}`);
+const changedMs = Math.max(...[...sources, 'package.json', 'scripts/build-kernels.js'].map(changedMsOf));
+
+for (const name of readdirSync('kernels').filter((each) => each.endsWith('.ts'))) {
+  const target = `dist/kernels/${name.replace(/ts$/, 'wasm')}`;
+  if (changedMsOf(target) > changedMs) continue;
+  const { main } = await import('assemblyscript/asc');
+  const { error } = await main([`kernels/${name}`, '--outFile', target, ...flags], { stderr: process.stderr });
+  if (error) throw error;
+}

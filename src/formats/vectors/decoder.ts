@@ -1,0 +1,61 @@
+import { fieldReading } from '../fields/row-fields.ts';
+import type { Format } from '../format.ts';
+import { JsonKernel } from './json-kernel.ts';
+import { PathTree } from './path-tree.ts';
+import type { Spans } from './spans.ts';
+import { newVector, type VectorPlan, type Vectors } from './vectors.ts';
+
+const usualBytesMax = 1024 * 1024;
+
+/**
+ * Decodes many rows into vectors, in one pass over each. It knows no store, clock or client, and one call does not
+ * depend on another. It may decline any row, and declines each that the plain decoder refuses, or whose schema is
+ * missing. It must be replaced when a schema of the format changes. See docs/adr/0064-vectors.md.
+ */
+export class VectorDecoder {
+  readonly plan: VectorPlan;
+  readonly #format: Format | undefined;
+  readonly #tree: PathTree;
+
+  /** Without a format, all rows are read as JSON. For records, the format is `Format.recordValues`. */
+  constructor(plan: VectorPlan, format?: Format) {
+    this.plan = plan;
+    this.#format = format;
+    this.#tree = new PathTree(plan);
+  }
+
+  /**
+   * Decodes the rows from the index `from` on: at least one, at most 4,096, and with about as much work as `bytesMax`
+   * bytes of JSON take. The result's first row is the row `from`.
+   */
+  decode(spans: Spans, from = 0, bytesMax = usualBytesMax): Vectors {
+    const { buffer, buffers, valueStarts, valueLengths, contentTypes } = spans;
+    const { kernel } = JsonKernel.shared();
+    const documents = this.#format?.documents;
+    const rowsMax = fieldReading.isOn ? kernel?.begin(this.#tree) : 0;
+    if (kernel === undefined || !rowsMax) return this.#declined(Math.min(spans.count - from, 256));
+    let count = 0;
+    for (let i = from; i < spans.count && count < rowsMax && kernel.size < bytesMax; i += 1, count += 1) {
+      const bytes = buffers === undefined ? buffer : buffers[i]!;
+      const start = valueStarts[i]! | 0;
+      const end = start + valueLengths[i]!;
+      if (end <= start) continue;
+      if (documents?.isAsStored(bytes[start]!, contentTypes?.[i]) ?? true) kernel.add(count, bytes, start, end);
+    }
+    kernel.read(count);
+    const { summarizes, hasRecords = false } = this.plan;
+    const sources = [{ isTyped: hasRecords, schema: undefined, summary: summarizes ? kernel.summary() : undefined }];
+    const sourceNumbers = kernel.sources.slice(0, count);
+    for (let row = 0; row < count; row += 1) {
+      if (sourceNumbers[row] !== 0) fieldReading.taken += 1;
+      else if (valueLengths[from + row]! >= 0) fieldReading.declined += 1;
+    }
+    return { count, sourceNumbers, sources, vectors: kernel.vectors() };
+  }
+
+  #declined(count: number): Vectors {
+    const vectors = this.plan.paths.map(() => newVector(count, 0));
+    for (const { numbers } of vectors) numbers.fill(Number.NaN);
+    return { count, sourceNumbers: new Uint8Array(count), sources: [], vectors };
+  }
+}

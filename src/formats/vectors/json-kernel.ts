@@ -1,0 +1,147 @@
+import { type KernelMemory, startKernel } from '../../runtime/kernels.ts';
+import { onDemand } from '../../runtime/on-demand.ts';
+import { isSameNumber } from '../numbers.ts';
+import type { PathTree } from './path-tree.ts';
+import type { FieldSummary, Summary } from './summary.ts';
+import { newVector, type Vector, valueKinds } from './vectors.ts';
+
+// kernels/json/layout.ts describes these limits and addresses.
+type Limit = 'rowsMax' | 'fieldsMax' | 'cellsMax' | 'inputBytesMax' | 'fieldBytes';
+type Region = 'spans' | 'sources' | 'chain' | 'cells' | 'input' | 'fields' | 'fieldOrder' | 'firstRows' | keyof Vector;
+
+interface Exports extends KernelMemory, Record<Limit | Region | 'fieldCount' | 'firstRowCount', { value: number }> {
+  read(plan: number, nodeCount: number, rowCount: number): void;
+  gather(pathLength: number, nodeCount: number, rowCount: number): number;
+}
+
+/** Values are copied together with the bytes between them, if those are at most this many. */
+const gapBytesMax = 512;
+const kindCount = Object.keys(valueKinds).length;
+const noBytes = Buffer.alloc(0);
+
+/**
+ * The host of kernels/json.ts. A thread has one, and uses it for one batch at a time, within one turn: `begin`, `add`
+ * for each row, `read`, and then `vectors` and `summary`.
+ */
+export class JsonKernel {
+  /** Returns the thread's kernel, or undefined if it cannot run. */
+  static readonly shared = onDemand((): { readonly kernel: JsonKernel | undefined } => {
+    const exports = startKernel<Exports>('json', {
+      roleOf: (node: number, start: number, end: number): number => kernel!.#roleOf(node, start, end),
+      doubleOf: (start: number, end: number): number => doubleOf(kernel!.#bytes.toString('latin1', start, end)),
+    });
+    const kernel: JsonKernel | undefined = exports && new JsonKernel(exports);
+    return { kernel };
+  });
+
+  /** A byte for each row, which is 1 if the kernel has taken it. */
+  readonly sources: Uint8Array;
+  /** The bytes of the input that are in use. */
+  size = 0;
+  readonly #exports: Exports;
+  readonly #at: Readonly<Record<Limit | Region, number>>;
+  readonly #bytes: Buffer;
+  readonly #words: Uint32Array;
+  #tree!: PathTree;
+  #count = 0;
+  /** The last bytes of the input still lie in `#run[#runStart, #runEnd)`. */
+  #run: Buffer = noBytes;
+  #runStart = 0;
+  #runEnd = 0;
+
+  private constructor(exports: Exports) {
+    const { buffer } = exports.memory;
+    const values = Object.entries(exports).map(([name, { value }]) => [name, value]);
+    this.#exports = exports;
+    this.#at = Object.fromEntries(values);
+    this.#bytes = Buffer.from(buffer);
+    this.#words = new Uint32Array(buffer);
+    this.sources = new Uint8Array(buffer, this.#at.sources, this.#at.rowsMax);
+  }
+
+  /** Returns the most rows that the batch may have. That is 0 if the tree is too large. */
+  begin(tree: PathTree): number {
+    const { rowsMax, cellsMax } = this.#at;
+    this.#tree = tree;
+    this.#run = noBytes;
+    this.size = this.#runStart = this.#runEnd = 0;
+    this.sources.fill(0);
+    return tree.nodes.length > 0xffff ? 0 : Math.min(rowsMax, Math.floor(cellsMax / tree.nodes.length));
+  }
+
+  /** Offers a row's JSON, which must stay in its place until `read`. A row that finds no room is declined. */
+  add(row: number, bytes: Buffer, start: number, end: number): void {
+    if (this.size + gapBytesMax + end - start > this.#at.inputBytesMax) return;
+    if (bytes !== this.#run || start < this.#runEnd || start > this.#runEnd + gapBytesMax) {
+      this.#copyRun();
+      this.#run = bytes;
+      this.#runStart = this.#runEnd = start;
+    }
+    this.size += end - this.#runEnd;
+    this.#runEnd = end;
+    const span = (this.#at.spans >> 2) + 2 * row;
+    this.#words[span] = this.size - (end - start);
+    this.#words[span + 1] = this.size;
+    this.sources[row] = 1;
+  }
+
+  read(count: number): void {
+    this.#copyRun();
+    this.#count = count;
+    this.#exports.read(this.#tree.id, this.#tree.nodes.length, count);
+  }
+
+  vectors(): Vector[] {
+    const { chains, nodes } = this.#tree;
+    return chains.map((chain) => {
+      this.#words.set(chain, this.#at.chain >> 2);
+      const vector = newVector(this.#count, this.#exports.gather(chain.length, nodes.length, this.#count));
+      const to = new Uint8Array(vector.texts.buffer);
+      for (const part of ['numbers', 'offsets', 'kinds', 'depths', 'texts'] as const) {
+        const { byteOffset, byteLength } = vector[part];
+        this.#bytes.copy(to, byteOffset, this.#at[part], this.#at[part] + byteLength);
+      }
+      return vector;
+    });
+  }
+
+  summary(): Summary {
+    const { fieldCount, firstRowCount } = this.#exports;
+    return {
+      fields: Array.from(this.#wordsAt(this.#at.fieldOrder, fieldCount.value), (field) => this.#summaryOf(field)),
+      firstRows: this.#wordsAt(this.#at.firstRows, firstRowCount.value).slice(),
+    };
+  }
+
+  /** kernels/json/summary.ts describes the layout of a field. */
+  #summaryOf(field: number): FieldSummary {
+    const at = this.#at.fields + field * this.#at.fieldBytes;
+    const lane = (number: number): number => this.#bytes.readInt16LE(at + 2 * number);
+    const sizes = { whole: lane(0), scale: lane(1), neededScale: lane(2), integerBits: lane(3) };
+    return {
+      name: this.#tree.fieldNames[field]!,
+      counts: Array.from(this.#wordsAt(at + 32, kindCount)),
+      digits: { ...sizes, hasInexact: lane(4) > 0, hasZeros: lane(5) > 0 },
+    };
+  }
+
+  #wordsAt(address: number, count: number): Uint32Array {
+    return this.#words.subarray(address >> 2, (address >> 2) + count);
+  }
+
+  #copyRun(): void {
+    const length = this.#runEnd - this.#runStart;
+    this.#run.copy(this.#bytes, this.#at.input + this.size - length, this.#runStart, this.#runEnd);
+    this.#run = noBytes;
+    this.#runStart = this.#runEnd = 0;
+  }
+
+  #roleOf(node: number, start: number, end: number): number {
+    return this.#tree.roleOf(node, JSON.parse(this.#bytes.toString('utf8', start, end)), this.#at.fieldsMax);
+  }
+}
+
+function doubleOf(text: string): number {
+  const number = Number(text);
+  return Number.isFinite(number) && isSameNumber(text, String(number)) ? number : Number.NaN;
+}

@@ -1,0 +1,35 @@
+/** The largest measures of some numbers. */
+export interface Digits {
+  /** The digits before the point. */
+  readonly whole: number;
+  /** The digits after the point. `scale` includes trailing zeros, and `neededScale` does not. */
+  readonly scale: number;
+  readonly neededScale: number;
+  /** The size of an integer that holds the numbers: 32, 64 or 128. It is 0 if there are none. */
+  readonly integerBits: number;
+  /** Whether there is a number as which no double prints. */
+  readonly hasInexact: boolean;
+  /** Whether a number has trailing zeros, as in `1.50`, with which floats are never printed. */
+  readonly hasZeros: boolean;
+}
+
+export interface FieldSummary {
+  readonly name: string;
+  /** The number of rows for each of `valueKinds`. */
+  readonly counts: readonly number[];
+  /** Measures the values of the kind `number`. */
+  readonly digits: Digits;
+}
+
+/** Describes the members at the top of some rows of a batch. Declined rows leave no trace in it. */
+export interface Summary {
+  /** The fields in the order of their first appearance. */
+  readonly fields: readonly FieldSummary[];
+  /**
+   * Lists the first `firstRowsMax` rows that have each kind in each field, in the order of the rows and their members.
+   * An item is `row << 16 | field << 5 | kind`, where `field` is a place in `fields`.
+   */
+  readonly firstRows: Uint32Array;
+}
+
+export const firstRowsMax = 101;
