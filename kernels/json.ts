@@ -12,6 +12,7 @@ import {
   afterSpace,
   afterText,
   afterWord,
+  allowMarks,
   byteAt,
   forgetTexts,
   kindOfTexts,
@@ -31,31 +32,63 @@ const kindMask = 0x1f;
 const hasMembers = 0x80;
 const lengthShift = 8;
 
+// These are the marks of src/formats/vectors/tape.ts.
+const doubleMark = 1;
+const membersMark = 2;
+
 let plan = 0;
 let row = 0;
 let rowCells: usize = 0;
 
 memory.grow(i32(memoryEnd >> 16) + 1);
 
-export function read(planId: i32, nodeCount: i32, rowCount: i32): void {
+/** Reads the rows of one source. The source 1 has stored JSON, and must be read first. The others have tapes. */
+export function read(planId: i32, nodeCount: i32, rowCount: i32, source: u32): void {
   plan = planId;
-  memory.fill(cells, 0, 16 * nodeCount * rowCount);
+  if (source === 1) memory.fill(cells, 0, 16 * nodeCount * rowCount);
+  allowMarks(source > 1);
   beginSummary();
   for (row = 0; row < rowCount; row += 1) {
-    if (byteAt(sources + row) === 0) continue;
+    if (byteAt(sources + row) !== source) continue;
+    const start = input + load<usize>(spans + 8 * row);
     const end = input + load<usize>(spans + 8 * row, 4);
     const following = byteAt(end);
     store<u8>(end, 0);
     rowCells = cells + 16 * nodeCount * row;
-    const start = afterSpace(input + load<usize>(spans + 8 * row));
-    const after = byteAt(start) === 0x7b ? readObject(0, start, 1) : 0;
-    if (after !== 0 && afterSpace(after) === end) countMembers(row);
+    if (source === 1 ? readRow(afterSpace(start), end) : readTape(start, end)) countMembers(row);
     else {
       dropMembers();
       store<u8>(sources + row, 0);
     }
     store<u8>(end, following);
   }
+}
+
+function readRow(start: usize, end: usize): bool {
+  const after = byteAt(start) === 0x7b ? readObject(0, start, 1) : 0;
+  return after !== 0 && afterSpace(after) === end;
+}
+
+function readTape(start: usize, end: usize): bool {
+  putCell(0, objectKind | hasMembers, start, start);
+  for (let at = start; at < end; at += 1) {
+    const role = load<i32>(at);
+    const node = role & nodeMask;
+    const field = (role >> fieldShift) - 1;
+    at += 4;
+    if (role === isEntered) return readRow(at, end - 1);
+    if (byteAt(at) === doubleMark) {
+      putCell(node, numberKind, at, at);
+      store<f64>(rowCells + 16 * node, load<f64>(at, 1), 8);
+      at += 9;
+    } else if (byteAt(at) === membersMark) {
+      if (field >= 0 && !noteMember(field, objectKind, row)) return false;
+      putCell(node, objectKind | hasMembers, at, at);
+      at += 1;
+    } else at = inline.always(readMember(role, at, 1));
+    if (at === 0 || byteAt(at) !== 0) return false;
+  }
+  return true;
 }
 
 /** Fills the cells of a node and its descendants. Returns the address after the object, or 0 to decline the row. */

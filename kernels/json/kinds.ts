@@ -9,3 +9,4 @@ export const escapedTextKind = 7;
 export const oddTextKind = 8;
 export const objectKind = 9;
 export const arrayKind = 10;
+export const timeKind = 11;

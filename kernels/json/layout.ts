@@ -13,7 +13,7 @@ const padding = 64;
 
 /** Each row's start and end within `input`. */
 export const spans: usize = 65_536;
-/** A byte for each row. The host sets it to 1 if the row is to be read, and the kernel clears it to decline the row. */
+/** A byte for each row. The host sets it to the row's source, and the kernel clears it to decline the row. */
 export const sources: usize = spans + 8 * rowsMax;
 /** The nodes along the path that `gather` follows. */
 export const chain: usize = sources + rowsMax;

@@ -1,13 +1,20 @@
 // Checks JSON. Each function returns the address after what it has read, or 0 if that is invalid. A zero byte must
 // follow the record. Every loop stops there, and no load reaches more than 16 bytes beyond it.
 
-import { escapedTextKind, oddTextKind, textKind } from './kinds';
+import { escapedTextKind, oddTextKind, textKind, timeKind } from './kinds';
 
 /** A row may wrap a value in further levels, so this is below the plain decoder's limit. */
 const levelsMax = 92;
 
 /** The highest kind of the texts that were read since `forgetTexts`. */
 export let kindOfTexts = textKind;
+
+/** Whether a text may have a control character, which marks a time in the notation for queries. */
+let hasMarks = false;
+
+export function allowMarks(allows: bool): void {
+  hasMarks = allows;
+}
 
 export function forgetTexts(): void {
   kindOfTexts = textKind;
@@ -50,8 +57,12 @@ function afterUntidyText(start: usize): usize {
     if (byte === 0x22) return at + 1;
     if (byte > 0x7f) at = inline.always(afterCharacter(at));
     else if (byte === 0x5c) at = inline.always(afterEscape(at));
-    else if (byte < 0x20) return 0;
-    else at += ctz(inline.always(stopsAt(at)) | 0x10000);
+    else if (byte >= 0x20) at += ctz(inline.always(stopsAt(at)) | 0x10000);
+    else if (byte === 0 || !hasMarks) return 0;
+    else {
+      kindOfTexts = timeKind;
+      at += 1;
+    }
   }
   return 0;
 }

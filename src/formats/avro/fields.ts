@@ -4,6 +4,7 @@ import { decimalBytesMax } from '../decimals.ts';
 import {
   afterVarint,
   close,
+  emptyJson,
   isText,
   levelsMax,
   powersOfTen,
@@ -11,6 +12,7 @@ import {
   putDecimal,
   putJson,
   putNumber,
+  putText,
   skipVarint,
   unscaledAt,
   varintValue,
@@ -55,7 +57,11 @@ class Step {
     const { kind, names = [], size = -1, scale = 0, time, constants = [] } = type.layout ?? ({} as Partial<Layout>);
     // A field name such as "a.b" could match several parts of a path, so a record that has a name with a dot is read
     // whole.
-    const isEntered = kind === 'record' && field?.children && !names.some((name) => /[.\p{Surrogate}]/u.test(name));
+    const isEntered =
+      kind === 'record' &&
+      field?.children &&
+      !field.lacksAny(names) &&
+      !names.some((name) => /[.\p{Surrogate}]/u.test(name));
     const isNested = kind === 'record' || kind === 'array' || kind === 'map';
     this.kind = isNested && !isEntered && field !== undefined && field !== written ? 'whole' : (kind ?? 'unknown');
     this.type = type;
@@ -97,7 +103,10 @@ function innerOf(step: Step): readonly Step[] {
     field === written && kind !== 'union'
       ? [stepOf(each, written), punctuation(i + 1 < inner.length ? ':' : ',')]
       : [stepOf(each, field)];
-  step.inner = kind === 'whole' ? [stepOf(type, written)] : inner.flatMap(kind === 'record' ? member : item);
+  step.inner =
+    kind === 'whole'
+      ? [stepOf(type, field!.needsOnlyKind ? undefined : written)]
+      : inner.flatMap(kind === 'record' ? member : item);
   return step.inner;
 }
 
@@ -126,6 +135,7 @@ const variableScaleMax = 50;
 export function avroReader(type: Type, root: Field): FieldReader {
   const steps = [stepOf(type, root)];
   return (bytes, start, end) => {
+    if (steps[0]!.kind === 'union') scratch.branch = bytes[start]!;
     left.values = valuesMaxOf(end - start);
     left.jsonLength = jsonLengthMaxOf(end - start) - jsonPerByteMax * (end - start);
     return run(steps, 1, bytes, start, end, 0) === end;
@@ -166,7 +176,7 @@ function run(steps: readonly Step[], times: number, bytes: Buffer, start: number
       if (at < 0 || length < 0 || length > end - at) return -1;
       at += length;
       if (field !== undefined && kind === 'text') {
-        if (!field.setText(bytes, at - length, at)) return -1;
+        if (!putText(field, bytes, at - length, at)) return -1;
       } else if (!isText(bytes, view, at - length, at)) return -1;
       else if (field !== undefined && !putTimeText(field, bytes, at - length, at)) putPlain(step, bytes, first, at);
     } else if (kind === 'long' && field === undefined) {
@@ -220,6 +230,8 @@ function readOther(step: Step, bytes: Buffer, start: number, end: number, level:
       ? readBlocks(inner, bytes, start, end, level + 1)
       : run(inner, 1, bytes, start, end, level + 1);
   if (isWritten) close(kind === 'array' ? ']' : '}');
+  else if (field?.needsOnlyKind)
+    putConstant(field, step.type.layout!.kind === 'array' ? emptyJson.array : emptyJson.object);
   else field?.setWritten(first);
   return at;
 }

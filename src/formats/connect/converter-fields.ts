@@ -1,5 +1,6 @@
 import { Field, type FieldReader, holds } from '../fields/field.ts';
 import { jsonReader } from '../fields/json-fields.ts';
+import { scratch } from '../fields/scratch.ts';
 import type { SeenSchemas } from '../versions/seen-schemas.ts';
 import type { Envelope, Envelopes } from './envelopes.ts';
 import { conversionOf, isNoText } from './typed-fields.ts';
@@ -25,6 +26,7 @@ export function converterReader(
       const declines = newest?.fillOf(envelope)?.changes(root) || (isForRows && envelope.isOfEvents);
       conversions.set(envelope, declines ? undefined : conversionOf(root, envelope.type));
     }
+    scratch.framing = envelope;
     const convert = conversions.get(envelope);
     return (
       convert !== undefined && readPayload(bytes, start + envelope.opening.length, end - 1, contentType) && convert()

@@ -21,6 +21,11 @@ export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefi
   // Debezium writes an unavailable hstore as an object with a member named `placeholderText`. Only the plain decoder
   // handles a path to that member.
   if (columns === undefined || columns.some((column) => column.child(placeholderText))) return undefined;
+  // Any value may be a placeholder, which a summary must count as null. Only the whole value shows that.
+  for (const column of columns.filter(({ isSummarized }) => isSummarized)) {
+    column.needsOnlyKind = false;
+    column.children = undefined;
+  }
   let first = eventReader(root, readerOf);
   let second = unwrappedReader(root, readerOf);
   return (bytes, start, end, contentType) => {

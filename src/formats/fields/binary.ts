@@ -1,4 +1,5 @@
 import { Field } from './field.ts';
+import { viewOf } from './json-fields.ts';
 import { afterCharacter, scratch } from './scratch.ts';
 
 // Helpers for the field readers of Avro and Protobuf. A function that returns a position returns -1 if the plain
@@ -94,6 +95,24 @@ export function putConstant(field: Field, json: Buffer): void {
   else field.setJson(json, 0, json.length);
 }
 
+export const emptyJson = { text: Buffer.from('""'), array: Buffer.from('[]'), object: Buffer.from('{}') } as const;
+
+/** Sets the field to the text in `bytes[start, end)`. Returns false if that is not UTF-8. */
+export function putText(field: Field, bytes: Buffer, start: number, end: number): boolean {
+  if (!field.needsOnlyKind) return field.setText(bytes, start, end);
+  const view = viewOf(bytes);
+  let at = start;
+  while (at >= 0 && at < end) {
+    const word = at + 4 <= end ? view.getInt32(at, true) : 0;
+    if (((word | (word - 0x01010101)) & 0x80808080) === 0) at += 4;
+    // A text with NUL is of another kind.
+    else if (bytes[at] === 0) return field.setText(bytes, start, end);
+    else at = bytes[at]! < 0x80 ? at + 1 : afterCharacter(bytes, at, end);
+  }
+  field.setJson(emptyJson.text, 0, 2);
+  return at >= 0;
+}
+
 /** Sets the field to JSON text, such as the output of a plain decoder. The text is copied into `scratch`. */
 export function putJson(field: Field, json: string): void {
   const first = scratch.end;
@@ -122,7 +141,7 @@ export function putDecimal(field: Field, unscaled: number, scale: number): boole
   const number = unscaled / (powersOfTen[scale] ?? Number.NaN);
   if (Number.isNaN(number)) return false;
   if (field === written) addDecimal(unscaled, scale);
-  else field.setNumber(number);
+  else field.setNumber(number, scale);
   return true;
 }
 

@@ -51,8 +51,16 @@ export class Field {
    * The sub-fields of this field's object that the query reads. It is undefined if the query needs the field's whole
    * value.
    */
-  readonly children: readonly Field[] | undefined;
+  children: readonly Field[] | undefined;
+  /** Whether the field is one of all members of the rows. */
+  isSummarized = false;
+  /** Whether a reader may store any other text, object or array of the same kind in place of the value. */
+  needsOnlyKind = false;
   holds: number = holds.nothing;
+  /** The member's place in its object, if that is JSON. */
+  place = 0;
+  /** The digits after the point that a decimal shows, if the field holds a number. */
+  scale = 0;
   /**
    * The value as a double, so that queries need not parse it. It is NaN if the value is available only in `json`, as
    * for a string or a JSON number with more than 15 digits.
@@ -77,6 +85,12 @@ export class Field {
     this.children = children;
   }
 
+  /** Whether a summary would miss one of these members. A reader must then store the object whole, or decline. */
+  lacksAny(names: readonly string[]): boolean {
+    const summarized = new Set(this.children?.flatMap(({ name, isSummarized }) => (isSummarized ? name : [])));
+    return summarized.size > 0 && names.some((name) => !summarized.has(name));
+  }
+
   child(name: string): Field | undefined {
     return this.children?.find((child) => child.name === name);
   }
@@ -95,7 +109,8 @@ export class Field {
    * Sets the value to a number. The number must be finite, and its shortest text must equal the number in the row's
    * JSON.
    */
-  setNumber(number: number): void {
+  setNumber(number: number, scale = 0): void {
+    this.scale = scale;
     this.holds = holds.number;
     this.number = number;
   }

@@ -1,4 +1,5 @@
 import type { FieldReader } from './field.ts';
+import { scratch } from './scratch.ts';
 
 /**
  * Tells a field reader how to read the values with one framing, which is the prefix by which a value names its schema.
@@ -35,6 +36,7 @@ export function framedReader(
     for (let tries = framings.length; tries > 0; tries -= 1) {
       const framing = framings[last]!;
       if (fits(framing, bytes, start, end) && contentTypes[last] === contentType) {
+        scratch.framing = framing;
         return framing.read?.(bytes, start + framing.head.length, end, contentType) ?? false;
       }
       last = (last + 1) % framings.length;
@@ -43,6 +45,7 @@ export function framedReader(
     if (framing === undefined || !fits(framing, bytes, start, end)) return false;
     last = framings.push(framing) - 1;
     contentTypes.push(contentType);
+    scratch.framing = framing;
     return framing.read?.(bytes, start + framing.head.length, end, contentType) ?? false;
   };
 }

@@ -129,6 +129,7 @@ function readObject(
     // - A name has an escape or a dot (`unclear`), so comparing bytes cannot tell whether a query's path refers to it.
     // - A wanted name occurs twice, and decoders disagree on which occurrence counts.
     if (index === unclear || (child !== undefined && child.holds !== holds.nothing)) child = children = undefined;
+    if (child !== undefined) child.place = member;
     let byte = bytes[at]!;
     if (byte <= 0x20) {
       at = skipSpace(bytes, at, end);
@@ -196,7 +197,8 @@ function childNamed(children: readonly Field[], bytes: Buffer, start: number, en
     if (after < end) return unclear;
     found = i;
   }
-  return found;
+  // A summary must not miss a member that has no field.
+  return children[0]?.isSummarized && !children[found]?.isSummarized ? unclear : found;
 }
 
 /** Reads a number. If the number is an unwanted integer, its digits are skipped four at a time. */

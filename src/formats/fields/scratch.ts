@@ -19,6 +19,10 @@ class Scratch {
    */
   plainBytes = 0;
 
+  /** These two stand for the row's schema: its framing or envelope, and its branch if the schema is a union. */
+  framing: object | undefined;
+  branch = 0;
+
   get hasOverflowed(): boolean {
     return this.end >= this.bytes.length;
   }

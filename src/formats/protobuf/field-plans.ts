@@ -119,13 +119,15 @@ export function planOf(type: Protobuf.Type, field: Field | undefined, options: P
   const plans = getOrAdd(knownPlans, field ?? noField, () => new WeakMap());
   return getOrAdd(plans, type, () => {
     const own = formOf(type, options.isConnect);
-    const isWhole = (own === 'members' && field?.children === undefined) || (own === 'wrapper' && field === written);
+    const isEntered = field?.needsOnlyKind || (field?.children && !field.lacksAny(type.fieldsArray.map(nameOf)));
+    const isWhole = (own === 'members' && !isEntered) || (own === 'wrapper' && field === written);
     const plan = new Plan(type, isWhole ? 'plain' : own, options);
     const bits = new Map<Protobuf.ReflectionObject, number>();
     for (const declared of type.fieldsArray) {
       const step = stepOf(declared, field && fieldFor(declared, field, plan), plan);
       const { partOf, required, id } = declared;
-      const isMerged = step.field !== undefined && (step.isRepeated || step.kind === 'message');
+      const isMerged =
+        step.field !== undefined && (step.isRepeated ? !step.field.needsOnlyKind : step.kind === 'message');
       if (required || isMerged || (partOf !== null && partOf.oneof.length > 1)) {
         step.bit = getOrAdd(bits, partOf ?? declared, () => 1 << bits.size);
       }

@@ -3,6 +3,7 @@ import { attempt, jsonLengthMaxOf } from '../codec.ts';
 import {
   afterVarint,
   close,
+  emptyJson,
   exactVarint,
   isText,
   levelsMax,
@@ -10,6 +11,7 @@ import {
   putDecimal,
   putJson,
   putNumber,
+  putText,
   skipVarint,
   unscaledAt,
   varintValue,
@@ -100,7 +102,7 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
 /** Reads consecutive items of a list or map. `start` is the position of the first item's tag. */
 function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: number, level: number): number {
   const { field } = step;
-  const item = field === undefined || step.isMap ? undefined : written;
+  const item = field === undefined || field.needsOnlyKind || step.isMap ? undefined : written;
   const first = scratch.end;
   let at = start;
   if (item !== undefined) scratch.addAscii('[');
@@ -120,6 +122,10 @@ function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: 
     } while (isPacked && at < itemsEnd);
   }
   if (field === undefined) return at;
+  if (field.needsOnlyKind) {
+    putConstant(field, step.isMap ? emptyJson.object : emptyJson.array);
+    return at;
+  }
   if (item !== undefined) {
     close(']');
     field.setWritten(first);
@@ -152,7 +158,7 @@ function readValue(
   const at = from + (isShort ? bytes[start]! : varintValue() | 0);
   if (from < 0 || at > end) return -1;
   if (kind === 'string') {
-    return (field ? field.setText(bytes, from, at) : isText(bytes, viewOf(bytes), from, at)) ? at : -1;
+    return (field ? putText(field, bytes, from, at) : isText(bytes, viewOf(bytes), from, at)) ? at : -1;
   }
   if (kind === 'message') {
     step.inner ??= step.makeInner!();
@@ -210,6 +216,7 @@ function readInner(
   parts[0].number = parts[1].number = 0;
   if (form === 'members') field.holds = holds.members;
   if (!readMessage(plan, bytes, start, end, level)) return false;
+  if (form === 'members' && field.needsOnlyKind) putConstant(field, emptyJson.object);
   if (form === 'members' || form === 'wrapper') return true;
   if (form === 'decimal' && putDecimal(field, parts[0].number, parts[1].number)) return true;
   const first = scratch.end;

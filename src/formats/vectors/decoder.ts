@@ -3,9 +3,12 @@ import type { Format } from '../format.ts';
 import { JsonKernel } from './json-kernel.ts';
 import { PathTree } from './path-tree.ts';
 import type { Spans } from './spans.ts';
+import { type Shape, TypedRows } from './typed-rows.ts';
 import { newVector, type VectorPlan, type Vectors } from './vectors.ts';
 
 const usualBytesMax = 1024 * 1024;
+/** A batch ends once its rows have this many schemas. */
+const shapesMax = 200;
 
 /**
  * Decodes many rows into vectors, in one pass over each. It knows no store, clock or client, and one call does not
@@ -16,6 +19,7 @@ export class VectorDecoder {
   readonly plan: VectorPlan;
   readonly #format: Format | undefined;
   readonly #tree: PathTree;
+  #typed: TypedRows | undefined;
 
   /** Without a format, all rows are read as JSON. For records, the format is `Format.recordValues`. */
   constructor(plan: VectorPlan, format?: Format) {
@@ -34,17 +38,35 @@ export class VectorDecoder {
     const documents = this.#format?.documents;
     const rowsMax = fieldReading.isOn ? kernel?.begin(this.#tree) : 0;
     if (kernel === undefined || !rowsMax) return this.#declined(Math.min(spans.count - from, 256));
+    const shapes: Shape[] = [];
     let count = 0;
-    for (let i = from; i < spans.count && count < rowsMax && kernel.size < bytesMax; i += 1, count += 1) {
+    let work = 0;
+    for (let i = from; i < spans.count && count < rowsMax && kernel.size + work < bytesMax; i += 1, count += 1) {
       const bytes = buffers === undefined ? buffer : buffers[i]!;
       const start = valueStarts[i]! | 0;
       const end = start + valueLengths[i]!;
-      if (end <= start) continue;
-      if (documents?.isAsStored(bytes[start]!, contentTypes?.[i]) ?? true) kernel.add(count, bytes, start, end);
+      const contentType = contentTypes?.[i];
+      if (end < start) continue;
+      if (documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true) {
+        kernel.add(count, bytes, start, end);
+        continue;
+      }
+      if (documents!.fieldReader === undefined) continue;
+      this.#typed ??= new TypedRows(this.plan, this.#tree, this.#format!);
+      const shape = this.#typed.write(kernel.beginTape(), bytes, start, end, contentType);
+      if (shape !== undefined) kernel.addTape(count, 1 + (shapes.indexOf(shape) + 1 || shapes.push(shape)));
+      work = shapes.length < shapesMax ? this.#typed.work : bytesMax;
     }
-    kernel.read(count);
+    this.#typed?.end();
     const { summarizes, hasRecords = false } = this.plan;
-    const sources = [{ isTyped: hasRecords, schema: undefined, summary: summarizes ? kernel.summary() : undefined }];
+    const sources = [undefined, ...shapes].map((shape, i) => {
+      kernel.read(count, i + 1);
+      return {
+        isTyped: hasRecords || i > 0,
+        schema: shape?.schema,
+        summary: summarizes ? kernel.summary() : undefined,
+      };
+    });
     const sourceNumbers = kernel.sources.slice(0, count);
     for (let row = 0; row < count; row += 1) {
       if (sourceNumbers[row] !== 0) fieldReading.taken += 1;

@@ -3,14 +3,15 @@ import { onDemand } from '../../runtime/on-demand.ts';
 import { isSameNumber } from '../numbers.ts';
 import type { PathTree } from './path-tree.ts';
 import type { FieldSummary, Summary } from './summary.ts';
+import { Tape } from './tape.ts';
 import { newVector, type Vector, valueKinds } from './vectors.ts';
 
 // kernels/json/layout.ts describes these limits and addresses.
-type Limit = 'rowsMax' | 'fieldsMax' | 'cellsMax' | 'inputBytesMax' | 'fieldBytes';
+type Limit = 'rowsMax' | 'cellsMax' | 'inputBytesMax' | 'fieldBytes';
 type Region = 'spans' | 'sources' | 'chain' | 'cells' | 'input' | 'fields' | 'fieldOrder' | 'firstRows' | keyof Vector;
 
 interface Exports extends KernelMemory, Record<Limit | Region | 'fieldCount' | 'firstRowCount', { value: number }> {
-  read(plan: number, nodeCount: number, rowCount: number): void;
+  read(plan: number, nodeCount: number, rowCount: number, source: number): void;
   gather(pathLength: number, nodeCount: number, rowCount: number): number;
 }
 
@@ -21,7 +22,7 @@ const noBytes = Buffer.alloc(0);
 
 /**
  * The host of kernels/json.ts. A thread has one, and uses it for one batch at a time, within one turn: `begin`, `add`
- * for each row, `read`, and then `vectors` and `summary`.
+ * or `addTape` for each row, `read` and `summary` for each source, and then `vectors`.
  */
 export class JsonKernel {
   /** Returns the thread's kernel, or undefined if it cannot run. */
@@ -34,7 +35,7 @@ export class JsonKernel {
     return { kernel };
   });
 
-  /** A byte for each row, which is 1 if the kernel has taken it. */
+  /** The number of each row's source, or 0 if the row is declined. */
   readonly sources: Uint8Array;
   /** The bytes of the input that are in use. */
   size = 0;
@@ -42,6 +43,7 @@ export class JsonKernel {
   readonly #at: Readonly<Record<Limit | Region, number>>;
   readonly #bytes: Buffer;
   readonly #words: Uint32Array;
+  readonly #tape: Tape;
   #tree!: PathTree;
   #count = 0;
   /** The last bytes of the input still lie in `#run[#runStart, #runEnd)`. */
@@ -55,6 +57,7 @@ export class JsonKernel {
     this.#exports = exports;
     this.#at = Object.fromEntries(values);
     this.#bytes = Buffer.from(buffer);
+    this.#tape = new Tape(this.#bytes, this.#at.input + this.#at.inputBytesMax);
     this.#words = new Uint32Array(buffer);
     this.sources = new Uint8Array(buffer, this.#at.sources, this.#at.rowsMax);
   }
@@ -79,16 +82,34 @@ export class JsonKernel {
     }
     this.size += end - this.#runEnd;
     this.#runEnd = end;
-    const span = (this.#at.spans >> 2) + 2 * row;
-    this.#words[span] = this.size - (end - start);
-    this.#words[span + 1] = this.size;
-    this.sources[row] = 1;
+    this.#place(row, 1, this.size - (end - start));
   }
 
-  read(count: number): void {
+  /** Returns the tape, ready for a row. */
+  beginTape(): Tape {
+    if (this.#run !== noBytes) this.#copyRun();
+    this.#tape.at = this.#at.input + this.size;
+    return this.#tape;
+  }
+
+  /** Offers the row that has been written since `beginTape`. */
+  addTape(row: number, source: number): void {
+    const start = this.size;
+    this.size = this.#tape.at - this.#at.input;
+    this.#place(row, source, start);
+  }
+
+  #place(row: number, source: number, start: number): void {
+    const span = (this.#at.spans >> 2) + 2 * row;
+    this.#words[span] = start;
+    this.#words[span + 1] = this.size;
+    this.sources[row] = source;
+  }
+
+  read(count: number, source: number): void {
     this.#copyRun();
     this.#count = count;
-    this.#exports.read(this.#tree.id, this.#tree.nodes.length, count);
+    this.#exports.read(this.#tree.id, this.#tree.nodes.length, count, source);
   }
 
   vectors(): Vector[] {
@@ -137,7 +158,7 @@ export class JsonKernel {
   }
 
   #roleOf(node: number, start: number, end: number): number {
-    return this.#tree.roleOf(node, JSON.parse(this.#bytes.toString('utf8', start, end)), this.#at.fieldsMax);
+    return this.#tree.roleOf(node, JSON.parse(this.#bytes.toString('utf8', start, end)));
   }
 }
 

@@ -5,6 +5,10 @@ import type { VectorPlan } from './vectors.ts';
 const partsMax = 32;
 const ownName = /^\$record(\.|$)/;
 const role = { declines: -1, isEntered: 1 << 16, isAmbiguous: 1 << 17, fieldShift: 18 } as const;
+/** The role of a whole row. Its one flag is also set for each member that has wanted members. */
+export const rootRole = role.isEntered;
+/** kernels/json/layout.ts has room for this many fields. */
+const fieldsMax = 2_048;
 /** Limits the memory for the names of summarized fields, in characters. */
 const namesLengthMax = 1024 * 1024;
 
@@ -16,6 +20,7 @@ export class PathTree {
   readonly id = ++lastId;
   /** For each node, its children by their names. */
   readonly nodes = [new Map<string, number>()];
+  readonly paths: VectorPlan['paths'];
   /** For each path, the nodes along it. */
   readonly chains: readonly (readonly number[])[];
   readonly fieldNames: string[] = [];
@@ -25,9 +30,10 @@ export class PathTree {
 
   constructor(plan: VectorPlan) {
     this.#plan = plan;
-    this.chains = plan.paths.map((parts) => {
+    this.paths = plan.paths.map((parts) => parts.slice(0, partsMax));
+    this.chains = this.paths.map((parts) => {
       let node = 0;
-      return parts.slice(0, partsMax).map((name) => {
+      return parts.map((name) => {
         node = getOrAdd(this.nodes[node]!, name, () => this.nodes.push(new Map()) - 1);
         return node;
       });
@@ -35,10 +41,10 @@ export class PathTree {
   }
 
   /** A role has the member's node, two flags, and the number of its field plus one. It is 0 for an unwanted member. */
-  roleOf(parent: number, name: string, fieldsMax: number): number {
+  roleOf(parent: number, name: string): number {
     const { joinsDots, summarizes, hasRecords } = this.#plan;
     if (parent === 0 && hasRecords && ownName.test(name)) return role.declines;
-    const field = parent === 0 && summarizes ? this.#fieldOf(name, fieldsMax) : 0;
+    const field = parent === 0 && summarizes ? this.#fieldOf(name) : 0;
     if (field === undefined) return role.declines;
     const children = this.nodes[parent]!;
     const node = children.get(name) ?? 0;
@@ -49,7 +55,7 @@ export class PathTree {
     return node | (isEntered ? role.isEntered : 0) | (isAmbiguous ? role.isAmbiguous : 0) | (field << role.fieldShift);
   }
 
-  #fieldOf(name: string, fieldsMax: number): number | undefined {
+  #fieldOf(name: string): number | undefined {
     const hasRoom = this.#fields.size < fieldsMax && this.#namesLength + name.length <= namesLengthMax;
     if (hasRoom && !this.#fields.has(name)) {
       this.#fields.set(name, this.fieldNames.push(name));

@@ -15,7 +15,7 @@ export interface Digits {
 
 export interface FieldSummary {
   readonly name: string;
-  /** The number of rows for each of `valueKinds`. */
+  /** The number of rows for each of `valueKinds`. A binary format may count an `escapedText` as a `text`. */
   readonly counts: readonly number[];
   /** Measures the values of the kind `number`. */
   readonly digits: Digits;

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
-import { Path } from '../../../src/formats/documents/path.ts';
-import { RowFields } from '../../../src/formats/fields/row-fields.ts';
 import { tableFormat } from '../../../src/formats/formats.ts';
+import { comparing } from '../../support/rigs/vectors.ts';
 
 describe("change events without Debezium's op", () => {
   const options = { topic: 't', key: 'string', value: 'debezium', registry: undefined } as const;
@@ -40,8 +39,7 @@ describe("change events without Debezium's op", () => {
       expect(format.documents!.shown(json, undefined)).to.equal(row ?? 'null');
       const kept = keep!.rowOf(bytes, undefined);
       expect(typeof kept === 'string' ? kept : kept.value).to.equal(row ?? 'deletion');
-      const fields = new RowFields(format, [Path.of('id')]);
-      const isRead = fields.read(bytes, 0, bytes.length, undefined);
+      const isRead = comparing(format, ['id'], true)(bytes);
       // Only a plain row is read from the fields of the whole value, which has no `id` if it is an event.
       if (isRead && row !== undefined) expect(json).to.include(row).and.not.to.include(`"after":${row}`);
       else expect(isRead).to.equal(false);

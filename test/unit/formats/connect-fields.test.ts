@@ -1,19 +1,16 @@
 import { expect } from 'chai';
-import { DocumentReader } from '../../../src/formats/documents/documents.ts';
-import { Path, type Reached } from '../../../src/formats/documents/path.ts';
 import type { Field } from '../../../src/formats/fields/field.ts';
-import { RowFields } from '../../../src/formats/fields/row-fields.ts';
 import { scratch } from '../../../src/formats/fields/scratch.ts';
 import type { Format } from '../../../src/formats/format.ts';
 import { type FormatName, tableFormat } from '../../../src/formats/formats.ts';
-import { missing, skipValue } from '../../../src/formats/json/bytes.ts';
-import { compact, membersOf } from '../../../src/formats/json/text.ts';
+import { membersOf } from '../../../src/formats/json/text.ts';
 import { jsonSchemaCodec } from '../../../src/formats/json-schema.ts';
-import { plainNumber } from '../../../src/formats/numbers.ts';
 import { connectTimes } from '../../../src/formats/times/numbered.ts';
+import { VectorDecoder } from '../../../src/formats/vectors/decoder.ts';
 import { databases, readRecording } from '../../support/debezium/connectors/recording.ts';
 import { testCount } from '../../support/generators/counts.ts';
 import { recorded } from '../../support/nodes/schema-node.ts';
+import { comparing, spansOf } from '../../support/rigs/vectors.ts';
 import { wrapped } from '../../support/samples/connect-records.ts';
 
 /** The short form tries every tenth record, and every tenth byte. */
@@ -26,32 +23,10 @@ const valuesOf = (records: readonly (readonly [unknown, string | Buffer | null])
   records.flatMap(([, value]) => value?.toString() ?? []);
 const event = (row: string, end = '"op":"c"'): string => `{"before":null,"after":${row},"source":{"lsn":17},${end}}`;
 
-function textOf({ document, at, depth }: Reached): string {
-  if (at === missing) return 'missing';
-  const json = document.bytes.toString('utf8', at, skipValue(document.bytes, at, document.end));
-  return `${depth} ${/^[-\d]/.test(json) ? plainNumber(json) : compact(json)}`;
-}
-
-/**
- * Compares the reader with the plain decoder, which goes first and so makes each schema known. Returns the values that
- * it declines.
- */
+/** Compares the reader with the plain decoder, and returns the values that it declines. */
 function declined(format: Format, names: readonly string[], values: readonly (string | Buffer)[]): string[] {
-  const paths = names.map((name) => Path.of(name));
-  const fields = new RowFields(format, paths);
-  const plain = new DocumentReader(format);
-  return values.flatMap((value) => {
-    // A row lies between others in the store.
-    const bytes = Buffer.concat([Buffer.from('{"'), Buffer.from(value), Buffer.from('1}}')]);
-    const document = plain.read(bytes, 2, bytes.length - 3, undefined);
-    const expected = typeof document === 'string' ? document : paths.map((path) => textOf(path.reach(document)));
-    if (!fields.read(bytes, 2, bytes.length - 3, undefined)) return String(value);
-    expect(
-      paths.map((_, i) => textOf(fields.reach(i))),
-      String(value).slice(-800),
-    ).to.deep.equal(expected);
-    return [];
-  });
+  const takes = comparing(format, names);
+  return values.flatMap((value) => (takes(value) ? [] : String(value)));
 }
 
 describe("the field reader for Connect's JSON", () => {
@@ -60,9 +35,10 @@ describe("the field reader for Connect's JSON", () => {
   for (const topic of ['dflt.public.items', 'plain.public.items', 'flat.public.items']) {
     it(`takes each row of ${topic}`, () => {
       const values = valuesOf(recorded(topic));
-      expect(declined(formatOf('debezium'), columns, values).filter((value) => value !== 'null')).to.be.empty;
+      const isRow = (value: string) => formatOf('debezium').documents!.comparable(value, undefined) !== 'null';
+      expect(declined(formatOf('debezium'), columns, values).filter(isRow)).to.be.empty;
       const names = [...columns, ...columns.map((name) => `after.${name}`), 'before.price', 'op', 'source.ts_us'];
-      expect(declined(formatOf('connect'), names, values)).to.be.empty;
+      expect(declined(formatOf('connect'), names, values).filter((value) => value !== 'null')).to.be.empty;
     });
   }
 
@@ -171,10 +147,7 @@ describe("the field reader for Connect's JSON", () => {
     );
     const format = formatOf('debezium');
     expect(declined(format, ['a'], values)).to.be.empty;
-    const fields = new RowFields(format, [Path.of('a')]);
-    const numbers = values.map(
-      (value) => fields.read(Buffer.from(value), 0, value.length, undefined) && fields.numberOf(0),
-    );
+    const numbers = [...new VectorDecoder({ paths: [['a']] }, format).decode(spansOf(values)).vectors[0]!.numbers];
     expect(numbers).to.deep.equal(values.map((_, scale) => Number(`1250e-${scale}`)));
   });
 

@@ -1,7 +1,5 @@
 import { expect } from 'chai';
 import { awaitSchema } from '../../../src/formats/documents/documents.ts';
-import { Path } from '../../../src/formats/documents/path.ts';
-import { RowFields } from '../../../src/formats/fields/row-fields.ts';
 import { type FormatName, tableFormat } from '../../../src/formats/formats.ts';
 import { codecOf } from '../../../src/formats/registry/bundle.ts';
 import { SchemaRegistry } from '../../../src/formats/registry.ts';
@@ -12,6 +10,7 @@ import { systemClock } from '../../../src/runtime/clock.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
+import { comparing } from '../../support/rigs/vectors.ts';
 
 const J = JSON.stringify;
 const record = (name: string, ...fields: object[]) => ({ type: 'record', name, fields });
@@ -61,7 +60,7 @@ describe('the newest schema in a registry', () => {
       shown: format.documents!.shown(latin1, undefined),
       queried: format.documents!.comparable(latin1, undefined),
       declared: Object.fromEntries(format.fieldsOf!(bytes, undefined) ?? []),
-      readsFast: (path: string) => new RowFields(format, [Path.of(path)]).read(bytes, 0, bytes.length, undefined),
+      readsFast: (path: string) => comparing(format, [path], true)(bytes),
     };
   }
 

@@ -4,9 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { formatNamed } from '../../../src/embed/embed.ts';
-import { Path } from '../../../src/formats/documents/path.ts';
 import { patched } from '../../../src/formats/edit.ts';
-import { RowFields } from '../../../src/formats/fields/row-fields.ts';
 import { valueReading } from '../../../src/formats/format.ts';
 import { type FileFormatName, SchemaFiles, tableFormat } from '../../../src/formats/formats.ts';
 import { chooseFormat } from '../../../src/formats/guess/choose.ts';
@@ -16,6 +14,7 @@ import { kindOf } from '../../../src/table/kind.ts';
 import { patchOperation } from '../../../src/table/write/patch.ts';
 import { fc } from '../../support/generators/fast-check.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
+import { comparing } from '../../support/rigs/vectors.ts';
 import { damagedSamples, sample, sampleSchemas } from '../../support/samples/encoded-samples.ts';
 
 const [orderType, userType] = ['protobuf/shop.Order', 'avro/people.User'] as const;
@@ -148,8 +147,7 @@ describe('schemas in files', () => {
       expect(shown(remedy, bytes)).to.deep.equal({ value });
       expect(shown(remedy, data).decodeError).to.include('it lacks');
       const { value: format, keyValues } = formatOf(remedy);
-      const fields = new RowFields(format, [Path.of('id')]);
-      expect(fields.read(bytes, 0, bytes.length, undefined)).to.equal(true);
+      expect(comparing(format, ['id'])(bytes)).to.equal(true);
       expect(keyValues!.members(bytes.toString('latin1'))).not.to.include('base64');
       const put = () => format.bytesOf(Buffer.from(JSON.stringify(value)), 'json');
       if (framing === 'confluent') expect(put).to.throw('only reads values');

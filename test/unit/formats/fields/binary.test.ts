@@ -1,14 +1,10 @@
 import { expect } from 'chai';
 import { avroCodec } from '../../../../src/formats/avro/codec.ts';
-import { doubleAt } from '../../../../src/formats/documents/constant.ts';
-import { DocumentReader } from '../../../../src/formats/documents/documents.ts';
-import { Path, type Reached } from '../../../../src/formats/documents/path.ts';
 import { isText } from '../../../../src/formats/fields/binary.ts';
 import { Field } from '../../../../src/formats/fields/field.ts';
 import { fieldReading, RowFields } from '../../../../src/formats/fields/row-fields.ts';
 import type { Format } from '../../../../src/formats/format.ts';
 import { type FormatName, SchemaFiles, tableFormat } from '../../../../src/formats/formats.ts';
-import { missing, skipValue } from '../../../../src/formats/json/bytes.ts';
 import { shortFloat } from '../../../../src/formats/numbers.ts';
 import { protobufCodec } from '../../../../src/formats/protobuf/codec.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
@@ -22,6 +18,7 @@ import { testCount } from '../../../support/generators/counts.ts';
 import { testSeed } from '../../../support/generators/seeds.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';
 import { silentLogger } from '../../../support/rigs/kafka-log.ts';
+import { comparing } from '../../../support/rigs/vectors.ts';
 import { sample, sampleSchemas } from '../../../support/samples/encoded-samples.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
@@ -33,40 +30,6 @@ const record = (name: string, fields: Record<string, unknown>, more: object = {}
 });
 const proto = (body: string, syntax = 'proto3'): string =>
   `syntax = "${syntax}"; import "google/type/date.proto"; import "confluent/type/decimal.proto"; ${body}`;
-
-function meaningOf({ document, at, depth }: Reached): unknown {
-  if (at === missing) return undefined;
-  const json = document.bytes.toString('latin1', at, skipValue(document.bytes, at, document.end));
-  const number = /^[-\d]/.test(json) ? doubleAt(document, at) + 0 : Number.NaN;
-  return [depth, Number.isNaN(number) ? json : number];
-}
-
-/**
- * Returns a function that tells whether the reader takes a row. It fails if the plain decoder then refuses the row or
- * reads other values.
- */
-function comparing(format: Format, names: readonly string[]): (row: Buffer, contentType?: string) => boolean {
-  const paths = names.map((name) => Path.of(name));
-  const fields = new RowFields(format, paths);
-  const plain = new DocumentReader(format);
-  const whole = names.length === 0 ? new RowFields(format, [], new Field('')) : undefined;
-  return (row, contentType) => {
-    // A reader must not take the bytes after the row for a part of it.
-    const bytes = Buffer.concat([hex('ff'), row, hex('0000 0000 0000 0000')]);
-    const decoded = whole?.decoded(bytes, 1, 1 + row.length, contentType);
-    if (decoded !== undefined) {
-      // SQL's copy needs the same spelling too, because the digits of a decimal decide its type.
-      const wanted = format.documents!.comparable(row.toString('latin1'), contentType);
-      expect(decoded.bytes.toString('utf8', decoded.start, decoded.end), row.toString('hex')).to.equal(wanted);
-    }
-    if (!fields.read(bytes, 1, 1 + row.length, contentType)) return false;
-    const found = paths.map((_, i) => meaningOf(fields.reach(i)));
-    const document = plain.read(bytes, 1, 1 + row.length, contentType);
-    if (typeof document === 'string') expect.fail(`the plain decoder refuses ${row.toString('hex')}`);
-    expect(found, row.toString('hex')).to.deep.equal(paths.map((path) => meaningOf(path.reach(document))));
-    return true;
-  };
-}
 
 describe('the field readers of Avro and Protobuf', () => {
   let server: ScriptedRegistry;

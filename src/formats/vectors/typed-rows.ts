@@ -1,0 +1,174 @@
+import { getOrAdd } from '../../runtime/maps.ts';
+import type { DeclaredFields } from '../declared.ts';
+import { Field, type FieldReader, fieldTree, holds } from '../fields/field.ts';
+import { releaseView } from '../fields/json-fields.ts';
+import { scratch } from '../fields/scratch.ts';
+import type { Format } from '../format.ts';
+import { documentOf, MemberPlaces, openBrace } from '../json/bytes.ts';
+import { type PathTree, rootRole } from './path-tree.ts';
+import type { Tape } from './tape.ts';
+import type { VectorPlan } from './vectors.ts';
+
+/** A field of the reader's tree, with its role for the kernel. */
+interface Member {
+  readonly field: Field;
+  readonly role: number;
+  readonly members: Member[];
+}
+
+/** Rows that have one schema. */
+export interface Shape {
+  readonly schema: DeclaredFields | undefined;
+}
+
+const noShape: Shape = { schema: undefined };
+/** For a summary, the reader has a field for each member that rows have had, up to this many. */
+const namesMax = 1_500;
+/** The plain decoder is asked for the members of this many rows of a batch. */
+const lessonsMax = 8;
+
+/** Reads the rows that are not stored as JSON with their format's field reader, and writes their values to a tape. */
+export class TypedRows {
+  /** The work in this batch, as the bytes of stored JSON that take as long. */
+  work = 0;
+  readonly #plan: VectorPlan;
+  readonly #tree: PathTree;
+  readonly #format: Format;
+  readonly #names = new Set<string>();
+  /** Holds the shapes by `scratch.framing` and `scratch.branch`. */
+  readonly #shapes = new WeakMap<object, Shape[]>();
+  #root!: Field;
+  #members!: Member[];
+  #reader: FieldReader | undefined;
+  #lessons = 0;
+
+  constructor(plan: VectorPlan, tree: PathTree, format: Format) {
+    this.#plan = plan;
+    this.#tree = tree;
+    this.#format = format;
+    for (const [name] of plan.paths) this.#names.add(name!);
+    // A reader declines or hands over a row with a name such as `$record.key` only if it looks for `$record`.
+    if (plan.hasRecords || plan.summarizes) this.#names.add('$record');
+    this.#build();
+  }
+
+  /** Drops the references to the rows' buffers, and prepares for the next batch. */
+  end(): void {
+    this.#root.release();
+    releaseView();
+    scratch.framing = undefined;
+    this.work = 0;
+    this.#lessons = 0;
+  }
+
+  /** Returns undefined to decline the row. The tape may then have a part of it. */
+  write(tape: Tape, bytes: Buffer, start: number, end: number, contentType: string | undefined): Shape | undefined {
+    const root = this.#root;
+    const { summarizes } = this.#plan;
+    root.clear();
+    scratch.end = scratch.plainBytes = scratch.branch = 0;
+    scratch.framing = this;
+    const isRead = this.#reader?.(bytes, start, end, contentType) && !scratch.hasOverflowed;
+    const isWhole = root.holds === holds.json || root.holds === holds.number;
+    this.work += 3 * (end - start + scratch.end) + 24 * scratch.plainBytes + 8 * this.#members.length;
+    const shape = isRead ? (summarizes ? this.#shapeOf(bytes, start, end, contentType) : noShape) : undefined;
+    if (summarizes && (shape === undefined || isWhole) && this.#lessons < lessonsMax) {
+      this.#learn(bytes.subarray(start, end), contentType);
+      return this.write(tape, bytes, start, end, contentType);
+    }
+    if (shape === undefined) return undefined;
+    if (summarizes) putInOrder(this.#members);
+    const isWritten = isWhole ? this.#writeValue(tape, root, rootRole) : this.#writeAll(tape, this.#members, shape);
+    return isWritten ? shape : undefined;
+  }
+
+  #writeAll(tape: Tape, all: readonly Member[], { schema }: Shape): boolean {
+    for (let i = 0; i < all.length; i += 1) {
+      const { field, role, members } = all[i]!;
+      if (field.holds === holds.nothing) continue;
+      // Printing a float takes long, and its digits decide no type.
+      const hasFraction = field.needsOnlyKind && field.holds === holds.number && !Number.isInteger(field.number);
+      if (hasFraction && schema?.get(field.name) === 'double') field.number = 0;
+      if (!this.#writeValue(tape, field, role)) return false;
+      if (field.holds === holds.members && !this.#writeAll(tape, members, noShape)) return false;
+    }
+    return true;
+  }
+
+  #writeValue(tape: Tape, field: Field, role: number): boolean {
+    const { json } = field;
+    if (role < 0 || !tape.begin(role, field.holds === holds.json ? json.end - json.start : 0)) return false;
+    if (field.holds === holds.json) tape.addJson(json);
+    else if (field.holds === holds.members) tape.addMembers();
+    else if (this.#plan.summarizes || (role & rootRole) !== 0) tape.addNumeral(field.number, field.scale);
+    else tape.addDouble(field.number);
+    return true;
+  }
+
+  /** Returns undefined if the schema has fields that the reader lacks, because a newer schema may add them to the row. */
+  #shapeOf(bytes: Buffer, start: number, end: number, contentType: string | undefined): Shape | undefined {
+    const { framing, branch } = scratch;
+    const shapes = getOrAdd(this.#shapes, framing!, newList);
+    if (shapes[branch] === undefined) {
+      const schema = this.#format.fieldsOf?.(bytes.subarray(start, end), contentType);
+      if (!this.#root.lacksAny([...(schema?.keys() ?? [])])) shapes[branch] = { schema };
+    }
+    return shapes[branch];
+  }
+
+  /** Gives the reader a field for each member of a row and its schema. */
+  #learn(value: Buffer, contentType: string | undefined): void {
+    const { bytes, start, end } = documentOf(
+      this.#format.documents!.comparable(value.toString('latin1'), contentType) ?? '',
+    );
+    const names = [...(this.#format.fieldsOf?.(value, contentType)?.keys() ?? [])];
+    const members = new MemberPlaces();
+    if (bytes[start] === openBrace) members.addAll(bytes, start, end);
+    for (let at = 0; at < 4 * members.count; at += 4) {
+      names.push(JSON.parse(bytes.toString('utf8', members.places[at], members.places[at + 1])));
+    }
+    const fresh = new Set(names.filter((name) => !this.#names.has(name) && this.#tree.roleOf(0, name) >= 0));
+    const isUseful = fresh.size > 0 && this.#names.size + fresh.size <= namesMax;
+    this.work += 24 * end;
+    this.#lessons += isUseful ? 1 : lessonsMax;
+    if (!isUseful) return;
+    for (const name of fresh) this.#names.add(name);
+    this.#build();
+  }
+
+  #build(): void {
+    const { summarizes = false } = this.#plan;
+    const wanted = fieldTree(this.#tree.paths);
+    const children = [...this.#names].map(
+      (name) => wanted.child(name) ?? Object.assign(new Field(name), { needsOnlyKind: true }),
+    );
+    for (const child of children) child.isSummarized = summarizes;
+    this.#root = new Field('', wanted.children && children);
+    this.#members = this.#membersOf(this.#root, 0);
+    this.#reader = this.#format.documents!.fieldReader?.(this.#root);
+    this.work += 1_024 * children.length;
+  }
+
+  #membersOf({ children = [] }: Field, node: number): Member[] {
+    return children.map((field) => ({
+      field,
+      role: this.#tree.roleOf(node, field.name),
+      members: this.#membersOf(field, this.#tree.nodes[node]!.get(field.name)!),
+    }));
+  }
+}
+
+const newList = (): Shape[] => [];
+
+/** Sorts the members as the row has them, because a summary lists its fields in that order. */
+function putInOrder(members: Member[]): void {
+  for (let i = 0, last = 0; i < members.length; i += 1) {
+    const { field } = members[i]!;
+    if (field.holds === holds.nothing) continue;
+    if (field.place < last) {
+      members.sort((a, b) => a.field.place - b.field.place);
+      return;
+    }
+    last = field.place;
+  }
+}
