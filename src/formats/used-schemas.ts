@@ -31,6 +31,8 @@ const askedAtOnceMax = 20;
  * answer for one of them, all derived data, such as an index, is out of date.
  */
 export class UsedSchemas {
+  /** Counts the changes, for users that end too soon to listen for them. */
+  changes = 0;
   readonly #registry: SchemaRegistry;
   /**
    * The schemas that were needed to decode the table's keys or values. The map's key is the schema's URL path in the
@@ -84,6 +86,7 @@ export class UsedSchemas {
 
   /** Tells the listeners that all data derived from these schemas is out of date. */
   tellChange(): void {
+    this.changes += 1;
     for (const listener of this.#listeners) listener();
   }
 

@@ -15,6 +15,7 @@ import type { LogRequest } from './request.ts';
 import type { NamedSource } from './source.ts';
 import { Examined } from './topic-matcher.ts';
 import { TopicScan, type TopicScanParts } from './topic-scan.ts';
+import type { SinkTopic, VectorSink } from './vector-sink.ts';
 
 export { LogLimits } from './limits.ts';
 export type { LogMatch } from './match.ts';
@@ -36,6 +37,8 @@ export interface LogListener extends LogClient {
    * copy of the match is made, and `onMatch` does not get it.
    */
   takes?(row: Examined): boolean;
+  /** Returns a sink that takes a topic's records in blocks, for a stream that goes forwards without a limit. */
+  vectorsFor?(topic: SinkTopic): VectorSink | undefined;
   /** Is called a few times a second. `interim` returns nothing for entries, and for too many groups. */
   onProgress?(progress: LogProgress, interim: () => Promise<Interim>): Promise<void> | undefined;
   /** Ends a stream's page before its limit, if it returns true. */
@@ -158,6 +161,10 @@ class LogRun {
         this.#matches += 1;
         if (!this.#listener.takes?.(this.#row)) collector.add(document, row);
         return true;
+      },
+      vectorsFor: (topic) => this.#listener.vectorsFor?.(topic),
+      countMatches: (count) => {
+        this.#matches += count;
       },
     };
     const parts = {

@@ -15,14 +15,18 @@ import { isReserved } from '../protocol/old-records.ts';
 import { contentTypeOf, isOwnHeader } from '../protocol/records.ts';
 import { RecordRow } from '../records/record-row.ts';
 import { View, type ViewedQuery } from '../view.ts';
+import { BlockDecoder } from './block-decoder.ts';
 import { LogMatch } from './match.ts';
 import type { LogSource } from './source.ts';
+import type { SinkTopic, VectorSink } from './vector-sink.ts';
 
 /**
  * A query runs for this long before it yields to the event loop. It may last for minutes, so look-ups must not wait.
  */
 const sliceMs = 0.5;
 const bytesPerClockCheck = 32 * 1024;
+/** The records of one step, which is sieved and decoded without a pause, have about this size. */
+const stepBytes = 256 * 1024;
 const sievedBytesMax = 16 * 1024;
 /** Limits the rows of each topic that are kept to explain an empty result. */
 const sampleMax = { rows: 100, bytes: 32 * 1024 } as const;
@@ -108,7 +112,11 @@ export interface TopicMatcherOptions {
   readonly untilMs: number | undefined;
   readonly row: Examined;
   /** Gets each match while `row` still is that record. */
-  readonly sink: Pick<Sink<unknown>, 'add' | 'paths'>;
+  readonly sink: Pick<Sink<unknown>, 'add' | 'paths'> & {
+    vectorsFor(topic: SinkTopic): VectorSink | undefined;
+    /** Gets the number of the matches that a `VectorSink` has handled. */
+    countMatches(count: number): void;
+  };
 }
 
 /** Gives the records of one topic's batches to a `RowMatcher`, if they exist for the query. */
@@ -127,8 +135,10 @@ export class TopicMatcher {
   readonly #row: Examined;
   readonly #matcher: RowMatcher;
   readonly #hidesHeader: ((name: string) => boolean) | undefined;
+  readonly #vectorSink: VectorSink | undefined;
+  readonly #decoder: BlockDecoder;
+  readonly #countMatches: (count: number) => void;
   #sampleBytes = 0;
-  #lacking: StoredValue | undefined;
 
   constructor({ name, source, query, sinceMs, untilMs, row, sink }: TopicMatcherOptions) {
     const { format, view = View.all } = source;
@@ -140,6 +150,9 @@ export class TopicMatcher {
     this.#row = row;
     this.#matcher = new RowMatcher(this.query, format, format.value, sink, 'log');
     this.#hidesHeader = source.isWrittenByNodes ? (header) => isOwnHeader(header, {}) : undefined;
+    this.#decoder = new BlockDecoder(format.value);
+    this.#countMatches = sink.countMatches;
+    this.#vectorSink = sink.vectorsFor(this);
   }
 
   /**
@@ -154,12 +167,10 @@ export class TopicMatcher {
     try {
       for (const slices of await opened) {
         for (let i = 0; i < slices.count; ) {
-          i = this.#examineFrom(slices, i, range);
-          const lacking = this.#lacking;
-          this.#lacking = undefined;
-          if (lacking !== undefined) await awaitSchema(this.source.format.value, lacking);
-          else if (this.#matcher.hasLargeRow) await this.#matcher.matchLarge(this.#step);
-          else if (i < slices.count) await row.yield();
+          const { chosen, end } = this.#choose(slices, i, range);
+          await this.#step(slices.valueStarts[end - 1]! - slices.keyStarts[i]!);
+          await this.#examineChosen(slices, chosen);
+          i = end;
         }
         reached = Math.max(reached, Math.min(range.to, slices.nextOffset));
       }
@@ -179,54 +190,66 @@ export class TopicMatcher {
     if (!this.#row.goesOn(bytes)) await this.#row.yield();
   };
 
-  /** Examines records until the query has to wait. Returns the index at which to go on. */
-  #examineFrom(slices: RecordSlices, first: number, range: OffsetRange): number {
-    const { count, offsets, timestampsMs } = slices;
-    const { view } = this.query;
-    const row = this.#row;
-    const matcher = this.#matcher;
-    // A client with prefixes may count only its own records, which only the row tells apart.
-    const sieves = view.hasAllRows ? matcher.textSieve?.ofRecords : undefined;
-    row.partition = slices.partition;
-    for (let i = first; i < count; i += 1) {
-      if (sieves !== undefined && this.examined >= sampleMax.rows) {
-        const next = this.#passOver(sieves, slices, i, range);
-        if (!row.goesOn(slices.keyStarts[Math.min(next, count - 1)]! - slices.keyStarts[i]!) && next > i) return next;
-        if (next === count) return count;
-        i = next;
-      }
-      if (!this.#exists(slices, i, range)) continue;
-      row.load(slices, i, this.#hidesHeader);
-      row.offset = offsets[i]!;
-      row.timestampMs = timestampsMs[i]!;
-      if (view.hasAllRows || view.sees(row)) {
-        this.#lacking = matcher.match(0, row);
-        if (this.#lacking !== undefined) return i;
-        this.examined += 1;
-        if (this.examined <= sampleMax.rows) this.#keepInSample(row);
-      }
-      if (matcher.hasLargeRow || !row.goesOn(row.valueEnd * matcher.passes)) return i + 1;
-    }
-    return count;
-  }
-
-  /**
-   * Passes over the records that a sieve rules out by their bytes in the batch, so that they are never copied into a
-   * row. That is the fate of most records in a search. Returns the index of the next record to examine.
-   */
-  #passOver(sieves: readonly RecordSieve[], slices: RecordSlices, first: number, range: OffsetRange): number {
+  /** Counts the records of one step that exist for the query, and returns those that no sieve rules out. */
+  #choose(slices: RecordSlices, first: number, range: OffsetRange): { chosen: Uint16Array; end: number } {
     const { count, keyStarts } = slices;
+    const { view } = this.query;
+    const sieves = this.#matcher.textSieve?.ofRecords;
     const batch = this.#row.batchOf(slices);
-    const bytesEnd = keyStarts[first]! + bytesPerClockCheck / sieves.length;
-    let examined = 0;
+    const bytesEnd = keyStarts[first]! + stepBytes / (sieves?.length ?? 1);
+    const chosen: number[] = [];
     let i = first;
     for (; i < count && keyStarts[i]! < bytesEnd; i += 1) {
-      if (!this.#exists(slices, i, range)) continue;
-      if (!rulesOut(sieves, batch, slices, i)) break;
-      examined += 1;
+      if (!this.#exists(slices, i, range) || !(view.hasAllRows || view.sees(this.#load(slices, i)))) continue;
+      this.examined += 1;
+      if (this.examined <= sampleMax.rows) this.#keepInSample(this.#load(slices, i));
+      if (sieves === undefined || !rulesOut(sieves, batch, slices, i)) chosen.push(i);
     }
-    this.examined += examined;
-    return i;
+    return { chosen: new Uint16Array(chosen), end: i };
+  }
+
+  /** Gives the records with these indexes to the sink of vectors, as far as it takes them. */
+  async #examineChosen(slices: RecordSlices, chosen: Uint16Array): Promise<void> {
+    const sink = this.#vectorSink;
+    for (let rest = chosen; rest.length > 0; ) {
+      const plan = sink?.plan;
+      if (plan === undefined || !this.#decoder.canDecode(plan)) return this.#examineEach(slices, 0, rest);
+      const first = rest[0]!;
+      const decoded = this.#decoder.decode(plan, slices, rest, stepBytes);
+      let count = 0;
+      for (; count < rest.length && rest[count]! < first + decoded.count; count += 1) rest[count]! -= first;
+      const load = (row: number): Examined => this.#load(slices, first + row);
+      const { matches, left } = await sink!.take({ slices, first, decoded, rows: rest.subarray(0, count), load }, plan);
+      this.#countMatches(matches);
+      await this.#step(bytesPerClockCheck);
+      await this.#examineEach(slices, first, left);
+      rest = rest.subarray(count);
+    }
+  }
+
+  /** Examines records one by one. `rows` has their indexes, counted from `first`. */
+  async #examineEach(slices: RecordSlices, first: number, rows: ArrayLike<number>): Promise<void> {
+    const matcher = this.#matcher;
+    for (let done = 0; done < rows.length; ) {
+      const row = this.#load(slices, first + rows[done]!);
+      const lacking = matcher.match(0, row);
+      if (lacking !== undefined) {
+        await awaitSchema(this.source.format.value, lacking);
+        continue;
+      }
+      done += 1;
+      if (matcher.hasLargeRow) await matcher.matchLarge(this.#step);
+      else if (!row.goesOn(row.valueEnd * matcher.passes)) await row.yield();
+    }
+  }
+
+  #load(slices: RecordSlices, i: number): Examined {
+    const row = this.#row;
+    row.load(slices, i, this.#hidesHeader);
+    row.partition = slices.partition;
+    row.offset = slices.offsets[i]!;
+    row.timestampMs = slices.timestampsMs[i]!;
+    return row;
   }
 
   #exists(slices: RecordSlices, i: number, { from, to }: OffsetRange): boolean {
