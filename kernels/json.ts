@@ -4,7 +4,7 @@
 import { arrayKind, falseKind, nullKind, numberKind, objectKind, trueKind } from './json/kinds';
 import { cells, chain, depths, input, kinds, memoryEnd, numbers, offsets, sources, spans, texts } from './json/layout';
 import { cachedRoleOf } from './json/names';
-import { double, kindOfNumber, readNumber } from './json/numbers';
+import { double, kindOfNumber, measureInteger, readNumber } from './json/numbers';
 import { beginSummary, countMembers, dropMembers, noteMember } from './json/summary';
 import {
   afterNested,
@@ -35,6 +35,7 @@ const lengthShift = 8;
 // These are the marks of src/formats/vectors/tape.ts.
 const doubleMark = 1;
 const membersMark = 2;
+const kindMark = 3;
 
 let plan = 0;
 let row = 0;
@@ -76,6 +77,12 @@ function readTape(start: usize, end: usize): bool {
     const node = role & nodeMask;
     const field = (role >> fieldShift) - 1;
     at += 4;
+    if (byteAt(at) === kindMark) {
+      if (byteAt(at + 1) === numberKind) measureInteger(load<f64>(at, 4));
+      if (field < 0 || !inline.always(noteMember(field, byteAt(at + 1), row))) return false;
+      at += 11;
+      continue;
+    }
     if (role === isEntered) return readRow(at, end - 1);
     if (byteAt(at) === doubleMark) {
       putCell(node, numberKind, at, at);

@@ -61,6 +61,13 @@ export function readNumber(start: usize): usize {
   return at;
 }
 
+/** Sets `digits` for an integer of up to 15 digits. */
+export function measureInteger(integer: f64): void {
+  const guess = (i32(64 - clz(i64(abs(integer)))) * 1_233) >> 12;
+  const whole = guess + i32(abs(integer) >= tenTo(guess));
+  digits = i16x8(i16(whole), 0, 0, integer >= i32.MIN_VALUE && integer <= i32.MAX_VALUE ? 32 : 64, 0, 0, 0, 0);
+}
+
 /** With `isMeasuredByValue`, the digits are those of the number's shortest spelling without an exponent. */
 function readLongNumber(start: usize, point: usize, digitsEnd: usize, isMeasuredByValue: bool): usize {
   const end = isMeasuredByValue ? afterNumber(start) : digitsEnd;

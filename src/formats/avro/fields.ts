@@ -4,7 +4,6 @@ import { decimalBytesMax } from '../decimals.ts';
 import {
   afterVarint,
   close,
-  emptyJson,
   isText,
   levelsMax,
   powersOfTen,
@@ -24,6 +23,7 @@ import { scratch } from '../fields/scratch.ts';
 import { addTime, putTimeText } from '../fields/times.ts';
 import { shortFloat } from '../numbers.ts';
 import type { NumberedTime } from '../times/numbered.ts';
+import { valueKinds } from '../vectors/vectors.ts';
 import { valuesMaxOf, Walk } from './bounds.ts';
 import { primitives } from './scalars.ts';
 import type { Layout, Type } from './type.ts';
@@ -58,10 +58,11 @@ class Step {
     // A field name such as "a.b" could match several parts of a path, so a record that has a name with a dot is read
     // whole.
     const isEntered =
-      kind === 'record' &&
-      field?.children &&
-      !field.lacksAny(names) &&
-      !names.some((name) => /[.\p{Surrogate}]/u.test(name));
+      (kind === 'record' && field?.needsOnlyKind) ||
+      (kind === 'record' &&
+        field?.children &&
+        !field.lacksAny(names) &&
+        !names.some((name) => /[.\p{Surrogate}]/u.test(name)));
     const isNested = kind === 'record' || kind === 'array' || kind === 'map';
     this.kind = isNested && !isEntered && field !== undefined && field !== written ? 'whole' : (kind ?? 'unknown');
     this.type = type;
@@ -176,7 +177,7 @@ function run(steps: readonly Step[], times: number, bytes: Buffer, start: number
       if (at < 0 || length < 0 || length > end - at) return -1;
       at += length;
       if (field !== undefined && kind === 'text') {
-        if (!putText(field, bytes, at - length, at)) return -1;
+        if (!putText(field, bytes, view, at - length, at)) return -1;
       } else if (!isText(bytes, view, at - length, at)) return -1;
       else if (field !== undefined && !putTimeText(field, bytes, at - length, at)) putPlain(step, bytes, first, at);
     } else if (kind === 'long' && field === undefined) {
@@ -231,7 +232,7 @@ function readOther(step: Step, bytes: Buffer, start: number, end: number, level:
       : run(inner, 1, bytes, start, end, level + 1);
   if (isWritten) close(kind === 'array' ? ']' : '}');
   else if (field?.needsOnlyKind)
-    putConstant(field, step.type.layout!.kind === 'array' ? emptyJson.array : emptyJson.object);
+    field.setKind(step.type.layout!.kind === 'array' ? valueKinds.array : valueKinds.object);
   else field?.setWritten(first);
   return at;
 }

@@ -1,5 +1,5 @@
+import { valueKinds } from '../vectors/vectors.ts';
 import { Field } from './field.ts';
-import { viewOf } from './json-fields.ts';
 import { afterCharacter, scratch } from './scratch.ts';
 
 // Helpers for the field readers of Avro and Protobuf. A function that returns a position returns -1 if the plain
@@ -64,14 +64,20 @@ export function exactVarint(): bigint {
 
 /** Whether `bytes[start, end)` is valid UTF-8. `view` must be a view of `bytes`. */
 export function isText(bytes: Buffer, view: DataView, start: number, end: number): boolean {
-  if (end - start >= 4) {
-    // Most texts are ASCII, so the bytes are first checked four at a time. The last four may overlap the ones before.
-    let bits = view.getInt32(start, true) | view.getInt32(end - 4, true);
-    if (end - start > 8) bits |= view.getInt32(end - 8, true);
-    for (let at = start + 4; at < end - 8; at += 8) bits |= view.getInt32(at, true) | view.getInt32(at + 4, true);
-    if ((bits & 0x80808080) === 0) return true;
+  return isAscii(view, start, end) || isUtf8(bytes, start, end);
+}
+
+/** Whether there are at least four bytes, and all are ASCII other than NUL. The last four may overlap the others. */
+function isAscii(view: DataView, start: number, end: number): boolean {
+  const last = (end - 4) | 0;
+  if (last < start) return false;
+  let bits = view.getInt32(last, true);
+  bits |= bits - 0x01010101;
+  for (let at = start | 0; at < last; at = (at + 4) | 0) {
+    const word = view.getInt32(at, true);
+    bits |= word | (word - 0x01010101);
   }
-  return isUtf8(bytes, start, end);
+  return (bits & 0x80808080) === 0;
 }
 
 function isUtf8(bytes: Buffer, start: number, end: number): boolean {
@@ -95,22 +101,13 @@ export function putConstant(field: Field, json: Buffer): void {
   else field.setJson(json, 0, json.length);
 }
 
-export const emptyJson = { text: Buffer.from('""'), array: Buffer.from('[]'), object: Buffer.from('{}') } as const;
-
 /** Sets the field to the text in `bytes[start, end)`. Returns false if that is not UTF-8. */
-export function putText(field: Field, bytes: Buffer, start: number, end: number): boolean {
+export function putText(field: Field, bytes: Buffer, view: DataView, start: number, end: number): boolean {
   if (!field.needsOnlyKind) return field.setText(bytes, start, end);
-  const view = viewOf(bytes);
-  let at = start;
-  while (at >= 0 && at < end) {
-    const word = at + 4 <= end ? view.getInt32(at, true) : 0;
-    if (((word | (word - 0x01010101)) & 0x80808080) === 0) at += 4;
-    // A text with NUL is of another kind.
-    else if (bytes[at] === 0) return field.setText(bytes, start, end);
-    else at = bytes[at]! < 0x80 ? at + 1 : afterCharacter(bytes, at, end);
-  }
-  field.setJson(emptyJson.text, 0, 2);
-  return at >= 0;
+  field.setKind(valueKinds.text);
+  if (isAscii(view, start, end)) return true;
+  for (let at = start; at < end; at += 1) if (bytes[at] === 0) field.kind = valueKinds.oddText;
+  return isUtf8(bytes, start, end);
 }
 
 /** Sets the field to JSON text, such as the output of a plain decoder. The text is copied into `scratch`. */

@@ -12,7 +12,7 @@ export type FieldReader = (bytes: Buffer, start: number, end: number, contentTyp
  * The states of `Field.holds`, which says what a reader has stored in the field. `members` means that the value is an
  * object, and its wanted members are in the field's children.
  */
-export const holds = { nothing: 0, number: 1, json: 2, members: 3 } as const;
+export const holds = { nothing: 0, number: 1, json: 2, members: 3, kind: 4 } as const;
 
 /**
  * Lets the JSON reader recognize a member without parsing its name. A label is the bytes between two values, such as
@@ -54,9 +54,11 @@ export class Field {
   children: readonly Field[] | undefined;
   /** Whether the field is one of all members of the rows. */
   isSummarized = false;
-  /** Whether a reader may store any other text, object or array of the same kind in place of the value. */
+  /** Whether a reader may call `setKind` for a text, an object or an array. */
   needsOnlyKind = false;
   holds: number = holds.nothing;
+  /** One of `valueKinds`, if the field holds only that. */
+  kind = 0;
   /** The member's place in its object, if that is JSON. */
   place = 0;
   /** The digits after the point that a decimal shows, if the field holds a number. */
@@ -126,6 +128,11 @@ export class Field {
     if (json.bytes !== bytes) json.bytes = bytes;
     json.start = start;
     json.end = end;
+  }
+
+  setKind(kind: number): void {
+    this.holds = holds.kind;
+    this.kind = kind;
   }
 
   /** Sets the value to the JSON that was added to `scratch` from `start` on. */

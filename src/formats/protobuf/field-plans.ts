@@ -65,6 +65,8 @@ export class Step {
    * strings and varints that the query does not need, unless they must be checked against a minimum and a maximum.
    */
   skippedTag = -1;
+  /** The wire tag of a single string that is wanted, which has a fast path too. */
+  textTag = -1;
   field: Field | undefined = undefined;
   /** The plan for a nested message. It is made only when a row needs it, since a message may contain itself. */
   inner: Plan | undefined = undefined;
@@ -193,6 +195,7 @@ function stepOf(declared: Protobuf.Field, field: Field | undefined, { form, type
   Object.assign(step, { min, max, jsonLength, isRepeated: repeated, field: map ? undefined : field });
   const isSimple = step.kind === 'string' || (step.kind === 'integer' && step.wire === wires.varint);
   if (isSimple && field === undefined && range === undefined && !map) step.skippedTag = 8 * declared.id + step.wire;
+  if (step.kind === 'string' && step.field !== undefined && !repeated) step.textTag = 8 * declared.id + step.wire;
   if (form === 'decimal' && declared.name === 'value') step.kind = 'unscaled';
   if (resolvedType instanceof protobuf().Enum) {
     const { symbols, longest, hasOwnJson } = getOrAdd(knownEnums, resolvedType, () => enumOf(resolvedType));

@@ -3,7 +3,6 @@ import { attempt, jsonLengthMaxOf } from '../codec.ts';
 import {
   afterVarint,
   close,
-  emptyJson,
   exactVarint,
   isText,
   levelsMax,
@@ -23,6 +22,7 @@ import { scratch } from '../fields/scratch.ts';
 import { addTime } from '../fields/times.ts';
 import { membersOf } from '../json/text.ts';
 import { shortFloat } from '../numbers.ts';
+import { valueKinds } from '../vectors/vectors.ts';
 import { type Plan, type PlanOptions, planOf, Step, wires } from './field-plans.ts';
 import type { Protobuf } from './library.ts';
 
@@ -61,6 +61,7 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
   for (let i = 0; i < defaults.length; i += 1) {
     const { field, json } = defaults[i]!;
     if (json[0] === 0x30) field.setNumber(0);
+    else if (field.needsOnlyKind && json[1] === 0x22) field.setKind(valueKinds.text);
     else putConstant(field, json);
   }
   const view = viewOf(bytes);
@@ -86,6 +87,10 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
     if (tag === step.skippedTag && at < end && (isVarint || bytes[at]! < 0x80)) {
       at = isVarint ? skipVarint(bytes, at, end) : at + 1 + bytes[at]!;
       if (at > end || !(isVarint || isText(bytes, view, from + 1, at))) return false;
+      jsonLength += step.jsonLength;
+    } else if (tag === step.textTag && at < end && bytes[at]! < 0x80) {
+      at += 1 + bytes[at]!;
+      if (at > end || !putText(step.field!, bytes, view, from + 1, at)) return false;
       jsonLength += step.jsonLength;
     } else if (step.isRepeated) at = readItems(step, plan, bytes, first, end, level);
     else at = (tag & 7) === step.wire ? readValue(step, step.field, bytes, at, end, level) : -1;
@@ -123,7 +128,7 @@ function readItems(step: Step, parent: Plan, bytes: Buffer, start: number, end: 
   }
   if (field === undefined) return at;
   if (field.needsOnlyKind) {
-    putConstant(field, step.isMap ? emptyJson.object : emptyJson.array);
+    field.setKind(step.isMap ? valueKinds.object : valueKinds.array);
     return at;
   }
   if (item !== undefined) {
@@ -158,7 +163,7 @@ function readValue(
   const at = from + (isShort ? bytes[start]! : varintValue() | 0);
   if (from < 0 || at > end) return -1;
   if (kind === 'string') {
-    return (field ? putText(field, bytes, from, at) : isText(bytes, viewOf(bytes), from, at)) ? at : -1;
+    return (field ? putText(field, bytes, viewOf(bytes), from, at) : isText(bytes, viewOf(bytes), from, at)) ? at : -1;
   }
   if (kind === 'message') {
     step.inner ??= step.makeInner!();
@@ -216,7 +221,6 @@ function readInner(
   parts[0].number = parts[1].number = 0;
   if (form === 'members') field.holds = holds.members;
   if (!readMessage(plan, bytes, start, end, level)) return false;
-  if (form === 'members' && field.needsOnlyKind) putConstant(field, emptyJson.object);
   if (form === 'members' || form === 'wrapper') return true;
   if (form === 'decimal' && putDecimal(field, parts[0].number, parts[1].number)) return true;
   const first = scratch.end;

@@ -55,7 +55,8 @@ export class JsonKernel {
     const { buffer } = exports.memory;
     const values = Object.entries(exports).map(([name, { value }]) => [name, value]);
     this.#exports = exports;
-    this.#at = Object.fromEntries(values);
+    // The copy has fast properties, which the result of `fromEntries` lacks.
+    this.#at = { ...Object.fromEntries(values) };
     this.#bytes = Buffer.from(buffer);
     this.#tape = new Tape(this.#bytes, this.#at.input + this.#at.inputBytesMax);
     this.#words = new Uint32Array(buffer);

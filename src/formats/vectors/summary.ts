@@ -23,7 +23,7 @@ export interface FieldSummary {
 
 /** Describes the members at the top of some rows of a batch. Declined rows leave no trace in it. */
 export interface Summary {
-  /** The fields in the order of their first appearance. */
+  /** The fields in the order of their first appearance. Rows with a schema have their members in no fixed order. */
   readonly fields: readonly FieldSummary[];
   /**
    * Lists the first `firstRowsMax` rows that have each kind in each field, in the order of the rows and their members.

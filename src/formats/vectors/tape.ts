@@ -2,7 +2,7 @@ import { numberJson, powersOfTen } from '../fields/binary.ts';
 import type { Document } from '../json/bytes.ts';
 
 /** These bytes stand in the place of a value's JSON. kernels/json.ts reads them. */
-const marks = { double: 1, members: 2 } as const;
+const marks = { double: 1, members: 2, kind: 3 } as const;
 /** An entry takes at most this many bytes beside its JSON. */
 const entryBytesMax = 40;
 
@@ -43,6 +43,18 @@ export class Tape {
   addMembers(): void {
     this.#bytes[this.at] = marks.members;
     this.#finish(this.at + 1);
+  }
+
+  /** Adds a whole entry for a member that is only summarized. A number must be an integer of up to 15 digits. */
+  addKind(role: number, kind: number, number: number): boolean {
+    const { at } = this;
+    const view = this.#view;
+    if (at + entryBytesMax > this.#end) return false;
+    view.setInt32(at, role, true);
+    view.setInt32(at + 4, marks.kind | (kind << 8), true);
+    view.setFloat64(at + 8, number, true);
+    this.at = at + 16;
+    return true;
   }
 
   addDouble(number: number): void {

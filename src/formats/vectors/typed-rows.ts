@@ -7,7 +7,7 @@ import type { Format } from '../format.ts';
 import { documentOf, MemberPlaces, openBrace } from '../json/bytes.ts';
 import { type PathTree, rootRole } from './path-tree.ts';
 import type { Tape } from './tape.ts';
-import type { VectorPlan } from './vectors.ts';
+import { type VectorPlan, valueKinds } from './vectors.ts';
 
 /** A field of the reader's tree, with its role for the kernel. */
 interface Member {
@@ -37,6 +37,7 @@ export class TypedRows {
   readonly #names = new Set<string>();
   /** Holds the shapes by `scratch.framing` and `scratch.branch`. */
   readonly #shapes = new WeakMap<object, Shape[]>();
+  #last: { readonly framing: object | undefined; readonly shapes: Shape[] } | undefined;
   #root!: Field;
   #members!: Member[];
   #reader: FieldReader | undefined;
@@ -77,7 +78,7 @@ export class TypedRows {
       return this.write(tape, bytes, start, end, contentType);
     }
     if (shape === undefined) return undefined;
-    if (summarizes) putInOrder(this.#members);
+    if (summarizes && shape.schema === undefined) putInOrder(this.#members);
     const isWritten = isWhole ? this.#writeValue(tape, root, rootRole) : this.#writeAll(tape, this.#members, shape);
     return isWritten ? shape : undefined;
   }
@@ -86,9 +87,20 @@ export class TypedRows {
     for (let i = 0; i < all.length; i += 1) {
       const { field, role, members } = all[i]!;
       if (field.holds === holds.nothing) continue;
-      // Printing a float takes long, and its digits decide no type.
-      const hasFraction = field.needsOnlyKind && field.holds === holds.number && !Number.isInteger(field.number);
-      if (hasFraction && schema?.get(field.name) === 'double') field.number = 0;
+      if (role < 0) return false;
+      if (field.holds === holds.kind) {
+        if (!tape.addKind(role, field.kind, 0)) return false;
+        continue;
+      }
+      if (field.needsOnlyKind && field.holds === holds.number && field.scale === 0) {
+        const { number } = field;
+        const isShort = Number.isInteger(number) && Math.abs(number) < 1e15;
+        // Printing a float takes long, and its digits decide no type.
+        if (isShort || schema?.get(field.name) === 'double') {
+          if (!tape.addKind(role, valueKinds.number, isShort ? number : 0)) return false;
+          continue;
+        }
+      }
       if (!this.#writeValue(tape, field, role)) return false;
       if (field.holds === holds.members && !this.#writeAll(tape, members, noShape)) return false;
     }
@@ -97,7 +109,7 @@ export class TypedRows {
 
   #writeValue(tape: Tape, field: Field, role: number): boolean {
     const { json } = field;
-    if (role < 0 || !tape.begin(role, field.holds === holds.json ? json.end - json.start : 0)) return false;
+    if (!tape.begin(role, field.holds === holds.json ? json.end - json.start : 0)) return false;
     if (field.holds === holds.json) tape.addJson(json);
     else if (field.holds === holds.members) tape.addMembers();
     else if (this.#plan.summarizes || (role & rootRole) !== 0) tape.addNumeral(field.number, field.scale);
@@ -108,7 +120,8 @@ export class TypedRows {
   /** Returns undefined if the schema has fields that the reader lacks, because a newer schema may add them to the row. */
   #shapeOf(bytes: Buffer, start: number, end: number, contentType: string | undefined): Shape | undefined {
     const { framing, branch } = scratch;
-    const shapes = getOrAdd(this.#shapes, framing!, newList);
+    if (framing !== this.#last?.framing) this.#last = { framing, shapes: getOrAdd(this.#shapes, framing!, () => []) };
+    const { shapes } = this.#last!;
     if (shapes[branch] === undefined) {
       const schema = this.#format.fieldsOf?.(bytes.subarray(start, end), contentType);
       if (!this.#root.lacksAny([...(schema?.keys() ?? [])])) shapes[branch] = { schema };
@@ -157,8 +170,6 @@ export class TypedRows {
     }));
   }
 }
-
-const newList = (): Shape[] => [];
 
 /** Sorts the members as the row has them, because a summary lists its fields in that order. */
 function putInOrder(members: Member[]): void {
