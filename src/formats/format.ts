@@ -4,7 +4,7 @@ import { encodingOf, toUtf8 } from '../runtime/text-file.ts';
 import { type Part, plainText } from './codec.ts';
 import type { RecordKind } from './connect/change-events.ts';
 import type { DeclaredFields } from './declared.ts';
-import type { Path } from './documents/path.ts';
+import type { Path, Reached } from './documents/path.ts';
 import type { Sought, WordBytes } from './documents/sought.ts';
 import type { FieldType } from './documents/types/field-type.ts';
 import type { Field, FieldReader } from './fields/field.ts';
@@ -105,8 +105,20 @@ export interface Format {
   rawOf?(stored: Buffer): Buffer;
   /** In a table of records, the format of the records' own values, unless they are read as texts or bytes. */
   readonly recordValues?: Format | undefined;
+  /** Returns the reader of a path into the keys or headers of records. Only a table of records has this method. */
+  labelReader?(path: Path, types: Format['types']): LabelReader;
   /** The ways in which one key can be written as bytes. If it is absent, keys are compared only as bytes. */
   readonly spellings?: Spellings | undefined;
+}
+
+export interface LabelReader {
+  /**
+   * Returns the path's value in the stored record at `start`, or undefined if only the plain decoder can tell. The
+   * result is valid until any reader reads again.
+   */
+  reach(bytes: Buffer, start: number): Reached | undefined;
+  /** Drops the references to the last record's buffer. */
+  release(): void;
 }
 
 /** Each method returns true if the bytes alone show that they do not contain a search's text. */

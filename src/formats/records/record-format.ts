@@ -3,11 +3,7 @@ import type { DeclaredFields } from '../declared.ts';
 import type { Path } from '../documents/path.ts';
 import type { Sought } from '../documents/sought.ts';
 import { withTypes } from '../documents/types/types.ts';
-import { Field, type FieldReader, holds } from '../fields/field.ts';
-import { jsonReader, readJson } from '../fields/json-fields.ts';
-import { scratch } from '../fields/scratch.ts';
-import { addTime } from '../fields/times.ts';
-import type { RecordSieve } from '../format.ts';
+import type { LabelReader, RecordSieve } from '../format.ts';
 import {
   asItIs,
   base64Member,
@@ -35,7 +31,9 @@ import {
   valueAfter,
 } from '../json/bytes.ts';
 import { comparableTimeJson } from '../times/time.ts';
+import { RecordLabels } from './record-labels.ts';
 import {
+  isShownTime,
   noRowKey,
   offsetAt,
   partitionAt,
@@ -57,14 +55,8 @@ type Decoded = Document | 'lacking' | undefined;
 
 const ownName = /^\$record(\.|$)/;
 const noFields = Buffer.from('{}');
-const nullJson = Buffer.from('null');
-/**
- * The members of `$record` that `recordReader` can read. A query on any other member needs the slower plain decoder.
- */
-const readMembers: readonly string[] = ['time', 'partition', 'offset', 'key', 'headers', 'headerValues'];
 /** The depth of `$record.value` within a row. */
 const levelsAbove = 2;
-const yearTenThousandMs = 253_402_300_800_000;
 
 /**
  * Returns the format of a table of records. Each record becomes a row with the fields of its value, plus the member
@@ -113,7 +105,6 @@ class RecordFormat implements Format {
     comparable: (latin1, contentType) => this.#text(latin1, contentType, 'comparable'),
     comparableAt: (bytes, start, end, contentType, parts) =>
       this.#row(bytes, start, end, contentType, 'comparable', parts),
-    fieldReader: (root) => recordReader(root, this.#keys, this.#values),
   };
   readonly #keys: TableFormat;
   readonly #values: TableFormat;
@@ -177,6 +168,13 @@ class RecordFormat implements Format {
     }
     if (!isTombstone) parts.push(shownPart(this.#values, bytes, valueStart, end, contentType, false));
     return parts;
+  }
+
+  labelReader(path: Path, types: Format['types']): LabelReader {
+    const keys = this.#keys;
+    return new RecordLabels(path, types, keys, (bytes, start, end) =>
+      decode(keys, bytes, start, end, undefined, 'comparable', true),
+    );
   }
 
   sieveFor(sought: Sought): RecordSieve {
@@ -255,7 +253,7 @@ class RecordFormat implements Format {
   }
 
   #timeJson(timeMs: number, view: DecodedForm): string {
-    if (!(timeMs >= 0 && timeMs < yearTenThousandMs)) return 'null';
+    if (!isShownTime(timeMs)) return 'null';
     if (view === 'shown') return `"${new Date(timeMs).toISOString()}"`;
     const ms = timeMs % 1_000;
     const at = timeMs - ms;
@@ -265,90 +263,6 @@ class RecordFormat implements Format {
     }
     return `${this.#lastSecond.text}${String(ms).padStart(3, '0')}000000Z"`;
   }
-}
-
-/**
- * Returns a fast reader that extracts only the fields under `root` from a stored record. It decodes the value and the
- * key only if those fields need it. Returns undefined if it does not support one of the fields.
- */
-function recordReader(root: Field, keys: TableFormat, values: TableFormat): FieldReader | undefined {
-  if (root.children === undefined) return undefined;
-  const own = root.child('$record');
-  const members = root.children.filter((child) => child !== own);
-  const hasOthers = own !== undefined && !own.children?.every(({ name }) => readMembers.includes(name));
-  if (hasOthers || members.some(({ name }) => ownName.test(name))) return undefined;
-  const [time, partition, offset, key, headers, headerValues] = readMembers.map((name) => own?.child(name));
-  const readValue = members.length === 0 ? undefined : valueReader(root, members, values);
-  // Read the key even if only headers are wanted. The plain decoder (`#keyAndHeaders`) fails for both if the key's
-  // schema is missing, and this reader must fail for the same rows.
-  const readKey = (key ?? headers ?? headerValues) && keyReader(key ?? root.alias([]), keys);
-  return (bytes, start, end, contentType) => {
-    const { timeMs, hasKey, keyStart, headersStart, valueStart, isTombstone } = partsAt(bytes, start);
-    if (readValue !== undefined && !isTombstone && !readValue(bytes, valueStart, end, contentType)) return false;
-    partition?.setNumber(partitionAt(bytes, start));
-    offset?.setNumber(offsetAt(bytes, start));
-    if (time !== undefined) {
-      const first = scratch.end;
-      if (timeMs < 0 || !addTime('zoned', Math.floor(timeMs / 1_000), (timeMs % 1_000) * 1e6)) scratch.addAscii('null');
-      time.setWritten(first);
-    }
-    if (readKey === undefined) return true;
-    if (!hasKey) key?.setJson(nullJson, 0, nullJson.length);
-    else if (!readKey(bytes, keyStart, headersStart, undefined)) return false;
-    if (headersStart === valueStart) headers?.setJson(noFields, 0, noFields.length);
-    if (headersStart === valueStart || (headers ?? headerValues) === undefined) return true;
-    const after = readJson(headers, bytes, headersStart, valueStart);
-    if (after === missing || after === valueStart) return after !== missing;
-    return readJson(headerValues, bytes, after + ',"headerValues":'.length, valueStart) === valueStart;
-  };
-}
-
-/**
- * Returns a fast reader for the wanted fields (`members`) of a record's value. A row shows the record's key, offset and
- * time under `$record`, so a value with its own member `$record` could fake them. For such a value, the reader returns
- * false, which leaves the row to the plain decoder.
- */
-function valueReader(root: Field, members: readonly Field[], values: TableFormat): FieldReader {
-  const impostor = new Field('$record');
-  const value = root.alias([...members, impostor]);
-  const read = partReader(value, values, values.names.value !== 'bytes' && values.names.value !== 'string');
-  return (bytes, start, end, contentType) => {
-    value.holds = holds.nothing;
-    impostor.clear();
-    if (!read(bytes, start, end, contentType) || impostor.holds !== holds.nothing) return false;
-    if (value.holds !== holds.json) return value.holds !== holds.number;
-    root.setJson(value.json.bytes, value.json.start, value.json.end);
-    return hasFields(value.json);
-  };
-}
-
-function keyReader(key: Field, keys: TableFormat): FieldReader {
-  const read = partReader(key, keys, keys.names.value === 'json');
-  return (bytes, start, end) => {
-    key.clear();
-    if (read(bytes, start, end, undefined)) return true;
-    key.clear();
-    // The fast reader cannot read this key, for example an integer, so decode it the slow way. Keys are short, so that
-    // beats decoding the whole row.
-    const decoded = decode(keys, bytes, start, end, undefined, 'comparable', true);
-    if (typeof decoded === 'object') key.setJson(decoded.bytes, decoded.start, decoded.end);
-    return decoded === undefined
-      ? keys.names.value !== 'bytes' && key.setText(bytes, start, end)
-      : decoded !== 'lacking';
-  };
-}
-
-/**
- * Returns a fast reader that fills `field` from a record's key or value. It parses bytes that have no schema as JSON
- * only if `mayBeJson` is set.
- */
-function partReader(field: Field, { value: { documents } }: TableFormat, mayBeJson: boolean): FieldReader {
-  const readStored = mayBeJson ? jsonReader(field) : undefined;
-  const readDecoded = documents?.fieldReader?.(field);
-  return (bytes, start, end, contentType) => {
-    const isAsStored = documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true;
-    return (isAsStored ? readStored : readDecoded)?.(bytes, start, end, contentType) ?? false;
-  };
 }
 
 /** Returns the record's key and value, with one character for each byte. */

@@ -14,6 +14,7 @@ const headersLengthAt = 23;
 const isTombstoneAt = 27;
 export const headBytes = 28;
 const word = 2 ** 32;
+const yearTenThousandMs = 253_402_300_800_000;
 
 /** Writes a row's key, which is its partition and offset. A stored value begins with the same bytes. */
 export function writeRowKey(to: Buffer, partition: number, offset: number): void {
@@ -57,6 +58,15 @@ export function offsetAt(bytes: Buffer, start: number): number {
   return bytes.readUIntBE(start + 4, 3) * word + bytes.readUInt32BE(start + 7);
 }
 
+export function recordTimeAt(bytes: Buffer, start: number): number {
+  return bytes.readDoubleLE(start + timeAt);
+}
+
+/** Whether a row shows this timestamp as its time. Otherwise its time is null. */
+export function isShownTime(timeMs: number): boolean {
+  return timeMs >= 0 && timeMs < yearTenThousandMs;
+}
+
 /** The fixed-size fields of a stored record, and the positions at which its key, headers and value begin. */
 export interface RecordParts {
   readonly timeMs: number;
@@ -72,7 +82,7 @@ export function partsAt(bytes: Buffer, start: number): RecordParts {
   const keyStart = start + headBytes;
   const headersStart = keyStart + Math.max(0, keyLength);
   return {
-    timeMs: bytes.readDoubleLE(start + timeAt),
+    timeMs: recordTimeAt(bytes, start),
     hasKey: keyLength >= 0,
     keyStart,
     headersStart,
@@ -91,6 +101,12 @@ export function keyBytesAt(view: DataView, start: number): number {
 
 export function headersBytesAt(view: DataView, start: number): number {
   return view.getInt32(start + headersLengthAt, true);
+}
+
+/** Returns the position of the record's own value, or -1 for a tombstone. */
+export function valueStartAt(view: DataView, start: number): number {
+  if (view.getUint8(start + isTombstoneAt) === 1) return -1;
+  return start + headBytes + Math.max(0, keyBytesAt(view, start)) + headersBytesAt(view, start);
 }
 
 /** Whether the record's own key begins with one of the prefixes, none of which is empty. */

@@ -4,7 +4,7 @@ import { JsonKernel } from './json-kernel.ts';
 import { PathTree } from './path-tree.ts';
 import type { Spans } from './spans.ts';
 import { type Shape, TypedRows } from './typed-rows.ts';
-import { newVector, type VectorPlan, type Vectors } from './vectors.ts';
+import { copyOfVector, type LentVectors, newVector, type VectorPlan, type Vectors } from './vectors.ts';
 
 const usualBytesMax = 1024 * 1024;
 /** A batch ends once its rows have this many schemas. */
@@ -33,6 +33,13 @@ export class VectorDecoder {
    * bytes of JSON take. The result's first row is the row `from`.
    */
   decode(spans: Spans, from = 0, bytesMax = usualBytesMax): Vectors {
+    const { count, sourceNumbers, sources, vectorOf } = this.lend(spans, from, bytesMax);
+    const vectors = this.plan.paths.map((_, index) => copyOfVector(vectorOf(index), count));
+    return { count, sourceNumbers: sourceNumbers.slice(0, count), sources, vectors };
+  }
+
+  /** Decodes as `decode` does, but allocates no vectors, which takes longer than decoding a few rows. */
+  lend(spans: Spans, from: number, bytesMax: number): LentVectors {
     const { buffer, buffers, valueStarts, valueLengths, contentTypes } = spans;
     const { kernel } = JsonKernel.shared();
     const documents = this.#format?.documents;
@@ -67,17 +74,17 @@ export class VectorDecoder {
         summary: summarizes ? kernel.summary() : undefined,
       };
     });
-    const sourceNumbers = kernel.sources.slice(0, count);
+    const sourceNumbers = kernel.sources;
     for (let row = 0; row < count; row += 1) {
       if (sourceNumbers[row] !== 0) fieldReading.taken += 1;
       else if (valueLengths[from + row]! >= 0) fieldReading.declined += 1;
     }
-    return { count, sourceNumbers, sources, vectors: kernel.vectors() };
+    return { count, sourceNumbers, sources, vectorOf: kernel.vectorOf };
   }
 
-  #declined(count: number): Vectors {
-    const vectors = this.plan.paths.map(() => newVector(count, 0));
-    for (const { numbers } of vectors) numbers.fill(Number.NaN);
-    return { count, sourceNumbers: new Uint8Array(count), sources: [], vectors };
+  #declined(count: number): LentVectors {
+    const vector = newVector(count, 0);
+    vector.numbers.fill(Number.NaN);
+    return { count, sourceNumbers: new Uint8Array(count), sources: [], vectorOf: () => vector };
   }
 }

@@ -4,7 +4,7 @@ import { isSameNumber } from '../numbers.ts';
 import type { PathTree } from './path-tree.ts';
 import type { FieldSummary, Summary } from './summary.ts';
 import { Tape } from './tape.ts';
-import { newVector, type Vector, valueKinds } from './vectors.ts';
+import { type Vector, valueKinds } from './vectors.ts';
 
 // kernels/json/layout.ts describes these limits and addresses.
 type Limit = 'rowsMax' | 'cellsMax' | 'inputBytesMax' | 'fieldBytes';
@@ -22,7 +22,7 @@ const noBytes = Buffer.alloc(0);
 
 /**
  * The host of kernels/json.ts. A thread has one, and uses it for one batch at a time, within one turn: `begin`, `add`
- * or `addTape` for each row, `read` and `summary` for each source, and then `vectors`.
+ * or `addTape` for each row, `read` and `summary` for each source, and then `vectorOf` for each path.
  */
 export class JsonKernel {
   /** Returns the thread's kernel, or undefined if it cannot run. */
@@ -44,6 +44,7 @@ export class JsonKernel {
   readonly #bytes: Buffer;
   readonly #words: Uint32Array;
   readonly #tape: Tape;
+  readonly #vector: Vector;
   #tree!: PathTree;
   #count = 0;
   /** The last bytes of the input still lie in `#run[#runStart, #runEnd)`. */
@@ -61,6 +62,13 @@ export class JsonKernel {
     this.#tape = new Tape(this.#bytes, this.#at.input + this.#at.inputBytesMax);
     this.#words = new Uint32Array(buffer);
     this.sources = new Uint8Array(buffer, this.#at.sources, this.#at.rowsMax);
+    this.#vector = {
+      numbers: new Float64Array(buffer, this.#at.numbers, this.#at.rowsMax),
+      offsets: new Uint32Array(buffer, this.#at.offsets, this.#at.rowsMax + 1),
+      kinds: new Uint8Array(buffer, this.#at.kinds, this.#at.rowsMax),
+      depths: new Uint8Array(buffer, this.#at.depths, this.#at.rowsMax),
+      texts: new Uint8Array(buffer, this.#at.texts, this.#at.inputBytesMax),
+    };
   }
 
   /** Returns the most rows that the batch may have. That is 0 if the tree is too large. */
@@ -113,19 +121,14 @@ export class JsonKernel {
     this.#exports.read(this.#tree.id, this.#tree.nodes.length, count, source);
   }
 
-  vectors(): Vector[] {
+  /** Returns the vector of one path, as views of the kernel's memory. */
+  readonly vectorOf = (index: number): Vector => {
     const { chains, nodes } = this.#tree;
-    return chains.map((chain) => {
-      this.#words.set(chain, this.#at.chain >> 2);
-      const vector = newVector(this.#count, this.#exports.gather(chain.length, nodes.length, this.#count));
-      const to = new Uint8Array(vector.texts.buffer);
-      for (const part of ['numbers', 'offsets', 'kinds', 'depths', 'texts'] as const) {
-        const { byteOffset, byteLength } = vector[part];
-        this.#bytes.copy(to, byteOffset, this.#at[part], this.#at[part] + byteLength);
-      }
-      return vector;
-    });
-  }
+    const chain = chains[index]!;
+    for (let i = 0; i < chain.length; i += 1) this.#words[(this.#at.chain >> 2) + i] = chain[i]!;
+    this.#exports.gather(chain.length, nodes.length, this.#count);
+    return this.#vector;
+  };
 
   summary(): Summary {
     const { fieldCount, firstRowCount } = this.#exports;

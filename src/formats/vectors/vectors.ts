@@ -72,6 +72,20 @@ export interface Vectors {
   readonly vectors: readonly Vector[];
 }
 
+/** Vectors that are valid only until any decoder of this thread decodes again. Their arrays may be longer than needed. */
+export interface LentVectors extends Omit<Vectors, 'vectors'> {
+  /** Returns the vector of one path. The next call overwrites it. */
+  vectorOf(index: number): Vector;
+}
+
+export function copyOfVector(lent: Vector, count: number): Vector {
+  const vector = newVector(count, lent.offsets[count]!);
+  for (const part of ['numbers', 'offsets', 'kinds', 'depths', 'texts'] as const) {
+    vector[part].set(lent[part].subarray(0, vector[part].length));
+  }
+  return vector;
+}
+
 export function newVector(count: number, textBytes: number): Vector {
   const buffer = new ArrayBuffer(14 * count + 4 + textBytes);
   return {

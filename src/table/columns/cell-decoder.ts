@@ -1,174 +1,143 @@
 import { DocumentReader, isJson, type NoDocument } from '../../formats/documents/documents.ts';
-import { RowFields } from '../../formats/fields/row-fields.ts';
-import { scratch } from '../../formats/fields/scratch.ts';
+import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
 import type { Format } from '../../formats/format.ts';
+import { VectorDecoder } from '../../formats/vectors/decoder.ts';
 import { isUndecoded, isValueField } from '../../query/undecoded.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { documentIn } from '../row-bytes.ts';
-import { type Column, pageBits, pageRows } from './column.ts';
+import { type Column, pageRows } from './column.ts';
+import { codes } from './dictionary.ts';
+import { type Filler, fillersOf, vectorPlanOf } from './fillers.ts';
+import type { StoredBatch } from './stored-batch.ts';
 
 /** The fields of a row with more bytes than this are not cached in columns. */
 export const rowBytesMax = 256 * 1024;
-/** A field reader is about this many times faster than decoding the whole row. */
-const readerSpeed = 8;
 /**
- * The most `Plan` objects that the decoder caches. It needs one for each combination of columns that it has to fill for
- * a row.
+ * These limit the work on one batch, during which a scan cannot pause. Each stands for about a millisecond: in the
+ * decoder of vectors, in filling cells, in searching values for the rest of a path, and in the plain decoder.
  */
+const workMax = {
+  vectorBytes: 448 * 1024,
+  cells: 2 * pageRows,
+  searchedBytes: 64 * 1024,
+  plainBytes: 16 * 1024,
+} as const;
+/** The decoder caches the plans for this many sets of columns. */
 const plansMax = 8;
 
-/**
- * Says how to decode just the fields of `columns` from a row. It is used for rows whose values are not yet cached in
- * those columns.
- */
+/** Says how to fill a set of columns. It has no decoder and no fillers if only the plain decoder can do so. */
 interface Plan {
-  readonly bits: number;
   readonly columns: readonly Column[];
-  readonly fields: RowFields;
+  readonly decoder: VectorDecoder | undefined;
+  readonly fillers: readonly Filler[];
 }
 
+const lackingRows = new Uint16Array(pageRows);
+
 /**
- * Decodes rows, and stores their field values in columns. It reads only the needed fields if it can, and otherwise
- * decodes the whole row. See docs/adr/0049-field-readers.md.
+ * Decodes batches of rows, and stores their values in columns. It skips the columns that have not allocated the rows'
+ * page. In each method, `known` has a bit mask for each row of the page, with the columns that hold the row's value.
+ * The method adds those that it fills. See docs/adr/0064-vectors.md.
  */
 export class CellDecoder {
-  /**
-   * An estimate of the time spent decoding since `begin` was called. One unit is the time that the plain decoder takes
-   * for one byte.
-   */
-  work = 0;
-  /** Counts the decoded rows that were stored as JSON. */
+  /** Counts the rows of stored JSON that were decoded. */
   rowsAsStored = 0;
   readonly #format: Format;
   readonly #reader: DocumentReader;
-  /**
-   * Caches the decoding plan for each set of columns. The map's key is the set as a bit mask, with one bit per column.
-   */
+  /** Holds the plans by the bit masks of their columns. */
   readonly #plans = new Map<number, Plan>();
-  #plan: Plan | undefined;
-  /**
-   * A bit mask of the columns that can store the rows now being decoded. A column allocates its storage on demand, in
-   * pages of consecutive row ids, so it may lack the page for these rows. The mask is undefined from `begin` until the
-   * first row is decoded.
-   */
-  #pageBits: number | undefined;
-  #contentType = '';
+  #plainBytes = 0;
 
   constructor(format: Format) {
     this.#format = format;
     this.#reader = new DocumentReader(format);
   }
 
-  /**
-   * Starts decoding a series of rows, whose ids must all be in one page (a range of `pageRows` ids). It resets `work`,
-   * the estimate of decoding time by which the caller decides when to pause.
-   */
-  begin(): void {
-    this.work = 0;
-    this.#pageBits = undefined;
+  /** Whether the plain decoder has done so much for the current batch that the scan should get a chance to pause. */
+  get isSpent(): boolean {
+    return this.#plainBytes > workMax.plainBytes || hasInflatedMuch();
   }
 
-  /**
-   * Decodes a row, and caches its field values in the columns `all`. It skips columns that have not allocated the page
-   * (range of row ids) for this row. All calls between `begin` and `end` must be for the same page.
-   *
-   * `known` is a bit mask of the columns that already have the row's value. Returns that mask with the newly filled
-   * columns added. If the row cannot be cached, returns the reason instead, such as `'large'` if its JSON exceeds
-   * `rowBytesMax`.
-   */
-  decode(entry: EntryCursor, id: number, all: readonly Column[], known: number): number | NoDocument | 'large' {
-    const page = id >>> pageBits;
-    const offset = id & (pageRows - 1);
-    this.#pageBits ??= bitsWithPage(all, page);
-    const lacking = this.#pageBits & ~known;
-    const { columns, fields } = this.#plan?.bits === lacking ? this.#plan : this.#planFor(lacking, all);
-    const isRead = fields.read(entry.chunk.bytes, entry.valueStart, entry.valueEnd, this.#contentTypeOf(entry));
-    if (!fields.isTyped) this.rowsAsStored += 1;
-    if (!isRead) return this.#decodePlainly(entry, columns, page, offset, known);
-    let bits = known;
-    for (let i = 0; i < columns.length; i += 1) {
-      const column = columns[i]!;
-      const cells = column.pages[page]!;
-      if (
-        column.putNumber(cells, offset, fields.numberOf(i), fields.isTyped) ||
-        column.put(cells, offset, fields.reach(i))
-      ) {
-        bits |= column.bit;
+  /** Handles the batch's first rows, at least one, and returns their number. Those that it declines need `decodeRow`. */
+  decode(batch: StoredBatch, all: readonly Column[], page: number, known: Int32Array): number {
+    const { offsets, declined } = batch;
+    let knownToAll = -1;
+    for (let row = 0; row < batch.count; row += 1) knownToAll &= known[offsets[row]!]!;
+    const { columns, decoder, fillers } = this.#planFor(all, page, knownToAll);
+    let end = Math.min(batch.decode(decoder, workMax.vectorBytes), Math.floor(workMax.cells / fillers.length));
+    for (let i = 0; i < fillers.length; i += 1) {
+      const { bit, pages } = columns[i]!;
+      const cells = pages[page]!;
+      let count = 0;
+      for (let row = 0; row < end; row += 1) {
+        if (declined[row] === 0 && (known[offsets[row]!]! & bit) === 0) lackingRows[count++] = row;
+      }
+      const filled = fillers[i]!.fill(batch, cells, lackingRows, count, workMax.searchedBytes / fillers.length);
+      if (filled < count) end = lackingRows[filled]!;
+      for (let at = 0; at < filled; at += 1) {
+        const offset = offsets[lackingRows[at]!]!;
+        if (declined[lackingRows[at]!] === 0 && cells.codes[offset] !== codes.unfit) known[offset]! |= bit;
       }
     }
-    this.work += ((entry.bytes + scratch.end) / readerSpeed + scratch.plainBytes + 2 * columns.length) | 0;
-    return bits;
+    if (decoder?.plan.hasRecords === false) {
+      const { sourceNumbers, sources } = batch.decoded;
+      const stored = sources.findIndex(({ isTyped }) => !isTyped) + 1;
+      for (let row = 0; row < end && stored > 0; row += 1) this.rowsAsStored += +(sourceNumbers[row] === stored);
+    }
+    this.#plainBytes = 0;
+    return end;
   }
 
-  /** Call this after decoding a series of rows. It releases the references to their buffers. */
-  end(): void {
-    if (this.#pageBits === undefined) return;
-    this.#reader.release();
-    for (const { fields } of this.#plans.values()) fields.release();
-  }
-
-  /**
-   * Clears the cache of decoding plans. Call it when a column is dropped: the plans are cached under bit masks of
-   * columns, and a new column may reuse the dropped column's bit.
-   */
-  forgetColumns(): void {
-    this.#plans.clear();
-    this.#plan = undefined;
-  }
-
-  #planFor(bits: number, all: readonly Column[]): Plan {
-    if (this.#plans.size === plansMax && !this.#plans.has(bits)) this.#plans.clear();
-    this.#plan = getOrAdd(this.#plans, bits, () => {
-      const columns = all.filter(({ bit }) => (bits & bit) !== 0);
-      const paths = columns.map(({ path }) => path);
-      // Building a field reader for these columns means analyzing the schema. Count that as decoding time, so that the
-      // scan pauses soon enough.
-      this.work += 1_024;
-      return { bits, columns, fields: new RowFields(this.#format, paths) };
-    });
-    return this.#plan;
-  }
-
-  /**
-   * Returns the row's content type. If its bytes equal those of the previous row's content type, as they mostly do, it
-   * returns the cached string instead of allocating a new one.
-   */
-  #contentTypeOf({ chunk: { bytes }, contentTypeStart: start, contentTypeEnd: end }: EntryCursor): string | undefined {
-    if (start < 0 || !this.#reader.decodes) return undefined;
-    const last = this.#contentType;
-    let at = start;
-    if (last.length === end - start) while (at < end && bytes[at] === last.charCodeAt(at - start)) at += 1;
-    if (at < end || start === end) this.#contentType = bytes.toString('latin1', start, end);
-    return this.#contentType;
-  }
-
-  #decodePlainly(
+  /** Fills one row's cells by the plain decoder. If the row cannot be cached, it returns the reason. */
+  decodeRow(
     entry: EntryCursor,
-    columns: readonly Column[],
-    page: number,
     offset: number,
-    known: number,
-  ): number | NoDocument | 'large' {
+    all: readonly Column[],
+    page: number,
+    known: Int32Array,
+  ): NoDocument | 'large' | undefined {
+    const { columns } = this.#planFor(all, page, known[offset]!);
     this.#reader.parts = columns.reduce((parts, { path }) => parts | path.rowParts, 0);
     const document = documentIn(this.#reader, entry);
     const documentBytes = typeof document === 'string' ? 0 : document.end - document.start;
-    this.work += Math.max(entry.bytes, documentBytes);
+    this.#plainBytes += Math.max(entry.bytes, documentBytes);
     if (typeof document === 'string') return document;
+    if (!document.isTyped) this.rowsAsStored += 1;
     if (documentBytes > rowBytesMax) return 'large';
     if (!isJson(document)) return 'not JSON';
     // If the record's value cannot be decoded, its fields are not cached. A query on these fields then reads the record
     // itself, and can report it in its result.
     const hidesFields = columns.some(({ path }) => isValueField(path)) && isUndecoded(this.#format, document, entry);
-    let bits = known;
     for (const column of columns) {
       const { path, pages, bit } = column;
-      if (column.put(pages[page]!, offset, path.reach(document), hidesFields && isValueField(path))) bits |= bit;
+      if (column.put(pages[page]!, offset, path.reach(document), hidesFields && isValueField(path)))
+        known[offset]! |= bit;
     }
-    return bits;
+    return undefined;
   }
-}
 
-function bitsWithPage(columns: readonly Column[], page: number): number {
-  return columns.reduce((bits, { bit, pages }) => (pages.at(page) === undefined ? bits : bits | bit), 0);
+  /** Drops the reference to the last row's buffer. Call it after each batch. */
+  release(): void {
+    this.#reader.release();
+  }
+
+  /** Clears the cache of plans. Call it when a column is dropped, because a new column may reuse its bit. */
+  forgetColumns(): void {
+    this.#plans.clear();
+  }
+
+  #planFor(all: readonly Column[], page: number, knownBits: number): Plan {
+    let bits = 0;
+    for (const { bit, pages } of all) if (pages.at(page) !== undefined) bits |= bit & ~knownBits;
+    if (this.#plans.size === plansMax && !this.#plans.has(bits)) this.#plans.clear();
+    return getOrAdd(this.#plans, bits, () => {
+      const format = this.#format;
+      const columns = all.filter(({ bit }) => (bits & bit) !== 0);
+      const paths = columns.map(({ path }) => path);
+      const plan = vectorPlanOf(paths, format);
+      const decoder = plan && new VectorDecoder(plan, plan.hasRecords ? format.recordValues : format);
+      return { columns, decoder, fillers: plan === undefined ? [] : fillersOf(columns, format) };
+    });
+  }
 }

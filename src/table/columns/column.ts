@@ -1,8 +1,10 @@
 import { doubleAt } from '../../formats/documents/constant.ts';
 import { Path, type Reached } from '../../formats/documents/path.ts';
 import { isDateAt, momentAt } from '../../formats/documents/time-value.ts';
+import { writeTime } from '../../formats/documents/types/time-bytes.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
-import type { Document } from '../../formats/json/bytes.ts';
+import { type Document, documentOf } from '../../formats/json/bytes.ts';
+import { timeForms } from '../../formats/times/time.ts';
 import { codes, Dictionary } from './dictionary.ts';
 import { FoldedTexts } from './folded-texts.ts';
 
@@ -13,6 +15,11 @@ export const pageBits = 12;
  */
 export const pageRows = 1 << pageBits;
 
+export const everyOffset = Uint16Array.from({ length: pageRows }, (_, offset) => offset);
+
+const zonedMark = timeForms.indexOf('zoned') + 1;
+/** Holds the JSON of the last cell with `codes.time` that was read. */
+const printedTime: Reached = { document: documentOf(Buffer.alloc(40), true), at: 0, depth: 0 };
 const noNumbers = new Float64Array(pageRows);
 /**
  * A shared, all-zero placeholder for `Cells.codes`. The code 0 means that a row's value is a double, so a page with
@@ -29,9 +36,8 @@ export class Cells {
   numbers = noNumbers;
   codes = noCodes;
   /**
-   * For each row whose value is a time, that time as a number, so that filters can test ranges quickly. The value is in
-   * the column's dictionary too. Other rows have NaN. So do dates without a time of day: many rows share a date, so
-   * testing each distinct date once is fast enough.
+   * For each row whose value is a time, that time as a number, so that filters can test ranges quickly. Other rows have
+   * NaN. So do dates without a time of day: many rows share a date, so testing each distinct date once is fast enough.
    */
   moments: Float64Array | undefined;
   /**
@@ -44,6 +50,13 @@ export class Cells {
    * a double, because storing a double does not update it.
    */
   longest = 8;
+
+  /** Returns a number that only cells with the same value share, or NaN. The cell must not be a double. */
+  identityOf(offset: number): number {
+    const code = this.codes[offset]!;
+    if (code === codes.time) return -this.moments![offset]!;
+    return code === codes.unfit ? Number.NaN : code;
+  }
 }
 
 /** Holds the decoded values of one field, indexed by row id. `RowPages` tracks which of these values are up to date. */
@@ -99,10 +112,9 @@ export class Column {
     this.dottedDepth = Math.min(this.dottedDepth, dottedDepth, hasRest ? depth : dottedDepth);
     const isNumber = kindAt(document, at) === kinds.number;
     if (isNumber && this.putNumber(cells, offset, doubleAt(document, at), document.isTyped)) return true;
-    this.#putMoment(cells, offset, document, at);
-    const code = isUnknown ? codes.unfit : this.dictionary.codeOf(reached);
-    if (cells.codes === noCodes) cells.codes = this.#counted(new Uint32Array(pageRows));
-    cells.codes[offset] = code;
+    const isTime = this.#putMoment(cells, offset, document, at);
+    const code = isUnknown ? codes.unfit : this.codeOf(reached, isTime);
+    this.#setCode(cells, offset, code);
     if (code > codes.unfit) cells.longest = Math.max(cells.longest, this.dictionary.lastLength);
     return code !== codes.unfit;
   }
@@ -123,15 +135,49 @@ export class Column {
     return true;
   }
 
-  #putMoment(cells: Cells, offset: number, document: Document, at: number): void {
+  /** Stores the time of a record, which must pass `isShownTime`. */
+  putTime(cells: Cells, offset: number, timeMs: number): void {
+    this.#setMoment(cells, offset, timeMs);
+    this.#setCode(cells, offset, codes.time);
+    this.dictionary.hasTimes = true;
+  }
+
+  /** Returns the value of a cell that is no double. The result is valid until any column is read again. */
+  read(cells: Cells, offset: number): Reached {
+    const code = cells.codes[offset]!;
+    if (code !== codes.time) return this.dictionary.read(code);
+    const { document } = printedTime;
+    const timeMs = cells.moments![offset]!;
+    const seconds = Math.floor(timeMs / 1_000);
+    document.end = writeTime(zonedMark, seconds, (timeMs - 1_000 * seconds) * 1e6, document.bytes, 0);
+    printedTime.depth = this.path.parts.length;
+    return printedTime;
+  }
+
+  protected codeOf(reached: Reached, _isTime: boolean): number {
+    return this.dictionary.codeOf(reached);
+  }
+
+  /** Returns whether the value is a time for `Cells.moments`. */
+  #putMoment(cells: Cells, offset: number, document: Document, at: number): boolean {
     const moment = momentAt(document, at);
     if (Number.isNaN(moment) || isDateAt(document, at)) {
       putNoMoment(cells, offset);
-      return;
+      return false;
     }
+    this.#setMoment(cells, offset, moment);
+    this.hasTimeTexts ||= timeMarkAt(document, at) === 0;
+    return true;
+  }
+
+  #setMoment(cells: Cells, offset: number, moment: number): void {
     cells.moments ??= this.#counted(new Float64Array(pageRows).fill(Number.NaN));
     cells.moments[offset] = moment;
-    this.hasTimeTexts ||= timeMarkAt(document, at) === 0;
+  }
+
+  #setCode(cells: Cells, offset: number, code: number): void {
+    if (cells.codes === noCodes) cells.codes = this.#counted(new Uint32Array(pageRows));
+    cells.codes[offset] = code;
   }
 
   #counted<T extends Float64Array | Uint32Array>(array: T): T {

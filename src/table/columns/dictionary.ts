@@ -11,12 +11,13 @@ export const codes = {
   missing: 1,
   /** The value could not be stored in the dictionary, so a query has to read the row itself. */
   unfit: 2,
+  /** The value is the time of a record, which is stored only in `Cells.moments`. */
+  time: 3,
 } as const;
 
-const firstCode = 3;
+const firstCode = 4;
 const chunkBits = 16;
-const chunkBytes = 1 << chunkBits;
-const chunksMax = 4_096;
+export const chunkBytes = 1 << chunkBits;
 const valueBytesMax = 4_096;
 /**
  * The size of the header before each value in the dictionary. Two bytes hold the value's length. The third holds a flag
@@ -29,8 +30,13 @@ const typedBit = 0x80;
  * Only entries with codes below this limit go into the hash table, so that resizing it stays fast. Later values get a
  * new entry for each row.
  */
-export const sharedCodesMax = 1 << 17;
+const sharedCodesMax = 1 << 17;
 const probesMax = 16;
+
+/** Whether many cells may have this code, and all of them the same value, so that a result can be cached under it. */
+export function isShared(code: number): boolean {
+  return code >= firstCode ? code < sharedCodesMax : code === codes.missing;
+}
 
 /** A buffer that holds consecutive entries, starting with the one for `firstCode`. */
 export interface Chunk {
@@ -44,9 +50,12 @@ export interface Chunk {
  */
 export class Dictionary {
   readonly chunks: Chunk[] = [];
+  chunksMax = 4_096;
+  /** Whether a value has found no room. */
+  isFull = false;
   /** Counts the values that `codeOf` did not find in the hash table. */
   misses = 0;
-  /** Whether any entry is a time, or contains one. */
+  /** Whether any value of the column is a time, or contains one. */
   hasTimes = false;
   /** The length in bytes of the value that was last passed to `codeOf`. */
   lastLength = 0;
@@ -134,7 +143,8 @@ export class Dictionary {
   #add(head: number, bytes: Buffer, start: number, end: number): number {
     const length = end - start;
     if (this.#used + headBytes + length > chunkBytes) {
-      if (this.chunks.length === chunksMax) return codes.unfit;
+      this.isFull = this.chunks.length >= this.chunksMax;
+      if (this.isFull) return codes.unfit;
       this.chunks.push({ bytes: Buffer.alloc(chunkBytes), firstCode: this.end });
       this.#used = 0;
     }

@@ -4,10 +4,11 @@ import { groupLimits } from '../../query/groups/limits.ts';
 import type { RangeIds } from '../../query/groups/range-ids.ts';
 import type { Operand, Pairs } from '../../query/groups/totals.ts';
 import { valueTextOf } from '../../query/groups/value-texts.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type Cells, type Column, noCodes, pageRows } from './column.ts';
 import type { ColumnScan } from './column-scan.ts';
-import { codes, sharedCodesMax } from './dictionary.ts';
+import { codes, isShared } from './dictionary.ts';
 import { countAll, lookUp, lookUpSlots } from './loops.ts';
 import type { Block } from './row-pages.ts';
 
@@ -63,6 +64,7 @@ class FieldCells {
   readonly #areTimes: boolean;
   readonly #groups: Groups;
   readonly #field: number;
+  /** Caches the ids of doubles, or of the times of records. No column has both. */
   readonly #idOfNumber = new Map<number, number>();
   /**
    * Caches the group ids of each value in the column's dictionary, indexed by the value's dictionary code. An element
@@ -122,7 +124,8 @@ class FieldCells {
     const known = code < this.#known.length ? this.#known[code]! : 0;
     if (known > 0) return known - 1;
     if (code === codes.number) return this.#idOfDouble(this.#cells.numbers[offset]!);
-    this.ids = known < 0 ? this.#lists[-known - 1]! : this.#read(code);
+    if (code === codes.time) return this.#idOfRecordTime(offset);
+    this.ids = known < 0 ? this.#lists[-known - 1]! : this.#read(code, offset);
     return this.ids.length === 1 ? this.ids[0]! : several;
   }
 
@@ -137,9 +140,15 @@ class FieldCells {
     return id;
   }
 
-  #read(code: number): readonly number[] {
-    const ids = this.#groups.idsOf(this.#field, this.#column.dictionary.read(code));
-    if (code >= sharedCodesMax || (ids.length !== 1 && this.#listed > listedMax)) return ids;
+  #idOfRecordTime(offset: number): number {
+    // No time fits a range of numbers, so all times then have one id.
+    const key = this.#rangeIds === undefined ? this.#cells.moments![offset]! : 0;
+    return getOrAdd(this.#idOfNumber, key, () => this.#read(codes.time, offset)[0]!);
+  }
+
+  #read(code: number, offset: number): readonly number[] {
+    const ids = this.#groups.idsOf(this.#field, this.#column.read(this.#cells, offset));
+    if (!isShared(code) || (ids.length !== 1 && this.#listed > listedMax)) return ids;
     this.#known = withRoomFor(code, this.#known);
     this.#known[code] = ids.length === 1 ? ids[0]! + 1 : -this.#lists.push(ids);
     if (ids.length !== 1) this.#listed += ids.length;
@@ -158,7 +167,7 @@ export class GroupCells {
   readonly #operands: readonly (Column | undefined)[];
   readonly #pairsMax: number;
 
-  constructor(scan: ColumnScan, groups: Groups) {
+  constructor(scan: Pick<ColumnScan, 'columnOf'>, groups: Groups) {
     const { by, values } = groups.grouping;
     this.#groups = groups;
     this.#fields = by.map((path, field) => new FieldCells(groups, field, scan.columnOf(path)));
@@ -170,7 +179,7 @@ export class GroupCells {
    * Adds the block's rows to the query's groups, in order, until it reaches a limit on the work per block. Returns how
    * many rows it has added, which is at least one. The query has to read the remaining rows one by one.
    */
-  add({ page, offsets, count }: Block): number {
+  add({ page, offsets, count }: Pick<Block, 'page' | 'offsets' | 'count'>): number {
     const groups = this.#groups;
     const fields = this.#fields;
     for (const field of fields) field.turnTo(page);
@@ -226,19 +235,21 @@ export class GroupCells {
     return pairs;
   }
 
-  #addOperands(member: number, { pages, dictionary }: Column, page: number, pairs: number): void {
+  #addOperands(member: number, column: Column, page: number, pairs: number): void {
     const groups = this.#groups;
-    const { numbers, codes: byOffset } = pages[page]!;
+    const cells = column.pages[page]!;
+    const { numbers, codes: byOffset } = cells;
     const added: Pairs = { offsets: pairOffsets, groups: pairGroups, count: pairs };
     groups.addAllTo(member, added, numbers, byOffset);
     if (byOffset === noCodes) return;
-    let lastCode: number = codes.missing;
+    let last: number = codes.missing;
     let operand: Operand | undefined;
     for (let pair = 0; pair < pairs; pair += 1) {
-      const code = byOffset[pairOffsets[pair]!]!;
-      if (code === codes.number) continue;
-      if (code !== lastCode) operand = groups.operandOf(member, dictionary.read(code));
-      lastCode = code;
+      const offset = pairOffsets[pair]!;
+      if (byOffset[offset] === codes.number) continue;
+      const identity = cells.identityOf(offset);
+      if (identity !== last) operand = groups.operandOf(member, column.read(cells, offset));
+      last = identity;
       if (operand !== undefined) groups.addTo(member, pairGroups[pair]!, operand);
     }
   }

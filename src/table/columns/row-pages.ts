@@ -1,10 +1,10 @@
-import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
 import type { Format } from '../../formats/format.ts';
 import type { Rows } from '../../store/rows.ts';
 import { CellDecoder, rowBytesMax } from './cell-decoder.ts';
-import { Cells, type Column, pageBits, pageRows } from './column.ts';
+import { Cells, type Column, everyOffset, pageBits, pageRows } from './column.ts';
 import { codes } from './dictionary.ts';
 import { HiddenRows, hidden } from './hidden-rows.ts';
+import { StoredBatch } from './stored-batch.ts';
 
 /**
  * These four constants are the states of a row id. `stale` means that the row has not been decoded into the columns
@@ -20,13 +20,10 @@ const plain = 2;
  */
 const special = 3;
 
-/**
- * Limits how much a scan decodes without a chance to pause, in units of `CellDecoder.work`. It equals fully decoding 16
- * KiB of rows, or a millisecond or two.
- */
-const workMax = 16 * 1024;
-
-const everyOffset = Uint16Array.from({ length: pageRows }, (_, offset) => offset);
+/** Limits the rows that a scan decodes without a chance to pause. */
+const batchBytesMax = 256 * 1024;
+/** All tables share this batch, which has rows only during a call of `RowPages.fill`. */
+const batch = new StoredBatch();
 
 class RowPage {
   readonly states = new Uint8Array(pageRows);
@@ -87,6 +84,8 @@ export class RowPages {
   readonly decoder: CellDecoder;
   readonly #options: RowPagesOptions;
   readonly #pages: (RowPage | undefined)[] = [];
+  /** Follows how many rows the decoder gets through at once, so that few rows are looked up in vain. */
+  #batchRowsMax = pageRows;
 
   constructor(options: RowPagesOptions) {
     this.#options = options;
@@ -125,11 +124,9 @@ export class RowPages {
     if (page.expiresAtMs <= nowMs) this.#markExpired(page, base, nowMs);
     let needed = 0;
     for (const { bit } of used) needed |= bit;
-    const { decoder } = this;
     const { states, known } = page;
     const { offsets, others } = block;
     others.length = 0;
-    decoder.begin();
     let count = 0;
     let offset = from - base;
     let end = to - base;
@@ -146,21 +143,20 @@ export class RowPages {
       if (states[offset] === plain && (known[offset]! & needed) === needed) offsets[count++] = offset;
       else if (states[offset] !== noRow) {
         const isHopeless = states[offset] === special || (states[offset] === plain && hasUnfit(used, number, offset));
-        if (!isHopeless) this.#decode(page, base + offset, all, nowMs);
-        if (states[offset] === plain && (known[offset]! & needed) === needed) offsets[count++] = offset;
+        if (!isHopeless && this.#addToBatch(page, base + offset, nowMs)) offsets[count++] = offset;
         else if (states[offset] !== noRow) others.push(base + offset);
-        if (decoder.work > workMax || hasInflatedMuch()) end = offset + 1;
+        if (batch.bytes > batchBytesMax || batch.count === this.#batchRowsMax) end = offset + 1;
       }
-    }
-    if (!isKnown && isWhole && offset === pageRows && others.length === 0) {
-      page.knownToAll = needed | (page.knownToAll ?? 0);
-      page.offsets = count === pageRows ? everyOffset : offsets.slice(0, count);
     }
     block.start = from;
     block.page = number;
     block.count = count;
     block.end = base + offset;
-    decoder.end();
+    if (batch.count > 0 && !this.#decodeBatch(block, page, all, needed)) keepKnown(block, page, needed);
+    if (!isKnown && isWhole && block.end === to && others.length === 0) {
+      page.knownToAll = needed | (page.knownToAll ?? 0);
+      page.offsets = block.count === pageRows ? everyOffset : offsets.slice(0, block.count);
+    }
   }
 
   #pageFor(number: number, used: readonly Column[]): RowPage {
@@ -195,25 +191,68 @@ export class RowPages {
     }
   }
 
-  /**
-   * Decodes the row, and stores its values in the columns `all`. It skips each column that has not yet allocated
-   * storage for this row's range of ids.
-   */
-  #decode(page: RowPage, id: number, all: readonly Column[], nowMs: number): void {
+  /** Returns false if the id has no row, or one that cannot be cached. */
+  #addToBatch(page: RowPage, id: number, nowMs: number): boolean {
     const offset = id & (pageRows - 1);
     const entry = this.#options.rows.currentOf(id);
     page.knownToAll = undefined;
+    if (entry === undefined || !entry.isLive(nowMs) || entry.bytes > rowBytesMax) {
+      page.states[offset] = entry === undefined ? noRow : special;
+      return false;
+    }
     if (page.states[offset] === stale) page.known[offset] = 0;
-    page.states[offset] = entry === undefined ? noRow : special;
-    if (entry === undefined || !entry.isLive(nowMs) || entry.bytes > rowBytesMax) return;
-    const { droppableAtMs } = entry;
-    this.decoded += 1;
-    const known = this.decoder.decode(entry, id, all, page.known[offset]!);
-    if (known === 'lacking') page.states[offset] = stale;
-    if (typeof known === 'string') return;
-    page.states[offset] = plain;
-    page.known[offset] = known;
-    if (droppableAtMs < page.expiresAtMs) page.expiresAtMs = droppableAtMs;
+    if (entry.droppableAtMs < page.expiresAtMs) page.expiresAtMs = entry.droppableAtMs;
+    batch.add(entry, offset, this.#options.format);
+    return true;
+  }
+
+  /**
+   * Decodes the batch into the columns `all`, and empties it. If that is too much work, it ends the block before the
+   * first row that it leaves. Returns whether the columns `needed` now have all rows of the batch.
+   */
+  #decodeBatch(block: Block, { states, known }: RowPage, all: readonly Column[], needed: number): boolean {
+    const { decoder } = this;
+    const base = block.page << pageBits;
+    try {
+      let end = decoder.decode(batch, all, block.page, known);
+      let hasAll = true;
+      for (let row = 0; row < end; row += 1) {
+        const offset = batch.offsets[row]!;
+        states[offset] = plain;
+        if (batch.declined[row] === 1) {
+          const problem = decoder.decodeRow(
+            this.#options.rows.currentOf(base + offset)!,
+            offset,
+            all,
+            block.page,
+            known,
+          );
+          if (problem !== undefined) states[offset] = problem === 'lacking' ? stale : special;
+          if (decoder.isSpent) end = row + 1;
+        }
+        hasAll &&= states[offset] === plain && (known[offset]! & needed) === needed;
+      }
+      this.decoded += end;
+      if (end < batch.count) block.end = base + batch.offsets[end]!;
+      if (end < batch.count || end === this.#batchRowsMax) this.#batchRowsMax = end + (end >> 4) + 1;
+      return hasAll && end === batch.count;
+    } finally {
+      batch.clear();
+      decoder.release();
+    }
+  }
+}
+
+/** Removes the rows beyond a block's end, and moves those that lack a needed value to `others`. */
+function keepKnown(block: Block, { states, known }: RowPage, needed: number): void {
+  const { offsets, others, count, end } = block;
+  const base = block.page << pageBits;
+  while (others.length > 0 && others.at(-1)! >= end) others.pop();
+  block.count = 0;
+  for (let i = 0; i < count && base + offsets[i]! < end; i += 1) {
+    const offset = offsets[i]!;
+    if (states[offset] === plain && (known[offset]! & needed) === needed) offsets[block.count++] = offset;
+    else others.push(base + offset);
   }
 }
 

@@ -2,7 +2,7 @@ import { documentOf } from '../../formats/json/bytes.ts';
 import type { Expr, Test } from '../../query/expr.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type Cells, type Column, noCodes, pageRows } from './column.ts';
-import { codes, sharedCodesMax } from './dictionary.ts';
+import { codes, isShared } from './dictionary.ts';
 import { verdicts } from './folded-texts.ts';
 import { between, passing } from './loops.ts';
 
@@ -99,6 +99,8 @@ export class ColumnTest implements Selector {
    * and -1 if that has not been tested yet.
    */
   readonly #points: Map<number, number> | undefined;
+  /** Caches the last result by `Cells.identityOf`, because consecutive records often have the same time. */
+  readonly #last = { identity: Number.NaN, verdict: 0 };
   #searchedChunks = 0;
   readonly #fullChunks: number;
 
@@ -168,7 +170,7 @@ export class ColumnTest implements Selector {
         const offset = offsets[next]!;
         const code = byOffset[offset]!;
         offsets[kept] = offset;
-        kept += code === codes.number ? this.#passes(numbers[offset]!) : this.#verdictOn(code) - verdicts.fails;
+        kept += code === codes.number ? this.#passes(numbers[offset]!) : this.#verdictOn(page, offset) - verdicts.fails;
       }
       progress.next = next;
       progress.kept = kept;
@@ -216,7 +218,7 @@ export class ColumnTest implements Selector {
       offsets[kept] = offset;
       if (!Number.isNaN(moment)) kept += +(moment >= low) & +(moment <= high);
       else if (byOffset[offset] === codes.number) kept += this.#passes(numbers[offset]!);
-      else kept += this.#verdictOn(byOffset[offset]!) - verdicts.fails;
+      else kept += this.#verdictOn(page, offset) - verdicts.fails;
     }
     return kept;
   }
@@ -252,12 +254,19 @@ export class ColumnTest implements Selector {
     return +this.#test.visit(documentOf(String(number), this.column.areNumbersTyped), 0, false);
   }
 
-  #verdictOn(code: number): number {
+  #verdictOn(page: number, offset: number): number {
+    const cells = this.column.pages[page]!;
+    const code = cells.codes[offset]!;
     if (code < this.#verdicts.length && this.#verdicts[code] !== verdicts.unknown) return this.#verdicts[code]!;
+    const identity = cells.identityOf(offset);
+    if (identity === this.#last.identity) return this.#last.verdict;
     const { path, visit } = this.#test;
-    const verdict = path.someFrom(this.column.dictionary.read(code), visit) ? verdicts.passes : verdicts.fails;
-    if (code < sharedCodesMax) this.#verdicts = withRoomFor(code, this.#verdicts);
-    if (code < this.#verdicts.length) this.#verdicts[code] = verdict;
+    const verdict = path.someFrom(this.column.read(cells, offset), visit) ? verdicts.passes : verdicts.fails;
+    this.#last.identity = identity;
+    this.#last.verdict = verdict;
+    if (!isShared(code)) return verdict;
+    this.#verdicts = withRoomFor(code, this.#verdicts);
+    this.#verdicts[code] = verdict;
     return verdict;
   }
 }

@@ -4,9 +4,9 @@ import { nearestOf } from '../../query/groups/value-texts.ts';
 import type { Order, Place } from '../../query/order.ts';
 import { sortTextAt } from '../../query/sort-values.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
-import { type Column, noCodes } from './column.ts';
+import { type Cells, type Column, noCodes } from './column.ts';
 import type { ColumnScan } from './column-scan.ts';
-import { codes, sharedCodesMax } from './dictionary.ts';
+import { codes, isShared } from './dictionary.ts';
 import { between } from './loops.ts';
 import type { Block } from './row-pages.ts';
 
@@ -33,6 +33,9 @@ export class SortCells {
    * full page. These bounds only tighten, so the cache never becomes stale.
    */
   #isOutside = new Uint8Array(0);
+  /** The latest time of a record that was found to be too low, and the earliest that was found to be too high. */
+  #tooEarlyMs = Number.NEGATIVE_INFINITY;
+  #tooLateMs = Number.POSITIVE_INFINITY;
 
   constructor(scan: ColumnScan, order: Order, after: Place | undefined) {
     this.#order = order;
@@ -48,7 +51,8 @@ export class SortCells {
   select({ page, offsets, count }: Block, bound: Place | undefined): number {
     if (this.#columns.length === 0 || (bound ?? this.#after) === undefined) return count;
     if (bound !== this.#bound) this.#narrow(bound);
-    const { numbers, codes: byOffset } = this.#columns[0]!.pages[page]!;
+    const cells = this.#columns[0]!.pages[page]!;
+    const { numbers, codes: byOffset } = cells;
     const low = this.#low;
     const high = this.#high;
     if (byOffset === noCodes) return between(numbers, low, high, offsets, count);
@@ -57,7 +61,7 @@ export class SortCells {
       const offset = offsets[i]!;
       const code = byOffset[offset]!;
       const isOutside =
-        code === codes.number ? numbers[offset]! < low || numbers[offset]! > high : this.#excludes(code);
+        code === codes.number ? numbers[offset]! < low || numbers[offset]! > high : this.#excludes(cells, offset);
       if (!isOutside) offsets[kept++] = offset;
     }
     return kept;
@@ -70,9 +74,7 @@ export class SortCells {
   placeOf({ page, offsets }: Block, key: string): Place | undefined {
     const texts: string[] = [];
     for (const column of this.#columns) {
-      const { numbers, codes: byOffset } = column.pages[page]!;
-      const code = byOffset[offsets[0]!]!;
-      const text = code === codes.number ? numberText(String(numbers[offsets[0]!])) : textOf(column, code);
+      const text = textOf(column, column.pages[page]!, offsets[0]!);
       if (text === undefined) return undefined;
       texts.push(text);
     }
@@ -88,19 +90,25 @@ export class SortCells {
     this.#high = (high && nearestOf(high.first)) ?? Number.POSITIVE_INFINITY;
   }
 
-  #excludes(code: number): boolean {
+  #excludes(cells: Cells, offset: number): boolean {
+    const code = cells.codes[offset]!;
     if (code < this.#isOutside.length && this.#isOutside[code] === 1) return true;
-    const text = textOf(this.#columns[0]!, code);
+    const timeMs = code === codes.time ? cells.moments![offset]! : Number.NaN;
+    if (timeMs <= this.#tooEarlyMs || timeMs >= this.#tooLateMs) return true;
+    const text = textOf(this.#columns[0]!, cells, offset);
     if (text === undefined || (text >= (this.#lowText ?? text) && text <= (this.#highText ?? text))) return false;
-    if (code >= sharedCodesMax) return true;
+    if (code === codes.time && text < (this.#lowText ?? text)) this.#tooEarlyMs = timeMs;
+    else if (code === codes.time) this.#tooLateMs = timeMs;
+    if (!isShared(code)) return true;
     this.#isOutside = withRoomFor(code, this.#isOutside);
     this.#isOutside[code] = 1;
     return true;
   }
 }
 
-/** Returns the value with this dictionary code as an order-preserving string, or undefined if the value is an array. */
-function textOf({ dictionary }: Column, code: number): string | undefined {
-  const { document, at } = dictionary.read(code);
+/** Returns a cell's value as an order-preserving string, or undefined if the value is an array. */
+function textOf(column: Column, cells: Cells, offset: number): string | undefined {
+  if (cells.codes[offset] === codes.number) return numberText(String(cells.numbers[offset]));
+  const { document, at } = column.read(cells, offset);
   return at !== missing && document.bytes[at] === openBracket ? undefined : sortTextAt(document, at);
 }

@@ -6,9 +6,11 @@ import type { QueryFacts, QueryResult } from '../execute/result.ts';
 import { GroupSink } from '../execute/sinks/groups.ts';
 import { Ranking } from '../execute/sinks/ranking.ts';
 import type { Keyed } from '../execute/sinks/sink.ts';
+import { BlockSinks } from './block-sinks.ts';
 import type { LogMatch } from './match.ts';
 import type { LogRequest } from './request.ts';
 import type { Examined } from './topic-matcher.ts';
+import type { SinkTopic, VectorSink } from './vector-sink.ts';
 
 export interface Collected
   extends Partial<Pick<QueryResult, 'count' | 'groups' | 'idleFields' | 'passedOver' | 'after'>> {
@@ -28,6 +30,8 @@ export interface Collector {
   result(): Collected | Promise<Collected>;
   /** Whether `result` is cheap enough to be asked for again and again while the query runs. */
   readonly hasInterim: boolean;
+  /** Returns the sink for the blocks of one topic, or undefined if its records have to be examined one by one. */
+  vectorsFor(topic: SinkTopic): VectorSink | undefined;
 }
 
 /** Records are read once each, and are valid JSON as rows. So the sinks need no facts that tables collect. */
@@ -40,22 +44,33 @@ export function collectorOf(
   row: Examined,
   options: { readonly clock: Clock; readonly pageBytesMax: number; onMatch(match: LogMatch): void },
 ): Collector {
+  const sink = query.grouping && new GroupSink(query, options.clock);
+  const blocks = new BlockSinks(row, sink?.groups);
+  const vectorsFor = blocks.sinkFor.bind(blocks);
   if (isStream) {
-    return { paths: [], bytes: 0, hasInterim: false, add: () => options.onMatch(row.toMatch()), result: () => ({}) };
+    const add = (): void => options.onMatch(row.toMatch());
+    return { paths: [], bytes: 0, hasInterim: false, vectorsFor, add, result: () => ({}) };
   }
   if (query.isCount) {
     let count = 0;
     const add = (): void => {
       count += 1;
     };
-    return { paths: [], bytes: 0, hasInterim: true, add, result: () => ({ count }) };
+    return {
+      paths: [],
+      bytes: 0,
+      hasInterim: true,
+      vectorsFor,
+      add,
+      result: () => ({ count: count + blocks.matches }),
+    };
   }
-  if (query.grouping === undefined) return new SortedPage(query, row, options.pageBytesMax);
-  const sink = new GroupSink(query, options.clock);
+  if (sink === undefined) return Object.assign(new SortedPage(query, row, options.pageBytesMax), { vectorsFor });
   return {
     paths: sink.paths,
+    vectorsFor,
     get bytes() {
-      return sink.bytes;
+      return sink.bytes + blocks.bytes;
     },
     get hasInterim() {
       return sink.groups.counts.length <= interimGroupsMax;
@@ -66,7 +81,7 @@ export function collectorOf(
 }
 
 /** Keeps a copy of each match that may still get onto the page. */
-class SortedPage implements Collector {
+class SortedPage implements Omit<Collector, 'vectorsFor'> {
   readonly paths: readonly Path[];
   readonly hasInterim = false;
   readonly #sink: Ranking;

@@ -162,7 +162,7 @@ class LogRun {
         if (!this.#listener.takes?.(this.#row)) collector.add(document, row);
         return true;
       },
-      vectorsFor: (topic) => this.#listener.vectorsFor?.(topic),
+      vectorsFor: (topic) => this.#listener.vectorsFor?.(topic) ?? collector.vectorsFor(topic),
       countMatches: (count) => {
         this.#matches += count;
       },

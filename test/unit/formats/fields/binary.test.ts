@@ -9,16 +9,14 @@ import { shortFloat } from '../../../../src/formats/numbers.ts';
 import { protobufCodec } from '../../../../src/formats/protobuf/codec.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf, schemaHeader, withSchemaId } from '../../../../src/formats/schema-id.ts';
-import type { EntryCursor } from '../../../../src/store/entry-layout.ts';
-import { CellDecoder } from '../../../../src/table/columns/cell-decoder.ts';
-import { Cells, Column } from '../../../../src/table/columns/column.ts';
+import { VectorDecoder } from '../../../../src/formats/vectors/decoder.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../../support/fakes/scripted-registry.ts';
 import { testCount } from '../../../support/generators/counts.ts';
 import { testSeed } from '../../../support/generators/seeds.ts';
 import { mutated, Random } from '../../../support/protocol/mutations.ts';
 import { silentLogger } from '../../../support/rigs/kafka-log.ts';
-import { comparing } from '../../../support/rigs/vectors.ts';
+import { comparing, spansOf } from '../../../support/rigs/vectors.ts';
 import { sample, sampleSchemas } from '../../../support/samples/encoded-samples.ts';
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
@@ -342,18 +340,13 @@ describe('the field readers of Avro and Protobuf', () => {
     ] as const) {
       const { format, rowOf, codec } = await register(proto(`message A { ${body} }`));
       const bytes = rowOf(row);
-      const entry = {
-        chunk: { bytes },
-        valueStart: 0,
-        valueEnd: bytes.length,
-        contentTypeStart: -1,
-        bytes: bytes.length,
-      };
-      const column = new Column('items.count', 1);
-      column.pages.push(new Cells());
-      const decoder = new CellDecoder(format);
-      expect(decoder.decode(entry as unknown as EntryCursor, 0, [column], 0)).to.equal(column.bit);
-      expect(decoder.work).to.be.above(codec.queried!(bytes.subarray(5)).length);
+      const decoder = new VectorDecoder({ paths: [['items', 'count']] }, format);
+      const { sourceNumbers } = decoder.decode(
+        spansOf([bytes, bytes]),
+        0,
+        16 * codec.queried!(bytes.subarray(5)).length,
+      );
+      expect([...sourceNumbers]).to.deep.equal([2]);
     }
   });
 

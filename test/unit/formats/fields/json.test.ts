@@ -1,15 +1,15 @@
 import { expect } from 'chai';
-import { doubleAt } from '../../../../src/formats/documents/constant.ts';
-import { DocumentReader, isJson } from '../../../../src/formats/documents/documents.ts';
-import { Path, type Reached } from '../../../../src/formats/documents/path.ts';
+import type { Reached } from '../../../../src/formats/documents/path.ts';
 import { textAt, timeMarkAt } from '../../../../src/formats/documents/value-text.ts';
-import { RowFields } from '../../../../src/formats/fields/row-fields.ts';
+import { fieldTree } from '../../../../src/formats/fields/field.ts';
+import { jsonReader } from '../../../../src/formats/fields/json-fields.ts';
 import type { Format, KeptRow } from '../../../../src/formats/format.ts';
 import { type FormatName, type TableFormatOptions, tableFormat } from '../../../../src/formats/formats.ts';
-import { missing } from '../../../../src/formats/json/bytes.ts';
+import { documentOf, isValid, missing } from '../../../../src/formats/json/bytes.ts';
 import { recordsFormat } from '../../../../src/formats/records/record-format.ts';
 import { headerMembers } from '../../../../src/formats/records/record-headers.ts';
 import { headBytes, writeHead, writeRowKey } from '../../../../src/formats/records/record-row.ts';
+import { cellChecker } from '../../../support/rigs/cells.ts';
 
 const options: TableFormatOptions = { topic: 't', key: 'auto', value: 'auto', registry: undefined };
 
@@ -21,29 +21,21 @@ function meaningOf({ document, at, depth }: Reached): unknown {
  * Returns a function that tells whether the reader takes a row, and fails if it then differs from the plain decoder.
  */
 function checker(format: Format, names: readonly string[]): (row: string | Buffer, note?: string) => boolean {
-  const paths = names.map((name) => Path.of(name));
-  const fields = new RowFields(format, paths);
-  const reader = new DocumentReader(format);
+  const check = cellChecker(format, names, meaningOf);
   return (row, note) => {
     // The bytes after the row would mend most rows that end too early.
     const bytes = Buffer.concat([Buffer.from('{"'), Buffer.from(row), Buffer.from('"}]}"}0000')]);
-    const end = bytes.length - 10;
-    if (!fields.read(bytes, 2, end, note)) return false;
-    const found = paths.map((_, i) => meaningOf(fields.reach(i)));
-    const document = reader.read(bytes, 2, end, note);
-    if (typeof document === 'string' || !isJson(document)) return expect.fail(`it has taken ${row}`);
-    for (const [i, path] of paths.entries()) {
-      const reached = path.reach(document);
-      const number = fields.numberOf(i);
-      if (JSON.stringify(found[i]) !== JSON.stringify(meaningOf(reached))) expect.fail(`${path.name} in ${row}`);
-      if (!Number.isNaN(number)) expect(number, `${row}`).to.deep.equal(doubleAt(reached.document, reached.at));
-    }
-    return true;
+    return check(bytes, 2, bytes.length - 10, note);
   };
 }
 
 describe('the field reader of JSON', () => {
-  const format = tableFormat(options).value;
+  const comparable = (latin1: string): string | undefined => {
+    const bytes = Buffer.from(latin1, 'latin1');
+    return isValid(documentOf(bytes)) ? bytes.toString() : undefined;
+  };
+  const documents = { isAsStored: () => false, shown: comparable, comparable, fieldReader: jsonReader };
+  const format = { ...tableFormat(options).value, documents };
   const names = ['a', 'b.c', 'b.d.e', 'l.0.x', 'é', 'w', 'w.x'];
 
   it('takes rows in any order and spelling, also after a row with other names', () => {
@@ -53,8 +45,6 @@ describe('the field reader of JSON', () => {
       '{"b":{"d":[{"e":1}],"c":-0},"a":"\\"\\u00e9\\n"}',
       ' { "a" : -12.50 , "b" : { } , "l" : [ 1 , [ ] ] }\n',
       ' { "a" :   1e3 , "b" : "{\\"c\\":1}" }',
-      '{"a":1,"a":2}',
-      '{"b":{},"b":{"c":1}}',
       '{"\\u0061":1,"\\u00e9":2}',
       '{"ab":1,"":2}',
       '{"b.c":1,"b":{"c":2}}',
@@ -64,15 +54,14 @@ describe('the field reader of JSON', () => {
       '{"b":{},"b.c":1}',
       ...['123456789012345', '9007199254740993', '0.30000000000000004', '1E400'].map((number) => `{"a":${number}}`),
       '{}',
-      '[{"a":1}]',
-      '"a"',
-      '7',
-      'false',
       `{"${'n'.repeat(80)}":1,"a":2}`,
       JSON.stringify({ ...Array.from({ length: 200 }, (_, i) => i), a: 'last' }),
     ];
     for (const first of rows) {
       for (const row of rows.flatMap((each) => [first, each])) expect(check(row), row).to.equal(true);
+    }
+    for (const row of ['{"a":1,"a":2}', '{"b":{},"b":{"c":1}}', '[{"a":1}]', '"a"', '7', 'false']) {
+      expect(check(row), row).to.equal(false);
     }
   });
 
@@ -107,9 +96,9 @@ describe('the field reader of JSON', () => {
   });
 
   it('declines a row that is cut off at the very end of its buffer', () => {
-    const fields = new RowFields(format, [Path.of('a')]);
+    const read = jsonReader(fieldTree([['a']]));
     const row = '{"a":true,"other":false,"last":"a longer text"}';
-    const reads = (text: string) => fields.read(Buffer.from(text), 0, text.length, undefined);
+    const reads = (text: string) => read(Buffer.from(text), 0, text.length, undefined);
     for (let end = 0; end < row.length; end += 1) {
       expect([reads(row), reads(row.slice(0, end))]).to.deep.equal([true, false]);
     }

@@ -1,11 +1,13 @@
 import { expect } from 'chai';
 import type { Field, FieldReader } from '../../../../src/formats/fields/field.ts';
 import { jsonReader } from '../../../../src/formats/fields/json-fields.ts';
+import { fieldReading } from '../../../../src/formats/fields/row-fields.ts';
 import { type Format, plain } from '../../../../src/formats/format.ts';
-import { Chunk } from '../../../../src/store/chunk-arena.ts';
-import type { EntryCursor } from '../../../../src/store/entry-layout.ts';
-import { CellDecoder } from '../../../../src/table/columns/cell-decoder.ts';
-import { Cells, Column } from '../../../../src/table/columns/column.ts';
+import { ArenaStore } from '../../../../src/store/arena-store.ts';
+import { keyHash } from '../../../../src/store/key-hash.ts';
+import { Column } from '../../../../src/table/columns/column.ts';
+import { Block, RowPages } from '../../../../src/table/columns/row-pages.ts';
+import { PlainStore } from '../../../support/rigs/plain-store.ts';
 
 /** The plain decoder of this format makes the same row of every value. */
 function formatWith(fieldReader: (root: Field) => FieldReader): Format {
@@ -13,48 +15,51 @@ function formatWith(fieldReader: (root: Field) => FieldReader): Format {
   return { ...plain.value, documents: { isAsStored: () => false, shown: comparable, comparable, fieldReader } };
 }
 
-function columnsOf(...names: string[]): Column[] {
-  const columns = names.map((name, i) => new Column(name, 1 << i));
-  for (const { pages } of columns) pages.push(new Cells());
-  return columns;
-}
-
-function entryOf(value: string, contentType?: string): EntryCursor {
-  const chunk = new Chunk(new ArrayBuffer(value.length + 64));
-  const valueEnd = chunk.bytes.write(value);
-  const contentTypeEnd = valueEnd + chunk.bytes.write(contentType ?? '', valueEnd);
-  const contentTypeStart = contentType === undefined ? -1 : valueEnd;
-  return { chunk, valueStart: 0, valueEnd, contentTypeStart, contentTypeEnd, bytes: valueEnd } as EntryCursor;
+/** Fills a column from the values. Returns its numbers, and the number of rows in each block. */
+function fill(format: Format, field: string, values: readonly string[], types: readonly (string | undefined)[] = []) {
+  const store = new ArenaStore({ tombstoneRetentionMs: 0, ordered: true, hash: keyHash([1, 2]) });
+  for (const [offset, value] of values.entries()) {
+    const meta = { partition: 0, offset, timestampMs: 1, contentType: types[offset] };
+    new PlainStore(store).put(Buffer.from(`${offset}`), Buffer.from(value), meta);
+  }
+  const pages = new RowPages({ rows: store.rows!, format });
+  const columns = [new Column(field, 1)];
+  const counts: number[] = [];
+  for (const block = new Block(); block.end < values.length; counts.push(block.count)) {
+    pages.fill(block, block.end, values.length, columns, columns, 1, undefined);
+  }
+  return { counts, numbers: [...columns[0]!.pages[0]!.numbers.subarray(0, values.length)] };
 }
 
 describe('the decoder of cells', () => {
-  it('charges a block for the bytes of a row, and in full for each path that has to search them again', () => {
-    const workOn = (name: string): number => {
-      const decoder = new CellDecoder(plain.value);
-      const columns = columnsOf('a', 'b', 'c', 'd');
-      decoder.decode(entryOf('{}'), 0, columns, 0);
-      decoder.begin();
-      decoder.decode(entryOf(`{"${name}":"${'x'.repeat(8_000)}","a":1}`), 0, columns, 0);
-      return decoder.work;
-    };
-    expect(workOn('e')).to.be.within(1_000, 2_000);
-    expect(workOn('\\u00e9')).to.be.above(4 * 8_000);
-  });
+  for (const [kind, members, rowsMax] of [
+    ['usual rows', '"a":{"b":#}', 256],
+    ['rows that the path has to search again', '"a.b":#', 64],
+    ['declined rows', '"a":{"b":#},"a":0', 16],
+  ] as const) {
+    it(`ends a block after ${rowsMax} KiB of ${kind}, and decodes few of them twice`, () => {
+      const ids = Array.from({ length: 1_000 }, (_, id) => id);
+      const rows = ids.map((id) => `{"pad":"${'x'.repeat(1_024)}",${members.replace('#', `${id}`)}}`);
+      const before = fieldReading.taken + fieldReading.declined;
+      const { counts, numbers } = fill(plain.value, 'a.b', rows);
+      expect(numbers).to.deep.equal(ids);
+      expect(counts.reduce((sum, count) => sum + count)).to.equal(ids.length);
+      expect(Math.max(...counts)).to.be.within(0.8 * rowsMax, rowsMax);
+      expect(fieldReading.taken + fieldReading.declined - before).to.be.within(1_000, 1_400);
+    });
+  }
 
   it('gives the reader the content type of each row', () => {
     const seen: unknown[] = [];
-    const decoder = new CellDecoder(formatWith(() => (_bytes, _start, _end, type) => seen.push(type) > 0));
+    const format = formatWith(() => (_bytes, _start, _end, type) => seen.push(type) > 0);
     const types = ['ab', 'ab', 'ac', 'a', '', 'abc', undefined, 'bbc'];
-    const columns = columnsOf('a');
-    for (const type of types) decoder.decode(entryOf('{}', type), 0, columns, 0);
+    fill(format, 'a', Array(types.length).fill('{}'), types);
     expect(seen).to.deep.equal(types);
   });
 
   it('leaves a row to the plain decoder if its values do not fit into the buffer of the readers', () => {
     const format = formatWith((root) => (bytes, start, end) => root.child('a')!.setText(bytes, start, end));
-    const columns = columnsOf('a');
-    new CellDecoder(format).decode(entryOf('x'.repeat(70_000)), 0, columns, 0);
-    expect(columns[0]!.pages[0]!.numbers[0]).to.equal(7);
+    expect(fill(format, 'a', ['\0'.repeat(200_000)]).numbers).to.deep.equal([7]);
   });
 
   it('keeps no chunk of the store after a block, also in the fields of a wrapper', () => {
@@ -63,11 +68,7 @@ describe('the decoder of cells', () => {
       fields.push(root.child('a')!, root.alias(root.children));
       return jsonReader(fields[1]!);
     });
-    const decoder = new CellDecoder(format);
-    const columns = columnsOf('a');
-    for (const value of ['{"a":"x"}', '[1]']) decoder.decode(entryOf(value), 0, columns, 0);
-    expect(fields.map(({ json }) => json.bytes.length > 0)).to.deep.equal([true, true]);
-    decoder.end();
-    expect(fields.map(({ json }) => json.bytes.length)).to.deep.equal([0, 0]);
+    fill(format, 'a', ['{"a":"x"}', '[1]']);
+    expect(fields.map(({ json }) => json.end > 0 && json.bytes.length)).to.deep.equal([0, 0]);
   });
 });

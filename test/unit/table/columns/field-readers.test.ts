@@ -1,12 +1,11 @@
-import { deepStrictEqual, ok } from 'node:assert/strict';
+import { ok } from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { doubleAt } from '../../../../src/formats/documents/constant.ts';
-import { DocumentReader, isJson } from '../../../../src/formats/documents/documents.ts';
-import { Path, type Reached } from '../../../../src/formats/documents/path.ts';
+import type { Reached } from '../../../../src/formats/documents/path.ts';
 import { typeNames } from '../../../../src/formats/documents/types/field-type.ts';
-import { fieldReading, RowFields } from '../../../../src/formats/fields/row-fields.ts';
+import { fieldReading } from '../../../../src/formats/fields/row-fields.ts';
 import type { Format, TableFormat } from '../../../../src/formats/format.ts';
 import { SchemaFiles, tableFormat } from '../../../../src/formats/formats.ts';
 import { missing, skipValue, unescaped } from '../../../../src/formats/json/bytes.ts';
@@ -18,7 +17,6 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { ArenaStore } from '../../../../src/store/arena-store.ts';
 import { keyHash } from '../../../../src/store/key-hash.ts';
 import { Column } from '../../../../src/table/columns/column.ts';
-import { codes } from '../../../../src/table/columns/dictionary.ts';
 import { Block, RowPages } from '../../../../src/table/columns/row-pages.ts';
 import { type ScriptedRegistry, scriptedRegistry } from '../../../support/fakes/scripted-registry.ts';
 import { runCount, testCount } from '../../../support/generators/counts.ts';
@@ -26,6 +24,7 @@ import { Draws, oddities, utf8 } from '../../../support/generators/drawn/draws.t
 import { type DrawnTopic, type DrawnValue, type Source, sources } from '../../../support/generators/drawn/topics.ts';
 import { testSeed } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
+import { cellChecker, cellValue } from '../../../support/rigs/cells.ts';
 import { silentLogger } from '../../../support/rigs/kafka-log.ts';
 import { PlainStore } from '../../../support/rigs/plain-store.ts';
 
@@ -97,13 +96,8 @@ class Filled {
   }
 }
 
-function cellOf({ path, pages, dictionary, areNumbersTyped }: Column, id: number): string {
-  const { codes: own, numbers, moments } = pages[0]!;
-  const value =
-    own[id] === codes.number
-      ? `${numberText(numbers[id]!)}${areNumbersTyped ? ', typed' : ''}`
-      : textOf(dictionary.read(own[id]!));
-  return `${path.name}: ${value}, moment ${moments?.[id] ?? Number.NaN}`;
+function cellOf(column: Column, id: number): string {
+  return `${column.path.name}: ${textOf(cellValue(column, id))}, moment ${column.pages[0]!.moments?.[id] ?? Number.NaN}`;
 }
 
 /** Most paths lead to values of the schemas. Others end above them, go on below them, or lead nowhere. */
@@ -143,22 +137,6 @@ async function rowOf(draws: Draws, format: TableFormat, { bytes: latin1, content
   const kept = format.keep?.rowOf(bytes, contentType);
   if (kept === undefined) return [{ bytes, contentType }];
   return typeof kept === 'string' ? [] : [{ bytes: Buffer.from(kept.value), contentType: kept.note }];
-}
-
-/**
- * A row that lacks its last bytes is read in front of them, so a reader that goes beyond the end takes it for whole.
- */
-function checkCut(format: Format, fields: RowFields, { bytes, contentType }: Row, end: number): void {
-  if (!fields.read(bytes, 0, end, contentType)) return;
-  const read = fields.paths.map((_, i) => textOf(fields.reach(i)));
-  const reader = new DocumentReader(format);
-  reader.parts = fields.paths.reduce((parts, { rowParts }) => parts | rowParts, 0);
-  const document = reader.read(Buffer.from(bytes.subarray(0, end)), 0, end, contentType);
-  const plain =
-    typeof document === 'string' || !isJson(document)
-      ? 'not JSON'
-      : fields.paths.map((path) => textOf(path.reach(document)));
-  deepStrictEqual(read, plain, differences(`the first ${end} bytes of ${shown({ bytes, contentType })}`, read, plain));
 }
 
 function shown({ bytes, contentType }: Row): string {
@@ -225,9 +203,9 @@ describe('field readers', function () {
     };
     try {
       await write(usualRows, () => [usual, topic.value(usual)]);
-      const takenBefore = fieldReading.taken;
       compare(0);
-      const taken = fieldReading.taken - takenBefore;
+      const takes = cellChecker(format.value, fields, textOf);
+      const taken = rows.filter(({ bytes, contentType }) => takes(bytes, 0, bytes.length, contentType)).length;
 
       const firstOdd = rows.length;
       await write(3 * usualRows, () => {
@@ -245,10 +223,10 @@ describe('field readers', function () {
       const later = drawPath(odd, topic, storage);
       for (const filled of both) filled.add(later);
       compare(0, Math.min(rows.length, 2 * usualRows));
-      const cutFields = new RowFields(format.value, fields.map(Path.of));
+      // A row that lacks its last bytes is read in front of them, so a reader that goes too far takes it for whole.
       for (const row of storage === 'kept rows' ? [] : rows.slice(0, usualRows)) {
         const valueLength = (format.value.rawOf?.(row.bytes) ?? row.bytes).length;
-        checkCut(format.value, cutFields, row, row.bytes.length - Math.min(valueLength, 1 + usual.below(8)));
+        takes(row.bytes, 0, row.bytes.length - Math.min(valueLength, 1 + usual.below(8)), row.contentType);
       }
 
       // A registry that was set up again has other schemas under the same ids. A table then makes its columns anew,
@@ -304,8 +282,6 @@ describe('field readers', function () {
     writeFileSync(path, JSON.stringify({ type: 'record', name: 'Zero', fields: [{ name: 'n', type: 'double' }] }));
     const options = { topic: 't', key: 'string', registry: undefined, types: { n: 'number' } } as const;
     const { value } = tableFormat({ ...options, value: 'avro/Zero', schemaFiles: new SchemaFiles(path) });
-    const fields = new RowFields(value, [Path.of('n')]);
-    ok(fields.read(Buffer.from(Float64Array.of(-0).buffer), 0, 8, undefined));
-    deepStrictEqual(textOf(fields.reach(0)), '-0 at depth 1, typed');
+    ok(cellChecker(value, ['n'], textOf)(Buffer.from(Float64Array.of(-0).buffer), 0, 8));
   });
 });

@@ -1,0 +1,42 @@
+import type { Groups } from '../../query/groups/groups.ts';
+import { vectorPlanOf } from '../columns/fillers.ts';
+import { BlockQuery, blockPathsOf, type Pacer } from './block-query.ts';
+import type { LogBlock, SinkTopic, Taken, VectorSink } from './vector-sink.ts';
+
+/** Makes the sinks of vectors for the topics of one query. The query must give them one block at a time. */
+export class BlockSinks {
+  /** The number of matches that the sinks have taken. */
+  matches = 0;
+  readonly #pacer: Pacer;
+  readonly #groups: Groups | undefined;
+  /** A query may have thousands of topics, so only the one that is being read has columns. */
+  #current: BlockQuery | undefined;
+
+  constructor(pacer: Pacer, groups: Groups | undefined) {
+    this.#pacer = pacer;
+    this.#groups = groups;
+  }
+
+  get bytes(): number {
+    return this.#current?.bytes ?? 0;
+  }
+
+  sinkFor({ query, source }: SinkTopic): VectorSink | undefined {
+    const format = source.format.value;
+    const paths = blockPathsOf(query, format);
+    const wantsEntries = !query.isCount && query.grouping === undefined;
+    if (paths === undefined || (wantsEntries && paths.length === 0)) return undefined;
+    const take = async (block: LogBlock): Promise<Taken> => {
+      if (this.#current?.query !== query) this.#current = new BlockQuery(query, paths, format, this.#groups);
+      if (this.#current.needsRows(block)) {
+        sink.plan = undefined;
+        return { matches: 0, left: [...block.rows] };
+      }
+      const taken = await this.#current.take(block, this.#pacer);
+      this.matches += taken.matches;
+      return taken;
+    };
+    const sink = { plan: vectorPlanOf(paths, format), take };
+    return sink;
+  }
+}
