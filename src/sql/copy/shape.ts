@@ -1,4 +1,5 @@
 import type { TypeList } from '../../formats/documents/types/types.ts';
+import type { ColumnPath, StoredPath } from '../paths/path.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Looks } from './looks.ts';
 import type { TableTyping } from './typing.ts';
@@ -75,6 +76,8 @@ export interface CopiedTable extends TableShape {
   readonly relation: string;
   /** The names of `columns` in DuckDB. A column that has not been copied has the name `absentName`. */
   readonly storedNames: readonly string[];
+  /** The paths that have columns in DuckDB. It is undefined for a table whose rows are yet to be read. */
+  readonly paths?: readonly StoredPath[] | undefined;
 }
 
 export const absentName = 'uncopied_column';
@@ -90,6 +93,8 @@ export class LacksColumns extends SqlError {
 export interface Part {
   /** The statement names no other columns. Without this member, it reads all of them. */
   readonly columns?: ReadonlySet<string> | undefined;
+  /** The statement reads these paths. Their columns are among `columns` only if it also reads the whole values. */
+  readonly paths?: readonly ColumnPath[] | undefined;
   /** The statement has one table, and reads only the rows with this `_key`. */
   readonly key?: string | undefined;
   /** The statement has one table, and is content with any rows if there are this many. */

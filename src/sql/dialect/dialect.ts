@@ -5,6 +5,8 @@ import { noticesAbout } from '../advice/notices.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import { absentName, type CopiedTable, LacksColumns } from '../copy/shape.ts';
 import { encodedFromJson } from '../encoded-rows.ts';
+import { pathFunction } from '../paths/path-function.ts';
+import { type JsonReads, jsonReadsOf } from '../paths/probes.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
 import type { Description, ResultColumn, Settings, Statement } from '../statement.ts';
 import { joinedTexts } from './chunks.ts';
@@ -36,6 +38,8 @@ export interface Foreseen {
   readonly translation: Translation;
   /** Evaluates an expression without columns. The run has the same value for it. */
   fix(node: Node): Value | undefined;
+  /** Returns how the statement reads the `json` columns of each table. */
+  jsonReads(): JsonReads[];
 }
 
 /** The SQL that the dialect generates relies on these settings of DuckDB. */
@@ -104,7 +108,7 @@ export class Dialect {
 
   static async start(postgres: Postgres, instance: DuckDBInstance): Promise<Dialect> {
     const connection = await instance.connect();
-    for (const scalar of fallbackFunctions(postgres)) connection.registerScalarFunction(scalar);
+    for (const scalar of [...fallbackFunctions(postgres), pathFunction()]) connection.registerScalarFunction(scalar);
     // Havana and the System V zones are excluded, because PostgreSQL and DuckDB have different rules for them. A test
     // compares all zones.
     const names = `select name from pg_timezone_names() where contains(name, '/') and not regexp_matches(name, 'Havana|SystemV')`;
@@ -179,7 +183,8 @@ export class Dialect {
       own.kept = undefined;
       return value;
     };
-    return { tree: own.tree, translation, fix };
+    const jsonReads = () => jsonReadsOf(tables, (probed) => this.#sqlOf(statement, own, { ...run, tables: probed }));
+    return { tree: own.tree, translation, fix, jsonReads };
   }
 
   #sqlOf(
@@ -188,7 +193,7 @@ export class Dialect {
     run: { session: Session; tables: readonly CopiedTable[]; parameters: readonly (string | null)[] },
   ): string {
     const { session, tables, parameters } = run;
-    const relations = tables.map((table) => [table.relation, table.storedNames]).join();
+    const relations = JSON.stringify(tables.map(({ relation, storedNames, paths }) => [relation, storedNames, paths]));
     if (analysed.kept?.relations === relations) return analysed.kept.sql;
     const translation = new Translation(this.#postgres, this.#definitions, {
       session,

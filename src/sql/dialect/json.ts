@@ -1,6 +1,15 @@
-import { type Call, guarded, type Native, remote } from './fallback.ts';
-import { constant, elementTexts } from './texts.ts';
+import { type Hop, type JsonPath, listHop, pathKey } from '../paths/path.ts';
+import { faultMark } from '../paths/path-reader.ts';
+import { probeOf } from '../paths/probes.ts';
+import { guarded, type Native, remote } from './fallback.ts';
+import { elementTexts } from './texts.ts';
 import { bind, bindSql, mapList, quoted, type Session, type Value } from './value.ts';
+
+/**
+ * DuckDB follows paths only in JSON of up to this many bytes. Each call of its JSON functions keeps the parsed form of
+ * 2,048 rows, which is several times as large as their text, and a hop needs three such calls.
+ */
+const parsedBytesMax = 1024;
 
 /**
  * Returns SQL that tests whether DuckDB leaves this JSON text unchanged when it parses and prints it. If it does not,
@@ -23,31 +32,22 @@ export function memberPath(name: string): string | undefined {
   return /^[\p{L}\p{N}_$@. -]+$/u.test(name) ? quoted(`$."${name}"`) : undefined;
 }
 
-/**
- * Translates the look-up of a JSON object's member. Returns undefined if the name has special characters. If the object
- * repeats the name, the last member counts, as in PostgreSQL.
- */
-function member(session: Session, object: Value, name: string): Value | undefined {
-  const path = memberPath(name);
-  if (path === undefined) return undefined;
-  const sql = bind([object], (bound) => {
-    const json = bound.sql;
-    const slow = remote(session, 'json', [bound, '->', constant('text', name)]).sql;
-    const found = { type: 'json', sql: `json_extract(${json}, ${path})::varchar` };
-    const pieces = { type: '_text', sql: `string_split(${json}, ${quoted(`"${name}"`)})` };
-    const fast = bind([found, pieces, bound], ({ sql: value }, { sql: around }, whole) => {
-      const isSingle = `len(list_filter(json_keys(${whole.sql}), lambda name: name = ${quoted(name)})) = 1`;
-      return `case when ${value} is null then ''
-        when len(${around}) = 2 and ascii(${value}) not between 45 and 57 and starts_with(${around}[2], ':' || ${value}) then ${value}
-        when len(${around}) = 2 and regexp_matches(${around}[2], '^:[-\\d]') then regexp_extract(${around}[2], '[-+.\\deE]+')
-        when ${isRespelledAlike(whole.sql)} and ${isSingle} then ${value} end`;
-    });
-    return bindSql(
-      `coalesce(case when ${json} is null then '' when ${hasNoEscapedCodes(json)} then ${fast} end, ${slow})`,
-      (value) => `nullif(${value}, '')`,
-    );
+/** Returns SQL for the JSON of an object's member. It gives an empty text if there is none, and NULL in doubt. */
+function member(json: string, name: string): string {
+  const found = { type: 'json', sql: `json_extract(${json}, ${memberPath(name)})::varchar` };
+  const pieces = { type: '_text', sql: `string_split(${json}, ${quoted(`"${name}"`)})` };
+  return bind([found, pieces, { type: 'json', sql: json }], ({ sql: value }, { sql: around }, whole) => {
+    const isSingle = `len(list_filter(json_keys(${whole.sql}), lambda name: name = ${quoted(name)})) = 1`;
+    return `case when ${value} is null then ''
+      when len(${around}) = 2 and ascii(${value}) not between 45 and 57 and starts_with(${around}[2], ':' || ${value}) then ${value}
+      when len(${around}) = 2 and regexp_matches(${around}[2], '^:[-\\d]') then regexp_extract(${around}[2], '[-+.\\deE]+')
+      when ${isRespelledAlike(whole.sql)} and ${isSingle} then ${value} end`;
   });
-  return { type: 'json', sql };
+}
+
+/** Returns SQL for the JSON of an array's item. It gives an empty text if there is none, and NULL in doubt. */
+function item(json: string, index: number): string {
+  return `case when ${isRespelledAlike(json)} then coalesce(json_extract(${json}, '$[${index}]')::varchar, '') end`;
 }
 
 /** Returns SQL that converts a JSON value to text, as `->>` does. The value must have no Unicode escapes. */
@@ -55,57 +55,92 @@ export function unquoted(json: string): string {
   return `case when starts_with(${json}, '"') then json_extract_string(${json}, '$') else nullif(${json}, 'null') end`;
 }
 
-/**
- * Converts a value that was extracted from JSON to the result type of the call: json as for `->`, or text as for `->>`.
- */
-function result({ session, type }: Call, part: Value | undefined): Value | undefined {
-  if (part === undefined || type === 'json') return part;
-  const call = {
-    session,
-    type,
-    args: [part],
-    slow: ([json]: readonly Value[]) => remote(session, type, [json!, `#>> '{}'`]),
-  };
-  return guarded(call, (json) => [hasNoEscapedCodes(json), unquoted(json)]);
+/** Whether a list of `#>` has an item that may be both a name and an index. */
+export function mayIndex(hop: Hop): boolean {
+  return typeof hop === 'object' && hop.some((name) => /^\d+$/.test(name));
 }
 
-export const byName: Native = (call) => result(call, member(call.session, call.args[0]!, call.args[1]!.constant ?? ''));
+/** Returns SQL that computes a path's cell from the whole value. */
+function cellIn(whole: Value, path: JsonPath): string {
+  const exact = (json: string): string => `path_cell(${quoted(pathKey(path))}, encode(${json}))`;
+  const steps = path.hops.flat();
+  const isKnown = (step: string | number): boolean => (typeof step === 'number' ? step >= 0 : !!memberPath(step));
+  if (path.hops.some(mayIndex) || !steps.every(isKnown)) return exact(whole.sql);
+  const next = (before: string, step: string | number): string =>
+    bindSql(before, (json) => {
+      const part = typeof step === 'number' ? item(json, step) : member(json, step);
+      return `case when ${json} <> '' then ${part} else ${json} end`;
+    });
+  return bind([whole], (bound) => {
+    const isUsual = `strlen(${bound.sql}) <= ${parsedBytesMax} and ${hasNoEscapedCodes(bound.sql)}`;
+    const sql = `case when ${bound.sql} is null then '' when ${isUsual} then ${steps.reduce(next, bound.sql)} end`;
+    return bind([{ type: 'json', sql }, bound], ({ sql: part }, { sql: json }) => {
+      const cell = path.isText ? unquoted(part) : part;
+      return `case when ${part} is null then ${exact(json)} when ${part} <> '' then ${cell} end`;
+    });
+  });
+}
 
-export const byPath: Native = (call) => {
-  const path = call.args[1]!.constant ?? '';
-  const names = /^\{[^{}]/.test(path) ? elementTexts(path) : [null];
-  // Leave paths with a numeric step to PostgreSQL, because such a step may be an array index.
-  if (names.some((name) => name === null || /^[-\s\d]+$/.test(name))) return undefined;
-  const step = (json: Value | undefined, name: string | null) => json && member(call.session, json, name!);
-  return result(call, names.reduce(step, call.args[0]));
+/** Returns SQL that tests whether a path's cell stands for an error. */
+export function isFault(cell: string): string {
+  return `starts_with(${cell}, '${faultMark}"')`;
+}
+
+/** Converts a path's cell to its value. PostgreSQL raises the error of a cell that stands for one. */
+export function cellValue(session: Session, cell: string, { isText }: JsonPath): Value {
+  const sql = bindSql(cell, (text) => {
+    const rest = `substr(${text}, 2)`;
+    const error = remote(session, 'text', [{ type: 'json', sql: rest }, `#>> '{}'`]).sql;
+    const marked = `case when ${isFault(text)} then ${error} else ${rest} end`;
+    return `case when starts_with(${text}, '${faultMark}') then ${marked} else ${text} end`;
+  });
+  return { type: isText ? 'text' : 'json', sql };
+}
+
+/** Translates a path into a json value. It reads the column of the path, or of its beginning, if the table has one. */
+export function follow(session: Session, json: Value, added: JsonPath): Value {
+  const { whole, hops: earlier } = json.origin ?? { whole: json, hops: [] };
+  const hops = [...earlier, ...added.hops];
+  const path = { hops, isText: added.isText };
+  const cellOf = (): string => {
+    for (let count = hops.length - 1; count > 0; count -= 1) {
+      const head = { hops: hops.slice(0, count), isText: false };
+      const stored = whole.paths?.get(pathKey(head));
+      if (stored) return cellIn(cellValue(session, stored, head), { ...path, hops: hops.slice(count) });
+    }
+    return cellIn(whole, path);
+  };
+  const value = cellValue(session, whole.paths?.get(pathKey(path)) ?? probeOf(whole.sql, path) ?? cellOf(), path);
+  return path.isText ? value : { ...value, origin: { whole, hops } };
+}
+
+/** Returns the right side of an operator such as `->` as a hop, or undefined if PostgreSQL must follow it. */
+export function hopOf({ type, constant }: Value): Hop | undefined {
+  if (typeof constant !== 'string') return undefined;
+  if (type !== '_text') return type === 'int4' ? Number(constant) : constant;
+  return /^\{[^{}]/.test(constant) ? listHop(elementTexts(constant)) : undefined;
+}
+
+const byHop: Native = ({ session, type, args }) => {
+  const hop = hopOf(args[1]!);
+  return hop === undefined ? undefined : follow(session, args[0]!, { hops: [hop], isText: type === 'text' });
 };
 
-/** Returns a `Native` that reads a JSON array at a path in DuckDB's syntax. */
-function inArray(pathOf: (call: Call) => string | undefined): Native {
-  return (call) => {
-    const path = pathOf(call);
-    if (path === undefined) return undefined;
-    return guarded(call, (json) => {
-      const isUsual = `case when starts_with(${json}, '[') and ${hasNoEscapedCodes(json)} then ${isRespelledAlike(json)} else ${json} is null end`;
-      const convert = (part: string) =>
-        call.type.endsWith('text') ? bindSql(`${part}::varchar`, unquoted) : `${part}::varchar`;
-      const found = `json_extract(${json}, '${path}')`;
-      return [isUsual, call.type.startsWith('_') ? mapList(found, convert) : convert(found)];
-    });
-  };
-}
-
-export const byIndex = inArray(({ args }) =>
-  /^\d+$/.test(args[1]!.constant ?? '') ? `$[${args[1]!.constant}]` : undefined,
-);
+const elements: Native = (call) =>
+  guarded(call, (json) => {
+    const isUsual = `case when starts_with(${json}, '[') and ${hasNoEscapedCodes(json)} then ${isRespelledAlike(json)} else ${json} is null end`;
+    const convert = (part: string) =>
+      call.type === '_text' ? bindSql(`${part}::varchar`, unquoted) : `${part}::varchar`;
+    return [isUsual, mapList(`json_extract(${json}, '$[*]')`, convert)];
+  });
 
 export const jsonNatives: [string, Native][] = [
-  ['->(json,text)', byName],
-  ['->>(json,text)', byName],
-  ['->(json,int4)', byIndex],
-  ['->>(json,int4)', byIndex],
-  ['#>(json,_text)', byPath],
-  ['#>>(json,_text)', byPath],
-  ['json_array_elements(json)', inArray(() => '$[*]')],
-  ['json_array_elements_text(json)', inArray(() => '$[*]')],
+  ['->(json,text)', byHop],
+  ['->>(json,text)', byHop],
+  ['->(json,int4)', byHop],
+  ['->>(json,int4)', byHop],
+  ['#>(json,_text)', byHop],
+  ['#>>(json,_text)', byHop],
+  ['json_array_elements(json)', elements],
+  ['json_array_elements_text(json)', elements],
 ];

@@ -1,7 +1,7 @@
 // Translates the operators of jsonb for values that are cast from json. They read the json's own text, because only
 // PostgreSQL can give an object or an array the text that it has as jsonb.
 import { type Call, guarded, type Native, remote } from './fallback.ts';
-import { byIndex, byName, byPath, hasNoEscapedCodes, memberPath, unquoted } from './json.ts';
+import { follow, hasNoEscapedCodes, hopOf, mayIndex, memberPath, unquoted } from './json.ts';
 import { bind, bindSql, mapList, quantified, quoted, type Session, type Value } from './value.ts';
 
 /** A JSON value whose names and scalars are kept as their JSON texts, so that numbers lose no digits. */
@@ -25,8 +25,8 @@ function remoteCast(session: Session, json: Value): Value {
 /** Converts a json value to the call's type, which is jsonb, or text as for `->>`. */
 function converted(call: Call, json: Value): Value {
   const { session, type } = call;
-  const slow = ([part]: readonly Value[]) =>
-    type === 'jsonb' ? remoteCast(session, part!) : remote(session, type, [remoteCast(session, part!), `#>> '{}'`]);
+  const slow = ([found]: readonly Value[]) =>
+    type === 'jsonb' ? remoteCast(session, found!) : remote(session, type, [remoteCast(session, found!), `#>> '{}'`]);
   const value = guarded({ session, type, args: [json], slow }, (text) => [
     `regexp_full_match(${text}, ${quoted(plainScalar)})`,
     type === 'jsonb' ? text : unquoted(text),
@@ -43,17 +43,23 @@ function onJson(native: Native): Native {
   };
 }
 
-/** Translates an operator such as `->` by the `Native` of the same operator of json. */
-function part(native: Native): Native {
-  return (call) => {
-    const { session } = call;
-    const [{ json }, step] = call.args as [Value, Value];
-    const operator = step.type === '_text' ? '#>' : '->';
-    const slow = ([whole]: readonly Value[]) => remote(session, 'jsonb', [remoteCast(session, whole!), operator, step]);
-    const found = json && (native({ session, type: 'json', args: [json, step], slow }) as Value | undefined);
-    return found && converted(call, found);
-  };
-}
+/** Translates an operator such as `->` by following its path in the json. */
+const part: Native = (call) => {
+  const { session } = call;
+  const [{ json }, step] = call.args as [Value, Value];
+  const hop = hopOf(step);
+  if (json === undefined || hop === undefined || mayIndex(hop)) return undefined;
+  // A jsonb keeps only the last member with a name, so `#>` means the same as a chain of `->`.
+  const path = { hops: [hop].flat(), isText: false };
+  if (typeof hop !== 'number') return converted(call, follow(session, json, path));
+  // For an index, jsonb takes a scalar for an array of one.
+  const slow = ([whole]: readonly Value[]) => remote(session, 'jsonb', [remoteCast(session, whole!), '->', step]);
+  const found = guarded({ session, type: 'json', args: [json], slow }, (sql) => [
+    `starts_with(${sql}, '[')`,
+    follow(session, { type: 'json', sql }, path).sql,
+  ]);
+  return converted(call, found);
+};
 
 /** Returns SQL that tests that DuckDB can read the JSON text, and that its first character tells its kind. */
 function isUsual(json: string): string {
@@ -153,11 +159,11 @@ const arrayLength: Native = (call) =>
 export const jsonbNatives: [string, Native][] = [
   ['::jsonb(json)', (call) => (call.args[0]!.remote ? undefined : converted(call, call.args[0]!))],
   ...['->', '->>'].flatMap((operator): [string, Native][] => [
-    [`${operator}(jsonb,text)`, part(byName)],
-    [`${operator}(jsonb,int4)`, part(byIndex)],
+    [`${operator}(jsonb,text)`, part],
+    [`${operator}(jsonb,int4)`, part],
   ]),
-  ['#>(jsonb,_text)', part(byPath)],
-  ['#>>(jsonb,_text)', part(byPath)],
+  ['#>(jsonb,_text)', part],
+  ['#>>(jsonb,_text)', part],
   ['@>(jsonb,jsonb)', onJson(contains)],
   ['?(jsonb,text)', onJson(exists('list_contains'))],
   ['?|(jsonb,_text)', onJson(exists('list_has_any'))],

@@ -1,3 +1,5 @@
+import { absentName } from '../copy/shape.ts';
+import { pathKey } from '../paths/path.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
 import { cast } from './calls.ts';
 import { expression, functionRows, within } from './expressions.ts';
@@ -56,12 +58,23 @@ interface Relation extends Source {
   readonly isScalar?: boolean;
 }
 
+/** Whether the value is a `json` column that DuckDB lacks. A subquery can still pass on the columns of its paths. */
+function isAbsent({ sql, paths }: Value): boolean {
+  return paths !== undefined && sql.startsWith(absentName);
+}
+
+/** Returns the value with each of its expressions replaced by the column that `nameOf` returns. */
+function renamed(value: Value, nameOf: (sql: string) => string): Value {
+  return {
+    ...at(value, isAbsent(value) ? value.sql : nameOf(value.sql)),
+    spelling: value.spelling && nameOf(value.spelling),
+    paths: value.paths && new Map([...value.paths].map(([key, sql]) => [key, nameOf(sql)])),
+  };
+}
+
 function aliased({ sql, columns, order, presence, isScalar }: Relation): Source {
   const alias = freshName('t');
-  const qualified = (value: Value) => ({
-    ...at(value, `${alias}.${value.sql}`),
-    spelling: value.spelling && `${alias}.${value.spelling}`,
-  });
+  const qualified = (value: Value) => renamed(value, (name) => `${alias}.${name}`);
   return {
     sql: `${sql} ${alias}`,
     columns: columns.map(qualified),
@@ -87,17 +100,14 @@ function select(
     items.push(`${sql} as ${name}`);
     return name;
   };
-  const columns = values.map((value) => ({
-    ...at(value, named(value.sql)),
-    spelling: value.spelling && named(value.spelling),
-  }));
+  const columns = values.map((value) => renamed(value, named));
   const sorts = order.map(({ value, direction }) => ({
     value: columns[values.indexOf(value)] ?? at(value, named(value.sql)),
     direction,
   }));
   const presence = translation.hasWholeRow || items.length === 0 ? named('true') : undefined;
   const sql = `(${wrap(items.join(', '))})`;
-  return { sql, columns, order: sorts, presence, isScalar: items.length === 1 };
+  return { sql, columns, order: sorts, presence, isScalar: items.length === 1 && !values.some(isAbsent) };
 }
 
 /** Converts the values in each column of the rows to a common type in DuckDB. */
@@ -219,7 +229,12 @@ function entrySource(scope: Scope, entry: Node): Source {
   switch (entryKinds[check(entry).number('rtekind')]) {
     case 'table': {
       const table = translation.table(entry.number('relid'));
-      const columns = table.columns.map(({ type }, index) => columnOf(type, table.storedNames[index]!));
+      const columns = table.columns.map(({ name, type }, index): Value => {
+        const value = columnOf(type, table.storedNames[index]!);
+        if (type !== 'json') return value;
+        const paths = table.paths?.filter(({ column }) => column === name);
+        return { ...value, paths: new Map(paths?.map((path) => [pathKey(path), path.storedName])) };
+      });
       const presence = translation.hasWholeRow ? 'present' : undefined;
       const sql = presence ? `(select *, true as ${presence} from ${table.relation})` : table.relation;
       return aliased({ sql, columns, order: [], presence });

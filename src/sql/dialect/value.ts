@@ -1,3 +1,4 @@
+import type { Hop } from '../paths/path.ts';
 import type { SqlFault } from '../sql-error.ts';
 import type { Settings } from '../statement.ts';
 
@@ -30,6 +31,10 @@ export interface Value {
   readonly quotient?: readonly [Value, Value] | undefined;
   /** The json value from which this jsonb is cast. DuckDB's operators read it instead of the jsonb. */
   readonly json?: Value | undefined;
+  /** If the value is a table's `json` column, this maps each `pathKey` to the column that has that path's cells. */
+  readonly paths?: ReadonlyMap<string, string> | undefined;
+  /** If the value is a part of another json value, a further operator can follow all hops from there at once. */
+  readonly origin?: { readonly whole: Value; readonly hops: readonly Hop[] } | undefined;
   /** The fields of a row, or of the rows in an array. */
   readonly fields?: readonly Field[] | undefined;
   /** The text of the value, if it is the same in all rows. */

@@ -58,14 +58,17 @@ export class Planner {
       ];
       const { columns } = shapes.find((shape) => shortName(shape.name) === name)!;
       const nameOf = (column: number): string => quoted(columns[column]!.name);
+      const lineOf = (node: Node): string => this.#sqlOf(node, statement).replace(/\s*\n\s*/g, ' ');
       const shown = (condition: Condition, isInner = true): string => {
         if ('parts' in condition) {
           const text = condition.parts.map((part) => shown(part)).join(` ${condition.kind.toUpperCase()} `);
           return isInner ? `(${text})` : text;
         }
-        if (!('operand' in condition)) return `${nameOf(condition.column)} ${testWords[condition.kind]}`;
-        const operand = this.#sqlOf(condition.operand, statement).replace(/\s*\n\s*/g, ' ');
-        return `${nameOf(condition.column)} ${condition.kind === 'any' ? `= ANY (${operand})` : `${condition.kind} ${operand}`}`;
+        const hops = condition.path.map(({ operator, operand }) => ` ${operator} ${lineOf(operand)}`);
+        const subject = nameOf(condition.column) + hops.join('');
+        if (!('operand' in condition)) return `${subject} ${testWords[condition.kind]}`;
+        const operand = lineOf(condition.operand);
+        return `${subject} ${condition.kind === 'any' ? `= ANY (${operand})` : `${condition.kind} ${operand}`}`;
       };
       return [
         `Table ${quoted(name)}`,
@@ -99,7 +102,8 @@ export class Planner {
     });
     const testOf = (condition: Condition): Test => {
       if ('parts' in condition) return { kind: condition.kind, parts: condition.parts.map(testOf) };
-      const { kind, column } = condition;
+      const { kind, column, path } = condition;
+      if (path.length > 0) decline('A condition reads a part of a json column.');
       if (kind === 'null' || kind === 'notNull') return { kind, column };
       if (!('operand' in condition)) return { kind: '=', column, values: [{ typeOid: boolOid, text: kind }] };
       const values = operands.of(condition.operand, kind === 'any');

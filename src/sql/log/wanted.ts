@@ -119,6 +119,7 @@ class Chooser {
         isExact: parts.every((part) => part.isExact),
       };
     }
+    if (condition.path.length > 0) return unknown;
     const column = this.#column(condition.column);
     const signature = [condition.kind, this.#signatureOf(condition.column)];
     if (!('operand' in condition)) {

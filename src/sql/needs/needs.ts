@@ -6,8 +6,15 @@ import type { Definitions } from '../dialect/definitions.ts';
 import { targetIndex } from '../dialect/scope.ts';
 import type { Node } from '../dialect/tree.ts';
 import { integerTypes } from '../dialect/value.ts';
+import { pathOperators } from '../paths/path.ts';
 
 export type Sign = '=' | '<>' | '<' | '<=' | '>' | '>=';
+
+/** Names the value that a condition tests: a column, or the part of its JSON to which the operators of `path` lead. */
+export interface Subject {
+  readonly column: number;
+  readonly path: readonly { readonly operator: string; readonly operand: Node }[];
+}
 
 /**
  * A condition on the columns of one table, which it names by their places, with SQL's meaning: a comparison with NULL
@@ -17,8 +24,8 @@ export type Sign = '=' | '<>' | '<' | '<=' | '>' | '>=';
  */
 export type Condition =
   | { readonly kind: 'and' | 'or'; readonly parts: readonly Condition[] }
-  | { readonly kind: Sign | 'any'; readonly column: number; readonly operand: Node }
-  | { readonly kind: 'null' | 'notNull' | 'true' | 'false'; readonly column: number };
+  | (Subject & { readonly kind: Sign | 'any'; readonly operand: Node })
+  | (Subject & { readonly kind: 'null' | 'notNull' | 'true' | 'false' });
 
 export interface Ordering {
   readonly column: number;
@@ -140,14 +147,17 @@ class NeedFinder {
 
   /** Returns a condition that holds for exactly the rows for which the node is true, or undefined. */
   #conditionOf(node: Node, placeOf: (variable: Node) => Place | undefined): Condition | undefined {
-    const find = (side: Node): Place | undefined => {
-      const variable = this.#variableIn(side);
-      return variable && placeOf(variable);
+    const find = (side: Node): (Place & Subject) | undefined => {
+      const { whole, path } = this.#pathIn(side);
+      const variable = this.#variableIn(whole);
+      const place = variable && placeOf(variable);
+      return place && { ...place, path };
     };
     const tested = (kind: 'null' | 'notNull' | 'true' | 'false', side: Node): Condition | undefined => {
       const place = find(side);
       // Without a row, an outer join would add one with NULL, which passes this test.
-      return place === undefined || (kind === 'null' && place.mayBeAdded) ? undefined : { kind, column: place.column };
+      if (place === undefined || (kind === 'null' && place.mayBeAdded)) return undefined;
+      return { kind, column: place.column, path: place.path };
     };
     if (node.kind === 'VAR') return tested('true', node);
     if (node.kind === 'NULLTEST') return tested(node.has('nulltesttype') ? 'notNull' : 'null', node.child('arg'));
@@ -166,7 +176,17 @@ class NeedFinder {
     const isMirrored = !isList && this.#isOperand(args[0]!);
     const [side, operand] = (isMirrored ? args.toReversed() : args) as [Node, Node];
     const place = this.#isOperand(operand) ? find(side) : undefined;
-    return place && { kind: isList ? 'any' : isMirrored ? mirrored[sign] : sign, column: place.column, operand };
+    const kind = isList ? 'any' : isMirrored ? mirrored[sign] : sign;
+    return place && { kind, column: place.column, path: place.path, operand };
+  }
+
+  /** Splits an expression into a value and the operators, such as `->`, that are applied to it with operands. */
+  #pathIn(node: Node): { whole: Node; path: Subject['path'] } {
+    const operator = node.kind === 'OPEXPR' ? this.#definitions.operator(node.number('opno')).name : '';
+    const [json, operand] = node.list('args') as [Node, Node];
+    if (!pathOperators.includes(operator) || !this.#isOperand(operand)) return { whole: node, path: [] };
+    const { whole, path } = this.#pathIn(json);
+    return { whole, path: [...path, { operator, operand }] };
   }
 
   /** Returns the variable that the node is, apart from casts that change no value. */
