@@ -18,6 +18,7 @@ import {
   withoutOddTexts,
 } from './json-cells.ts';
 import { Numbers } from './numbers.ts';
+import type { PathColumn } from './path-column.ts';
 import type { ColumnType, FieldFacts, WidenedColumn } from './shape.ts';
 import type { ColumnTyping } from './typing.ts';
 import {
@@ -87,6 +88,8 @@ export class Column {
   /** The column's name in DuckDB. */
   readonly storedName: string;
   readonly cells = new Cells();
+  /** The paths into the field whose cells are buffered, even if the field's own are not. */
+  paths: readonly PathColumn[] = [];
   type: ColumnType = 'text';
   /** Counts the rows that have had the field. */
   rowCount = 0;
@@ -145,6 +148,11 @@ export class Column {
     this.#numbers.mayRound = this.#ranks !== undefined || setting?.name === 'decimal';
     if (setting?.name === 'decimal') this.#numbers.keepNumeric();
     this.#retype();
+  }
+
+  /** Whether the field's values, or those of a path into it, are buffered. */
+  get isBuffered(): boolean {
+    return this.cells.isWanted || this.paths.length > 0;
   }
 
   get typing(): ColumnTyping {
@@ -250,7 +258,7 @@ export class Column {
    */
   take(document: Document, start: number, end: number, schema: DeclaredFields | undefined, place: number): void {
     if (document.bytes[start] === 0x6e) return;
-    const row = this.cells.isWanted ? place : -1;
+    const row = this.isBuffered ? place : -1;
     const converted = this.#setting?.convert(document, start);
     const value = converted ?? document;
     const from = converted ? 0 : start;
@@ -341,7 +349,7 @@ export class Column {
     this.#heldKinds = this.#ranks?.find((rank) => rank & this.#kinds) ?? -1;
     this.type = this.#typeOf(this.#kinds & this.#heldKinds || this.#expectedKind());
     const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
-    if (this.type !== before && earlierKinds !== 0 && !isCast && this.cells.isWanted) this.#listener.lostCells();
+    if (this.type !== before && earlierKinds !== 0 && !isCast && this.isBuffered) this.#listener.lostCells();
   }
 
   /**
@@ -440,14 +448,21 @@ export class Column {
     if (row < 0 && inner === undefined) return;
     const mayBeOdd = this.#rewritesOddTexts && mayHaveOddText(bytes, start, end);
     if (declared !== 'jsonText' && inner === undefined && !mayBeOdd && isCompactJson(bytes, start, end, isTyped)) {
-      this.cells.put(row, bytes, start, end);
+      this.#putWithPaths(row, bytes, start, end);
       return;
     }
     const stored =
       declared === 'jsonText' ? openedColumn(jsonOf(document, start, end)) : bytes.toString('utf8', start, end);
     const onUnfit = (path: string, json: string): void => this.#noteUnfit(path, readableJson(json, isTyped));
     const json = readableJson(inner?.apply(stored, onUnfit) ?? stored, isTyped);
-    if (row >= 0) this.cells.putText(row, mayBeOdd ? withoutOddTexts(json) : json);
+    if (row < 0) return;
+    const cell = Buffer.from(mayBeOdd ? withoutOddTexts(json) : json);
+    this.#putWithPaths(row, cell, 0, cell.length);
+  }
+
+  #putWithPaths(row: number, bytes: Buffer, start: number, end: number): void {
+    this.cells.put(row, bytes, start, end);
+    for (const path of this.paths) path.takeWhole(row, bytes, start, end);
   }
 }
 

@@ -81,7 +81,7 @@ export class Copies {
       const { table, positions } = versionOf(copy);
       const fork = copy.fork();
       const storedNames = fork.reader.columns.map(({ storedName }) => storedName);
-      return { ...fork, table: { ...table, storedNames }, positions, snapshots: this.#snapshots };
+      return { ...fork, table: { ...table, storedNames, paths: undefined }, positions, snapshots: this.#snapshots };
     });
   }
 
@@ -229,7 +229,7 @@ export class Copies {
 function versionOf(copy: Copy): Version {
   const { shape, relation, storedNames, storedBytes, moment, gapNotices, columnNotices } = copy;
   return {
-    table: { ...shape, relation: relation!, storedNames },
+    table: { ...shape, relation: relation!, storedNames, paths: copy.storedPaths },
     positions: moment!.positions,
     gapNotices,
     columnNotices,

@@ -7,8 +7,10 @@ import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import type { FeedBatch, FeedPoint } from '../../table/api/table-api.ts';
+import { isSamePath, type StoredPath } from '../paths/path.ts';
 import { literalsSql, rowsSql } from './cells.ts';
 import type { Ask, FeedReply, Sought } from './messages.ts';
+import { nextPart } from './next-part.ts';
 import { bufferOf, type ReadColumn, RowReader } from './row-reader.ts';
 import { absentName, type Part, type TableShape } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
@@ -82,6 +84,10 @@ export class Copy {
     return this.#reader.columns.map(({ storedName, cells }) => (cells.isWanted ? storedName : absentName));
   }
 
+  get storedPaths(): StoredPath[] {
+    return this.#reader.storedPaths;
+  }
+
   /** The name of the copy's table in DuckDB, or undefined if the copy keeps no rows. */
   get relation(): string | undefined {
     return this.#stored?.relation;
@@ -128,10 +134,14 @@ export class Copy {
     return feed === this.#opened?.feed && this.moment !== undefined && this.stores(part);
   }
 
-  /** Whether the copy keeps rows with all columns of the part. */
+  /** Whether the copy keeps rows with all columns of the part. A whole column serves every path into it. */
   stores(part: Part): boolean {
-    const isLacking = (column: ReadColumn): boolean => !column.cells.isWanted && this.#isIn(part, column);
-    return this.#stored !== undefined && !this.#reader.columns.some(isLacking);
+    if (this.#stored === undefined) return false;
+    const { storedPaths } = this;
+    const otherPaths = part.paths?.filter((path) => !storedPaths.some((stored) => isSamePath(path, stored))) ?? [];
+    const isLacking = (column: ReadColumn): boolean =>
+      !column.cells.isWanted && (this.#isIn(part, column) || otherPaths.some((path) => path.column === column.name));
+    return !this.#reader.columns.some(isLacking);
   }
 
   /** --since and --until choose records by their time, whatever a statement names. */
@@ -192,17 +202,19 @@ export class Copy {
    */
   async #beginRows(part: Part): Promise<Part> {
     const reader = this.#reader;
-    let { columns } = part;
-    if (this.#stored !== undefined && columns !== undefined) {
-      const kept = reader.columns.flatMap(({ name, cells }) => (cells.isWanted ? name : []));
-      columns = this.#stored.bytes > this.#wholeBytesMax ? new Set([...columns, ...kept]) : undefined;
-    }
+    const former = this.#stored && {
+      columns: new Map(reader.columns.map(({ name, cells }) => [name, cells.isWanted])),
+      paths: reader.storedPaths,
+      isSmall: this.#stored.bytes <= this.#wholeBytesMax,
+    };
+    const { columns, paths = [] } = nextPart(part, former);
     await this.dropRows();
     reader.bufferOnly((column) => this.#isIn({ columns }, column));
+    reader.bufferPaths(paths);
     reader.wantedFields = columns;
     this.#stored = new StoredRows(this.#snapshots);
     this.#restart();
-    return { columns };
+    return { columns, paths };
   }
 
   /**
@@ -244,14 +256,14 @@ export class Copy {
       const sql = `${selects.join(' union all ')}${rows.length === 0 ? ' where false' : ''}`;
       await connection.run(`create or replace temp view ${relation} as ${sql}`);
     }
-    return { table: { ...this.shape, relation, storedNames }, positions: found.moment.positions };
+    return { table: { ...this.shape, relation, storedNames, paths: [] }, positions: found.moment.positions };
   }
 
   /** Drops the copy's rows, and resolves when DuckDB has dropped them too. Never rejects. */
   async dropRows(): Promise<void> {
     const stored = this.#stored;
     this.#stored = undefined;
-    for (const { cells } of this.#reader.columns) cells.clear();
+    for (const { cells } of [...this.#reader.columns, ...this.#reader.pathColumns]) cells.clear();
     // An error is ignored here. If DuckDB cannot even drop a table, the next statement fails too and reports the cause.
     await stored?.drop().catch(() => {});
   }
@@ -379,7 +391,7 @@ export class Copy {
   async flush(waits: boolean): Promise<void> {
     const stored = this.#stored!;
     try {
-      await stored.flush(this.#reader.columns.filter(({ cells }) => cells.isWanted));
+      await stored.flush([...this.#reader.columns.filter(({ cells }) => cells.isWanted), ...this.#reader.pathColumns]);
       if (waits) await stored.written();
     } catch (error) {
       await this.dropRows();

@@ -19,11 +19,13 @@ import {
 import { getOrAdd } from '../../runtime/maps.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import type { FeedFacts, RowBatch } from '../../table/api/table-api.ts';
+import type { ColumnPath, StoredPath } from '../paths/path.ts';
 import { Cells, type CellType } from './cells.ts';
 import { Column, type ColumnListener, type ColumnRules } from './column.ts';
 import { jsonOf, withoutOddTexts } from './json-cells.ts';
 import { Looks } from './looks.ts';
 import { columnNames } from './names.ts';
+import { PathColumn } from './path-column.ts';
 import type { ColumnType, Contents, TableShape, WidenedColumn } from './shape.ts';
 import type { TableTyping } from './typing.ts';
 
@@ -111,6 +113,7 @@ export class RowReader implements ColumnListener {
   readonly #rareKeys = new Map<number, string>();
   /** Caches the SQL column name of each field. */
   #names: Map<string, string> | undefined;
+  #wantedPaths: readonly ColumnPath[] = [];
   #first: Column | undefined;
   #schema: DeclaredFields | undefined;
   readonly #places = new MemberPlaces();
@@ -193,6 +196,34 @@ export class RowReader implements ColumnListener {
     for (const column of this.columns) column.cells.isWanted = isWanted(column);
   }
 
+  /** Chooses the paths whose cells are buffered, also in columns that appear later. It discards their present cells. */
+  bufferPaths(paths: readonly ColumnPath[]): void {
+    this.#wantedPaths = paths;
+    for (const [name, column] of this.#named) this.#addPaths(column, name);
+  }
+
+  get pathColumns(): PathColumn[] {
+    return this.#all.flatMap(({ paths }) => paths);
+  }
+
+  get storedPaths(): StoredPath[] {
+    if (this.#wantedPaths.length === 0) return [];
+    return [...this.#named].flatMap(([column, { paths }]) =>
+      paths.map(({ path, storedName }) => ({ ...path, column, storedName })),
+    );
+  }
+
+  #addPaths(column: Column, name: string): void {
+    const paths = this.#wantedPaths.filter((path) => path.column === name);
+    column.paths = paths.map((path) => new PathColumn(column.storedName, path));
+  }
+
+  /** The columns that hold fields or members of `$record`, by their names in SQL. */
+  get #named(): Map<string, Column> {
+    const names = new Map(this.columns.map(({ storedName, name }) => [storedName, name]));
+    return new Map(this.#all.map((column) => [names.get(column.storedName)!, column]));
+  }
+
   shapeOf(table: string, unfilledFields: readonly string[]): TableShape {
     const columns = this.columns.map(({ name, type }) => ({ name, type }));
     return { name: table, columns, widened: this.widened, contents: this.#contentsOf(table, unfilledFields) };
@@ -200,10 +231,7 @@ export class RowReader implements ColumnListener {
 
   #contentsOf(table: string, unfilledFields: readonly string[]): Contents {
     const { types, hasStrictColumns, members } = this.#facts;
-    const byName = onDemand(() => {
-      const stored = new Map(this.#all.map((column) => [column.storedName, column]));
-      return new Map(this.columns.map(({ name, storedName }) => [name, stored.get(storedName)]));
-    });
+    const byName = onDemand(() => this.#named);
     return {
       table: members === undefined ? table : undefined,
       types,
@@ -447,19 +475,23 @@ export class RowReader implements ColumnListener {
     // columns, buffering values for still more would take too much memory, so the rest of the batch is parsed without
     // buffering.
     if (this.#rest || fields.size >= fieldsMax) this.lostCells();
-    const column = this.#newColumn(field, field);
+    const column = this.#newColumn(field, field, field);
     column.cells.isWanted = this.wantedFields?.has(field) ?? true;
     fields.set(field, column);
     return column;
   }
 
   #member(member: string): Column {
-    return getOrAdd(this.#members, member, () => this.#newColumn(member, `$record.${member}`));
+    return getOrAdd(this.#members, member, () =>
+      this.#newColumn(member, `$record.${member}`, recordColumns.get(member)?.[0] ?? '_value'),
+    );
   }
 
-  #newColumn(field: string, path: string): Column {
+  #newColumn(field: string, path: string, likelyName: string): Column {
     this.#names = undefined;
-    return new Column(field, path, `f${++this.#columnCount}`, this.#rules, this);
+    const column = new Column(field, path, `f${++this.#columnCount}`, this.#rules, this);
+    this.#addPaths(column, likelyName);
+    return column;
   }
 }
 

@@ -284,7 +284,9 @@ export class LogReading {
     }
     return {
       ...open,
-      tables: this.#tables,
+      tables: this.#tables.map((table) =>
+        this.fromLog.has(table.name) ? this.#lacking.get(table.name)!.asStored : table,
+      ),
       positions: { ...open.positions, ...Object.fromEntries(fromLog.map(([name, { ends }]) => [name, ends])) },
       notices: firstNotices([...fromLog.flatMap(([, table]) => table.notices), ...notices], noticesMax),
       outdatedBytes: () => fromLog.reduce((sum, [, table]) => sum + table.bytes, open.outdatedBytes()),

@@ -2,7 +2,7 @@ import type { LogBatch, LogSelection, RowBatch } from '../../table/api/table-api
 import type { Fork } from '../copy/copies.ts';
 import { earlyBatches } from '../copy/copy.ts';
 import { bufferOf, recordColumnNames } from '../copy/row-reader.ts';
-import type { CopiedTable } from '../copy/shape.ts';
+import { absentName, type CopiedTable } from '../copy/shape.ts';
 import { StoredRows } from '../copy/stored-rows.ts';
 import { aboutUndecoded, undecodedNotice } from '../copy/undecoded.ts';
 import { sqlErrorOf } from '../dialect/errors.ts';
@@ -61,6 +61,13 @@ export class LogTable {
     return { ...reader.shapeOf(table.name, unfilledFields), storedNames, relation: this.#stored?.relation ?? 'unread' };
   }
 
+  /** The table as DuckDB has it after a read. */
+  get asStored(): CopiedTable {
+    const { table } = this;
+    const storedNames = table.storedNames.map((name) => (this.#skipped.has(name) ? absentName : name));
+    return { ...table, storedNames, paths: this.#options.fork.reader.storedPaths };
+  }
+
   /** Whether records of the log have added a column, or widened a type. */
   get hasOtherColumns(): boolean {
     return JSON.stringify(this.table.columns) !== JSON.stringify(this.inMemory.columns);
@@ -80,7 +87,9 @@ export class LogTable {
     return [...this.gaps, ...compacted, ...undecoded, ...reader.noticesFor(table.name)];
   }
 
-  serves({ signature, storedNames }: Wanted): boolean {
+  serves({ signature, storedNames, paths }: Wanted): boolean {
+    const { pathColumns } = this.#options.fork.reader;
+    if (!paths.every((path) => pathColumns.some(({ storedName }) => storedName === path.storedName))) return false;
     return signature === this.#signature && ![...storedNames].some((name) => this.#skipped.has(name));
   }
 
@@ -101,10 +110,13 @@ export class LogTable {
     this.#signature = wanted.signature;
     this.#skipped.clear();
     this.#keepOnly(wanted);
+    reader.bufferPaths(wanted.paths);
     reader.hasLostCells = false;
     // A transaction that compares counts needs all records of a range of time.
     const places = this.#options.counts === undefined ? wanted.places : undefined;
-    const needsRecord = reader.columns.some(({ name, cells }) => cells.isWanted && recordColumnNames.includes(name));
+    const needsRecord =
+      reader.columns.some(({ name, cells }) => cells.isWanted && recordColumnNames.includes(name)) ||
+      wanted.paths.some(({ column }) => recordColumnNames.includes(column));
     for await (const { rows, gaps, hasHoles = false, deletedOffsets = 0 } of this.#batches(found.range, {
       mayStopEarly: isPlainLimit,
       places,
@@ -233,7 +245,8 @@ export class LogTable {
   /** Hands the buffered rows to DuckDB, which keeps those that are wanted. */
   async #flush({ storedNames, filter, page }: Wanted, waits: boolean): Promise<void> {
     const stored = this.#stored!;
-    const columns = this.#options.fork.reader.columns.filter(({ storedName }) => storedNames.has(storedName));
+    const { reader } = this.#options.fork;
+    const columns = [...reader.columns.filter(({ storedName }) => storedNames.has(storedName)), ...reader.pathColumns];
     try {
       await stored.flush(columns, `where ${filter}${page ? `${page.order} limit ${page.count}` : ''}`);
       this.#clearCells();
@@ -244,7 +257,8 @@ export class LogTable {
   }
 
   #clearCells(): void {
-    for (const { cells } of this.#options.fork.reader.columns) cells.clear();
+    const { columns, pathColumns } = this.#options.fork.reader;
+    for (const { cells } of [...columns, ...pathColumns]) cells.clear();
   }
 }
 

@@ -39,7 +39,7 @@ export class Planner {
 
   /** Returns the plan for these columns, or the statement's error. */
   plan(tables: readonly CopiedTable[]): Plan | SqlError {
-    const key = JSON.stringify(tables.map(({ columns, storedNames }) => [columns, storedNames]));
+    const key = JSON.stringify(tables.map(({ columns, storedNames, paths }) => [columns, storedNames, paths]));
     if (this.#last?.key !== key) this.#last = { key, outcome: this.#analyse(tables) };
     return this.#last.outcome;
   }

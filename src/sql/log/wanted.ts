@@ -5,12 +5,15 @@ import { isExact } from '../copy/column.ts';
 import type { CopiedTable } from '../copy/shape.ts';
 import { cast } from '../dialect/calls.ts';
 import type { Foreseen } from '../dialect/dialect.ts';
+import { cellValue, hopOf, isFault } from '../dialect/json.ts';
 import { comparable } from '../dialect/keys.ts';
 import { columnOf } from '../dialect/queries.ts';
 import { orderBy } from '../dialect/scope.ts';
 import { constant, constantInPostgres, elementTexts } from '../dialect/texts.ts';
 import { elementType, integerTypes, type Value } from '../dialect/value.ts';
-import { type Condition, type Need, needsOf, type Sign } from '../needs/needs.ts';
+import { type Condition, type Need, needsOf, type Sign, type Subject } from '../needs/needs.ts';
+import { isSamePath, type StoredPath, storedNameOf } from '../paths/path.ts';
+import type { JsonReads } from '../paths/probes.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 import { allTime, overlapOf, type TimeRange } from './coverage.ts';
@@ -18,6 +21,7 @@ import { allTime, overlapOf, type TimeRange } from './coverage.ts';
 /** The rows and columns of one table that give a statement the same result as the whole table. */
 export interface Wanted {
   readonly storedNames: ReadonlySet<string>;
+  readonly paths: readonly StoredPath[];
   /** No wanted row has a timestamp outside this range. */
   readonly range: TimeRange;
   /** The JSON of a filter on partition and offset that all wanted rows pass. */
@@ -48,8 +52,9 @@ const never: TimeRange = { sinceMs: allTime.untilMs, untilMs: allTime.sinceMs };
 export function wantedOf(foreseen: Foreseen, tables: readonly CopiedTable[], postgres: Postgres): Wanted[] {
   const { tree, translation } = foreseen;
   const needs = needsOf(tree, translation.definitions);
-  return tables.map((table) =>
-    new Chooser(foreseen, table, postgres).wanted(
+  const reads = foreseen.jsonReads();
+  return tables.map((table, i) =>
+    new Chooser(foreseen, table, reads[i]!, postgres).wanted(
       needs.filter(({ tableOid }) => translation.table(tableOid) === table),
     ),
   );
@@ -69,8 +74,15 @@ class Chooser {
   readonly #foreseen: Foreseen;
   readonly #table: CopiedTable;
   readonly #postgres: Postgres;
+  readonly #paths: readonly StoredPath[];
+  readonly #spared: JsonReads['spared'];
 
-  constructor(foreseen: Foreseen, table: CopiedTable, postgres: Postgres) {
+  constructor(foreseen: Foreseen, table: CopiedTable, { paths, spared }: JsonReads, postgres: Postgres) {
+    const wholeOf = (column: string): string =>
+      table.storedNames[table.columns.findIndex(({ name }) => name === column)]!;
+    this.#paths =
+      table.paths ?? paths.map((path) => ({ ...path, storedName: storedNameOf(wholeOf(path.column), path) }));
+    this.#spared = spared;
     this.#foreseen = foreseen;
     this.#table = table;
     this.#postgres = postgres;
@@ -82,8 +94,10 @@ class Chooser {
     const own = needs.length === 1 && filter.isExact ? needs[0]!.page : undefined;
     const page = own && this.#page(own);
     const sorted = own?.order.map(({ column, ...direction }) => [this.#signatureOf(column), direction]);
+    const whole = needs.flatMap(({ columns }) => columns).filter((i) => !this.#spared.has(i));
     return {
-      storedNames: new Set(needs.flatMap(({ columns }) => columns.map((i) => this.#table.storedNames[i]!))),
+      storedNames: new Set(whole.map((i) => this.#table.storedNames[i]!)),
+      paths: this.#paths,
       range: filter.range,
       places: filter.places,
       filter: filter.sql,
@@ -119,9 +133,29 @@ class Chooser {
         isExact: parts.every((part) => part.isExact),
       };
     }
-    if (condition.path.length > 0) return unknown;
-    const column = this.#column(condition.column);
-    const signature = [condition.kind, this.#signatureOf(condition.column)];
+    const { column } = condition;
+    if (condition.path.length === 0) {
+      return this.#spared.has(column)
+        ? unknown
+        : this.#test(condition, this.#column(column), this.#signatureOf(column));
+    }
+    const path = this.#storedPathOf(condition);
+    if (path === undefined) return unknown;
+    const { storedName } = path;
+    const test = this.#test(condition, cellValue(this.#foreseen.translation.session, storedName, path), storedName);
+    // A row on which the path fails is kept, because only the statement knows whether it evaluates the path there.
+    return { ...test, sql: `(case when ${isFault(storedName)} then true else ${test.sql} end)` };
+  }
+
+  #storedPathOf({ column, path }: Subject): StoredPath | undefined {
+    const hops = path.map(({ operand }) => this.#foreseen.fix(operand)).map((value) => value && hopOf(value));
+    if (!hops.every((hop) => hop !== undefined)) return undefined;
+    const tested = { column: this.#table.columns[column]!.name, hops, isText: path.at(-1)!.operator.endsWith('>>') };
+    return this.#paths.find((stored) => isSamePath(stored, tested));
+  }
+
+  #test(condition: Extract<Condition, Subject>, column: Value, columnSignature: string): Filter {
+    const signature = [condition.kind, columnSignature];
     if (!('operand' in condition)) {
       return { sql: `(${column.sql} ${tests[condition.kind]})`, range: allTime, signature, isExact: true };
     }

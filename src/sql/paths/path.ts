@@ -31,6 +31,10 @@ export function pathKey({ hops, isText }: JsonPath): string {
   return JSON.stringify({ hops, isText });
 }
 
+export function isSamePath(a: ColumnPath, b: ColumnPath): boolean {
+  return a.column === b.column && pathKey(a) === pathKey(b);
+}
+
 /** Returns DuckDB's name for a path into the column that it calls `storedName`. */
 export function storedNameOf(storedName: string, path: JsonPath): string {
   return `${storedName}_${createHash('sha256').update(pathKey(path)).digest('hex').slice(0, 32)}`;

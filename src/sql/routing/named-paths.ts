@@ -2,11 +2,43 @@
 // wrong guess costs another copy, and changes no result.
 
 import type { Node } from 'libpg-query';
+import type { Part } from '../copy/shape.ts';
 import { elementTexts } from '../dialect/texts.ts';
 import { type ColumnPath, type Hop, listHop, pathOperators } from '../paths/path.ts';
 
+/** These columns hold no field, so their paths get no columns. */
+const assembledColumns: readonly string[] = ['_rest', '_unfit'];
+
+export class NamedPaths {
+  readonly #paths: ColumnPath[] = [];
+  /** The columns that the statement names outside a path. */
+  readonly #whole = new Set<string>();
+
+  /** `isSource` says that the innermost query around this part of the tree stands in FROM or WITH. */
+  visit(part: unknown, isSource = false): void {
+    if (typeof part !== 'object' || part === null) return;
+    const node = part as Node;
+    const isPassedOn = isSource && 'ResTarget' in node && !node.ResTarget.name && 'ColumnRef' in node.ResTarget.val!;
+    if (isPassedOn) return;
+    const path = pathIn(node);
+    if (path === undefined) {
+      for (const [name, member] of Object.entries(part)) {
+        this.visit(member, /^(subquery|ctequery)$/.test(name) || (isSource && !/^(subselect|larg|rarg)$/.test(name)));
+      }
+    } else if (path.hops.length === 0 || assembledColumns.includes(path.column)) this.#whole.add(path.column);
+    else this.#paths.push(path);
+  }
+
+  /** `words` has all names in the statement. */
+  partOf(words: ReadonlySet<string>): Pick<Part, 'columns' | 'paths'> {
+    const columns = new Set(words);
+    for (const { column } of this.#paths) if (!this.#whole.has(column)) columns.delete(column);
+    return { columns: words.has('*') ? undefined : columns, paths: this.#paths };
+  }
+}
+
 /** Returns the path if the node is a column, followed by any number of operators such as `->` with literals. */
-export function pathIn(node: Node): ColumnPath | undefined {
+function pathIn(node: Node): ColumnPath | undefined {
   if ('ColumnRef' in node) {
     const column = lastName(node.ColumnRef.fields);
     return column === undefined ? undefined : { column, hops: [], isText: false };

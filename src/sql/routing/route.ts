@@ -3,6 +3,7 @@ import { addToCount } from '../../runtime/maps.ts';
 import type { Part } from '../copy/shape.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
+import { lastName, NamedPaths } from './named-paths.ts';
 import { codePointsIn, nameLengthMax, quoted, shortName } from './names.ts';
 import { constantOf, readOnly, refusalOf, tooDeep, treesOf } from './split.ts';
 
@@ -28,6 +29,7 @@ export interface Route {
   readonly relations: readonly Relation[];
   /** Holds the names of all relations, columns, functions and types, and `*` if all columns are selected. */
   readonly words: ReadonlySet<string>;
+  readonly part: Pick<Part, 'columns' | 'paths'>;
   readonly constants: readonly string[];
   /**
    * Whether an alias in the statement contains a line break. PostgreSQL's analysed tree would show it as a space, and
@@ -61,8 +63,10 @@ export function routeOf(text: string): Route {
   const { node } = tree;
   if (!('SelectStmt' in node || 'VariableShowStmt' in node)) throw refusalOf(tree);
   const survey = new Survey();
+  const namedPaths = new NamedPaths();
   try {
     survey.visit(node, new Set());
+    namedPaths.visit(node);
   } catch (error) {
     throw error instanceof RangeError ? tooDeep() : error;
   }
@@ -77,6 +81,7 @@ export function routeOf(text: string): Route {
     text,
     relations,
     words,
+    part: namedPaths.partOf(words),
     constants,
     hasBrokenName,
     key: typeof key === 'number' && parameters.get(key)! > 1 ? undefined : key,
@@ -85,8 +90,7 @@ export function routeOf(text: string): Route {
 }
 
 export function partOf(route: Route, statement: Statement): Part {
-  const { words, rowCount } = route;
-  return { columns: words.has('*') ? undefined : words, key: keyOf(route, statement), rowCount };
+  return { ...route.part, key: keyOf(route, statement), rowCount: route.rowCount };
 }
 
 /** Returns the only `_key` that the statement reads with these parameters, if there is one. */
@@ -225,9 +229,4 @@ function textIn(node: Node): Route['key'] {
   const { names, typmods, arrayBounds } = node.TypeCast.typeName!;
   const keepsText = /^(text|varchar)$/.test(lastName(names) ?? '') && (typmods ?? arrayBounds) === undefined;
   return keepsText ? textIn(node.TypeCast.arg!) : undefined;
-}
-
-function lastName(names: readonly Node[] = []): string | undefined {
-  const last = names.at(-1);
-  return last !== undefined && 'String' in last ? last.String.sval : undefined;
 }
