@@ -33,6 +33,7 @@ async function commandsFor(word: string | undefined) {
   if (word === 'demo') return [(await import('./cli/demo/demo-command.ts')).demoCommand];
   if (word === 'search') return [(await import('./cli/data/search/search-command.ts')).searchCommand];
   if (word === 'query') return [(await import('./cli/data/query/query-command.ts')).queryCommand];
+  if (word === 'sql') return [(await import('./cli/data/sql/sql-command.ts')).sqlCommand];
   return (await import('./cli/commands.ts')).commands;
 }
 

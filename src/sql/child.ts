@@ -1,5 +1,6 @@
 // The entry point of the child process in which a node runs SQL. When run by itself, without a node, it only creates
 // the cache of PGlite's files and exits. The Dockerfile runs it that way to put the cache into the image.
+import { setFlagsFromString } from 'node:v8';
 import { Postgres } from './catalogue/postgres.ts';
 import type { Task } from './child/duck.ts';
 import { Engine } from './child/engine.ts';
@@ -74,6 +75,9 @@ async function serve(bytesMax: number, parentId: number): Promise<void> {
   // Ctrl-C reaches all processes of a terminal. This process ignores the signal, and leaves the shutdown to the node.
   process.on('SIGINT', () => {});
   process.on('disconnect', die);
+  // Most of PGlite's functions are never called, so V8 need not check them. On the command line, the flag would stop a
+  // version of Node.js that does not know it.
+  setFlagsFromString('--wasm-lazy-validation');
   const engine = new Engine(bytesMax);
   const jobs = new Map<number, ChildJob>();
   process.on('message', async (message: ToChild) => {

@@ -4,6 +4,7 @@ import { cellsAt, messageEnd } from '../encoded-rows.ts';
 import { changeableSettings } from '../settings.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Cell, Description, ResultColumn, SettingChange, Settings, Statement } from '../statement.ts';
+import { ArchivedFiles, archiveOf } from './archive.ts';
 import { cacheFile, readCache, writeCache } from './data-files.ts';
 
 export interface Analysis extends Description {
@@ -28,14 +29,27 @@ interface Reply {
 const { serialize } = protocol;
 /**
  * Selects PostgreSQL's built-in locale. With PGlite's C library, `upper` would change the letter ß, which PostgreSQL on
- * Linux leaves as it is.
+ * Linux leaves as it is. Small segments of the write-ahead log keep the cache small.
  */
-const initDbStartParams = ['--locale-provider=builtin', '--builtin-locale=C.UTF-8'];
+const initDbStartParams = [
+  '--locale-provider=builtin',
+  '--builtin-locale=C.UTF-8',
+  '--wal-segsize=1',
+  '--set=wal_recycle=off',
+];
+const databaseName = 'bitacora';
 const changesMax = 200;
 const rowsMax = 100_000;
 const replyBytesMax = 64 * 1024 * 1024;
-/** PostgreSQL's logging is turned off, because the log would contain the clients' statements. */
-const serverSettings = ['log_min_messages=panic', 'log_min_error_statement=panic', 'temp_file_limit=64MB', 'jit=off'];
+const serverSettings = [
+  // PostgreSQL's logging is turned off, because the log would contain the clients' statements.
+  'log_min_messages=panic',
+  'log_min_error_statement=panic',
+  'temp_file_limit=64MB',
+  'jit=off',
+  // The files are in memory anyway, and each start has to prepare all buffers.
+  'shared_buffers=16MB',
+];
 /**
  * Matches the only volatile functions that a client's statement may call. The others change the session or the
  * database, wait, or run further statements.
@@ -103,11 +117,16 @@ const setUp = `create role reader;
   create function pg_catalog.daticulocale(pg_database) returns text immutable return $1.datlocale;
   create function pg_catalog.colliculocale(pg_collation) returns text immutable return $1.colllocale;
   ${sizeFunctions.join('')}
-  update pg_database set datname = 'bitacora' where datname = current_database();
+  update pg_database set datname = '${databaseName}' where datname = current_database();
   update pg_proc set proacl = '{postgres=X/postgres}' where proname in ('pg_prepared_statement', 'pg_cursor')
     or provolatile = 'v' and proname !~ '${harmlessVolatile}';
   ${liveTuples}
   ${settingFunctions}`;
+
+/** Leaves out the query by which PGlite prepares its own parsers of arrays, because `Postgres` uses none of them. */
+class BarePGlite extends PGlite {
+  override async _initArrayTypes(): Promise<void> {}
+}
 
 /**
  * PostgreSQL inside this process, with empty tables. All calls are synchronous, so statements that run at the same time
@@ -143,16 +162,20 @@ export class Postgres {
    * After that, all calls throw.
    */
   static async start(onBroken: () => void = () => {}): Promise<Postgres> {
-    const file = await cacheFile();
-    const kept = await readCache(file);
+    const file = cacheFile(JSON.stringify([initDbStartParams, setUp]));
+    const kept = readCache(file);
     const startParams = [...PGlite.defaultStartParams, ...serverSettings.flatMap((setting) => ['-c', setting])];
-    const database = await PGlite.create({
+    const database = new BarePGlite({
       startParams,
       initDbStartParams,
-      ...(kept && { loadDataDir: new Blob([kept as Uint8Array<ArrayBuffer>]) }),
+      ...(kept && { fs: new ArchivedFiles(kept), database: databaseName }),
     });
-    if (kept === undefined) await writeCache(file, () => database.dumpDataDir('none'));
-    await database.exec(setUp);
+    await database.waitReady;
+    if (kept === undefined) {
+      await database.exec(setUp);
+      await database.exec('checkpoint');
+      await writeCache(file, () => archiveOf(database));
+    }
     return new Postgres(database, onBroken);
   }
 

@@ -65,18 +65,18 @@ describe('the files of SQL', () => {
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  const dump = async (): Promise<Blob> => new Blob(['an archive']);
+  const dump = (): Buffer => Buffer.from('an archive');
 
   it('are cached once by two processes, and count as missing if they are damaged', async () => {
     const file = join(folder, 'cache', 'data');
-    expect(await readCache(file)).to.equal(undefined);
+    expect(readCache(file)).to.equal(undefined);
     await Promise.all([writeCache(file, dump), writeCache(file, dump)]);
     expect(readdirSync(join(folder, 'cache'))).to.deep.equal(['data']);
-    expect(String(await readCache(file))).to.equal('an archive');
+    expect(String(readCache(file))).to.equal('an archive');
     const whole = readFileSync(file);
     for (const damaged of [whole.subarray(0, -1), Buffer.from(whole).fill(0, 3, 4), Buffer.alloc(4)]) {
       writeFileSync(file, damaged);
-      expect(await readCache(file)).to.equal(undefined);
+      expect(readCache(file)).to.equal(undefined);
     }
   });
 
