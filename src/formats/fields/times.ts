@@ -1,4 +1,4 @@
-import { writeIsoTime, writeTime } from '../documents/types/time-bytes.ts';
+import { readIsoTime, writeTime } from '../documents/types/time-bytes.ts';
 import { timeForms } from '../times/time.ts';
 import type { Field } from './field.ts';
 import { scratch } from './scratch.ts';
@@ -23,8 +23,9 @@ const timeBytes = Buffer.alloc(40);
  * Returns false if the text is not in a common ISO 8601 form.
  */
 export function putTimeText(field: Field, bytes: Buffer, start: number, end: number): boolean {
-  const length = writeIsoTime(bytes, start, end, timeBytes);
-  if (length === 0) return false;
+  const time = readIsoTime(bytes, start, end);
+  if (time === undefined) return false;
+  const length = writeTime(time.mark, time.seconds, time.nanos, timeBytes, 0);
   scratch.addBytes(timeBytes, 0, length);
   field.setWritten(scratch.end - length);
   return true;

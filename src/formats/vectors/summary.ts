@@ -33,3 +33,32 @@ export interface Summary {
 }
 
 export const firstRowsMax = 101;
+
+export const noDigits: Digits = {
+  whole: 0,
+  scale: 0,
+  neededScale: 0,
+  integerBits: 0,
+  hasInexact: false,
+  hasZeros: false,
+};
+
+/** Returns the measures of the numbers of both. That is the object `known` itself if `other` adds nothing. */
+export function mergeDigits(known: Digits, other: Digits): Digits {
+  const addsNothing =
+    other.whole <= known.whole &&
+    other.scale <= known.scale &&
+    other.neededScale <= known.neededScale &&
+    other.integerBits <= known.integerBits &&
+    (known.hasInexact || !other.hasInexact) &&
+    (known.hasZeros || !other.hasZeros);
+  if (addsNothing) return known;
+  return {
+    whole: Math.max(known.whole, other.whole),
+    scale: Math.max(known.scale, other.scale),
+    neededScale: Math.max(known.neededScale, other.neededScale),
+    integerBits: Math.max(known.integerBits, other.integerBits),
+    hasInexact: known.hasInexact || other.hasInexact,
+    hasZeros: known.hasZeros || other.hasZeros,
+  };
+}

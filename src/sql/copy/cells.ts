@@ -1,95 +1,168 @@
+import { backslash } from '../../formats/json/bytes.ts';
+import { withRoomFor } from '../../runtime/with-room.ts';
 import { type ColumnType, storedType } from './shape.ts';
 
 /**
- * Says how a column's values are written as text for DuckDB. `epochMs` is a `timestamptz` written as milliseconds
- * since 1970. Other times with a zone are written in UTC, an `interval` in microseconds, and bytes in
- * base64.
+ * Says what a column's cells mean. `epochMs` is a `timestamptz` as milliseconds since 1970. The number of any other
+ * date or timestamp counts microseconds, and its text is in UTC. An `interval` is a text of microseconds, and bytes are
+ * in base64.
  */
 export type CellType = ColumnType | 'epochMs';
 
-/** A cell with only this byte is NULL. A text that begins with this byte is escaped by doubling the byte. */
-const nullMark = 1;
-const noBytes = Buffer.alloc(0);
+/** The bits that say what a cell has. A cell with neither is NULL. */
+export const hasText = 1;
+export const hasNumber = 2;
+
+/** The values of one column, with an item for each row. The text of row `i` is `bytes[starts[i], ends[i])`. */
+export interface CellValues {
+  forms: Uint8Array;
+  numbers: Float64Array;
+  starts: Int32Array;
+  ends: Int32Array;
+  /** The texts, and the bytes between them, are UTF-8. */
+  bytes: Buffer;
+}
+
+const noValues: Readonly<CellValues> = {
+  forms: new Uint8Array(0),
+  numbers: new Float64Array(0),
+  starts: new Int32Array(0),
+  ends: new Int32Array(0),
+  bytes: Buffer.alloc(0),
+};
+/** `clear` keeps room for this many rows, because a look-up would take longer to allocate it than to fill it. */
+const keptRowsMax = 128;
+const escapedBytes = Uint8Array.from({ length: 128 }, (_, letter) => {
+  const place = 'btn_fr'.indexOf(String.fromCharCode(letter));
+  return place < 0 ? letter : 8 + place;
+});
 
 /**
- * Buffers the values of one column for DuckDB. A *cell* is the text of one row's value. All cells are joined into one
- * text, which DuckDB later splits and casts, because calling DuckDB for each value would take much longer. Each cell
- * ends with a NUL, which no SQL value contains.
+ * Buffers the values of one column for DuckDB. A *cell* has one row's value as a text, as a double, or as both. Integers
+ * and decimals of fields always have their texts, so their cells stay valid while the column's type widens.
  */
 export class Cells {
-  /** Whether the column's values are wanted. Otherwise the methods that set a cell do nothing. */
+  /** Whether the column's values are wanted. Otherwise the methods that begin with `put` do nothing. */
   isWanted = true;
-  #bytes = noBytes;
-  #end = 0;
-  #count = 0;
+  #values: CellValues = { ...noValues };
+  #size = 0;
 
-  /** Sets the cell of a row. Rows must come in ascending order, and skipped rows are NULL. */
   put(row: number, from: Buffer, start: number, end: number): void {
     if (!this.isWanted) return;
-    let at = this.#begin(row, end - start + 1);
-    const bytes = this.#bytes;
-    if (start < end && from[start] === nullMark) bytes[at++] = nullMark;
-    // Copy short values in a loop, because a call of `Buffer.copy` costs as much as looping over a few dozen bytes.
-    if (end - start > 64) at += from.copy(bytes, at, start, end);
-    else for (let i = start; i < end; i += 1) bytes[at++] = from[i]!;
-    this.#finish(at);
+    const shift = this.addBytes(from, start, end);
+    this.setText(row, start + shift, end + shift);
   }
 
   putText(row: number, text: string): void {
     if (!this.isWanted) return;
-    let at = this.#begin(row, Buffer.byteLength(text) + 1);
-    if (text.charCodeAt(0) === nullMark) this.#bytes[at++] = nullMark;
-    this.#finish(at + this.#bytes.write(text, at));
+    const start = this.#size;
+    this.#size += this.#roomFor(Buffer.byteLength(text)).write(text, start);
+    this.setText(row, start, this.#size);
   }
 
-  /**
-   * Sets a cell to one number, or to two joined by a hyphen. The numbers must be safe integers that are not negative.
-   */
-  putIntegers(row: number, first: number, second?: number): void {
+  /** Sets a cell to the text of a valid JSON string, which has neither NUL nor half of a surrogate pair. */
+  putJsonText(row: number, from: Buffer, start: number, end: number): void {
     if (!this.isWanted) return;
-    const start = this.#begin(row, 33);
-    const end = writeDigits(first, this.#bytes, start);
-    this.#bytes[end] = 0x2d;
-    this.#finish(second === undefined ? end : writeDigits(second, this.#bytes, end + 1));
+    const shift = this.addBytes(from, start, end);
+    this.setEscapedText(row, start + shift + 1, end + shift - 1);
   }
 
-  /** Returns the cells of `rows` rows as a blob for `cellsSql`, and clears them. */
-  take(rows: number): Buffer {
-    const end = this.#begin(rows, 0);
-    const taken = this.#bytes.subarray(0, Math.max(0, end - 1));
-    this.clear();
-    return taken;
+  /** Sets a cell to two safe integers that are not negative, with one character between them. */
+  putPair(row: number, first: number, separator: string, second: number): void {
+    if (!this.isWanted) return;
+    const bytes = this.#roomFor(33);
+    const start = this.#size;
+    const middle = writeDigits(first, bytes, start);
+    bytes[middle] = separator.charCodeAt(0);
+    this.#size = writeDigits(second, bytes, middle + 1);
+    this.setText(row, start, this.#size);
+  }
+
+  /** Gives a cell a number, besides any text that it has. */
+  putNumber(row: number, number: number): void {
+    if (!this.isWanted) return;
+    const values = this.#values;
+    if (row >= values.numbers.length) {
+      values.numbers = withRoomFor(row, values.numbers);
+      values.forms = withRoomFor(values.numbers.length - 1, values.forms);
+    }
+    values.forms[row]! |= hasNumber;
+    values.numbers[row] = number;
+  }
+
+  /** Copies the bytes of many texts at once. Returns what to add to a place in `from` to get one for `setText`. */
+  addBytes(from: Buffer, start: number, end: number): number {
+    const bytes = this.#roomFor(end - start);
+    const shift = this.#size - start;
+    // Copy short values in a loop, because a call of `Buffer.copy` costs as much as looping over a few dozen bytes.
+    if (end - start > 64) from.copy(bytes, start + shift, start, end);
+    else for (let at = start; at < end; at += 1) bytes[at + shift] = from[at]!;
+    this.#size += end - start;
+    return shift;
+  }
+
+  setText(row: number, start: number, end: number): void {
+    const values = this.#values;
+    if (row >= values.starts.length) {
+      values.starts = withRoomFor(row, values.starts);
+      values.ends = withRoomFor(row, values.ends);
+      values.forms = withRoomFor(values.starts.length - 1, values.forms);
+    }
+    values.forms[row] = hasText;
+    values.starts[row] = start;
+    values.ends[row] = end;
+  }
+
+  /** Sets a text as `setText` does, and resolves its JSON escapes. */
+  setEscapedText(row: number, start: number, end: number): void {
+    this.setText(row, start, unescapeInPlace(this.#values.bytes, start, end));
+  }
+
+  /** Returns the texts of the first `count` cells, with null for NULL. They must come from whole rows. */
+  texts(count: number): (string | null)[] {
+    const texts: (string | null)[] = [];
+    for (let row = 0; row < count; row += 1) texts.push(this.#values.forms[row] ? textOf(this.#values, row) : null);
+    return texts;
+  }
+
+  /** Hands over the cells of `count` rows, and begins anew. */
+  take(count: number): CellValues {
+    const values = this.#values;
+    values.forms = withRoomFor(count - 1, values.forms);
+    this.#values = { ...noValues };
+    this.#size = 0;
+    return values;
   }
 
   clear(): void {
-    this.#bytes = noBytes;
-    this.#end = 0;
-    this.#count = 0;
+    if (this.#values.forms.length > keptRowsMax) this.#values = { ...noValues };
+    this.#values.forms.fill(0);
+    this.#values.bytes = noValues.bytes;
+    this.#size = 0;
   }
 
-  /**
-   * Fills skipped rows with NULL, reserves `length` bytes for the cell of `row`, and returns the offset at which that
-   * cell begins.
-   */
-  #begin(row: number, length: number): number {
-    const needed = this.#end + 2 * (row - this.#count) + length + 1;
-    if (needed > this.#bytes.length) {
-      const larger = Buffer.allocUnsafe(Math.max(needed, 2 * this.#bytes.length, 64));
-      this.#bytes.copy(larger, 0, 0, this.#end);
-      this.#bytes = larger;
-    }
-    while (this.#count < row) {
-      this.#bytes[this.#end] = nullMark;
-      this.#finish(this.#end + 1);
-    }
-    return this.#end;
+  #roomFor(length: number): Buffer {
+    const { bytes } = this.#values;
+    if (this.#size + length <= bytes.length) return bytes;
+    this.#values.bytes = Buffer.allocUnsafe(Math.max(this.#size + length, 2 * bytes.length, 64));
+    bytes.copy(this.#values.bytes, 0, 0, this.#size);
+    return this.#values.bytes;
   }
+}
 
-  #finish(end: number): void {
-    this.#bytes[end] = 0;
-    this.#end = end + 1;
-    this.#count += 1;
-  }
+/** Returns the text of a cell that is not NULL. */
+export function textOf({ forms, numbers, starts, ends, bytes }: CellValues, row: number): string {
+  return forms[row]! & hasText ? bytes.toString('utf8', starts[row], ends[row]) : String(numbers[row]);
+}
+
+/** Returns a cell's text as a SQL literal. */
+export function literalSql(cell: string | null, type: CellType): string {
+  const text = cell === null ? 'null' : `'${cell.replaceAll("'", "''")}'`;
+  if (type === 'epochMs') return `make_timestamptz(1000 * ${text}::bigint)`;
+  if (type === 'interval') return `to_microseconds(${text}::bigint)`;
+  // A direct cast to `timestamptz` would use the time zone of the DuckDB instance.
+  if (type === 'timestamptz' && !cell?.endsWith('infinity')) return `make_timestamptz(epoch_us(${text}::timestamp))`;
+  return type === 'bytea' ? `from_base64(${text}::text)` : `${text}::${storedType(type)}`;
 }
 
 /** Writes the number in decimal digits, and returns where they end. */
@@ -104,55 +177,32 @@ function writeDigits(number: number, to: Buffer, start: number): number {
   return end;
 }
 
-/** Returns SQL that splits a blob from `Cells.take` into one row per cell. */
-export function cellsSql(blob: string): string {
-  return `unnest(string_split(decode(${blob}), chr(0)))`;
+/** Returns the text's new end. The bytes that become free are set to spaces, so that all of them stay UTF-8. */
+function unescapeInPlace(bytes: Buffer, start: number, end: number): number {
+  let to = start;
+  for (let at = start; at < end; at += 1) {
+    if (bytes[at] !== backslash) bytes[to++] = bytes[at]!;
+    else if (bytes[++at] !== 0x75) bytes[to++] = escapedBytes[bytes[at]!]!;
+    else {
+      const unit = hexAt(bytes, at + 1);
+      const isPair = unit >> 10 === 0xd800 >> 10;
+      to = writeUtf8(isPair ? 0x10000 + ((unit & 0x3ff) << 10) + (hexAt(bytes, at + 7) & 0x3ff) : unit, bytes, to);
+      at += isPair ? 10 : 4;
+    }
+  }
+  for (let at = to; at < end; at += 1) bytes[at] = 0x20;
+  return to;
 }
 
-/**
- * Returns a query with these columns, whose parameters are the results of `Cells.take`. It may be followed by a WHERE
- * on the cells' texts.
- */
-export function rowsSql(columns: readonly { storedName: string; type: ColumnType; cellType?: CellType }[]): string {
-  const names = columns.map(({ storedName }) => storedName);
-  const blobs = `select ${names.map((name, i) => `$${i + 1}::blob ${name}`)}`;
-  const cells = `select ${names.map((name) => `${cellsSql(name)} ${name}`)} from (${blobs})`;
-  return `select ${columns.map(({ storedName, type, cellType = type }) => valueSql(storedName, cellType))} from (${cells})`;
+function hexAt(bytes: Buffer, start: number): number {
+  let unit = 0;
+  for (let at = start; at < start + 4; at += 1) unit = 16 * unit + (bytes[at]! & 15) + 9 * (bytes[at]! >> 6);
+  return unit;
 }
 
-/** Returns SQL that converts a cell's text to a value of `type`. `cell` is the SQL expression for that text. */
-export function valueSql(cell: string, type: CellType): string {
-  const mark = `chr(${nullMark})`;
-  if (type === 'text') return `case when starts_with(${cell}, ${mark}) then nullif(${cell}[2:], '') else ${cell} end`;
-  const value = castSql(`nullif(${cell}, ${mark})`, type);
-  return type === 'timestamptz'
-    ? `case when ends_with(${cell}, 'infinity') then ${cell}::${type} else ${value} end`
-    : value;
-}
-
-/**
- * Returns the cells from `take` as SQL literals. For a few rows, DuckDB plans literals much faster than the SQL of
- * `valueSql`.
- */
-export function literalsSql(cells: Buffer, type: CellType): string[] {
-  return textsOf(cells).map((text) => {
-    if (type === 'timestamptz' && text?.endsWith('infinity')) return `'${text}'::${type}`;
-    return castSql(text === null ? 'null' : `'${text.replaceAll("'", "''")}'`, type);
-  });
-}
-
-/** Returns the text of each cell from `take`, or null for NULL. */
-export function textsOf(cells: Buffer): (string | null)[] {
-  const all = cells.toString();
-  const texts = all.includes('\0') ? all.split('\0') : [all];
-  return texts.map((cell) => (cell.charCodeAt(0) === nullMark ? cell.slice(1) || null : cell));
-}
-
-function castSql(text: string, type: CellType): string {
-  if (type === 'epochMs') return `make_timestamptz(1000 * ${text}::bigint)`;
-  if (type === 'interval') return `to_microseconds(${text}::bigint)`;
-  // Convert through microseconds. A direct cast to `timestamptz` is slow, and would use the time zone of the DuckDB
-  // instance.
-  if (type === 'timestamptz') return `make_timestamptz(epoch_us(${text}::timestamp))`;
-  return type === 'bytea' ? `from_base64(${text}::text)` : `${text}::${storedType(type)}`;
+function writeUtf8(code: number, to: Buffer, start: number): number {
+  const following = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
+  to[start] = following === 0 ? code : (0xff80 >> following) | (code >> (6 * following));
+  for (let i = 1; i <= following; i += 1) to[start + i] = 0x80 | ((code >> (6 * (following - i))) & 0x3f);
+  return start + following + 1;
 }

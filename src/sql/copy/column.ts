@@ -6,7 +6,36 @@ import { openedColumn } from '../../formats/kept/json-columns.ts';
 import { fitsFloat, plainNumber } from '../../formats/numbers.ts';
 import { parseDuration } from '../../formats/times/duration.ts';
 import { readableText, remainder, timeForms } from '../../formats/times/time.ts';
+import { type Digits, firstRowsMax, noDigits } from '../../formats/vectors/summary.ts';
+import { valuesIn } from '../../formats/vectors/values.ts';
+import { type Vector, valueKinds } from '../../formats/vectors/vectors.ts';
 import { addToCount } from '../../runtime/maps.ts';
+import type { Run } from '../../table/api/table-api.ts';
+import {
+  type ColumnSummary,
+  columnTypeOf,
+  emptySummary,
+  expectedKindOf,
+  fitsDecimal,
+  hasTimes,
+  heldKindsOf,
+  isExact,
+  merge,
+  mergeDeclared,
+  type TypeSettings,
+} from '../types/column-type.ts';
+import { digitsMax, hasExponent, withNumber } from '../types/numbers.ts';
+import {
+  dayKinds,
+  declaredKinds,
+  fittingKinds,
+  kinds,
+  nestedKinds,
+  numberKinds,
+  rankedKinds,
+  textKinds,
+  timeKinds,
+} from '../types/value-kinds.ts';
 import { Cells } from './cells.ts';
 import {
   InnerTypes,
@@ -17,22 +46,10 @@ import {
   readableJson,
   withoutOddTexts,
 } from './json-cells.ts';
-import { Numbers } from './numbers.ts';
 import type { PathColumn } from './path-column.ts';
 import type { ColumnType, FieldFacts, WidenedColumn } from './shape.ts';
 import type { ColumnTyping } from './typing.ts';
-import {
-  clockKinds,
-  dayKinds,
-  declaredKinds,
-  fittingKinds,
-  kinds,
-  nestedKinds,
-  numberKinds,
-  rankedKinds,
-  textKinds,
-  timeKinds,
-} from './value-kinds.ts';
+import { putDoubles, putExactNumbers, putTexts, putTimes } from './vector-cells.ts';
 
 const families = {
   number: numberKinds,
@@ -46,7 +63,7 @@ const families = {
  * A kind of value (number, text and so on) is *rare* in a column if at most this many rows have it. The column tracks
  * those rows, so that its type can narrow again once they are all gone.
  */
-const rareRowsMax = 100;
+const rareRowsMax = firstRowsMax - 1;
 const uuidText = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
 const base64Text = /^[A-Za-z\d+/]*={0,2}$/;
 const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
@@ -79,7 +96,7 @@ export interface ColumnRules {
 }
 
 /**
- * Infers the SQL type of one field from its values, and buffers those values as texts (cells) for DuckDB.
+ * Infers the SQL type of one field from its values, and buffers those values as cells for DuckDB.
  * If a value does not fit, the type widens. In a strict column, a value that does not fit its declared type is NULL
  * instead. See docs/adr/0053-declared-types-hold.md.
  */
@@ -110,14 +127,10 @@ export class Column {
   /** Whether texts that SQL cannot hold are rewritten inside the column's JSON. */
   readonly #rewritesOddTexts: boolean;
   readonly #innerTypes: InnerTypes | undefined;
-  /** The result of `rankedKinds`. It is set only for a strict column with a type in the setting `types`. */
-  readonly #ranks: readonly number[] | undefined;
+  readonly #settings: TypeSettings;
   readonly #listener: ColumnListener;
-  readonly #numbers = new Numbers();
+  #summary = emptySummary;
   #schema: DeclaredFields | undefined;
-  #declared: DeclaredType | undefined;
-  #wasDeclaredInteger = false;
-  #kinds = 0;
   /** The kinds of value that the column holds. A value of another kind is NULL. */
   #heldKinds = -1;
   /**
@@ -125,15 +138,25 @@ export class Column {
    * counted in `#rareCounts`.
    */
   #commonKinds = 0;
-  readonly #rareCounts = new Map<number, number>();
+  readonly #rareCounts: Map<number, number>;
   /**
    * The text to send to DuckDB for the value being processed, such as a string with its escapes resolved. It is
    * undefined if the value's bytes can be copied straight from the JSON. The method `#kindOf` sets it as a side effect.
    */
   #text: string | undefined;
 
-  /** `path` is the field's name in the setting `types`, such as `$record.key` for the member `key` of a record. */
-  constructor(field: string, path: string, storedName: string, rules: ColumnRules, listener: ColumnListener) {
+  /**
+   * `path` is the field's name in the setting `types`, such as `$record.key` for the member `key` of a record. With
+   * `typing`, the column begins with what another one has learned.
+   */
+  constructor(
+    field: string,
+    path: string,
+    storedName: string,
+    rules: ColumnRules,
+    listener: ColumnListener,
+    typing?: ColumnTyping,
+  ) {
     const { types, isStrict } = rules;
     const setting = types.get(path);
     this.field = field;
@@ -143,11 +166,13 @@ export class Column {
     this.#isStrict = isStrict;
     this.#rewritesOddTexts = isStrict || path.startsWith('$record.header');
     this.#innerTypes = isStrict ? InnerTypes.of(path, types) : undefined;
-    this.#ranks = isStrict && setting ? rankedKinds(setting) : undefined;
+    this.#settings = { setting, ranks: isStrict && setting ? rankedKinds(setting) : undefined };
     this.#listener = listener;
-    this.#numbers.mayRound = this.#ranks !== undefined || setting?.name === 'decimal';
-    if (setting?.name === 'decimal') this.#numbers.keepNumeric();
-    this.#retype();
+    this.#schema = typing?.schema;
+    this.rowCount = typing?.rowCount ?? 0;
+    this.#commonKinds = typing?.commonKinds ?? 0;
+    this.#rareCounts = new Map(typing?.rareCounts);
+    this.#retype(typing?.summary ?? emptySummary);
   }
 
   /** Whether the field's values, or those of a path into it, are buffered. */
@@ -157,25 +182,12 @@ export class Column {
 
   get typing(): ColumnTyping {
     return {
-      numbers: this.#numbers.typing,
+      summary: this.#summary,
       schema: this.#schema,
-      declared: this.#declared,
-      wasDeclaredInteger: this.#wasDeclaredInteger,
-      kinds: this.#kinds,
+      rowCount: this.rowCount,
       commonKinds: this.#commonKinds,
       rareCounts: this.#rareCounts,
     };
-  }
-
-  set typing(typing: ColumnTyping) {
-    this.#numbers.typing = typing.numbers;
-    this.#schema = typing.schema;
-    this.#declared = typing.declared;
-    this.#wasDeclaredInteger = typing.wasDeclaredInteger;
-    this.#kinds = typing.kinds;
-    this.#commonKinds = typing.commonKinds;
-    for (const [kind, count] of typing.rareCounts) this.#rareCounts.set(kind, count);
-    this.#retype();
   }
 
   get facts(): FieldFacts {
@@ -183,8 +195,8 @@ export class Column {
     const isInteger = this.type === 'integer' || this.type === 'bigint';
     return {
       field: this.#path,
-      isInferredInteger: isInteger && !this.#wasDeclaredInteger,
-      isRounded: this.type.startsWith('numeric') && !this.#numbers.fits,
+      isInferredInteger: isInteger && !this.#summary.wasDeclaredInteger,
+      isRounded: this.type.startsWith('numeric') && !fitsDecimal(this.#summary.digits),
       hasUnfit: has(kinds.unfit) || has(kinds.unfitArray),
       hasUnfitArrays: has(kinds.unfitArray),
     };
@@ -195,16 +207,17 @@ export class Column {
    * explanation, such as `json` for objects or for values of several kinds.
    */
   get whyWidened(): string | undefined {
-    const has = (some: number): boolean => (this.#kinds & some) !== 0;
+    const has = (some: number): boolean => (this.#summary.kinds & some) !== 0;
     if (this.type !== 'text' && this.type !== 'json') return undefined;
     if (has(kinds.oddText)) return 'a text has the character NUL or half of a surrogate pair';
     if (has(nestedKinds)) return undefined;
     if (has(kinds.oddTime)) return "a time does not fit SQL's types";
-    if (this.#hasTimes(this.#kinds)) return has(-1) ? 'not all of its values are times of one kind' : undefined;
+    if (hasTimes(this.#summary.kinds, this.#settings))
+      return has(-1) ? 'not all of its values are times of one kind' : undefined;
     if (has(-1) && !has(~(numberKinds | kinds.hugeNumber))) return 'no type of number holds all of its values exactly';
     if (this.#setting !== undefined) return 'not all of its values are numbers';
-    const isMisfit = has(kinds.text) && (this.#declared === 'uuid' || this.#declared === 'bytes');
-    return isMisfit ? `not all of its values fit the type ${this.#declared}` : undefined;
+    const isMisfit = has(kinds.text) && (this.#summary.declared === 'uuid' || this.#summary.declared === 'bytes');
+    return isMisfit ? `not all of its values fit the type ${this.#summary.declared}` : undefined;
   }
 
   /**
@@ -216,40 +229,53 @@ export class Column {
    */
   get widening(): (Pick<WidenedColumn, 'why' | 'usual'> & { readonly oddKinds: number }) | undefined {
     const why = this.whyWidened ?? (this.type === 'json' ? 'its values are of several kinds' : undefined);
-    if (why === undefined || (this.#kinds & ~nestedKinds) === 0) return undefined;
+    if (why === undefined || (this.#summary.kinds & ~nestedKinds) === 0) return undefined;
     const countOf = (family: keyof typeof families): number =>
       [...this.#rareCounts].reduce((sum, [kind, count]) => sum + (kind & families[family] ? count : 0), 0);
     const names = Object.keys(families) as (keyof typeof families)[];
-    const ofTimes = this.#expectedKind() === kinds.duration ? 'duration' : 'time';
-    const expected = this.#hasTimes(this.#kinds) ? ofTimes : this.#setting && 'number';
+    const ofTimes = expectedKindOf(this.#summary, this.#settings) === kinds.duration ? 'duration' : 'time';
+    const expected = hasTimes(this.#summary.kinds, this.#settings) ? ofTimes : this.#setting && 'number';
     const family = expected ?? names.reduce((most, name) => (countOf(name) > countOf(most) ? name : most));
     if (this.type === 'text' && expected === undefined) return undefined;
     return { why, usual: expected === 'number' ? 'numeral' : family, oddKinds: ~families[family] };
   }
 
-  /** Returns a column that begins with this one's type, and changes independently of it. */
-  fork(rules: ColumnRules, listener: ColumnListener): Column {
-    const fork = new Column(this.field, this.#path, this.storedName, rules, listener);
-    fork.rowCount = this.rowCount;
-    fork.#numbers.inherit(this.#numbers);
-    fork.#schema = this.#schema;
-    fork.#declared = this.#declared;
-    fork.#wasDeclaredInteger = this.#wasDeclaredInteger;
-    fork.#kinds = this.#kinds;
-    fork.#commonKinds = this.#commonKinds;
-    for (const [kind, count] of this.#rareCounts) fork.#rareCounts.set(kind, count);
-    fork.#retype(0);
-    return fork;
-  }
-
   /** Records the type that a schema declares for this field. The type applies only to rows with that schema. */
   declare(schema: DeclaredFields, type: DeclaredType | undefined): void {
     this.#schema = schema;
-    if (type === this.#declared) return;
-    this.#declared = type;
-    this.#wasDeclaredInteger ||= type === 'int' || type === 'long';
-    if (type === 'long' || type === 'number' || typeof type === 'object') this.#numbers.declare(type);
-    this.#retype();
+    if (type !== this.#summary.declared) this.#retype(mergeDeclared(this.#summary, type));
+  }
+
+  /** Widens the type to fit values with these kinds and digits. */
+  widen(someKinds: number, digits: Digits): void {
+    const summary = merge(this.#summary, someKinds, digits);
+    if (summary !== this.#summary) this.#retype(summary);
+  }
+
+  /**
+   * Takes a run of usual values as `take` would, from the row number `place` on. Unless the column has been widened to
+   * their digits, `isMeasured` must be false.
+   */
+  takeRun(vector: Vector, { from, to, source }: Run, place: number, isMeasured: boolean): void {
+    const { type, cells } = this;
+    const setting = this.#setting;
+    const needsDigits = setting ? !setting.isTime : !isMeasured && (this.#summary.kinds & kinds.number) !== 0;
+    if (!needsDigits && (place < 0 || !(type === 'json' ? this.isBuffered : cells.isWanted))) return;
+    const value = valuesIn(vector, source.isTyped);
+    const rowShift = place - from;
+    const takeOther = (i: number): void => {
+      if (vector.kinds[i]! <= valueKinds.null) return;
+      value.start = vector.offsets[i]!;
+      value.end = vector.offsets[i + 1]!;
+      this.take(value, value.start, value.end, source.schema, place < 0 ? -1 : i + rowShift);
+    };
+    const run = { vector, value, from, to, rowShift, takeOther };
+    const isPlain = !needsDigits && setting === undefined;
+    if (isPlain && (type === 'text' || type === 'uuid' || type === 'bytea')) putTexts(cells, run);
+    else if (isPlain && isExact(type)) putExactNumbers(cells, run);
+    else if (isPlain && type === 'double precision') putDoubles(cells, run);
+    else if (!needsDigits && (type === 'date' || type.startsWith('timestamp'))) putTimes(cells, run, setting);
+    else for (let i = from; i < to; i += 1) takeOther(i);
   }
 
   /**
@@ -263,15 +289,19 @@ export class Column {
     const value = converted ?? document;
     const from = converted ? 0 : start;
     const to = converted?.end ?? end;
-    const declared = schema === this.#schema && !converted ? this.#declared : undefined;
+    const declared = schema === this.#schema && !converted ? this.#summary.declared : undefined;
     const { bytes } = value;
     if (to - from === 2 && bytes[from] === quote && this.#isOfTimes(declared)) {
       this.#listener.foundUnfit(this.#path, '""');
       return;
     }
     const kind = this.#kindOf(value, from, to, declared);
-    const fits = !this.#isStrict || (this.#ranks?.some((rank) => rank & kind) ?? (fittingKinds(declared) & kind) !== 0);
-    if (fits && ((this.#commonKinds & kind) === 0 || this.#numbers.hasGrown)) this.#note(kind);
+    const fits =
+      !this.#isStrict || (this.#settings.ranks?.some((rank) => rank & kind) ?? (fittingKinds(declared) & kind) !== 0);
+    if (fits && (this.#commonKinds & kind) === 0) {
+      this.#count(kind);
+      this.widen(kind, noDigits);
+    }
     if (!fits || (this.#heldKinds & kind) === 0) {
       this.#noteUnfit(this.#path, jsonOf(document, start, end));
       return;
@@ -314,9 +344,8 @@ export class Column {
     let present = this.#commonKinds;
     for (const kind of this.#rareCounts.keys()) present |= kind;
     present &= ~(kinds.unfit | kinds.unfitArray);
-    if (present === 0 || present === this.#kinds || (this.type !== 'text' && this.type !== 'json')) return;
-    this.#kinds = present;
-    this.#retype();
+    if (present === 0 || present === this.#summary.kinds || (this.type !== 'text' && this.type !== 'json')) return;
+    this.#retype({ ...this.#summary, kinds: present });
   }
 
   #count(kind: number): void {
@@ -336,52 +365,14 @@ export class Column {
     return this.#setting?.isTime ?? (typeof declared === 'string' && (declaredKinds[declared] & timeKinds) !== 0);
   }
 
-  #note(kind: number): void {
-    this.#count(kind);
-    const before = this.#kinds;
-    this.#kinds |= kind;
-    if (this.#kinds !== before || this.#numbers.hasGrown) this.#retype(before);
-  }
-
-  #retype(earlierKinds = this.#kinds): void {
+  #retype(summary: ColumnSummary): void {
     const before = this.type;
-    this.#numbers.hasGrown = false;
-    this.#heldKinds = this.#ranks?.find((rank) => rank & this.#kinds) ?? -1;
-    this.type = this.#typeOf(this.#kinds & this.#heldKinds || this.#expectedKind());
+    const hadValues = this.#summary.kinds !== 0;
+    this.#summary = summary;
+    this.#heldKinds = heldKindsOf(summary, this.#settings);
+    this.type = columnTypeOf(summary, this.#settings);
     const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
-    if (this.type !== before && earlierKinds !== 0 && !isCast && this.isBuffered) this.#listener.lostCells();
-  }
-
-  /**
-   * Returns which kind of value (number, text and so on) the column is expected to hold, as a bit of `kinds`. The
-   * answer comes from the schema and the setting `types`, and defaults to text. It decides the SQL type while the
-   * column is null in all rows.
-   */
-  #expectedKind(): number {
-    const declared = this.#declared ?? 'text';
-    const kind = typeof declared === 'object' ? kinds.number : declaredKinds[declared];
-    const setting = this.#setting;
-    if (setting === undefined) return kind;
-    // Arrays and times of a schema keep their kind. A strict column holds neither an object nor a time as a number.
-    if (kind === kinds.nested || (this.#ranks ?? [timeKinds]).some((rank) => rank & kind)) return kind;
-    return setting.name === 'duration' ? kinds.duration : setting.isTime ? kinds.zoned : kinds.number;
-  }
-
-  #hasTimes(all: number): boolean {
-    return (all & timeKinds) !== 0 || this.#setting?.isTime === true;
-  }
-
-  #typeOf(all: number): ColumnType {
-    const only = (some: number): boolean => (all & ~some) === 0;
-    if ((all & (nestedKinds | kinds.oddText)) !== 0) return 'json';
-    if (only(dayKinds)) return all & kinds.zoned ? 'timestamptz' : all & kinds.local ? 'timestamp' : 'date';
-    if (all === kinds.clock) return 'time';
-    if (only(clockKinds) || all === kinds.duration) return 'interval';
-    if (this.#hasTimes(all)) return 'text';
-    if (only(textKinds)) return all === kinds.uuid ? 'uuid' : all === kinds.bytes ? 'bytea' : 'text';
-    if (all === kinds.number) return this.#numbers.type;
-    if (only(numberKinds) && (this.#numbers.areDoubles || this.#numbers.mayRound)) return 'double precision';
-    return all === kinds.boolean ? 'boolean' : 'json';
+    if (this.type !== before && hadValues && !isCast && this.isBuffered) this.#listener.lostCells();
   }
 
   #kindOf({ bytes, isTyped }: Document, start: number, end: number, declared: DeclaredType | undefined): number {
@@ -401,9 +392,14 @@ export class Column {
       return fitsFloat(bytes.toString('latin1', start, end), 64) ? kinds.float : kinds.hugeNumber;
     }
     if (first !== quote) {
-      const form = this.#numbers.see(bytes, start, end);
-      if (form === 'exponent') this.#text = plainNumber(bytes.toString('latin1', start, end));
-      return form === 'huge' ? kinds.hugeNumber : kinds.number;
+      const known = this.#summary.digits;
+      const digits = withNumber(known, bytes, start, end);
+      if (digits === undefined || (digits.whole > digitsMax && this.#setting?.name === 'decimal')) {
+        return kinds.hugeNumber;
+      }
+      if (digits !== known) this.widen(0, digits);
+      if (hasExponent(bytes, start, end)) this.#text = plainNumber(bytes.toString('latin1', start, end));
+      return kinds.number;
     }
     if (bytes[start + 1]! <= timeForms.length) return this.#timeKindOf(bytes, start, end);
     let backslashAt = this.#listener.mayHaveEscapes ? start + 1 : end;
@@ -474,9 +470,4 @@ function microsOf(bytes: Buffer, start: number, end: number): bigint | undefined
   const form = timeForms[bytes[start + 1]! - 1]!;
   const nanos = parseDuration(readableText(bytes.toString('latin1', start + 2, end - 1), form));
   return nanos && (nanos - remainder(nanos, 1_000n)) / 1_000n;
-}
-
-/** Returns whether the type is an integer or a decimal. */
-export function isExact(type: ColumnType): boolean {
-  return type === 'integer' || type === 'bigint' || type.startsWith('numeric');
 }

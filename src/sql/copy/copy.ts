@@ -1,18 +1,20 @@
 import { setImmediate } from 'node:timers/promises';
-import { blobValue, type DuckDBConnection } from '@duckdb/node-api';
+import type { DuckDBConnection } from '@duckdb/node-api';
 import { shown } from '../../formats/documents/path.ts';
 import { unavailableAdvice } from '../../formats/documents/placeholders.ts';
 import { keylessHint } from '../../query/hints/keyless.ts';
 import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
-import type { FeedBatch, FeedPoint } from '../../table/api/table-api.ts';
+import type { FeedBatch, FeedPoint, RowBatch, Run, VectorBatch } from '../../table/api/table-api.ts';
 import { isSamePath, type StoredPath } from '../paths/path.ts';
-import { literalsSql, rowsSql } from './cells.ts';
+import { partsOf } from './batch-parts.ts';
+import { literalSql } from './cells.ts';
+import { ChunkWriter } from './chunk-writer.ts';
 import type { Ask, FeedReply, Sought } from './messages.ts';
 import { nextPart } from './next-part.ts';
 import { bufferOf, type ReadColumn, RowReader } from './row-reader.ts';
-import { absentName, type Part, type TableShape } from './shape.ts';
+import { absentName, type Part, storedType, type TableShape } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
 import { StoredRows } from './stored-rows.ts';
 import { aboutUndecoded, undecodedNotice } from './undecoded.ts';
@@ -26,7 +28,7 @@ export type OpenedFeed = NonNullable<FeedReply['opened']>;
  */
 export const earlyBatches = 4;
 const examplesMax = 20;
-/** For up to this many rows, DuckDB plans literals faster than it converts cells. */
+/** For up to this many rows, DuckDB plans literals faster than it fills a table. */
 const literalRowsMax = 2;
 
 /**
@@ -49,6 +51,9 @@ export class Copy {
   /** `#received` is the serial number of the last batch. `#batchCount` counts the batches since `#restart`. */
   #received = 0;
   #batchCount = 0;
+  /** Whether rows have come as vectors since `#restart`. */
+  #hasVectors = false;
+  readonly #chunks = new ChunkWriter();
   /** A flag for each row id. It is 1 if the row's value cannot be decoded. */
   #undecoded = new Uint8Array(0);
   #undecodedCount = 0;
@@ -61,8 +66,8 @@ export class Copy {
   #unlocked: Promise<void> = Promise.resolve();
 
   /**
-   * If a statement needs further columns, all rows are sent again. So that this happens only once, the copy then takes
-   * all columns, unless they would have more than `wholeBytesMax` bytes.
+   * If a statement needs further columns, all rows are sent again. If they all travel whole, the copy then takes all
+   * columns, so that this happens only once, unless they would have more than `wholeBytesMax` bytes.
    */
   constructor(name: string, snapshots: Snapshots, wholeBytesMax: number) {
     this.name = name;
@@ -205,7 +210,7 @@ export class Copy {
     const former = this.#stored && {
       columns: new Map(reader.columns.map(({ name, cells }) => [name, cells.isWanted])),
       paths: reader.storedPaths,
-      isSmall: this.#stored.bytes <= this.#wholeBytesMax,
+      isSmall: !this.#hasVectors && this.#stored.bytes <= this.#wholeBytesMax,
     };
     const { columns, paths = [] } = nextPart(part, former);
     await this.dropRows();
@@ -242,16 +247,19 @@ export class Copy {
     const storedNames = this.#reader.columns.map(({ storedName }) => storedName);
     const forked = new Map(reader.columns.map((column) => [column.storedName, column]));
     const columns = storedNames.map((name) => forked.get(name)!);
-    // If no row was found, one row of NULLs gives the view its column types. `where false` hides that row.
-    const taken = columns.map(({ cells }) => cells.take(rows.length || 1));
     if (rows.length > literalRowsMax) {
-      const sql = `create or replace temp table ${relation} (${storedNames}) as ${rowsSql(columns)}`;
-      await connection.run(
-        sql,
-        taken.map((cells) => blobValue(cells)),
-      );
+      const definitions = columns.map(({ storedName, type }) => `${storedName} ${storedType(type)}`);
+      const taken = columns.map(({ type, cellType, cells }) => ({
+        type: cellType ?? type,
+        values: cells.take(rows.length),
+      }));
+      await connection.run(`create or replace temp table ${relation} (${definitions})`);
+      await this.#chunks.append(connection, `temp.${relation}`, taken, Int32Array.from(rows.keys()));
     } else {
-      const values = columns.map(({ type, cellType = type }, i) => literalsSql(taken[i]!, cellType));
+      // If no row was found, one row of NULLs gives the view its column types. `where false` hides that row.
+      const values = columns.map(({ type, cellType = type, cells }) =>
+        cells.texts(rows.length || 1).map((cell) => literalSql(cell, cellType)),
+      );
       const selects = values[0]!.map((_, row) => `select ${values.map((all, i) => `${all[row]} ${storedNames[i]}`)}`);
       const sql = `${selects.join(' union all ')}${rows.length === 0 ? ' where false' : ''}`;
       await connection.run(`create or replace temp view ${relation} as ${sql}`);
@@ -275,6 +283,7 @@ export class Copy {
   #restart(): void {
     this.#received = 0;
     this.#batchCount = 0;
+    this.#hasVectors = false;
     this.#undecodedCount = 0;
     this.#undecoded = new Uint8Array(0);
     this.#examples.clear();
@@ -309,8 +318,9 @@ export class Copy {
    * - The node has stopped sending the table's rows. The method returns false.
    */
   async #pass(ask: Ask, needsRows: boolean): Promise<boolean> {
+    const needs = this.#stored === undefined ? this.#reader.typeNeeds : this.#reader.needs;
     const pull = (received: number, beginsPass: boolean): Promise<FeedReply> => {
-      const reply = ask({ kind: 'pull', table: this.name, feed: this.#opened!.feed, received, beginsPass });
+      const reply = ask({ kind: 'pull', table: this.name, feed: this.#opened!.feed, received, beginsPass, needs });
       // The loop below may return without awaiting this reply. Prevent an unhandled rejection in that case.
       reply.catch(() => {});
       return reply;
@@ -333,36 +343,58 @@ export class Copy {
   }
 
   /** Applies one batch to the copy. If this rejects, the node sends the batch again. */
-  async #apply({ serial, rows, removedIds, moment }: FeedBatch): Promise<void> {
+  async #apply({ serial, rows, vectors, removedIds, moment }: FeedBatch): Promise<void> {
     const reader = this.#reader;
     const stored = this.#stored;
     const bytes = bufferOf(rows);
     for (const id of removedIds) this.#remove(id);
-    for (let i = 0; i < rows.ids.length; i += 1) {
+    for (const part of partsOf(rows, vectors)) {
       // Write to DuckDB in the middle of a batch if needed. With many columns, a batch can have millions of values, too
       // many for one DuckDB statement.
       if (stored?.needsFlush && !reader.hasLostCells) await this.flush(false);
-      const id = rows.ids[i]!;
-      this.#remove(id);
-      const isRead = reader.read(rows, bytes, i, stored === undefined || reader.hasLostCells ? -1 : stored.nextRow);
-      if (isRead) stored?.add(id, rows.valueEnds[i]! - (i === 0 ? 0 : rows.valueEnds[i - 1]!) + reader.emptyRowBytes);
-      if (!isRead || rows.forms[i] === 'partial') {
-        this.#undecoded = withRoomFor(id, this.#undecoded);
-        this.#undecoded[id] = 1;
-        this.#undecodedCount += 1;
-        if (this.#examples.size < examplesMax) this.#examples.set(id, aboutUndecoded(rows, bytes, i));
-      }
-      const expiryMs = rows.expiriesMs[i]!;
-      if (!Number.isFinite(expiryMs)) continue;
-      this.#expiriesMs = withRoomFor(id, this.#expiriesMs);
-      this.#expiriesMs[id] = expiryMs;
-      this.#nextExpiryMs = Math.min(expiryMs, this.#nextExpiryMs);
+      const row = stored === undefined || reader.hasLostCells ? -1 : stored.nextRow;
+      if (typeof part === 'number') this.#applyRow(rows, bytes, part, row);
+      else this.#applyRun(vectors!, part, row);
     }
     if (moment !== undefined) this.#expire(moment.nowMs);
     this.#received = serial;
     this.#batchCount += 1;
     reader.endBatch();
     this.#dropRowsIfCellsLost();
+  }
+
+  #applyRow(rows: RowBatch, bytes: Buffer, i: number, row: number): void {
+    const reader = this.#reader;
+    const id = rows.ids[i]!;
+    this.#remove(id);
+    const isRead = reader.read(rows, bytes, i, row);
+    if (isRead)
+      this.#stored?.add(id, rows.valueEnds[i]! - (i === 0 ? 0 : rows.valueEnds[i - 1]!) + reader.emptyRowBytes);
+    if (!isRead || rows.forms[i] === 'partial') {
+      this.#undecoded = withRoomFor(id, this.#undecoded);
+      this.#undecoded[id] = 1;
+      this.#undecodedCount += 1;
+      if (this.#examples.size < examplesMax) this.#examples.set(id, aboutUndecoded(rows, bytes, i));
+    }
+    if (Number.isFinite(rows.expiriesMs[i])) this.#expireAt(id, rows.expiriesMs[i]!);
+  }
+
+  #applyRun(batch: VectorBatch, run: Run, row: number): void {
+    const { ids, sizes, expiriesMs } = batch;
+    const { emptyRowBytes } = this.#reader;
+    for (let i = run.from; i < run.to; i += 1) {
+      this.#remove(ids[i]!);
+      this.#stored?.add(ids[i]!, sizes[i]! + emptyRowBytes);
+      if (i < expiriesMs.length && expiriesMs[i] !== 0) this.#expireAt(ids[i]!, expiriesMs[i]!);
+    }
+    this.#reader.readRun(batch, run, row);
+    this.#hasVectors = true;
+  }
+
+  #expireAt(id: number, expiryMs: number): void {
+    this.#expiriesMs = withRoomFor(id, this.#expiriesMs);
+    this.#expiriesMs[id] = expiryMs;
+    this.#nextExpiryMs = Math.min(expiryMs, this.#nextExpiryMs);
   }
 
   #remove(id: number): void {

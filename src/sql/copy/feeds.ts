@@ -33,7 +33,7 @@ export class Feeds {
     if (feed?.number !== request.feed) return {};
     const reply = feed.lastCall.then(async () =>
       request.kind === 'pull'
-        ? { pulled: await feed.rows.pull(request.received, request.beginsPass) }
+        ? { pulled: await feed.rows.pull(request.received, request.beginsPass, request.needs) }
         : { found: await found(feed.rows, request.sought) },
     );
     const forget = (): void => {};

@@ -7,6 +7,7 @@ import { parseDuration } from '../../formats/times/duration.ts';
 import { dependsOnCountry } from '../../formats/times/spellings.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
 import { addToCount, getOrAdd } from '../../runtime/maps.ts';
+import { isSampled } from '../../table/feed/vector-batch.ts';
 
 /**
  * The type that a field's values seem to have. `localSpelling` stands for dates such as `03/01/2026`, which no type
@@ -23,9 +24,6 @@ interface Seen {
   placeholder?: string;
 }
 
-/** The sample has the first rows of a table, and then one row of every `sampleStep`. */
-const firstRows = 64;
-const sampleStep = 509;
 const fieldsMax = 2_000;
 /** Objects and arrays each count as a level. The attributes of OpenTelemetry's spans are at the level 10. */
 const depthMax = 12;
@@ -40,16 +38,17 @@ export class Looks {
   /** A key that is a JSON object, as Debezium's keys are. It is undefined if the last sampled key is no such object. */
   objectKey: string | undefined;
   readonly #fields = new Map<string, Seen>();
-  #rowCount = 0;
+  /** Counts all rows, whether they are sampled or not. */
+  rowCount = 0;
 
   get typing() {
-    return { objectKey: this.objectKey, fields: this.#fields, rowCount: this.#rowCount };
+    return { objectKey: this.objectKey, fields: this.#fields, rowCount: this.rowCount };
   }
 
   set typing({ objectKey, fields, rowCount }) {
     this.objectKey = objectKey;
     for (const [field, seen] of fields) this.#fields.set(field, seen);
-    this.#rowCount = rowCount;
+    this.rowCount = rowCount;
   }
 
   /** The paths of the sampled fields, such as `address.city`. */
@@ -59,8 +58,8 @@ export class Looks {
 
   /** Counts a row, and returns whether it belongs to the sample. The caller must then pass it to `add`. */
   wantsNext(): boolean {
-    this.#rowCount += 1;
-    return this.#rowCount <= firstRows || this.#rowCount % sampleStep === 0;
+    this.rowCount += 1;
+    return isSampled(this.rowCount);
   }
 
   add(key: string, row: Document): void {

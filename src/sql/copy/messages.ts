@@ -1,4 +1,4 @@
-import type { FeedBatch, FeedFacts, FoundRows, RowFeed } from '../../table/api/table-api.ts';
+import type { FeedBatch, FeedFacts, FeedNeeds, FoundRows, RowFeed } from '../../table/api/table-api.ts';
 
 /**
  * A request from the SQL process to the node for a table's rows. The node sends them through a *feed*: first all rows,
@@ -7,7 +7,13 @@ import type { FeedBatch, FeedFacts, FoundRows, RowFeed } from '../../table/api/t
  */
 export type FeedRequest = { readonly table: string } & (
   | { readonly kind: 'open' }
-  | { readonly kind: 'pull'; readonly feed: number; readonly received: number; readonly beginsPass: boolean }
+  | {
+      readonly kind: 'pull';
+      readonly feed: number;
+      readonly received: number;
+      readonly beginsPass: boolean;
+      readonly needs?: FeedNeeds | undefined;
+    }
   | { readonly kind: 'find'; readonly feed: number; readonly sought: Sought }
 );
 

@@ -16,9 +16,12 @@ import {
   skipValue,
   valueAfter,
 } from '../../formats/json/bytes.ts';
+import { valuesIn } from '../../formats/vectors/values.ts';
+import type { Vector } from '../../formats/vectors/vectors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
-import type { FeedFacts, RowBatch } from '../../table/api/table-api.ts';
+import type { FeedFacts, FeedNeeds, RowBatch, Run, VectorBatch } from '../../table/api/table-api.ts';
+import { type FieldTotals, vectorAt } from '../../table/feed/vector-batch.ts';
 import type { ColumnPath, StoredPath } from '../paths/path.ts';
 import { Cells, type CellType } from './cells.ts';
 import { Column, type ColumnListener, type ColumnRules } from './column.ts';
@@ -27,7 +30,7 @@ import { Looks } from './looks.ts';
 import { columnNames } from './names.ts';
 import { PathColumn } from './path-column.ts';
 import type { ColumnType, Contents, TableShape, WidenedColumn } from './shape.ts';
-import type { TableTyping } from './typing.ts';
+import type { ColumnTyping, TableTyping } from './typing.ts';
 
 /**
  * A column of a copied table: its names, its type, and its buffered values (cells) that have not been written to DuckDB
@@ -39,10 +42,17 @@ export interface ReadColumn {
   readonly type: ColumnType;
   readonly cells: Cells;
   /**
-   * The text form in which the column's values are buffered for DuckDB, such as `epochMs` for a timestamp. If it is
-   * omitted, they have the usual text form of the column's SQL type.
+   * The form in which the column's values are buffered for DuckDB, such as `epochMs` for a timestamp. If it is
+   * omitted, they have the usual form of the column's SQL type.
    */
   readonly cellType?: CellType;
+}
+
+interface MergedBatch {
+  readonly batch: VectorBatch;
+  /** The fields that have had no column so far. */
+  readonly waiting: Map<string, FieldTotals>;
+  readonly vectors: (readonly [Column, Vector])[];
 }
 
 /** At most this many fields get a column. PostgreSQL allows 1,600 columns. */
@@ -53,6 +63,7 @@ const candidatesMax = 20_000;
 const commonShare = 0.01;
 const yearTenThousandMs = 253_402_300_800_000;
 const recordName = Buffer.from('"$record"');
+const recordSource: Run['source'] = { isTyped: true, schema: undefined };
 const bytesSchema: DeclaredFields = new Map();
 
 /** Maps the members of `$record` to their columns. A column with a `type` exists even if no row has the member. */
@@ -117,6 +128,7 @@ export class RowReader implements ColumnListener {
   #first: Column | undefined;
   #schema: DeclaredFields | undefined;
   readonly #places = new MemberPlaces();
+  #merged: MergedBatch | undefined;
   #columnCount = 0;
   #rowSerial = 0;
   #id = 0;
@@ -168,8 +180,9 @@ export class RowReader implements ColumnListener {
   }
 
   set typing({ fields, members, unfitPaths, rareKinds, looks }: TableTyping) {
-    for (const [field, typing] of fields) this.#field(field)!.typing = typing;
-    for (const [member, typing] of members) this.#member(member).typing = typing;
+    for (const [field, typing] of fields) this.#fields.set(field, this.#newColumn(field, field, field, typing));
+    for (const [name, typing] of members)
+      this.#members.set(name, this.#newColumn(name, `$record.${name}`, name, typing));
     for (const path of unfitPaths) this.unfitPaths.add(path);
     if (unfitPaths.size > 0) this.#unfit ??= new Cells();
     const all = this.#all;
@@ -181,8 +194,10 @@ export class RowReader implements ColumnListener {
   /** Returns a reader that begins with this one's columns, and changes independently of it. */
   fork(): RowReader {
     const fork = new RowReader(this.#facts);
-    for (const [field, column] of this.#fields) fork.#fields.set(field, column.fork(this.#rules, fork));
-    for (const [member, column] of this.#members) fork.#members.set(member, column.fork(this.#rules, fork));
+    const copyOf = ({ field, facts, storedName, typing }: Column): Column =>
+      new Column(field, facts.field, storedName, this.#rules, fork, typing);
+    for (const [field, column] of this.#fields) fork.#fields.set(field, copyOf(column));
+    for (const [member, column] of this.#members) fork.#members.set(member, copyOf(column));
     fork.#rest = this.#rest && new Cells();
     fork.#unfit = this.#unfit && new Cells();
     fork.#schema = this.#schema;
@@ -222,6 +237,38 @@ export class RowReader implements ColumnListener {
   get #named(): Map<string, Column> {
     const names = new Map(this.columns.map(({ storedName, name }) => [storedName, name]));
     return new Map(this.#all.map((column) => [names.get(column.storedName)!, column]));
+  }
+
+  /** Whether the columns of all present fields buffer their values. */
+  get buffersAllFields(): boolean {
+    return [...this.#fields.values()].every(({ cells }) => cells.isWanted);
+  }
+
+  /** Says what a feed has to send so that the columns get their types. It is undefined if only whole rows will do. */
+  get typeNeeds(): FeedNeeds | undefined {
+    if (this.#rest !== undefined) return undefined;
+    return { paths: [], ignoresInnerTypes: !this.#rules.isStrict, rowCount: this.#looks.rowCount };
+  }
+
+  /** Says what a feed has to send so that the wanted cells are filled too. */
+  get needs(): FeedNeeds | undefined {
+    const { typeNeeds, wantedFields } = this;
+    if (typeNeeds === undefined) return undefined;
+    const fieldsThat = (areWanted: boolean): string[] =>
+      [...this.#fields].flatMap(([field, { isBuffered }]) => (isBuffered === areWanted ? field : []));
+    const named = [...(wantedFields ?? []), ...this.#wantedPaths.map(({ column }) => column)];
+    const awaited = named.filter((field) => !this.#fields.has(field));
+    const { hasRecords } = this.#facts;
+    const places = hasRecords ? [this.#version, this.#key, this.#partition, this.#offset] : [this.#version];
+    return {
+      ...typeNeeds,
+      paths: [...fieldsThat(true), ...awaited].map((field) => [field]),
+      otherFieldsBut: wantedFields === undefined ? fieldsThat(false) : undefined,
+      members: [...recordColumns.keys()].filter((member) => this.#members.get(member)?.isBuffered ?? true),
+      times: this.#time.isWanted,
+      places: places.some(({ isWanted }) => isWanted),
+      keys: !hasRecords && this.#key.isWanted,
+    };
   }
 
   shapeOf(table: string, unfilledFields: readonly string[]): TableShape {
@@ -327,14 +374,62 @@ export class RowReader implements ColumnListener {
     if (this.#looks.wantsNext()) this.#looks.add(keyIn(batch, bytes, i), root);
     if (this.#unfitValues.size > 0) this.#putUnfit(row);
     if (row < 0) return true;
-    const timeMs = batch.timestampsMs[i]!;
-    this.#key.put(row, bytes, i === 0 ? 0 : batch.valueEnds[i - 1]!, start);
-    this.#version.putIntegers(row, batch.partitions[i]!, batch.offsets[i]!);
-    if (timeMs >= 0 && timeMs < yearTenThousandMs) this.#time.putIntegers(row, timeMs);
-    if (!this.#facts.hasRecords) return true;
-    this.#partition.putIntegers(row, batch.partitions[i]!);
-    this.#offset.putIntegers(row, batch.offsets[i]!);
+    if (!this.#facts.hasRecords) this.#key.put(row, bytes, i === 0 ? 0 : batch.valueEnds[i - 1]!, start);
+    this.#putPlace(row, batch.partitions[i]!, batch.offsets[i]!);
+    this.#putTime(row, batch.timestampsMs[i]!);
     return true;
+  }
+
+  /** Reads a run of rows from vectors, as `read` would read each. `row` is the number for the first of them. */
+  readRun(batch: VectorBatch, run: Run, row: number): void {
+    const { from, to, source } = run;
+    if (source.schema !== undefined && source.schema !== this.#schema) this.declare(source.schema);
+    this.mayHaveEscapes = true;
+    this.#rowSerial += to - from;
+    this.#looks.rowCount += to - from;
+    for (const [column, vector] of this.#mergeFields(batch)) column.takeRun(vector, run, row, true);
+    for (const [member, vector] of batch.members) {
+      this.#members.get(member)?.takeRun(vector, { ...run, source: recordSource }, row, false);
+    }
+    if (row < 0) return;
+    const { timestampsMs, partitions, offsets, keys } = batch;
+    const shift = row - from;
+    if (timestampsMs.length > 0) for (let i = from; i < to; i += 1) this.#putTime(i + shift, timestampsMs[i]!);
+    if (offsets.length > 0) for (let i = from; i < to; i += 1) this.#putPlace(i + shift, partitions[i]!, offsets[i]!);
+    if (keys === undefined) return;
+    const { bytes } = valuesIn(keys, false);
+    for (let i = from; i < to; i += 1) this.#key.put(i + shift, bytes, keys.offsets[i]!, keys.offsets[i + 1]!);
+  }
+
+  /**
+   * Merges the batch's totals into each column once, as soon as a whole row or a schema has made that column. Returns
+   * the columns that have vectors.
+   */
+  #mergeFields(batch: VectorBatch): MergedBatch['vectors'] {
+    if (this.#merged?.batch !== batch) this.#merged = { batch, waiting: new Map(batch.fields), vectors: [] };
+    const { waiting, vectors } = this.#merged;
+    for (const [field, { rowCount, digits }] of waiting) {
+      const column = this.#fields.get(field);
+      if (column === undefined) continue;
+      waiting.delete(field);
+      column.rowCount += rowCount;
+      column.widen(0, digits);
+      const vector = vectorAt(batch, [field]);
+      if (vector !== undefined) vectors.push([column, vector]);
+    }
+    return vectors;
+  }
+
+  #putPlace(row: number, partition: number, offset: number): void {
+    this.#version.putPair(row, partition, '-', offset);
+    if (!this.#facts.hasRecords) return;
+    this.#key.putPair(row, partition, ':', offset);
+    this.#partition.putNumber(row, partition);
+    this.#offset.putNumber(row, offset);
+  }
+
+  #putTime(row: number, timeMs: number): void {
+    if (timeMs >= 0 && timeMs < yearTenThousandMs) this.#time.putNumber(row, timeMs);
   }
 
   /** Gives each field of the schema a column. */
@@ -348,6 +443,7 @@ export class RowReader implements ColumnListener {
    * go to `_rest`.
    */
   endBatch(): void {
+    this.#merged = undefined;
     if (this.#fields.size <= fieldsMax) return;
     const all = [...this.#fields.values()].sort((a, b) => b.rowCount - a.rowCount);
     for (const [i, column] of all.entries()) {
@@ -487,9 +583,9 @@ export class RowReader implements ColumnListener {
     );
   }
 
-  #newColumn(field: string, path: string, likelyName: string): Column {
+  #newColumn(field: string, path: string, likelyName: string, typing?: ColumnTyping): Column {
     this.#names = undefined;
-    const column = new Column(field, path, `f${++this.#columnCount}`, this.#rules, this);
+    const column = new Column(field, path, `f${++this.#columnCount}`, this.#rules, this, typing);
     this.#addPaths(column, likelyName);
     return column;
   }

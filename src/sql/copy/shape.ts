@@ -1,25 +1,11 @@
 import type { TypeList } from '../../formats/documents/types/types.ts';
 import type { ColumnPath, StoredPath } from '../paths/path.ts';
 import { SqlError } from '../sql-error.ts';
+import type { ColumnType } from '../types/column-type.ts';
 import type { Looks } from './looks.ts';
 import type { TableTyping } from './typing.ts';
 
-/** The types that a table's column can have, by their names in PostgreSQL. */
-export type ColumnType =
-  | 'boolean'
-  | 'integer'
-  | 'bigint'
-  | `numeric(${number},${number})`
-  | 'double precision'
-  | 'text'
-  | 'uuid'
-  | 'bytea'
-  | 'date'
-  | 'time'
-  | 'timestamp'
-  | 'timestamptz'
-  | 'interval'
-  | 'json';
+export type { ColumnType };
 
 /** Describes the columns of a table, as the catalogue shows them. */
 export interface TableShape {

@@ -1,7 +1,8 @@
-import { blobValue, type DuckDBConnection, type DuckDBPreparedStatement, type DuckDBValue } from '@duckdb/node-api';
+import { blobValue, type DuckDBConnection, type DuckDBPreparedStatement } from '@duckdb/node-api';
 import { withRoomFor } from '../../runtime/with-room.ts';
-import { Cells, cellsSql, rowsSql, valueSql } from './cells.ts';
-import { isExact } from './column.ts';
+import { isExact } from '../types/column-type.ts';
+import { Cells } from './cells.ts';
+import { ChunkWriter, type TakenColumn } from './chunk-writer.ts';
 import type { ReadColumn } from './row-reader.ts';
 import { type ColumnType, storedType } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
@@ -16,11 +17,8 @@ const waitingBytesMax = 8 * 1024 * 1024;
 
 let databaseCount = 0;
 
-/**
- * A statement for DuckDB. One with a `purpose` stays prepared, because planning it takes longer than writing a thousand
- * rows.
- */
-type Write = readonly [sql: string, purpose?: 'delete' | 'insert', parameters?: DuckDBValue[]];
+/** A statement that changes a table's columns or its database, or a function that changes its rows. */
+type Write = string | ((connection: DuckDBConnection) => Promise<void>);
 
 /**
  * Stores the rows of one table in DuckDB. Changes are buffered until `flush`.
@@ -39,8 +37,8 @@ export class StoredRows {
   readonly #snapshots: Snapshots;
   readonly #connection: Promise<DuckDBConnection>;
   /**
-   * Maps each column's name in DuckDB to its type there. The map already includes the changes of statements that DuckDB
-   * is still running.
+   * Maps each column's name in DuckDB to its type there, in the table's order. The map already includes the changes of
+   * statements that DuckDB is still running.
    */
   #types: Map<string, ColumnType> | undefined;
   /**
@@ -48,6 +46,8 @@ export class StoredRows {
    * that row was changed or removed since.
    */
   #addedIds: number[] = [];
+  /** Counts the waiting rows that have no ids. A table has either only such rows, or none. */
+  #appendedCount = 0;
   /**
    * For each row id, the index in `#addedIds` at which the row was last added. `remove` uses it to find a row that is
    * not written to DuckDB yet. The index is stale after a flush.
@@ -59,7 +59,9 @@ export class StoredRows {
   #liveBytes = 0;
   #deletedBytes = 0;
   #waitingBytes = 0;
-  readonly #prepared = new Map<Write[1], { readonly sql: string; readonly statement: DuckDBPreparedStatement }>();
+  /** This statement stays prepared, because planning it takes longer than running it. */
+  #deletion: DuckDBPreparedStatement | undefined;
+  readonly #chunks = new ChunkWriter();
   #writing: Promise<void> = Promise.resolve();
 
   constructor(snapshots: Snapshots) {
@@ -79,7 +81,7 @@ export class StoredRows {
 
   /** The row number that the caller must use when it writes the next row's values into the columns' buffers. */
   get nextRow(): number {
-    return this.#addedIds.length;
+    return this.#addedIds.length + this.#appendedCount;
   }
 
   get needsFlush(): boolean {
@@ -99,9 +101,9 @@ export class StoredRows {
     this.#waitingBytes += bytes;
   }
 
-  /** Adds a row as `add` does, but without an id. Such a row cannot be removed, and takes no memory outside DuckDB. */
-  append(bytes: number): void {
-    this.#addedIds.push(0);
+  /** Adds rows as `add` does, but without ids. Such rows cannot be removed, and take no memory outside DuckDB. */
+  append(count: number, bytes: number): void {
+    this.#appendedCount += count;
     this.#waitingBytes += bytes;
   }
 
@@ -152,55 +154,73 @@ export class StoredRows {
   }
 
   #forgetPrepared(): void {
-    for (const { statement } of this.#prepared.values()) statement.destroySync();
-    this.#prepared.clear();
+    this.#deletion?.destroySync();
+    this.#deletion = undefined;
   }
 
   async #write(writes: readonly Write[]): Promise<void> {
     const connection = await this.#connection;
-    for (const [sql, purpose, parameters = []] of writes) {
-      if (purpose === undefined) {
-        // The statement changes the table or its database, so the prepared statements are of no further use.
-        this.#forgetPrepared();
-        await connection.run(sql);
-        continue;
-      }
-      if (this.#prepared.get(purpose)?.sql !== sql) {
-        this.#prepared.get(purpose)?.statement.destroySync();
-        this.#prepared.set(purpose, { sql, statement: await connection.prepare(sql) });
-      }
-      const { statement } = this.#prepared.get(purpose)!;
-      statement.bind(parameters);
-      const { rowsChanged } = await statement.run();
-      if (purpose === 'insert') this.insertedCount += rowsChanged;
-      statement.clearBindings();
+    for (const write of writes) {
+      if (typeof write === 'string') this.#forgetPrepared();
+      await (typeof write === 'string' ? connection.run(write) : write(connection));
     }
   }
 
+  #deleting(ids: readonly number[]): Write {
+    const listed = `select unnest(string_split(decode(ids), ','))::integer from (select $1::blob ids)`;
+    const sql = `delete from ${this.relation} where id in (${listed})`;
+    return async (connection) => {
+      this.#deletion ??= await connection.prepare(sql);
+      this.#deletion.bind([blobValue(Buffer.from(ids.join()))]);
+      await this.#deletion.run();
+      this.#deletion.clearBindings();
+    };
+  }
+
+  /** Takes the waiting rows out of the columns. With a `choice`, they pass through a table of their own. */
+  #inserting(columns: readonly ReadColumn[], choice: string | undefined): Write {
+    const { relation, nextRow: count } = this;
+    const ids = new Cells();
+    const live = new Int32Array(count);
+    let liveCount = 0;
+    for (; liveCount < this.#appendedCount; liveCount += 1) live[liveCount] = liveCount;
+    for (let row = 0; row < this.#addedIds.length; row += 1) {
+      if (this.#addedIds[row]! < 0) continue;
+      ids.putNumber(row, this.#addedIds[row]!);
+      live[liveCount++] = row;
+    }
+    const byName = new Map(columns.map((column) => [column.storedName, column]));
+    const taken: TakenColumn[] = [{ type: 'integer', values: ids.take(count) }];
+    for (const [name, type] of this.#types!) {
+      const { cells = new Cells(), cellType = type } = byName.get(name) ?? {};
+      taken.push({ type: cellType, values: cells.take(count) });
+    }
+    const rows = live.subarray(0, liveCount);
+    const added = `${this.#database}.added`;
+    return async (connection) => {
+      if (choice === undefined) {
+        await this.#chunks.append(connection, relation, taken, rows);
+        this.insertedCount += rows.length;
+        return;
+      }
+      await connection.run(`create table ${added} as from ${relation} limit 0`);
+      await this.#chunks.append(connection, added, taken, rows);
+      const { rowsChanged } = await connection.run(`insert into ${relation} from ${added} ${choice}`);
+      this.insertedCount += rowsChanged;
+      await connection.run(`drop table ${added}`);
+    };
+  }
+
   #statements(columns: readonly ReadColumn[], choice: string | undefined): Write[] {
-    const added = this.#addedIds;
     const removed = this.#removedIds;
-    const hasChanges = added.length + removed.length + this.#changed(columns).length > 0;
+    const hasChanges = this.nextRow + removed.length + this.#changed(columns).length > 0;
     // A pinned table must stay as it is, so the changes go to a copy of it.
     const statements = hasChanges && this.#snapshots.isPinned(this.relation) ? this.#rebuilding() : [];
-    statements.push(...this.#reshaping(columns).map((sql): Write => [sql]));
-    if (removed.length > 0) {
-      const ids = `select ${cellsSql('ids')}::integer from (select $1::blob ids)`;
-      statements.push([
-        `delete from ${this.relation} where id in (${ids})`,
-        'delete',
-        [blobValue(cellsOf(removed).take(removed.length))],
-      ]);
-    }
+    statements.push(...this.#reshaping(columns));
+    if (removed.length > 0) statements.push(this.#deleting(removed));
     if (this.#deletedBytes > this.#liveBytes + deletedBytesSlack) statements.push(...this.#rebuilding());
-    if (added.length > 0) {
-      const all: ReadColumn[] = [...columns, { name: '', storedName: 'id', type: 'integer', cells: cellsOf(added) }];
-      const names = all.map(({ storedName }) => storedName);
-      const rows = `${rowsSql(all)} where ${valueSql('id', 'integer')} is not null`;
-      const chosen = choice === undefined ? rows : `select * from (${rows}) added(${names}) ${choice}`;
-      const sql = `insert into ${this.relation} (${names}) ${chosen}`;
-      statements.push([sql, 'insert', all.map((column) => blobValue(column.cells.take(added.length)))]);
-    }
+    if (this.nextRow > 0) statements.push(this.#inserting(columns, choice));
+    this.#appendedCount = 0;
     this.#addedIds = [];
     this.#removedIds = [];
     this.#waitingBytes = 0;
@@ -213,7 +233,7 @@ export class StoredRows {
     this.#formerRelations.push(former);
     this.#database = newDatabaseName();
     this.#deletedBytes = 0;
-    return [[attachSql(this.#database)], [`create table ${this.relation} as from ${former}`]];
+    return [attachSql(this.#database), `create table ${this.relation} as from ${former}`];
   }
 
   #changed(columns: readonly ReadColumn[]): ReadColumn[] {
@@ -230,7 +250,8 @@ export class StoredRows {
     const definition = ({ storedName, type }: ReadColumn): string => `${storedName} ${storedType(type)}`;
     const changed = this.#changed(columns);
     if (changed.length === 0 && types !== undefined) return [];
-    this.#types = new Map(columns.map(({ storedName, type }) => [storedName, type]));
+    this.#types = new Map(types);
+    for (const { storedName, type } of changed) this.#types.set(storedName, type);
     if (types === undefined) {
       return [attachSql(this.#database), `create table ${table} (${['id integer', ...columns.map(definition)]})`];
     }
@@ -254,10 +275,4 @@ function newDatabaseName(): string {
 
 function attachSql(database: string): string {
   return `attach ':memory:' as ${database}`;
-}
-
-function cellsOf(ids: readonly number[]): Cells {
-  const cells = new Cells();
-  for (let row = 0; row < ids.length; row += 1) if (ids[row]! >= 0) cells.putIntegers(row, ids[row]!);
-  return cells;
 }

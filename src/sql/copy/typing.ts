@@ -1,22 +1,14 @@
 // These types hold a `RowReader`'s state as plain data. The SQL process sends that state to the node, which infers the
 // types of later writes from it, and so notices by itself when a write changes a column.
 
-import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
+import type { DeclaredFields } from '../../formats/declared.ts';
+import type { ColumnSummary } from '../types/column-type.ts';
 import type { Looks } from './looks.ts';
 
-export interface NumbersTyping {
-  readonly integerBits: 32 | 64 | 128;
-  readonly digits: readonly [whole: number, declared: number, scale: number, neededScale: number];
-  readonly areDoubles: boolean;
-  readonly areDecimals: boolean;
-}
-
 export interface ColumnTyping {
-  readonly numbers: NumbersTyping;
+  readonly summary: ColumnSummary;
   readonly schema: DeclaredFields | undefined;
-  readonly declared: DeclaredType | undefined;
-  readonly wasDeclaredInteger: boolean;
-  readonly kinds: number;
+  readonly rowCount: number;
   readonly commonKinds: number;
   readonly rareCounts: ReadonlyMap<number, number>;
 }

@@ -7,7 +7,6 @@ import {
   noRowId,
   type RowBatch,
 } from '../../table/api/table-api.ts';
-import { textsOf } from '../copy/cells.ts';
 import { bufferOf, type ReadColumn, RowReader } from '../copy/row-reader.ts';
 import type { TableShape } from '../copy/shape.ts';
 import type { TableTyping } from '../copy/typing.ts';
@@ -98,7 +97,7 @@ export class TypedTable {
       if (!this.#read(batch, true)) decline('A row cannot be decoded.');
       for (const place of places) {
         const { cells, read } = this.columns[place]!;
-        const texts = textsOf(cells.take(rows.length));
+        const texts = cells.texts(rows.length);
         for (let i = 0; i < rows.length; i += 1) rows[i]!.values[place] = texts[i] === null ? null : read(texts[i]!);
       }
       return rows;

@@ -1,4 +1,5 @@
-import type { LogBatch, LogSelection, RowBatch } from '../../table/api/table-api.ts';
+import type { LogBatch, LogSelection } from '../../table/api/table-api.ts';
+import { partsOf } from '../copy/batch-parts.ts';
 import type { Fork } from '../copy/copies.ts';
 import { earlyBatches } from '../copy/copy.ts';
 import { bufferOf, recordColumnNames } from '../copy/row-reader.ts';
@@ -24,6 +25,9 @@ export interface LogTableOptions {
   readonly counts: PinnedCounts | undefined;
   ask<T>(ask: LogAsk): Promise<T>;
 }
+
+/** A cell takes about this much memory, even if it is NULL. */
+const cellBytes = 8;
 
 export const narrowing = 'Let the statement begin later, with a lower bound on _timestamp';
 
@@ -117,18 +121,19 @@ export class LogTable {
     const needsRecord =
       reader.columns.some(({ name, cells }) => cells.isWanted && recordColumnNames.includes(name)) ||
       wanted.paths.some(({ column }) => recordColumnNames.includes(column));
-    for await (const { rows, gaps, hasHoles = false, deletedOffsets = 0 } of this.#batches(found.range, {
-      mayStopEarly: isPlainLimit,
-      places,
-      needsRecord,
-    })) {
+    // Only a statement that wants all fields is likely to want those that the log adds.
+    reader.wantedFields = reader.buffersAllFields ? undefined : new Set();
+    const manner = { mayStopEarly: isPlainLimit, places, needsRecord, needs: reader.needs };
+    for await (const batch of this.#batches(found.range, manner)) {
+      const { gaps, hasHoles = false, deletedOffsets = 0 } = batch;
       batchCount += 1;
-      found.count += rows.ids.length;
+      found.count += rowCountOf(batch);
       found.hasHoles = hasHoles;
       found.deletedOffsets = deletedOffsets;
-      this.#parse(rows);
+      this.#parse(batch);
       // Once the rows are invalid, the rest of the log is only parsed, so that the next read knows all types.
       if (this.#stored === undefined) continue;
+      for (const { storedName, cells } of reader.columns) if (!cells.isWanted) this.#skipped.add(storedName);
       wanted = want();
       if (reader.hasLostCells || !this.serves(wanted)) {
         await this.drop();
@@ -148,10 +153,11 @@ export class LogTable {
    */
   async search(range: TimeRange | undefined, bytesMax: number, isFound: () => boolean): Promise<boolean> {
     let bytes = 0;
-    for await (const { rows } of this.#batches(this.#boundsOf(range), { mayStopEarly: true, needsRecord: true })) {
-      this.#parse(rows);
+    const needs = this.#options.fork.reader.typeNeeds;
+    for await (const batch of this.#batches(this.#boundsOf(range), { mayStopEarly: true, needsRecord: true, needs })) {
+      this.#parse(batch);
       if (isFound()) break;
-      bytes += rows.bytes.length;
+      bytes += batch.rows.bytes.length + (batch.vectors?.storedBytes ?? 0);
       if (bytes > bytesMax) return false;
     }
     return true;
@@ -185,8 +191,8 @@ export class LogTable {
     const other = new LogTable(this.#options);
     let count = 0;
     other.ends = this.ends;
-    for await (const { rows } of other.#batches(range, { mayStopEarly: true, needsRecord: false })) {
-      count += rows.ids.length;
+    for await (const batch of other.#batches(range, { mayStopEarly: true, needsRecord: false, needs: { paths: [] } })) {
+      count += rowCountOf(batch);
     }
     return count;
   }
@@ -194,7 +200,7 @@ export class LogTable {
   /** Yields the records in the range. Throws a `LogFailure` after the last ones if the read was cut short. */
   async *#batches(
     bounds: TimeRange,
-    manner: Pick<LogSelection, 'mayStopEarly' | 'needsRecord' | 'places'>,
+    manner: Pick<LogSelection, 'mayStopEarly' | 'needsRecord' | 'places' | 'needs'>,
   ): AsyncGenerator<LogBatch> {
     const { ask, isPinned } = this.#options;
     const table = this.inMemory.name;
@@ -222,16 +228,23 @@ export class LogTable {
     }
   }
 
-  #parse(rows: RowBatch): void {
+  #parse({ rows, vectors }: LogBatch): void {
     const { reader } = this.#options.fork;
     const bytes = bufferOf(rows);
-    for (let i = 0; i < rows.ids.length; i += 1) {
+    const wantedCount = reader.columns.filter(({ cells }) => cells.isWanted).length;
+    const vectorRowBytes = vectors ? vectors.bytes / vectors.count + cellBytes * wantedCount : 0;
+    for (const part of partsOf(rows, vectors)) {
       const stored = reader.hasLostCells ? undefined : this.#stored;
-      const isRead = reader.read(rows, bytes, i, stored?.nextRow ?? -1);
-      if (isRead) stored?.append(rows.valueEnds[i]! - (rows.valueEnds[i - 1] ?? 0) + reader.emptyRowBytes);
-      if (isRead && rows.forms[i] !== 'partial') continue;
+      if (typeof part !== 'number') {
+        reader.readRun(vectors!, part, stored?.nextRow ?? -1);
+        stored?.append(part.to - part.from, (part.to - part.from) * vectorRowBytes);
+        continue;
+      }
+      const isRead = reader.read(rows, bytes, part, stored?.nextRow ?? -1);
+      if (isRead) stored?.append(1, rows.valueEnds[part]! - (rows.valueEnds[part - 1] ?? 0) + reader.emptyRowBytes);
+      if (isRead && rows.forms[part] !== 'partial') continue;
       this.#undecoded.count += 1;
-      this.#undecoded.example ??= aboutUndecoded(rows, bytes, i);
+      this.#undecoded.example ??= aboutUndecoded(rows, bytes, part);
     }
     reader.endBatch();
   }
@@ -247,8 +260,9 @@ export class LogTable {
     const stored = this.#stored!;
     const { reader } = this.#options.fork;
     const columns = [...reader.columns.filter(({ storedName }) => storedNames.has(storedName)), ...reader.pathColumns];
+    const choice = `where ${filter}${page ? `${page.order} limit ${page.count}` : ''}`;
     try {
-      await stored.flush(columns, `where ${filter}${page ? `${page.order} limit ${page.count}` : ''}`);
+      await stored.flush(columns, /^where \(*true\)*$/.test(choice) ? undefined : choice);
       this.#clearCells();
       if (waits) await stored.written();
     } catch (error) {
@@ -260,6 +274,10 @@ export class LogTable {
     const { columns, pathColumns } = this.#options.fork.reader;
     for (const { cells } of [...columns, ...pathColumns]) cells.clear();
   }
+}
+
+function rowCountOf({ rows, vectors }: LogBatch): number {
+  return rows.ids.length + (vectors?.count ?? 0);
 }
 
 function overtakenNotice(table: string): string {

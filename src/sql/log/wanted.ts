@@ -1,7 +1,6 @@
 // Turns what a statement needs of a table into DuckDB's SQL, which chooses the rows of the log as they are stored.
 
 import type { Postgres } from '../catalogue/postgres.ts';
-import { isExact } from '../copy/column.ts';
 import type { CopiedTable } from '../copy/shape.ts';
 import { cast } from '../dialect/calls.ts';
 import type { Foreseen } from '../dialect/dialect.ts';
@@ -16,6 +15,7 @@ import { isSamePath, type StoredPath, storedNameOf } from '../paths/path.ts';
 import type { JsonReads } from '../paths/probes.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
+import { isExact } from '../types/column-type.ts';
 import { allTime, overlapOf, type TimeRange } from './coverage.ts';
 
 /** The rows and columns of one table that give a statement the same result as the whole table. */

@@ -14,6 +14,10 @@ import { IdSet } from '../../store/id-set.ts';
 import type { Rows } from '../../store/rows.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import { rowOf } from '../execute/search.ts';
+import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } from '../feed/row-batch.ts';
+import { contentTypeOf, StoredBlocks } from '../feed/stored-blocks.ts';
+import type { FeedNeeds, VectorBatch } from '../feed/vector-batch.ts';
+import { VectorWriter } from '../feed/vector-writer.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { LogLimits } from '../log/log-query.ts';
 import { SavedRows } from '../memory/saved-rows.ts';
@@ -21,7 +25,6 @@ import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 import { LogFeed, type LogSelection } from './log-feed.ts';
-import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } from './row-batch.ts';
 
 /**
  * The metadata of a table that a reader with its own copy of the rows, such as the SQL engine, needs besides the rows.
@@ -78,6 +81,7 @@ export interface FeedBatch {
   readonly serial: number;
   /** Each of these rows replaces the row with the same id in the SQL process. */
   readonly rows: RowBatch;
+  readonly vectors: VectorBatch | undefined;
   readonly removedIds: readonly number[];
   /**
    * Set only in the last batch of a pass (see `RowFeed`). After that batch, the SQL process has the table as it was at
@@ -93,6 +97,8 @@ export interface FeedBatch {
 type Saved = readonly [id: number, row?: StoredRow, contentType?: string | undefined];
 
 const sliceMs = 4;
+/** The feed reads the clock after this many bytes of rows that travel as vectors. */
+const stepWork = 32 * 1024;
 /** A batch ends at the first of these limits. */
 const batchBytesMax = 1024 * 1024;
 const batchIdsMax = 8_192;
@@ -253,6 +259,8 @@ export class RowFeed {
    * serial of the batch before it.
    */
   #last = { serial: 0, after: 0, ids: [] as number[] };
+  /** Turns the usual rows of the current pass into vectors. Without it, all rows travel whole. */
+  #blocks: StoredBlocks | undefined;
 
   /** Users with equal rights share a feed. Its saved rows count for `user`, who has opened it. */
   constructor(table: Table, view: View, user: User) {
@@ -296,6 +304,7 @@ export class RowFeed {
   close(): void {
     this.#stopListening();
     this.#table = undefined;
+    this.#blocks = undefined;
     this.#next = Number.POSITIVE_INFINITY;
     this.#giveUpMoment();
   }
@@ -304,9 +313,10 @@ export class RowFeed {
    * Returns the next batch of rows. `received` is the `serial` of the last batch that the reader got, or 0 to start
    * over with all rows. A series of batches, called a pass, brings the reader's copy to the state that the table had
    * when the pass began. Set `beginsPass` to start a new pass now; otherwise the call continues the current one.
+   * A pass that begins with `needs` sends its usual rows as vectors.
    * Returns undefined if the feed has ended. Rejects with `schema_unavailable` or `not_caught_up`.
    */
-  async pull(received: number, beginsPass: boolean): Promise<FeedBatch | undefined> {
+  async pull(received: number, beginsPass: boolean, needs?: FeedNeeds): Promise<FeedBatch | undefined> {
     const last = this.#last;
     const isInStep = received === last.serial && received > 0;
     if (!isInStep && received !== last.after && received > 0) this.close();
@@ -315,16 +325,21 @@ export class RowFeed {
     else if (!isInStep) for (const id of last.ids) for (const set of [this.#changed, this.#sent]) set.add(id);
     this.#last = { serial: last.serial + 1, after: received, ids: [] };
     const { serial, ids } = this.#last;
-    if (beginsPass || !isInStep || (this.#moment === undefined && this.#isDone())) await this.#beginPass();
+    if (beginsPass || !isInStep || (this.#moment === undefined && this.#isDone())) await this.#beginPass(needs);
     if (!this.#isOpen()) return undefined;
     const { format, clock } = this.#table!;
     const writer = new BatchWriter(format, this.#view);
     const removedIds: number[] = [];
-    const hasRoom = (): boolean => writer.byteLength < batchBytesMax && ids.length < batchIdsMax && !this.#isDone();
+    const vectors = this.#blocks?.writer;
+    const hasRoom = (): boolean =>
+      writer.byteLength + (vectors?.byteLength ?? 0) < batchBytesMax && ids.length < batchIdsMax && !this.#isDone();
     for (let slices = 0; slices < batchSlicesMax; slices += 1) {
       const budget = new WorkBudget(clock, sliceMs);
       let lacking: Lacking | undefined;
       for (let goesOn = true; goesOn && lacking === undefined && hasRoom(); ) {
+        const work = this.#addVectors();
+        if (work > 0) goesOn = budget.spend(work);
+        if (work > 0 || this.#table === undefined) continue;
         const before = writer.byteLength;
         lacking = this.#step(writer, removedIds);
         // Check the time budget if this step has written a row, or may have decoded one to apply a named view's filter.
@@ -339,7 +354,14 @@ export class RowFeed {
       if (!this.#isOpen()) return undefined;
     }
     if (!this.#isOpen()) return undefined;
-    return { serial, rows: writer.batch, removedIds, moment: this.#isDone() ? this.#moment : undefined };
+    if (this.#isDone()) this.#blocks = undefined;
+    return {
+      serial,
+      rows: writer.batch,
+      vectors: vectors?.take(),
+      removedIds,
+      moment: this.#isDone() ? this.#moment : undefined,
+    };
   }
 
   /**
@@ -395,7 +417,7 @@ export class RowFeed {
   }
 
   #addFound(writer: BatchWriter, id: number, entry: EntryCursor): Lacking | undefined {
-    const added = writer.add(id, entry, typeOf(entry));
+    const added = writer.add(id, entry, contentTypeOf(entry));
     if (added === true) this.#sent.add(id);
     return typeof added === 'object' ? added : undefined;
   }
@@ -451,7 +473,7 @@ export class RowFeed {
     while (this.#lacksKeys) await keys.whole(deadline);
   }
 
-  async #beginPass(): Promise<void> {
+  async #beginPass(needs: FeedNeeds | undefined): Promise<void> {
     this.#giveUpMoment();
     await this.#awaitKeys();
     if (!this.#isOpen()) return;
@@ -459,6 +481,10 @@ export class RowFeed {
     this.#hasChanged = false;
     this.#next = 0;
     this.#moment = this.#now();
+    const { format } = this.#table!;
+    // A named view hides rows by their values, and hides fields. Neither may reach a summary.
+    const writer = this.#view.hidesFields ? undefined : VectorWriter.of(format, needs, true);
+    this.#blocks = writer && new StoredBlocks(writer, format, this.#due, (id) => this.#table && this.#rowOf(id));
   }
 
   /**
@@ -469,6 +495,7 @@ export class RowFeed {
   #giveUpMoment(): void {
     this.#moment = undefined;
     this.#saved.clear();
+    this.#blocks?.writer.abandonBlock();
   }
 
   #isDone(): boolean {
@@ -487,8 +514,24 @@ export class RowFeed {
       const { keyText, valueStart, valueEnd, partition, offset, timestampMs, droppableAtMs } = entry;
       const bytes = Buffer.from(entry.chunk.bytes.subarray(valueStart, valueEnd));
       const row = { keyText, valueStart: 0, valueEnd: bytes.length, partition, offset, timestampMs, droppableAtMs };
-      this.#saved.push([id, { ...row, chunk: { bytes } }, typeOf(entry)], keyText.length + bytes.length);
+      this.#saved.push([id, { ...row, chunk: { bytes } }, contentTypeOf(entry)], keyText.length + bytes.length);
     }
+  }
+
+  /** Adds the next rows to the batch as vectors, as far as they are usual. Returns the work that this has taken. */
+  #addVectors(): number {
+    const blocks = this.#blocks;
+    let work = 0;
+    while (blocks !== undefined && work < stepWork && this.#saved.last === undefined && !this.#isDone()) {
+      const id = this.#next;
+      const before = blocks.writer.storedBytes;
+      if (!blocks.add(id)) break;
+      this.#due.delete(id);
+      this.#sent.add(id);
+      this.#last.ids.push(id);
+      work += 256 + blocks.writer.storedBytes - before;
+    }
+    return work;
   }
 
   /**
@@ -501,21 +544,18 @@ export class RowFeed {
     const id = saved?.[0] ?? this.#next;
     const entry = saved === undefined ? this.#rowOf(id) : undefined;
     const row = entry ?? saved?.[1];
-    const added = row !== undefined && writer.add(id, row, entry ? typeOf(entry) : saved![2]);
+    const added = row !== undefined && writer.add(id, row, entry ? contentTypeOf(entry) : saved![2]);
     if (typeof added === 'object') return added;
     // `writer.add` decodes the row, and may discover that a schema has changed. That closes this feed, which clears
     // `#table`.
     if (this.#table === undefined) return undefined;
     if (saved === undefined) this.#due.delete(id);
     else this.#saved.take();
+    if (added) this.#blocks?.writer.countWhole(writer);
     if (added) this.#sent.add(id);
     else if (this.#sent.delete(id)) removedIds.push(id);
     else return undefined;
     this.#last.ids.push(id);
     return undefined;
   }
-}
-
-function typeOf({ chunk, hasContentType, contentTypeStart, contentTypeEnd }: EntryCursor): string | undefined {
-  return hasContentType ? chunk.bytes.toString('latin1', contentTypeStart, contentTypeEnd) : undefined;
 }

@@ -4,12 +4,12 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
 import { stretchesOf } from '../execute/paths/stretches.ts';
 import { pageBytesMax, type QueryResult } from '../execute/result.ts';
 import { rowOf } from '../execute/search.ts';
+import { BatchWriter, type RowBatch, type StoredRow } from '../feed/row-batch.ts';
 import { SavedRows } from '../memory/saved-rows.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 import { RowFeed } from './feeds.ts';
-import { BatchWriter, type RowBatch, type StoredRow } from './row-batch.ts';
 
 /** Some rows of one moment. */
 export interface RowPage {

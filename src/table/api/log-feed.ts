@@ -1,8 +1,12 @@
 import { attempt } from '../../formats/codec.ts';
 import { awaitSchema } from '../../formats/documents/documents.ts';
 import { Filter } from '../../query/filter.ts';
-import { unlessAborted } from '../../runtime/clock.ts';
+import { type Clock, unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
+import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
+import { BatchWriter, type Lacking, type RowBatch } from '../feed/row-batch.ts';
+import { covers, type FeedNeeds, type VectorBatch } from '../feed/vector-batch.ts';
+import { VectorWriter } from '../feed/vector-writer.ts';
 import {
   type Examined,
   type Gap,
@@ -13,7 +17,7 @@ import {
   parseLogRequest,
   runLogQuery,
 } from '../log/log-query.ts';
-import { BatchWriter, type Lacking, type RowBatch } from './row-batch.ts';
+import type { LogBlock, Taken, VectorSink } from '../log/vector-sink.ts';
 
 /** Says which records of a topic a `LogFeed` sends. */
 export interface LogSelection {
@@ -30,10 +34,15 @@ export interface LogSelection {
   readonly mayStopEarly: boolean;
   /** Whether the rows need their member `$record`. Otherwise only rows without fields have it. */
   readonly needsRecord: boolean;
+  /** With this, the usual rows travel as vectors. */
+  readonly needs?: FeedNeeds | undefined;
+  /** The feed reads on while batches of up to this many bytes wait for the reader. */
+  readonly aheadBytes?: number;
 }
 
 export interface LogBatch {
   readonly rows: RowBatch;
+  readonly vectors: VectorBatch | undefined;
   /** Set only in the last batch. It lists the reasons why the feed has missed records. */
   readonly gaps?: readonly Gap[];
   /** Set only in the last batch. It has the selection's ends, or the later ones to which the feed has read on. */
@@ -46,9 +55,18 @@ export interface LogBatch {
   readonly deletedOffsets?: number | undefined;
 }
 
+type RecordHead = Pick<LogMatch['stored'], 'partition' | 'offset' | 'timestampMs' | 'contentType'>;
+
 /** A batch ends at the first of these limits. */
 const batchBytesMax = 1024 * 1024;
 const batchRowsMax = 8_192;
+/**
+ * The rows of the first batches also have at most `batchBytesMax` bytes in the log. The reader may need no more, or
+ * may find types with which it has to begin again.
+ */
+const smallBatches = 4;
+const storedBytesMax = 16 * 1024 * 1024;
+const sliceMs = 0.5;
 /** The estimate of a read's bytes counts after this share of the limit, and if it is this many times the limit. */
 const estimateAfterShare = 1 / 64;
 const estimateMargin = 2;
@@ -62,33 +80,55 @@ export class LogFeed {
   readonly #closing = new AbortController();
   readonly #signal: AbortSignal;
   readonly #running: Promise<void>;
-  readonly #needsRecord: boolean;
+  readonly #selection: LogSelection;
+  readonly #clock: Clock;
+  readonly #vectors: VectorWriter | undefined;
   #writer: BatchWriter;
   /** Whether a record waits for `#add`. Later ones must then wait too, to keep their order. */
   #hasWaiting = false;
   #lastId = 0;
-  #offered = deferred<LogBatch | Error>();
+  #batchCount = 0;
+  /** The batches that wait for the reader. */
+  readonly #ready: (LogBatch | Error)[] = [];
+  #readyBytes = 0;
+  #offered = deferred();
   #taken = deferred();
 
   constructor(limits: LogLimits, name: string, source: LogSource, selection: LogSelection, signal: AbortSignal) {
     this.#source = source;
     this.#signal = AbortSignal.any([signal, this.#closing.signal]);
-    this.#needsRecord = selection.needsRecord;
+    this.#selection = selection;
+    this.#clock = limits.options.clock;
+    this.#vectors = VectorWriter.of(source.format, selection.needs, selection.needsRecord);
     this.#writer = this.#newWriter();
     this.#running = this.#read(limits, name, selection).then(
-      (last) => this.#offered.resolve(last),
-      (error: Error) => this.#offered.resolve(error),
+      (last) => this.#offer(last),
+      (error: Error) => this.#offer(error),
     );
   }
 
   /** Returns the next batch. Rejects as `runLogQuery` does, or with the reason of the signal. */
   async next(): Promise<LogBatch> {
-    const offered = await unlessAborted(this.#offered.promise, this.#signal);
+    if (this.#ready.length === 0) {
+      this.#offered = deferred();
+      await unlessAborted(this.#offered.promise, this.#signal);
+    }
     this.#signal.throwIfAborted();
-    this.#offered = deferred();
-    this.#taken.resolve();
+    const offered = this.#ready.shift()!;
     if (offered instanceof Error) throw offered;
-    return offered!;
+    this.#readyBytes -= bytesOf(offered);
+    this.#taken.resolve();
+    return offered;
+  }
+
+  /** Whether this feed, from its beginning, can stand in for a feed of the other selection. */
+  serves(other: LogSelection): boolean {
+    const own = this.#selection;
+    const rowsOf = ({ sinceMs, untilMs, ends, places, readsOn, mayStopEarly, needsRecord }: LogSelection): string =>
+      [sinceMs, untilMs, ends, places, readsOn, mayStopEarly, needsRecord].join(' ');
+    const needed = other.needs && !other.needsRecord ? { ...other.needs, members: [] } : other.needs;
+    const hasValues = own.needs === undefined || (needed !== undefined && covers(own.needs, needed));
+    return hasValues && rowsOf(own) === rowsOf(other);
   }
 
   /** Throws `access_denied` if the client's right to the log has changed. */
@@ -118,6 +158,7 @@ export class LogFeed {
     };
     const { report } = await runLogQuery(limits, [{ name, open: () => this.#source }], request, {
       takes: (row) => this.#takes(row),
+      vectorsFor: () => this.#vectors && this.#sinkOf(this.#vectors),
       onMatch: (match) => this.#add(match),
       onProgress,
       signal: AbortSignal.any([this.#signal, givingUp.signal]),
@@ -126,15 +167,98 @@ export class LogFeed {
     const reached = new Map(report.tables[0]?.covered.map(({ partition, to }) => [partition, to]));
     const laterEnds = ends.map((end, i) => Math.max(end, reached.get(i) ?? 0));
     const { overtaken, hasHoles, deletedOffsets } = report.tables[0] ?? {};
-    return { rows: this.#writer.batch, gaps, ends: laterEnds, overtaken, hasHoles, deletedOffsets };
+    return { ...this.#endBatch(), gaps, ends: laterEnds, overtaken, hasHoles, deletedOffsets };
   }
 
   #newWriter(): BatchWriter {
-    return new BatchWriter(this.#source.format, undefined, this.#needsRecord);
+    return new BatchWriter(this.#source.format, undefined, this.#selection.needsRecord);
   }
 
   get #isFull(): boolean {
-    return this.#writer.rowCount >= batchRowsMax || this.#writer.byteLength >= batchBytesMax;
+    const { rowCount, byteLength } = this.#writer;
+    const { byteLength: vectorBytes = 0, storedBytes = 0 } = this.#vectors ?? {};
+    const isSmall = this.#batchCount < smallBatches || this.#selection.mayStopEarly;
+    const hasReadMuch = byteLength + storedBytes >= (isSmall ? batchBytesMax : storedBytesMax);
+    return hasReadMuch || rowCount >= batchRowsMax || byteLength + vectorBytes >= batchBytesMax;
+  }
+
+  #endBatch(): LogBatch {
+    const rows = this.#writer.batch;
+    this.#writer = this.#newWriter();
+    this.#batchCount += 1;
+    return { rows, vectors: this.#vectors?.take() };
+  }
+
+  #offer(batch: LogBatch | Error): void {
+    this.#ready.push(batch);
+    if (!(batch instanceof Error)) this.#readyBytes += bytesOf(batch);
+    this.#offered.resolve();
+  }
+
+  /** Ends the batch, and waits until the reader is close enough. */
+  async #send(): Promise<void> {
+    this.#offer(this.#endBatch());
+    while (this.#readyBytes > (this.#selection.aheadBytes ?? 0) && !this.#signal.aborted) {
+      this.#taken = deferred();
+      await unlessAborted(this.#taken.promise, this.#signal);
+    }
+  }
+
+  #sinkOf(vectors: VectorWriter): VectorSink {
+    return {
+      get plan() {
+        return vectors.plan;
+      },
+      take: (block) => this.#takeBlock(block, vectors),
+    };
+  }
+
+  async #takeBlock(block: LogBlock, vectors: VectorWriter): Promise<Taken> {
+    const { rows } = block;
+    let budget: WorkBudget | undefined;
+    this.checkRights();
+    vectors.begin(block.decoded);
+    for (let done = 0; done < rows.length && !this.#signal.aborted; ) {
+      if (this.#isFull) await this.#send();
+      done = this.#addUsual(block, done, vectors);
+      if (done === rows.length) break;
+      budget ??= new WorkBudget(this.#clock, sliceMs);
+      const before = this.#writer.byteLength;
+      for (let added = this.#writeRow(block, rows[done]!); typeof added === 'object'; ) {
+        await awaitSchema(...added);
+        added = this.#writeRow(block, rows[done]!);
+      }
+      done += 1;
+      if (budget.spend(256 + this.#writer.byteLength - before)) continue;
+      budget = undefined;
+      await nextQueryTurn();
+    }
+    return { matches: rows.length, left: [] };
+  }
+
+  /** Adds the block's rows from `rows[from]` on as vectors. Returns the place of the first that travels whole. */
+  #addUsual(block: LogBlock, from: number, vectors: VectorWriter): number {
+    const { rows, first, slices } = block;
+    const { partition, offsets, timestampsMs, valueLengths } = slices;
+    const { needsRecord } = this.#selection;
+    for (let done = from; done < rows.length; done += 1) {
+      const row = rows[done]!;
+      const size = valueLengths[first + row]!;
+      // A row without fields has its member `$record` in any case.
+      if (!vectors.isUsual(row) || size <= '{}'.length) return done;
+      const record = needsRecord ? block.load(row) : undefined;
+      if (record !== undefined && !vectors.addMembers(row, record, record.contentType)) return done;
+      vectors.add(row, size, partition, offsets[first + row]!, timestampsMs[first + row]!);
+      this.#lastId += 1;
+    }
+    return rows.length;
+  }
+
+  #writeRow({ slices, first, load }: LogBlock, row: number): Lacking | boolean {
+    const { chunk, valueEnd, contentType } = load(row);
+    const offset = slices.offsets[first + row]!;
+    const timestampMs = slices.timestampsMs[first + row]!;
+    return this.#write(chunk.bytes, valueEnd, { partition: slices.partition, offset, timestampMs, contentType });
   }
 
   /** Adds a record at once, unless that needs a wait for the reader or for a schema. */
@@ -146,12 +270,7 @@ export class LogFeed {
   async #add({ stored }: LogMatch): Promise<void> {
     // The query examines no further record before it has sent all that wait.
     this.#hasWaiting = false;
-    if (this.#isFull) {
-      this.#taken = deferred();
-      this.#offered.resolve({ rows: this.#writer.batch });
-      this.#writer = this.#newWriter();
-      await unlessAborted(this.#taken.promise, this.#signal);
-    }
+    if (this.#isFull) await this.#send();
     const bytes = stored.value;
     for (let added = this.#write(bytes, bytes.length, stored); typeof added === 'object'; ) {
       await awaitSchema(...added);
@@ -159,7 +278,7 @@ export class LogFeed {
     }
   }
 
-  #write(bytes: Buffer, valueEnd: number, record: Examined | LogMatch['stored']): Lacking | boolean {
+  #write(bytes: Buffer, valueEnd: number, record: RecordHead): Lacking | boolean {
     const { partition, offset, timestampMs, contentType } = record;
     const droppableAtMs = Number.POSITIVE_INFINITY;
     const row = {
@@ -172,6 +291,12 @@ export class LogFeed {
       timestampMs,
       droppableAtMs,
     };
-    return this.#writer.add(++this.#lastId, row, contentType);
+    const added = this.#writer.add(++this.#lastId, row, contentType);
+    if (added === true) this.#vectors?.countWhole(this.#writer);
+    return added;
   }
+}
+
+function bytesOf({ rows, vectors }: LogBatch): number {
+  return rows.bytes.length + (vectors?.bytes ?? 0);
 }

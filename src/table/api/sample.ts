@@ -2,8 +2,8 @@ import { awaitSchema } from '../../formats/documents/documents.ts';
 import { typeListOf } from '../../formats/documents/types/types.ts';
 import type { TableFormat } from '../../formats/format.ts';
 import { paced } from '../../runtime/turns.ts';
+import { BatchWriter, type RowBatch } from '../feed/row-batch.ts';
 import type { FeedFacts } from './feeds.ts';
-import { BatchWriter, type RowBatch } from './row-batch.ts';
 
 /** Some rows of a topic that is not open as a table, in the form in which a feed would send them. */
 export interface TableSample {

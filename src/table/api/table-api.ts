@@ -20,6 +20,8 @@ import { WatchApi } from './watches.ts';
 import { type OnWritten, WriteApi } from './writes.ts';
 
 export { slowLimits } from '../execute/query-log.ts';
+export type { RowBatch } from '../feed/row-batch.ts';
+export type { FeedNeeds, Run, VectorBatch } from '../feed/vector-batch.ts';
 export type { KeyVersion } from '../history/history.ts';
 export type { Included, IncludedTables } from '../include/inclusion.ts';
 export type { Key } from '../keys/row.ts';
@@ -34,7 +36,6 @@ export { type FollowedRows, noRowId, type RowPage } from './followed-rows.ts';
 export type { LogBatch, LogFeed, LogSelection } from './log-feed.ts';
 export type { ChangedRow, DiffRequest, Moment, PastListener, PastRecord } from './past.ts';
 export type { EachFound, Found, FoundIncluding } from './reads.ts';
-export type { RowBatch } from './row-batch.ts';
 export { type SampledRow, type TableSample, tableSample } from './sample.ts';
 export type { RangeScan } from './scans.ts';
 export { idempotencyKeyLengthMax } from './view-writes.ts';

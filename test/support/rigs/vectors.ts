@@ -6,8 +6,9 @@ import type { Format } from '../../../src/formats/format.ts';
 import { documentOf, missing, skipValue } from '../../../src/formats/json/bytes.ts';
 import { VectorDecoder } from '../../../src/formats/vectors/decoder.ts';
 import type { Spans } from '../../../src/formats/vectors/spans.ts';
+import { noDigits } from '../../../src/formats/vectors/summary.ts';
 import { type RowSource, type Vector, valueKinds } from '../../../src/formats/vectors/vectors.ts';
-import { Numbers } from '../../../src/sql/copy/numbers.ts';
+import { withNumber } from '../../../src/sql/types/numbers.ts';
 
 const summarizer = new VectorDecoder({ paths: [], summarizes: true });
 
@@ -93,7 +94,9 @@ export function kindOfJson(json: string): number {
   const simple = { '': 'missing', n: 'null', f: 'false', t: 'true', '{': 'object', '[': 'array' }[json.slice(0, 1)];
   if (simple !== undefined) return valueKinds[simple as keyof typeof valueKinds];
   if (json[0] !== '"') {
-    return new Numbers().see(Buffer.from(json), 0, json.length) === 'huge' ? valueKinds.hugeNumber : valueKinds.number;
+    return withNumber(noDigits, Buffer.from(json), 0, json.length) === undefined
+      ? valueKinds.hugeNumber
+      : valueKinds.number;
   }
   if (json[1]! < ' ') return valueKinds.time;
   if (!json.includes('\\')) return valueKinds.text;

@@ -125,6 +125,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'slices.ts',
     'shard.ts',
     'api/table-api.ts',
+    'feed/vector-batch.ts',
     'log/log-query.ts',
     'memory/memory-budget.ts',
     'records/record-row.ts',
@@ -218,6 +219,7 @@ const tableParts = [
   'include',
   'query-page.ts',
   'live',
+  'feed',
   'api',
 ];
 

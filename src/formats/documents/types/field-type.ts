@@ -11,7 +11,7 @@ import {
   yearTenThousand,
   yearZero,
 } from '../../times/time.ts';
-import { writeEpochTime, writeIsoTime } from './time-bytes.ts';
+import { readEpochTime, readIsoTime, writeTime } from './time-bytes.ts';
 
 export const typeNames = [
   'time',
@@ -108,9 +108,11 @@ export class FieldType implements ValueType {
   }
 
   #writeUsual(bytes: Buffer, start: number, end: number, to: Buffer): number {
-    if (this.#unitDigits !== undefined) return writeEpochTime(bytes, start, end, this.#unitDigits, to);
+    if (!this.isTime) return writeDecimal(bytes, start, end, to);
     if (this.name === 'duration') return 0;
-    return this.isTime ? writeIsoTime(bytes, start, end, to) : writeDecimal(bytes, start, end, to);
+    const digits = this.#unitDigits;
+    const time = digits === undefined ? readIsoTime(bytes, start, end) : readEpochTime(bytes, start, end, digits);
+    return time === undefined ? 0 : writeTime(time.mark, time.seconds, time.nanos, to, 0);
   }
 
   /**

@@ -1,9 +1,9 @@
 import { timeForms } from '../../times/time.ts';
 
 /*
- * Turns the usual spellings of times into the JSON that `comparableTimeJson` makes for queries. A column has millions
- * of them, so these functions use no pattern, string or BigInt. Each writes to the start of `to` and returns the end,
- * or returns 0 for an unusual spelling.
+ * Reads the usual spellings of times, and writes the JSON that `comparableTimeJson` makes for queries. A column has
+ * millions of them, so these functions use no pattern, string or BigInt. A reader returns undefined for an unusual or
+ * invalid spelling, and its result is valid until the next time is read.
  */
 
 const dateMark = timeForms.indexOf('date') + 1;
@@ -20,27 +20,39 @@ const cycleDays = 146_097;
 const daysBefore1970 = 719_468;
 const nanosOfDigit: readonly number[] = [1e8, 1e7, 1e6, 1e5, 1e4, 1e3, 100, 10, 1];
 
-/**
- * Converts the ISO 8601 time in `bytes[start, end)` to the normalized JSON string that queries compare. The time is a
- * date such as `2026-03-01`, optionally with `T10:15:30`, a fraction and a zone. Writes the string to the start of
- * `to`, and returns its length, or 0 for an unusual or invalid input.
- */
-export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buffer): number {
-  if (end - start < 10 || bytes[start + 4] !== 0x2d || bytes[start + 7] !== 0x2d) return 0;
+/** A date or timestamp. `mark` is the index of its form in `timeForms`, plus 1. `seconds` count from 1970, in UTC. */
+export interface DayTime {
+  readonly mark: number;
+  readonly seconds: number;
+  readonly nanos: number;
+}
+
+const lastTime = { mark: 0, seconds: 0, nanos: 0 };
+
+function timeOf(mark: number, seconds: number, nanos: number): DayTime {
+  lastTime.mark = mark;
+  lastTime.seconds = seconds;
+  lastTime.nanos = nanos;
+  return lastTime;
+}
+
+/** Reads an ISO 8601 date such as `2026-03-01`, optionally with `T10:15:30`, a fraction and a zone. */
+export function readIsoTime(bytes: Buffer, start: number, end: number): DayTime | undefined {
+  if (end - start < 10 || bytes[start + 4] !== 0x2d || bytes[start + 7] !== 0x2d) return undefined;
   const year = pairAt(bytes, start) * 100 + pairAt(bytes, start + 2);
   const month = pairAt(bytes, start + 5);
   const day = pairAt(bytes, start + 8);
-  if (!(year > 0 && year < 9_999 && month > 0 && month <= 12 && day > 0)) return 0;
+  if (!(year > 0 && year < 9_999 && month > 0 && month <= 12 && day > 0)) return undefined;
   const isLeap = month === 2 && year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
-  if (day > monthDays[month - 1]! + Number(isLeap)) return 0;
+  if (day > monthDays[month - 1]! + Number(isLeap)) return undefined;
   let seconds = daysOf(year, month, day) * daySeconds;
-  if (end === start + 10) return writeTime(dateMark, seconds, 0, to, 0);
+  if (end === start + 10) return timeOf(dateMark, seconds, 0);
   const isClockNext = bytes[start + 10] === 0x54 || bytes[start + 10] === 0x20;
-  if (end < start + 19 || !isClockNext || bytes[start + 13] !== 0x3a || bytes[start + 16] !== 0x3a) return 0;
+  if (end < start + 19 || !isClockNext || bytes[start + 13] !== 0x3a || bytes[start + 16] !== 0x3a) return undefined;
   const hours = pairAt(bytes, start + 11);
   const minutes = pairAt(bytes, start + 14);
   const second = pairAt(bytes, start + 17);
-  if (!(hours < 24 && minutes < 60 && second < 60)) return 0;
+  if (!(hours < 24 && minutes < 60 && second < 60)) return undefined;
   seconds += hours * 3_600 + minutes * 60 + second;
   let at = start + 19;
   let nanos = 0;
@@ -48,32 +60,30 @@ export function writeIsoTime(bytes: Buffer, start: number, end: number, to: Buff
     for (at += 1; at < end && at < start + 29 && isDigit(bytes[at]!); at += 1) {
       nanos += (bytes[at]! - 0x30) * nanosOfDigit[at - start - 20]!;
     }
-    if (at === start + 20) return 0;
+    if (at === start + 20) return undefined;
   }
-  if (at === end) return writeTime(localMark, seconds, nanos, to, 0);
+  if (at === end) return timeOf(localMark, seconds, nanos);
   const offset = at + 1 === end && bytes[at] === 0x5a ? 0 : offsetSeconds(bytes, at, end);
-  return Number.isNaN(offset) ? 0 : writeTime(zonedMark, seconds - offset, nanos, to, 0);
+  return Number.isNaN(offset) ? undefined : timeOf(zonedMark, seconds - offset, nanos);
 }
 
-/**
- * Converts the epoch time in `bytes[start, end)`, which may have a fraction, to the normalized JSON string that queries
- * compare. Writes that string to the start of `to`, and returns its length, or 0 for an unusual input. `unitDigits`
- * gives the unit: 0 for seconds, 3 for milliseconds, and so on.
- */
-export function writeEpochTime(bytes: Buffer, start: number, end: number, unitDigits: number, to: Buffer): number {
+/** Reads an epoch time, which may have a fraction. `unitDigits` is 0 for seconds, 3 for milliseconds, and so on. */
+export function readEpochTime(bytes: Buffer, start: number, end: number, unitDigits: number): DayTime | undefined {
   let point = start;
   while (point < end && isDigit(bytes[point]!)) point += 1;
-  if (point - start <= unitDigits || (point < end && (bytes[point] !== 0x2e || point + 1 === end))) return 0;
+  if (point - start <= unitDigits || (point < end && (bytes[point] !== 0x2e || point + 1 === end))) {
+    return undefined;
+  }
   let seconds = 0;
   let nanos = 0;
   let at = start;
   for (; at < point - unitDigits; at += 1) seconds = seconds * 10 + (bytes[at]! - 0x30);
   for (let digit = 0; at < end; at += 1) {
     if (at === point) continue;
-    if (digit === nanosOfDigit.length || !isDigit(bytes[at]!)) return 0;
+    if (digit === nanosOfDigit.length || !isDigit(bytes[at]!)) return undefined;
     nanos += (bytes[at]! - 0x30) * nanosOfDigit[digit++]!;
   }
-  return seconds < yearTenThousandSeconds ? writeTime(zonedMark, seconds, nanos, to, 0) : 0;
+  return seconds < yearTenThousandSeconds ? timeOf(zonedMark, seconds, nanos) : undefined;
 }
 
 /** Returns a zone's offset from UTC in seconds, or NaN unless the bytes are like `+01`, `+0100` or `+01:00`. */

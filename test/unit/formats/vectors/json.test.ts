@@ -2,8 +2,9 @@ import { isUtf8 } from 'node:buffer';
 import { expect } from 'chai';
 import { isSameNumber } from '../../../../src/formats/numbers.ts';
 import { VectorDecoder } from '../../../../src/formats/vectors/decoder.ts';
+import { noDigits } from '../../../../src/formats/vectors/summary.ts';
 import { type VectorPlan, valueKinds } from '../../../../src/formats/vectors/vectors.ts';
-import { Numbers } from '../../../../src/sql/copy/numbers.ts';
+import { withNumber } from '../../../../src/sql/types/numbers.ts';
 import { eachSeed, fuzzCount, fuzzTimeoutMs } from '../../../support/generators/fuzz.ts';
 import { damaged, parsed, randomJson } from '../../../support/generators/random-json.ts';
 import type { Random } from '../../../support/protocol/mutations.ts';
@@ -94,16 +95,9 @@ describe('the decoder of JSON into vectors', function () {
       const { vectors, sources } = decoder.decode(spansOf([`{"a":${text}}`]));
       const isDouble = Number.isFinite(+text) && isSameNumber(text, String(+text));
       expect(vectors[0]!.numbers[0], text).to.deep.equal(isDouble ? +text : Number.NaN);
-      const numbers = new Numbers();
-      const isHuge = numbers.see(Buffer.from(text), 0, text.length) === 'huge';
-      expect(vectors[0]!.kinds[0], text).to.equal(isHuge ? valueKinds.hugeNumber : valueKinds.number);
-      const { whole, scale, neededScale, integerBits, hasInexact, hasZeros } = sources[0]!.summary!.fields[0]!.digits;
-      expect(numbers.typing, text).to.deep.equal({
-        integerBits: integerBits || 32,
-        digits: [whole, 0, scale, neededScale],
-        areDoubles: !hasInexact,
-        areDecimals: hasZeros,
-      });
+      const digits = withNumber(noDigits, Buffer.from(text), 0, text.length);
+      expect(vectors[0]!.kinds[0], text).to.equal(digits ? valueKinds.number : valueKinds.hugeNumber);
+      expect(sources[0]!.summary!.fields[0]!.digits, text).to.deep.equal(digits ?? noDigits);
     });
   });
 

@@ -95,6 +95,13 @@ export class BatchWriter {
     return this.#lists.ids.length;
   }
 
+  /** Whether the reader can read the last row. For a row that is stored as JSON, this checks its syntax. */
+  get isLastReadable(): boolean {
+    const { forms, keyEnds } = this.#lists;
+    if (forms.at(-1) !== 'stored') return forms.at(-1) !== 'undecoded';
+    return isJson({ bytes: this.#bytes, start: keyEnds.at(-1)!, end: this.#end, isTyped: false, types: undefined });
+  }
+
   get batch(): RowBatch {
     const { ids, forms, schemas, partitions, offsets, timestampsMs, expiriesMs, keyEnds, valueEnds } = this.#lists;
     const bytes = this.#bytes.subarray(0, this.#end);

@@ -1,0 +1,69 @@
+// Fills a column's cells from a run of a vector. Each loop hands the values that it does not know to `takeOther`.
+
+import { readDayTime } from '../../formats/documents/types/day-time.ts';
+import type { FieldType } from '../../formats/documents/types/field-type.ts';
+import type { Document } from '../../formats/json/bytes.ts';
+import { type Vector, valueKinds } from '../../formats/vectors/vectors.ts';
+import { hasExponent } from '../types/numbers.ts';
+import type { Cells } from './cells.ts';
+
+/** The values `[from, to)` of a vector. The value `i` belongs into the cell `i + rowShift`. */
+export interface ValueRun {
+  readonly vector: Vector;
+  /** A result of `valuesIn`. */
+  readonly value: Document;
+  readonly from: number;
+  readonly to: number;
+  readonly rowShift: number;
+  takeOther(i: number): void;
+}
+
+export function putTexts(cells: Cells, { vector, value, from, to, rowShift, takeOther }: ValueRun): void {
+  const { kinds, offsets } = vector;
+  const shift = cells.addBytes(value.bytes, offsets[from]!, offsets[to]!);
+  for (let i = from; i < to; i += 1) {
+    const start = offsets[i]! + shift + 1;
+    const end = offsets[i + 1]! + shift - 1;
+    if (kinds[i] === valueKinds.text) cells.setText(i + rowShift, start, end);
+    else if (kinds[i] === valueKinds.escapedText) cells.setEscapedText(i + rowShift, start, end);
+    else takeOther(i);
+  }
+}
+
+export function putExactNumbers(cells: Cells, { vector, value, from, to, rowShift, takeOther }: ValueRun): void {
+  const { kinds, numbers, offsets, texts } = vector;
+  const shift = cells.addBytes(value.bytes, offsets[from]!, offsets[to]!);
+  for (let i = from; i < to; i += 1) {
+    const isPlain = kinds[i] === valueKinds.number && !hasExponent(texts, offsets[i]!, offsets[i + 1]!);
+    if (isPlain) cells.setText(i + rowShift, offsets[i]! + shift, offsets[i + 1]! + shift);
+    else takeOther(i);
+    if (isPlain && !Number.isNaN(numbers[i])) cells.putNumber(i + rowShift, numbers[i]!);
+  }
+}
+
+export function putDoubles(cells: Cells, { vector, from, to, rowShift, takeOther }: ValueRun): void {
+  const { kinds, numbers } = vector;
+  for (let i = from; i < to; i += 1) {
+    // The sign of a zero depends on its spelling.
+    const isPlain = kinds[i] === valueKinds.number && !Number.isNaN(numbers[i]) && !Object.is(numbers[i], -0);
+    if (isPlain) cells.putNumber(i + rowShift, numbers[i]!);
+    else takeOther(i);
+  }
+}
+
+export function putTimes(cells: Cells, run: ValueRun, setting: FieldType | undefined): void {
+  const { vector, value, from, to, rowShift, takeOther } = run;
+  for (let i = from; i < to; i += 1) {
+    if (vector.kinds[i]! <= valueKinds.null) continue;
+    value.start = vector.offsets[i]!;
+    value.end = vector.offsets[i + 1]!;
+    const micros = microsOf(readDayTime(value, setting));
+    if (Number.isNaN(micros)) takeOther(i);
+    else cells.putNumber(i + rowShift, micros);
+  }
+}
+
+/** Returns the whole microseconds since 1970, or NaN if a double may not hold them exactly. */
+export function microsOf(time: ReturnType<typeof readDayTime>): number {
+  return time && Math.abs(time.seconds) < 9e9 ? time.seconds * 1e6 + Math.floor(time.nanos / 1_000) : Number.NaN;
+}

@@ -1,0 +1,148 @@
+// The step from what is known of a field, and from the table's settings, to the SQL type of its column.
+
+import type { DeclaredType } from '../../formats/declared.ts';
+import type { FieldType } from '../../formats/documents/types/field-type.ts';
+import { type Digits, mergeDigits, noDigits } from '../../formats/vectors/summary.ts';
+import { digitsMax } from './numbers.ts';
+import {
+  clockKinds,
+  dayKinds,
+  declaredKinds,
+  kinds,
+  nestedKinds,
+  numberKinds,
+  textKinds,
+  timeKinds,
+} from './value-kinds.ts';
+
+/** The types that a table's column can have, by their names in PostgreSQL. */
+export type ColumnType =
+  | 'boolean'
+  | 'integer'
+  | 'bigint'
+  | `numeric(${number},${number})`
+  | 'double precision'
+  | 'text'
+  | 'uuid'
+  | 'bytea'
+  | 'date'
+  | 'time'
+  | 'timestamp'
+  | 'timestamptz'
+  | 'interval'
+  | 'json';
+
+/** All that rows and schemas have told about a field. It is plain data that never changes, so columns can share it. */
+export interface ColumnSummary {
+  /** A set of the bits of `kinds`. */
+  readonly kinds: number;
+  readonly digits: Digits;
+  /** The field's type in the latest schema. */
+  readonly declared: DeclaredType | undefined;
+  /** The most digits before the point that a schema has declared. */
+  readonly declaredDigits: number;
+  readonly wasDeclaredInteger: boolean;
+}
+
+export interface TypeSettings {
+  /** The field's type in the setting `types`. */
+  readonly setting: FieldType | undefined;
+  /** The result of `rankedKinds`. It is set only for a strict column with a `setting`. */
+  readonly ranks: readonly number[] | undefined;
+}
+
+export const emptySummary: ColumnSummary = {
+  kinds: 0,
+  digits: noDigits,
+  declared: undefined,
+  declaredDigits: 0,
+  wasDeclaredInteger: false,
+};
+
+/** A number with more digits after the point is probably a float rather than an amount of money. */
+const amountScaleMax = 9;
+
+/** Merges the kinds and digits of some values into a summary. Returns the summary itself if they add nothing. */
+export function merge(summary: ColumnSummary, someKinds: number, someDigits: Digits): ColumnSummary {
+  const all = summary.kinds | someKinds;
+  const digits = mergeDigits(summary.digits, someDigits);
+  return all === summary.kinds && digits === summary.digits ? summary : { ...summary, kinds: all, digits };
+}
+
+/**
+ * Merges a schema's type into a summary. A JSON Schema's `number` never becomes an integer, even while all values are
+ * whole, because a division would then drop its remainder.
+ */
+export function mergeDeclared(summary: ColumnSummary, declared: DeclaredType | undefined): ColumnSummary {
+  const isDecimal = typeof declared === 'object';
+  const { precision, scale } = isDecimal ? declared : { precision: 0, scale: 0 };
+  const integerBits = declared === 'long' ? 64 : isDecimal || declared === 'number' ? 128 : 0;
+  return {
+    kinds: summary.kinds,
+    digits: mergeDigits(summary.digits, { ...noDigits, scale, integerBits, hasZeros: isDecimal }),
+    declared,
+    declaredDigits: Math.max(summary.declaredDigits, precision - scale),
+    wasDeclaredInteger: summary.wasDeclaredInteger || declared === 'int' || declared === 'long',
+  };
+}
+
+export function columnTypeOf(summary: ColumnSummary, settings: TypeSettings): ColumnType {
+  const all = summary.kinds & heldKindsOf(summary, settings) || expectedKindOf(summary, settings);
+  const only = (some: number): boolean => (all & ~some) === 0;
+  if ((all & (nestedKinds | kinds.oddText)) !== 0) return 'json';
+  if (only(dayKinds)) return all & kinds.zoned ? 'timestamptz' : all & kinds.local ? 'timestamp' : 'date';
+  if (all === kinds.clock) return 'time';
+  if (only(clockKinds) || all === kinds.duration) return 'interval';
+  if (hasTimes(all, settings)) return 'text';
+  if (only(textKinds)) return all === kinds.uuid ? 'uuid' : all === kinds.bytes ? 'bytea' : 'text';
+  if (all === kinds.number) return numberTypeOf(summary, settings);
+  if (only(numberKinds) && (!summary.digits.hasInexact || mayRound(settings))) return 'double precision';
+  return all === kinds.boolean ? 'boolean' : 'json';
+}
+
+/** Returns the kinds of value that the column holds. A value of another kind is NULL. */
+export function heldKindsOf(summary: ColumnSummary, { ranks }: TypeSettings): number {
+  return ranks?.find((rank) => rank & summary.kinds) ?? -1;
+}
+
+/** Returns the kind of value that the schema and the settings announce. It decides the type while all rows are null. */
+export function expectedKindOf({ declared = 'text' }: ColumnSummary, { setting, ranks }: TypeSettings): number {
+  const kind = typeof declared === 'object' ? kinds.number : declaredKinds[declared];
+  if (setting === undefined) return kind;
+  // Arrays and times of a schema keep their kind. A strict column holds neither an object nor a time as a number.
+  if (kind === kinds.nested || (ranks ?? [timeKinds]).some((rank) => rank & kind)) return kind;
+  return setting.name === 'duration' ? kinds.duration : setting.isTime ? kinds.zoned : kinds.number;
+}
+
+export function hasTimes(someKinds: number, { setting }: TypeSettings): boolean {
+  return (someKinds & timeKinds) !== 0 || setting?.isTime === true;
+}
+
+/** Whether a decimal of DuckDB can hold all of the numbers exactly. */
+export function fitsDecimal({ whole, neededScale }: Digits): boolean {
+  return whole + neededScale <= digitsMax;
+}
+
+/** Returns whether the type is an integer or a decimal. */
+export function isExact(type: ColumnType): boolean {
+  return type === 'integer' || type === 'bigint' || type.startsWith('numeric');
+}
+
+/** Returns the type that holds all numbers of a column, exactly if there is such a type. */
+function numberTypeOf({ digits, declaredDigits }: ColumnSummary, settings: TypeSettings): ColumnType {
+  const { whole, neededScale, integerBits, hasInexact, hasZeros } = digits;
+  const fits = fitsDecimal(digits);
+  if (settings.setting?.name !== 'decimal') {
+    if (digits.scale === 0 && integerBits < 128) return integerBits <= 32 ? 'integer' : 'bigint';
+    if (!hasInexact && (!fits || (neededScale > amountScaleMax && !hasZeros))) return 'double precision';
+  }
+  if (!fits && !mayRound(settings)) return 'json';
+  if (whole > digitsMax) return 'double precision';
+  const scale = Math.min(digits.scale, digitsMax - whole);
+  return `numeric(${Math.max(1, whole + scale, Math.min(declaredDigits + scale, digitsMax))},${scale})`;
+}
+
+/** Whether the type stays a type of numbers if none holds all of them exactly. Otherwise it becomes `json` then. */
+function mayRound({ setting, ranks }: TypeSettings): boolean {
+  return ranks !== undefined || setting?.name === 'decimal';
+}
