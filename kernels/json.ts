@@ -41,7 +41,9 @@ let plan = 0;
 let row = 0;
 let rowCells: usize = 0;
 
-memory.grow(i32(memoryEnd >> 16) + 1);
+// This sets the memory's first size. Growing it would detach a buffer, after which V8 drops its optimized code, and
+// checks each access to any typed array of the thread.
+memory.data(i32(memoryEnd));
 
 /** Reads the rows of one source. The source 1 has stored JSON, and must be read first. The others have tapes. */
 export function read(planId: i32, nodeCount: i32, rowCount: i32, source: u32): void {

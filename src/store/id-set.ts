@@ -31,16 +31,21 @@ export class IdSet {
     this.#bits[id >>> 3]! |= 1 << (id & 7);
   }
 
-  /**
-   * Adds the ids in `[start, end)`, but only if both bounds are multiples of 8 and the set has none of the ids. Returns
-   * whether it added them.
-   */
+  /** Adds the ids in `[start, end)`, but only if the set has none of them. Returns whether it added them. */
   addRange(start: number, end: number): boolean {
-    if (start % 8 !== 0 || end % 8 !== 0) return false;
     this.#makeRoom(end);
     const bits = this.#bits;
-    for (let at = start / 8; at < end / 8; at += 1) if (bits[at] !== 0) return false;
-    bits.fill(0xff, start / 8, end / 8);
+    const first = start >>> 3;
+    const last = end >>> 3;
+    const fromStart = 0xff << (start & 7);
+    const beforeEnd = (1 << (end & 7)) - 1;
+    const firstBits = first === last ? fromStart & beforeEnd : fromStart;
+    const lastBits = first === last ? 0 : beforeEnd;
+    if ((bits[first]! & firstBits) !== 0 || (bits[last]! & lastBits) !== 0) return false;
+    for (let at = first + 1; at < last; at += 1) if (bits[at] !== 0) return false;
+    if (first < last) bits.fill(0xff, first + 1, last);
+    bits[first]! |= firstBits;
+    bits[last]! |= lastBits;
     return true;
   }
 

@@ -6,7 +6,7 @@ import { isUndecoded, isValueField } from '../../query/undecoded.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { documentIn } from '../row-bytes.ts';
-import { type Column, pageRows } from './column.ts';
+import { type Column, everyOffset, noCodes, pageRows } from './column.ts';
 import { codes } from './dictionary.ts';
 import { type Filler, fillersOf, vectorPlanOf } from './fillers.ts';
 import type { StoredBatch } from './stored-batch.ts';
@@ -61,30 +61,22 @@ export class CellDecoder {
 
   /** Handles the batch's first rows, at least one, and returns their number. Those that it declines need `decodeRow`. */
   decode(batch: StoredBatch, all: readonly Column[], page: number, known: Int32Array): number {
-    const { offsets, declined } = batch;
-    let knownToAll = -1;
-    for (let row = 0; row < batch.count; row += 1) knownToAll &= known[offsets[row]!]!;
-    const { columns, decoder, fillers } = this.#planFor(all, page, knownToAll);
+    const { columns, decoder, fillers } = this.#planFor(all, page, batch.knownToAll);
     let end = Math.min(batch.decode(decoder, workMax.vectorBytes), Math.floor(workMax.cells / fillers.length));
+    let filledBits = 0;
     for (let i = 0; i < fillers.length; i += 1) {
-      const { bit, pages } = columns[i]!;
-      const cells = pages[page]!;
-      let count = 0;
-      for (let row = 0; row < end; row += 1) {
-        if (declined[row] === 0 && (known[offsets[row]!]! & bit) === 0) lackingRows[count++] = row;
-      }
-      const filled = fillers[i]!.fill(batch, cells, lackingRows, count, workMax.searchedBytes / fillers.length);
-      if (filled < count) end = lackingRows[filled]!;
-      for (let at = 0; at < filled; at += 1) {
-        const offset = offsets[lackingRows[at]!]!;
-        if (declined[lackingRows[at]!] === 0 && cells.codes[offset] !== codes.unfit) known[offset]! |= bit;
-      }
+      const column = columns[i]!;
+      const { bit, pages, unfitCount } = column;
+      const takesAll = !batch.hasDeclined && (batch.knownToSome & bit) === 0;
+      const rows = takesAll ? everyOffset : lackingRows;
+      const count = takesAll ? end : listLacking(batch, end, known, bit);
+      const filled = fillers[i]!.fill(batch, pages[page]!, rows, count, workMax.searchedBytes / fillers.length);
+      if (filled < count) end = rows[filled]!;
+      if (column.unfitCount === unfitCount) filledBits |= bit;
+      else markKnown(batch, end, known, bit, pages[page]!.codes);
     }
-    if (decoder?.plan.hasRecords === false) {
-      const { sourceNumbers, sources } = batch.decoded;
-      const stored = sources.findIndex(({ isTyped }) => !isTyped) + 1;
-      for (let row = 0; row < end && stored > 0; row += 1) this.rowsAsStored += +(sourceNumbers[row] === stored);
-    }
+    markKnown(batch, end, known, filledBits, noCodes);
+    this.rowsAsStored += Math.min(end, batch.rowsAsStored);
     this.#plainBytes = 0;
     return end;
   }
@@ -139,5 +131,23 @@ export class CellDecoder {
       const decoder = plan && new VectorDecoder(plan, plan.hasRecords ? format.recordValues : format);
       return { columns, decoder, fillers: plan === undefined ? [] : fillersOf(columns, format) };
     });
+  }
+}
+
+/** Puts the decoded rows that lack a column into `lackingRows`, and returns their number. */
+function listLacking({ offsets, declined }: StoredBatch, end: number, known: Int32Array, bit: number): number {
+  let count = 0;
+  for (let row = 0; row < end; row += 1) {
+    if (declined[row] === 0 && (known[offsets[row]!]! & bit) === 0) lackingRows[count++] = row;
+  }
+  return count;
+}
+
+/** Adds columns to the masks of the decoded rows, except where `cellCodes` says that the value did not fit. */
+function markKnown(batch: StoredBatch, end: number, known: Int32Array, bits: number, cellCodes: Uint32Array): void {
+  const { offsets, declined } = batch;
+  for (let row = 0; row < end; row += 1) {
+    const offset = offsets[row]!;
+    if (declined[row] === 0 && cellCodes[offset] !== codes.unfit) known[offset]! |= bits;
   }
 }

@@ -209,9 +209,7 @@ export class ColumnScan {
   #rowsPerBlock(page: number): number {
     let bytes = 1;
     for (const { pages } of this.#read) bytes += pages[page]?.longest ?? 0;
-    const rows = Math.ceil(blockBytesMax / bytes);
-    // Round down to a multiple of 8 rows. Sets of row ids are bitmaps, which are faster to fill in whole bytes.
-    return rows < 8 ? rows : rows - (rows % 8);
+    return Math.ceil(blockBytesMax / bytes);
   }
 
   /**

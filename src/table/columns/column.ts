@@ -87,6 +87,8 @@ export class Column {
   /** Whether a scan has gone through all rows, and so has filled the column. */
   isBuilt = false;
   isDropped = false;
+  /** Counts the values that were stored as `codes.unfit`. */
+  unfitCount = 0;
   /** The time at which a query last used the column, on the monotonic clock. */
   usedMs = 0;
   #pageBytes = 0;
@@ -115,6 +117,7 @@ export class Column {
     const isTime = this.#putMoment(cells, offset, document, at);
     const code = isUnknown ? codes.unfit : this.codeOf(reached, isTime);
     this.#setCode(cells, offset, code);
+    if (code === codes.unfit) this.unfitCount += 1;
     if (code > codes.unfit) cells.longest = Math.max(cells.longest, this.dictionary.lastLength);
     return code !== codes.unfit;
   }
@@ -133,6 +136,15 @@ export class Column {
     if (cells.codes !== noCodes) cells.codes[offset] = codes.number;
     putNoMoment(cells, offset);
     return true;
+  }
+
+  /**
+   * Returns the array into which the caller may write doubles itself, because the page has some, and has no times.
+   * Returns undefined if each has to go through `putNumber`. The caller must also clear the rows' codes, if there are any.
+   */
+  numbersFor(cells: Cells, isTyped: boolean): Float64Array | undefined {
+    const isReady = this.areNumbersTyped === isTyped && cells.numbers !== noNumbers && cells.moments === undefined;
+    return isReady ? cells.numbers : undefined;
   }
 
   /** Stores the time of a record, which must pass `isShownTime`. */

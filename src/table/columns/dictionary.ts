@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 import type { Reached } from '../../formats/documents/path.ts';
 import { type Document, documentOf, missing, skipValue } from '../../formats/json/bytes.ts';
 import { timeForms } from '../../formats/times/time.ts';
+import { copyBytes } from '../../store/chunk-arena.ts';
 import { PagedUint32 } from '../../store/paged-uint32.ts';
 
 /** The reserved codes, which do not stand for entries of the dictionary. */
@@ -32,6 +33,8 @@ const typedBit = 0x80;
  */
 const sharedCodesMax = 1 << 17;
 const probesMax = 16;
+/** `codeOf` copies its value here, so that it can be read four bytes at a time. */
+const copied = new DataView(new ArrayBuffer(valueBytesMax));
 
 /** Whether many cells may have this code, and all of them the same value, so that a result can be cached under it. */
 export function isShared(code: number): boolean {
@@ -41,6 +44,7 @@ export function isShared(code: number): boolean {
 /** A buffer that holds consecutive entries, starting with the one for `firstCode`. */
 export interface Chunk {
   readonly bytes: Buffer;
+  readonly view: DataView;
   readonly firstCode: number;
 }
 
@@ -67,7 +71,7 @@ export class Dictionary {
   /** The hash table. Each slot is a hash followed by a code. */
   #slots = new Int32Array(128);
   #used = chunkBytes;
-  readonly #seed = randomInt(2 ** 31);
+  readonly #seed = randomInt(2 ** 30);
   readonly #reached: Reached = { document: documentOf(''), at: missing, depth: 0 };
 
   /** All codes are below this number. */
@@ -91,19 +95,27 @@ export class Dictionary {
     // for example to a time. A single value is converted before it is stored here, but the items of an array are
     // converted only when they are read.
     this.#reached.document.types ??= document.types;
-    const head = document.isTyped ? depth | typedBit : depth;
-    let hash = this.#seed ^ head;
-    for (let i = at; i < end; i += 1) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);
-    hash ^= hash >>> 15;
+    for (let i = at; i < end; i += 1) {
+      copied.setUint8(i - at, bytes[i]!);
+      if (bytes[i]! <= timeForms.length) this.hasTimes = true;
+    }
+    return this.codeAt(copied, 0, end - at, depth, document.isTyped);
+  }
+
+  /** A fast path of `codeOf` for the JSON in `view[at, end)`, which must have no time, and need no conversion. */
+  codeAt(view: DataView, at: number, end: number, depth: number, isTyped: boolean): number {
+    if (end - at > valueBytesMax) return codes.unfit;
+    const head = isTyped ? depth | typedBit : depth;
+    const hash = hashOf(this.#seed ^ head, view, at, end);
     const slots = this.#slots;
     for (let probe = 0; probe < probesMax; probe += 1) {
       const slot = (2 * (hash + probe)) & (slots.length - 1);
       const code = slots[slot + 1]!;
       if (code === 0) break;
-      if (slots[slot] === hash && this.#isEqual(code, head, bytes, at, end)) return code;
+      if (slots[slot] === hash && this.#isEqual(code, head, view, at, end)) return code;
     }
     this.misses += 1;
-    const code = this.#add(head, bytes, at, end);
+    const code = this.#add(head, view, at, end);
     if (code !== codes.unfit && code < sharedCodesMax) this.#remember(hash, code);
     return code;
   }
@@ -131,34 +143,33 @@ export class Dictionary {
     return reached;
   }
 
-  #isEqual(code: number, head: number, bytes: Buffer, start: number, end: number): boolean {
+  #isEqual(code: number, head: number, view: DataView, start: number, end: number): boolean {
     const place = this.#places.get(code - firstCode);
-    const own = this.chunks[place >>> chunkBits]!.bytes;
+    const own = this.chunks[place >>> chunkBits]!.view;
     const at = (place & (chunkBytes - 1)) + headBytes;
-    if (own[at - 1] !== head || (own[at - 3]! | (own[at - 2]! << 8)) !== end - start) return false;
-    for (let i = start, j = at; i < end; i += 1, j += 1) if (bytes[i] !== own[j]) return false;
-    return true;
+    const length = end - start;
+    if (own.getUint8(at - 1) !== head || own.getUint16(at - headBytes, true) !== length) return false;
+    for (let i = 0; i + 4 < length; i += 4)
+      if (view.getInt32(start + i, true) !== own.getInt32(at + i, true)) return false;
+    return lastWordOf(view, start, end) === lastWordOf(own, at, at + length);
   }
 
-  #add(head: number, bytes: Buffer, start: number, end: number): number {
+  #add(head: number, view: DataView, start: number, end: number): number {
     const length = end - start;
     if (this.#used + headBytes + length > chunkBytes) {
       this.isFull = this.chunks.length >= this.chunksMax;
       if (this.isFull) return codes.unfit;
-      this.chunks.push({ bytes: Buffer.alloc(chunkBytes), firstCode: this.end });
+      const memory = new ArrayBuffer(chunkBytes);
+      this.chunks.push({ bytes: Buffer.from(memory), view: new DataView(memory), firstCode: this.end });
       this.#used = 0;
     }
-    const own = this.chunks[this.chunks.length - 1]!.bytes;
-    let at = this.#used;
+    const own = this.chunks[this.chunks.length - 1]!;
+    const at = this.#used;
     this.#places.push(((this.chunks.length - 1) << chunkBits) | at);
-    own[at++] = length & 0xff;
-    own[at++] = length >>> 8;
-    own[at++] = head;
-    for (let i = start; i < end; i += 1) {
-      own[at++] = bytes[i]!;
-      if (bytes[i]! <= timeForms.length) this.hasTimes = true;
-    }
-    this.#used = at;
+    own.view.setUint16(at, length, true);
+    own.bytes[at + 2] = head;
+    copyBytes(own, at + headBytes, view, start, length);
+    this.#used = at + headBytes + length;
     return this.end - 1;
   }
 
@@ -181,4 +192,23 @@ export class Dictionary {
       return;
     }
   }
+}
+
+function hashOf(seed: number, view: DataView, start: number, end: number): number {
+  let hash = seed + end - start;
+  for (let at = start; at + 4 < end; at += 4) hash = mixed(hash ^ view.getInt32(at, true));
+  return mixed(mixed(hash ^ lastWordOf(view, start, end)));
+}
+
+function mixed(word: number): number {
+  const product = Math.imul(word, 0x2c1b3c6d);
+  return product ^ (product >>> 15);
+}
+
+/** Returns the last four bytes of a value as one number, or all its bytes if it has fewer. */
+function lastWordOf(view: DataView, start: number, end: number): number {
+  if (end - start >= 4) return view.getInt32(end - 4, true);
+  let word = 0;
+  for (let at = start; at < end; at += 1) word = (word << 8) | view.getUint8(at);
+  return word;
 }

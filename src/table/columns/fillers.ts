@@ -6,7 +6,8 @@ import { type Document, documentOf, missing, passingDocumentOf } from '../../for
 import { isShownTime, rowParts } from '../../formats/records/record-row.ts';
 import { type Vector, type VectorPlan, type Vectors, valueKinds } from '../../formats/vectors/vectors.ts';
 import { isValueField } from '../../query/undecoded.ts';
-import type { Cells, Column } from './column.ts';
+import { type Cells, type Column, noCodes } from './column.ts';
+import { codes } from './dictionary.ts';
 
 export type PlaceMember = 'time' | 'partition' | 'offset';
 
@@ -64,6 +65,7 @@ class VectorFiller implements Filler {
   readonly #document = documentOf('');
   readonly #reached: Reached;
   #vector!: Vector;
+  #view!: DataView;
 
   constructor(column: Column, { types }: Format, index: number) {
     this.#column = column;
@@ -78,15 +80,66 @@ class VectorFiller implements Filler {
     const { sourceNumbers, sources } = batch.decoded;
     const { numbers, depths, offsets } = this.#turnTo(batch.vectorOf(this.#index));
     let searchedBytes = 0;
-    for (let i = 0; i < count; i += 1) {
+    for (let i = 0; i < count; ) {
       const row = rows[i]!;
-      const offset = batch.offsets[row]!;
       const isDouble = !this.#hasType && !Number.isNaN(numbers[row]!);
-      if (isDouble && column.putNumber(cells, offset, numbers[row]!, sources[sourceNumbers[row]! - 1]!.isTyped))
+      const isTyped = sourceNumbers[row] !== 0 && sources[sourceNumbers[row]! - 1]!.isTyped;
+      const next = isDouble
+        ? this.#putDoubles(batch, cells, rows, i, count, isTyped)
+        : this.#putTexts(batch, cells, rows, i, count, isTyped);
+      if (next > i) {
+        i = next;
         continue;
-      column.put(cells, offset, this.reach(batch, row));
+      }
+      i += 1;
+      if (isDouble && column.putNumber(cells, batch.offsets[row]!, numbers[row]!, isTyped)) continue;
+      column.put(cells, batch.offsets[row]!, this.reach(batch, row));
       if (depths[row]! < this.#reached.depth) searchedBytes += offsets[row + 1]! - offsets[row]!;
-      if (searchedBytes > searchedBytesMax) return i + 1;
+      if (searchedBytes > searchedBytesMax) return i;
+    }
+    return count;
+  }
+
+  /** The fast path for a run of doubles from one source. Returns the index in `rows` at which it has stopped. */
+  #putDoubles(batch: Batch, cells: Cells, rows: Uint16Array, first: number, count: number, isTyped: boolean): number {
+    const to = this.#column.numbersFor(cells, isTyped);
+    if (to === undefined) return first;
+    const { offsets, decoded } = batch;
+    const { sourceNumbers } = decoded;
+    const { numbers } = this.#vector;
+    const source = sourceNumbers[rows[first]!];
+    const hasCodes = cells.codes !== noCodes;
+    for (let i = first; i < count; i += 1) {
+      const row = rows[i]!;
+      const number = numbers[row]!;
+      if (Number.isNaN(number) || sourceNumbers[row] !== source) return i;
+      to[offsets[row]!] = number;
+      if (hasCodes) cells.codes[offsets[row]!] = codes.number;
+    }
+    return count;
+  }
+
+  /**
+   * The fast path for a run of plain texts from one source, in a page that has codes and no times. Returns the index in
+   * `rows` at which it has stopped.
+   */
+  #putTexts(batch: Batch, cells: Cells, rows: Uint16Array, first: number, count: number, isTyped: boolean): number {
+    const { dictionary } = this.#column;
+    if (this.#hasType || cells.codes === noCodes || cells.moments !== undefined || dictionary.isFull) return first;
+    const { sourceNumbers } = batch.decoded;
+    const { kinds, depths, offsets, texts } = this.#vector;
+    const { depth } = this.#reached;
+    const source = sourceNumbers[rows[first]!];
+    for (let i = first; i < count; i += 1) {
+      const row = rows[i]!;
+      if (kinds[row] !== valueKinds.text || depths[row] !== depth || sourceNumbers[row] !== source) return i;
+      const start = offsets[row]! | 0;
+      const end = offsets[row + 1]! | 0;
+      const mayBeTime = end - start > 8 && texts[start + 5] === 0x2d && texts[start + 8] === 0x2d;
+      const code = mayBeTime ? codes.unfit : dictionary.codeAt(this.#view, start, end, depth, isTyped);
+      if (code === codes.unfit) return i;
+      cells.codes[batch.offsets[row]!] = code;
+      if (end - start > cells.longest) cells.longest = end - start;
     }
     return count;
   }
@@ -108,8 +161,10 @@ class VectorFiller implements Filler {
   }
 
   #turnTo(vector: Vector): Vector {
-    const { texts } = vector;
-    if (vector !== this.#vector) this.#document.bytes = Buffer.from(texts.buffer, texts.byteOffset, texts.length);
+    if (vector === this.#vector) return vector;
+    const { buffer, byteOffset, length } = vector.texts;
+    this.#document.bytes = Buffer.from(buffer, byteOffset, length);
+    this.#view = new DataView(buffer, byteOffset, length);
     this.#vector = vector;
     return vector;
   }

@@ -202,7 +202,7 @@ export class RowPages {
     }
     if (page.states[offset] === stale) page.known[offset] = 0;
     if (entry.droppableAtMs < page.expiresAtMs) page.expiresAtMs = entry.droppableAtMs;
-    batch.add(entry, offset, this.#options.format);
+    batch.add(entry, offset, page.known[offset]!, this.#options.format);
     return true;
   }
 

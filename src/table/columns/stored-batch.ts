@@ -18,6 +18,13 @@ export class StoredBatch implements Spans, Batch {
   count = 0;
   /** The size of the rows. */
   bytes = 0;
+  /** These are the bit masks of the columns that already have all of the rows, and that have any of them. */
+  knownToAll = -1;
+  knownToSome = 0;
+  /** Whether `decode` has declined any row. */
+  hasDeclined = false;
+  /** How many rows of stored JSON `decode` has taken. Records do not count. */
+  rowsAsStored = 0;
   decoded!: LentVectors;
   readonly buffer = noBytes;
   readonly buffers: Buffer[] = [];
@@ -30,11 +37,13 @@ export class StoredBatch implements Spans, Batch {
   readonly #recordStarts = new Int32Array(pageRows);
   #contentType = '';
 
-  add(entry: EntryCursor, offset: number, format: Format): void {
+  add(entry: EntryCursor, offset: number, knownBits: number, format: Format): void {
     const row = this.count++;
     const { chunk, valueStart } = entry;
     const start = format.labelReader === undefined ? valueStart : valueStartAt(chunk.view, valueStart);
     this.bytes += entry.bytes;
+    this.knownToAll &= knownBits;
+    this.knownToSome |= knownBits;
     this.buffers[row] = chunk.bytes;
     this.valueStarts[row] = start;
     this.valueLengths[row] = start < 0 ? -1 : entry.valueEnd - start;
@@ -47,13 +56,22 @@ export class StoredBatch implements Spans, Batch {
   decode(decoder: VectorDecoder | undefined, bytesMax: number): number {
     if (decoder === undefined || (decoder.plan.hasRecords && decoder.plan.paths.length === 0)) {
       this.declined.fill(Number(decoder === undefined), 0, this.count);
+      this.hasDeclined = decoder === undefined;
       return this.count;
     }
     this.decoded = decoder.lend(this, 0, bytesMax);
     const { count, sourceNumbers } = this.decoded;
-    // The record of a tombstone lacks all fields, which is what the vectors say.
-    for (let row = 0; row < count; row += 1)
-      this.declined[row] = +(sourceNumbers[row] === 0 && this.valueLengths[row]! >= 0);
+    const { declined, valueLengths } = this;
+    let stored = 0;
+    for (let row = 0; row < count; row += 1) {
+      const source = sourceNumbers[row];
+      // The record of a tombstone lacks all fields, which is what the vectors say.
+      const isDeclined = source === 0 && valueLengths[row]! >= 0;
+      declined[row] = isDeclined ? 1 : 0;
+      if (isDeclined) this.hasDeclined = true;
+      if (source === 1) stored += 1;
+    }
+    if (!decoder.plan.hasRecords) this.rowsAsStored = stored;
     return count;
   }
 
@@ -77,6 +95,10 @@ export class StoredBatch implements Spans, Batch {
     for (let row = 0; row < this.count; row += 1) this.buffers[row] = noBytes;
     this.count = 0;
     this.bytes = 0;
+    this.knownToAll = -1;
+    this.knownToSome = 0;
+    this.hasDeclined = false;
+    this.rowsAsStored = 0;
   }
 
   /** Most rows have the content type of the row before them, and then get the same string. */

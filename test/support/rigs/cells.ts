@@ -33,7 +33,7 @@ export function cellChecker(format: Format, names: readonly string[], meaningOf:
     const chunk = { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
     const known = new Int32Array(1);
     batch.clear();
-    batch.add({ chunk, valueStart: start, valueEnd: end, bytes: end } as EntryCursor, 0, format);
+    batch.add({ chunk, valueStart: start, valueEnd: end, bytes: end } as EntryCursor, 0, 0, format);
     batch.contentTypes[0] = contentType;
     decoder.decode(batch, columns, 0, known);
     if (batch.declined[0] === 1) return false;
