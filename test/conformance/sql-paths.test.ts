@@ -143,6 +143,7 @@ describe('paths into JSON, compared with PostgreSQL', function () {
   for (const kind of [...Object.keys(kinds), 'view']) {
     it(`gives the same results in a table of the kind "${kind}", with TEST_SEED=${testSeed}`, async () => {
       const outcomes = await compare(kind, 'data', [
+        `select id, data->'a'->>'b', data#>'{b,b}', data->>'é' from t`,
         `select id, data->>'a', data->'b', data->'a'->>'a', data#>'{a,a}', data#>>'{b,a}', data->'b'->>-1 from t`,
         ...Array.from({ length: runCount(testCount(10)) }, () => pathStatements(random)).flat(),
       ]);

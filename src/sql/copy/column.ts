@@ -1,7 +1,7 @@
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
 import type { FieldType } from '../../formats/documents/types/field-type.ts';
 import type { FieldTypes } from '../../formats/documents/types/types.ts';
-import { type Document, openBrace, openBracket, quote } from '../../formats/json/bytes.ts';
+import { type Document, documentOf, openBrace, openBracket, quote } from '../../formats/json/bytes.ts';
 import { openedColumn } from '../../formats/kept/json-columns.ts';
 import { fitsFloat, plainNumber } from '../../formats/numbers.ts';
 import { parseDuration } from '../../formats/times/duration.ts';
@@ -278,6 +278,16 @@ export class Column {
     else for (let i = from; i < to; i += 1) takeOther(i);
   }
 
+  /** Takes a run of usual values for one of `paths`. No inner type may concern that path. */
+  takePathRun(path: PathColumn, vector: Vector, run: Run, place: number): void {
+    if (this.type !== 'json' || place < 0) return;
+    const declared = run.source.schema?.get(this.field);
+    path.takeRun(vector, run, place, (value, depth) => {
+      const json = this.#rewritten(value, value.start, value.end, depth === 1 ? declared : undefined, undefined);
+      return json === undefined ? value : documentOf(json);
+    });
+  }
+
   /**
    * Updates the column's type to fit the value in `document.bytes[start, end)`. If `place` is not negative, it also
    * buffers the value under that row number.
@@ -439,21 +449,31 @@ export class Column {
    * Buffers a value of a `json` column. If `row` is negative, it only reports the parts that do not fit their types.
    */
   #putJson(document: Document, start: number, end: number, declared: DeclaredType | undefined, row: number): void {
+    if (row < 0 && this.#innerTypes === undefined) return;
+    const json = this.#rewritten(document, start, end, declared, this.#innerTypes);
+    if (row < 0) return;
+    if (json === undefined) this.#putWithPaths(row, document.bytes, start, end);
+    else this.#putWithPaths(row, json, 0, json.length);
+  }
+
+  /** Returns the text that a `json` column has for the value, or undefined if that is the value's own text. */
+  #rewritten(
+    document: Document,
+    start: number,
+    end: number,
+    declared: DeclaredType | undefined,
+    inner: InnerTypes | undefined,
+  ): Buffer | undefined {
     const { bytes, isTyped } = document;
-    const inner = this.#innerTypes;
-    if (row < 0 && inner === undefined) return;
     const mayBeOdd = this.#rewritesOddTexts && mayHaveOddText(bytes, start, end);
     if (declared !== 'jsonText' && inner === undefined && !mayBeOdd && isCompactJson(bytes, start, end, isTyped)) {
-      this.#putWithPaths(row, bytes, start, end);
-      return;
+      return undefined;
     }
     const stored =
       declared === 'jsonText' ? openedColumn(jsonOf(document, start, end)) : bytes.toString('utf8', start, end);
     const onUnfit = (path: string, json: string): void => this.#noteUnfit(path, readableJson(json, isTyped));
     const json = readableJson(inner?.apply(stored, onUnfit) ?? stored, isTyped);
-    if (row < 0) return;
-    const cell = Buffer.from(mayBeOdd ? withoutOddTexts(json) : json);
-    this.#putWithPaths(row, cell, 0, cell.length);
+    return Buffer.from(mayBeOdd ? withoutOddTexts(json) : json);
   }
 
   #putWithPaths(row: number, bytes: Buffer, start: number, end: number): void {

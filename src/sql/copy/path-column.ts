@@ -1,6 +1,13 @@
+import type { Document } from '../../formats/json/bytes.ts';
+import { valuesIn } from '../../formats/vectors/values.ts';
+import { type Vector, valueKinds } from '../../formats/vectors/vectors.ts';
+import type { Run } from '../../table/api/table-api.ts';
 import { type JsonPath, storedNameOf } from '../paths/path.ts';
-import { PathReader } from '../paths/path-reader.ts';
+import { mayBeginWithMark, PathReader } from '../paths/path-reader.ts';
 import { Cells } from './cells.ts';
+
+/** Returns the text that a `json` column has for a value, to which `depth` names lead from the top of the row. */
+type Rewrite = (value: Document, depth: number) => Document;
 
 /** Buffers the cells of one path into a field. It is a column in DuckDB, but never part of a table's shape. */
 export class PathColumn {
@@ -20,5 +27,30 @@ export class PathColumn {
   /** Sets a row's cell from the text that the field's `json` column has in that row. */
   takeWhole(row: number, bytes: Buffer, start: number, end: number): void {
     this.#reader.fill(this.cells, row, bytes, start, end);
+  }
+
+  /** Sets the cells of a run from the vector of `vectorPathOf`, from the row number `place` on. */
+  takeRun(vector: Vector, { from, to, source }: Run, place: number, rewrite: Rewrite): void {
+    const { cells } = this;
+    const { isText, hops } = this.path;
+    const { kinds, depths, numbers, offsets } = vector;
+    const value = valuesIn(vector, source.isTyped);
+    const endDepth = 1 + hops.flat().length;
+    for (let i = from, row = place; i < to; i += 1, row += 1) {
+      if (kinds[i] === valueKinds.missing) continue;
+      const kind = depths[i] === endDepth ? kinds[i] : undefined;
+      const start = offsets[i]!;
+      const end = offsets[i + 1]!;
+      if (isText && kind === valueKinds.text) cells.put(row, value.bytes, start + 1, end - 1);
+      else if (kind === valueKinds.number && !Number.isNaN(numbers[i])) cells.put(row, value.bytes, start, end);
+      else if (isText && kind === valueKinds.escapedText && !mayBeginWithMark(value.bytes, start)) {
+        cells.putJsonText(row, value.bytes, start, end);
+      } else {
+        value.start = start;
+        value.end = end;
+        const json = rewrite(value, depths[i]!);
+        this.#reader.fill(cells, row, json.bytes, json.start, json.end, depths[i]! - 1);
+      }
+    }
   }
 }

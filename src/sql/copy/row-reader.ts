@@ -22,7 +22,7 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import type { FeedFacts, FeedNeeds, RowBatch, Run, VectorBatch } from '../../table/api/table-api.ts';
 import { type FieldTotals, vectorAt } from '../../table/feed/vector-batch.ts';
-import type { ColumnPath, StoredPath } from '../paths/path.ts';
+import { type ColumnPath, type StoredPath, vectorPathOf } from '../paths/path.ts';
 import { Cells, type CellType } from './cells.ts';
 import { Column, type ColumnListener, type ColumnRules } from './column.ts';
 import { jsonOf, withoutOddTexts } from './json-cells.ts';
@@ -52,7 +52,8 @@ interface MergedBatch {
   readonly batch: VectorBatch;
   /** The fields that have had no column so far. */
   readonly waiting: Map<string, FieldTotals>;
-  readonly vectors: (readonly [Column, Vector])[];
+  /** A field's own vector also serves its paths. Without it, each path has a vector. */
+  readonly vectors: (readonly [Column, Vector, PathColumn?])[];
 }
 
 /** At most this many fields get a column. PostgreSQL allows 1,600 columns. */
@@ -255,20 +256,31 @@ export class RowReader implements ColumnListener {
     const { typeNeeds, wantedFields } = this;
     if (typeNeeds === undefined) return undefined;
     const fieldsThat = (areWanted: boolean): string[] =>
-      [...this.#fields].flatMap(([field, { isBuffered }]) => (isBuffered === areWanted ? field : []));
-    const named = [...(wantedFields ?? []), ...this.#wantedPaths.map(({ column }) => column)];
-    const awaited = named.filter((field) => !this.#fields.has(field));
+      [...this.#fields].flatMap(([field, { cells }]) => (cells.isWanted === areWanted ? field : []));
+    const awaited = [...(wantedFields ?? [])].filter((field) => !this.#fields.has(field));
     const { hasRecords } = this.#facts;
     const places = hasRecords ? [this.#version, this.#key, this.#partition, this.#offset] : [this.#version];
     return {
       ...typeNeeds,
-      paths: [...fieldsThat(true), ...awaited].map((field) => [field]),
+      paths: [...fieldsThat(true), ...awaited].map((field) => [field]).concat(this.#vectorPaths),
       otherFieldsBut: wantedFields === undefined ? fieldsThat(false) : undefined,
       members: [...recordColumns.keys()].filter((member) => this.#members.get(member)?.isBuffered ?? true),
       times: this.#time.isWanted,
       places: places.some(({ isWanted }) => isWanted),
       keys: !hasRecords && this.#key.isWanted,
     };
+  }
+
+  /** Lists the vectors that the wanted paths need, also in fields that have not appeared yet. */
+  get #vectorPaths(): string[][] {
+    const typedPaths = this.#rules.isStrict ? [...this.#rules.types.keys()] : [];
+    const awaited = this.#wantedPaths.filter(({ column }) => !this.#fields.has(column));
+    return [
+      ...[...this.#fields].flatMap(([field, { paths }]) =>
+        paths.map(({ path }) => vectorPathOf(field, path, typedPaths)),
+      ),
+      ...awaited.map((path) => vectorPathOf(path.column, path, typedPaths)),
+    ];
   }
 
   shapeOf(table: string, unfilledFields: readonly string[]): TableShape {
@@ -387,7 +399,10 @@ export class RowReader implements ColumnListener {
     this.mayHaveEscapes = true;
     this.#rowSerial += to - from;
     this.#looks.rowCount += to - from;
-    for (const [column, vector] of this.#mergeFields(batch)) column.takeRun(vector, run, row, true);
+    for (const [column, vector, path] of this.#mergeFields(batch)) {
+      if (path === undefined) column.takeRun(vector, run, row, true);
+      else column.takePathRun(path, vector, run, row);
+    }
     for (const [member, vector] of batch.members) {
       this.#members.get(member)?.takeRun(vector, { ...run, source: recordSource }, row, false);
     }
@@ -416,6 +431,10 @@ export class RowReader implements ColumnListener {
       column.widen(0, digits);
       const vector = vectorAt(batch, [field]);
       if (vector !== undefined) vectors.push([column, vector]);
+      for (const path of vector === undefined ? column.paths : []) {
+        const own = vectorAt(batch, vectorPathOf(field, path.path));
+        if (own !== undefined) vectors.push([column, own, path]);
+      }
     }
     return vectors;
   }

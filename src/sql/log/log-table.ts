@@ -231,7 +231,7 @@ export class LogTable {
   #parse({ rows, vectors }: LogBatch): void {
     const { reader } = this.#options.fork;
     const bytes = bufferOf(rows);
-    const wantedCount = reader.columns.filter(({ cells }) => cells.isWanted).length;
+    const wantedCount = reader.columns.filter(({ cells }) => cells.isWanted).length + reader.pathColumns.length;
     const vectorRowBytes = vectors ? vectors.bytes / vectors.count + cellBytes * wantedCount : 0;
     for (const part of partsOf(rows, vectors)) {
       const stored = reader.hasLostCells ? undefined : this.#stored;

@@ -22,6 +22,11 @@ import type { Hop, JsonPath } from './path.ts';
  */
 export const faultMark = '\x02';
 
+/** Whether the JSON text at `start` may begin with the escape of `faultMark`. */
+export function mayBeginWithMark(bytes: Buffer, start: number): boolean {
+  return bytes[start + 1] === backslash && bytes[start + 5] === 0x30 && bytes[start + 6] === 0x32;
+}
+
 /** Takes the texts of a path's cells. A row that gets none is NULL. */
 export interface CellSink {
   put(row: number, bytes: Buffer, start: number, end: number): void;

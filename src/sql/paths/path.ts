@@ -41,6 +41,20 @@ export function storedNameOf(storedName: string, path: JsonPath): string {
 }
 
 /**
+ * Returns the path whose vector serves a path into a field. It ends before the first step that may be an index. It is
+ * the whole field if strict columns convert a value on, above or below the path, as they do for `typedPaths`.
+ */
+export function vectorPathOf(field: string, { hops }: JsonPath, typedPaths: readonly string[] = []): string[] {
+  const names = [field];
+  for (const step of hops.flat()) {
+    if (typeof step === 'number' || /^\d+$/.test(step)) break;
+    names.push(step);
+  }
+  const own = `${names.join('.')}.`;
+  return typedPaths.some((typed) => own.startsWith(`${typed}.`) || typed.startsWith(own)) ? [field] : names;
+}
+
+/**
  * Returns the list of `#>` as a hop, or undefined if only PostgreSQL can follow it. PostgreSQL accepts signs and spaces
  * in an index there, and may count a negative one from the end of another array than the one on the path.
  */

@@ -72,6 +72,17 @@ describe('the columns of paths into JSON', function () {
     expect((await run('select * from t')).rows).to.deep.equal(['2,{"a":3,"b":4},k1,0-3,2026-01-01 00:00:00+00']);
   });
 
+  it('are filled without the whole object being sent', async () => {
+    await rig.add(Array(1_000).fill('{"data":{"user":{"name":"Zo\\u00eb"},"tags":[1, 2.0],"other":1}}'));
+    const sent = new Set<string>();
+    rig.onReply = ({ pulled }) => {
+      for (const key of pulled?.vectors?.vectors.keys() ?? []) sent.add(key);
+    };
+    const { rows } = await run(`select data->'user'->>'name', data->'tags'->1 is null, count(*) from t group by 1, 2`);
+    expect(rows).to.deep.equal(['Zoë,f,1000']);
+    expect([...sent]).to.have.members(['["data","user","name"]', '["data","tags"]']);
+  });
+
   it('are limited in number', async () => {
     await rig.add(['{"data":{"a":1}}']);
     const most = Array.from({ length: pathsMax }, (_, i) => `data->${i}`);
