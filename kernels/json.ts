@@ -3,7 +3,7 @@
 
 import { arrayKind, falseKind, nullKind, numberKind, objectKind, trueKind } from './json/kinds';
 import { cells, chain, depths, input, kinds, memoryEnd, numbers, offsets, sources, spans, texts } from './json/layout';
-import { cachedRoleOf } from './json/names';
+import { afterExpectedName, cachedRoleOf, expectedRole } from './json/names';
 import { double, kindOfNumber, measureInteger, readNumber } from './json/numbers';
 import { beginSummary, countMembers, dropMembers, noteMember } from './json/summary';
 import {
@@ -105,9 +105,14 @@ function readObject(node: i32, start: usize, level: i32): usize {
   let at = afterSpace(start + 1);
   let roles = 0;
   for (let hasMore = byteAt(at) !== 0x7d; hasMore; ) {
-    const nameEnd = byteAt(at) === 0x22 ? inline.always(afterText(at)) : 0;
-    if (nameEnd === 0) return 0;
-    const role = inline.always(cachedRoleOf(plan, node, at, nameEnd));
+    if (byteAt(at) !== 0x22) return 0;
+    let nameEnd = inline.always(afterExpectedName(plan, node, at));
+    let role = expectedRole();
+    if (nameEnd === 0) {
+      nameEnd = inline.always(afterText(at));
+      if (nameEnd === 0) return 0;
+      role = inline.always(cachedRoleOf(plan, node, at, nameEnd));
+    }
     at = inline.always(afterSpace(nameEnd));
     if (role < 0 || byteAt(at) !== 0x3a) return 0;
     roles |= role;

@@ -1,11 +1,33 @@
 // Caches what the host has said about the names of members, by their bytes. So neither the order of a row's members
-// nor escapes in their names cost anything. An entry has its plan, its node and length, the role, and then the name.
+// nor escapes in their names cost anything. An entry has its plan, its node and length, the role, the
+// address of the entry that was last needed after it, and then the name.
 
 import { roleOf } from './host';
 import { nameBytes, names, namesMax } from './layout';
 
 const probesMax: u32 = 4;
 const headBytes: usize = 16;
+
+/** The entry of the last name. */
+let latest: usize = names;
+
+/**
+ * Most rows repeat an order of names. If the short name that came next the last time begins at `start`, this returns
+ * the address after it, and `expectedRole` then has its role. Otherwise it returns 0.
+ */
+export function afterExpectedName(plan: i32, node: i32, start: usize): usize {
+  const entry = max(names, load<usize>(latest, 12));
+  const length = i32(load<u8>(entry));
+  const equalBytes = ctz(~i8x16.bitmask(i8x16.eq(v128.load(start, 1), v128.load(entry, headBytes))));
+  if (equalBytes < length || load<i32>(entry, 4) !== plan || load<i32>(entry) >> 8 !== node) return 0;
+  if (load<u8>(start + length, 1) !== 0x22) return 0;
+  latest = entry;
+  return start + length + 2;
+}
+
+export function expectedRole(): i32 {
+  return load<i32>(latest, 8);
+}
 
 export function cachedRoleOf(plan: i32, node: i32, start: usize, end: usize): i32 {
   const length = end - start - 2;
@@ -19,7 +41,10 @@ export function cachedRoleOf(plan: i32, node: i32, start: usize, end: usize): i3
   for (let probe: u32 = 0; probe < probesMax; probe += 1) {
     const entry = entryAt(hash + probe);
     if (load<u64>(entry) !== key || v128.any_true(v128.xor(head, v128.load(entry, headBytes)))) continue;
-    if (length <= 16 || isSame(entry + headBytes, start + 1, length)) return load<i32>(entry, 8);
+    if (length > 16 && !isSame(entry + headBytes, start + 1, length)) continue;
+    store<usize>(latest, entry, 12);
+    latest = entry;
+    return load<i32>(entry, 8);
   }
   return remember(freeEntry(plan, hash), key, roleOf(node, start, end), start + 1, length);
 }
