@@ -7,7 +7,7 @@ const escapes: readonly string[] = Array.from({ length: 0x5d }, (_, code) =>
 );
 
 /**
- * A shared buffer in which field readers write the JSON of decoded values. If a row overflows it, `RowFields` leaves
+ * A shared buffer in which field readers write the JSON of decoded values. If a row overflows it, their caller leaves
  * that row to the plain decoder.
  */
 class Scratch {
@@ -15,7 +15,7 @@ class Scratch {
   end = 0;
   /**
    * Counts the bytes of JSON that a plain decoder had to produce, or that had to be searched for a nested value.
-   * Callers use it to estimate the work that a row took. `RowFields` resets it before each row.
+   * Callers use it to estimate the work that a row took, and reset it before each row.
    */
   plainBytes = 0;
 

@@ -16,7 +16,7 @@ const nothing: Reached = { document: documentOf(''), at: missing, depth: 0 };
 /** A label, such as `$record.key`, is named by this many parts of a path. */
 const labelDepth = 2;
 
-/** Follows one path into the *labels* of stored records, which are their keys and headers, without making their rows. */
+/** Follows one path into the *labels* of stored records, which are their keys and headers. */
 export class RecordLabels implements LabelReader {
   readonly #path: Path;
   readonly #keys: TableFormat;

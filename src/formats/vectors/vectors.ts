@@ -72,7 +72,7 @@ export interface Vectors {
   readonly vectors: readonly Vector[];
 }
 
-/** Vectors that are valid only until any decoder of this thread decodes again. Their arrays may be longer than needed. */
+/** Vectors that are valid only until any decoder of this thread decodes again. Their arrays may be too long. */
 export interface LentVectors extends Omit<Vectors, 'vectors'> {
   /** Returns the vector of one path. The next call overwrites it. */
   vectorOf(index: number): Vector;

@@ -59,7 +59,7 @@ export class CellDecoder {
     return this.#plainBytes > workMax.plainBytes || hasInflatedMuch();
   }
 
-  /** Handles the batch's first rows, at least one, and returns their number. Those that it declines need `decodeRow`. */
+  /** Handles the batch's first rows, at least one, and returns their number. Declined ones need `decodeRow`. */
   decode(batch: StoredBatch, all: readonly Column[], page: number, known: Int32Array): number {
     const { columns, decoder, fillers } = this.#planFor(all, page, batch.knownToAll);
     let end = Math.min(batch.decode(decoder, workMax.vectorBytes), Math.floor(workMax.cells / fillers.length));
@@ -103,8 +103,9 @@ export class CellDecoder {
     const hidesFields = columns.some(({ path }) => isValueField(path)) && isUndecoded(this.#format, document, entry);
     for (const column of columns) {
       const { path, pages, bit } = column;
-      if (column.put(pages[page]!, offset, path.reach(document), hidesFields && isValueField(path)))
+      if (column.put(pages[page]!, offset, path.reach(document), hidesFields && isValueField(path))) {
         known[offset]! |= bit;
+      }
     }
     return undefined;
   }

@@ -140,7 +140,7 @@ export class Column {
 
   /**
    * Returns the array into which the caller may write doubles itself, because the page has some, and has no times.
-   * Returns undefined if each has to go through `putNumber`. The caller must also clear the rows' codes, if there are any.
+   * Returns undefined if each has to go through `putNumber`. The caller must also clear the rows' codes, if any.
    */
   numbersFor(cells: Cells, isTyped: boolean): Float64Array | undefined {
     const isReady = this.areNumbersTyped === isTyped && cells.numbers !== noNumbers && cells.moments === undefined;

@@ -149,8 +149,9 @@ export class Dictionary {
     const at = (place & (chunkBytes - 1)) + headBytes;
     const length = end - start;
     if (own.getUint8(at - 1) !== head || own.getUint16(at - headBytes, true) !== length) return false;
-    for (let i = 0; i + 4 < length; i += 4)
+    for (let i = 0; i + 4 < length; i += 4) {
       if (view.getInt32(start + i, true) !== own.getInt32(at + i, true)) return false;
+    }
     return lastWordOf(view, start, end) === lastWordOf(own, at, at + length);
   }
 

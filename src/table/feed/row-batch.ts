@@ -3,7 +3,6 @@ import { plainText } from '../../formats/codec.ts';
 import type { DeclaredFields } from '../../formats/declared.ts';
 import { DocumentReader, isJson, type NoDocument } from '../../formats/documents/documents.ts';
 import { ShownRow } from '../../formats/documents/shown-row.ts';
-import { Field } from '../../formats/fields/field.ts';
 import { RowFields } from '../../formats/fields/row-fields.ts';
 import { type Bytes, type Format, plain, type TableFormat } from '../../formats/format.ts';
 import { type Document, documentOf, openBrace } from '../../formats/json/bytes.ts';
@@ -84,7 +83,7 @@ export class BatchWriter {
     this.#view = view;
     this.#format = format;
     this.#reader = new DocumentReader(format.value);
-    this.#fields = format.value.documents && new RowFields(format.value, [], new Field(''));
+    this.#fields = format.value.documents && new RowFields(format.value);
   }
 
   get byteLength(): number {

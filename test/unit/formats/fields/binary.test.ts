@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { avroCodec } from '../../../../src/formats/avro/codec.ts';
 import { isText } from '../../../../src/formats/fields/binary.ts';
-import { Field } from '../../../../src/formats/fields/field.ts';
 import { fieldReading, RowFields } from '../../../../src/formats/fields/row-fields.ts';
 import type { Format } from '../../../../src/formats/format.ts';
 import { type FormatName, SchemaFiles, tableFormat } from '../../../../src/formats/formats.ts';
@@ -378,7 +377,7 @@ describe('the field readers of Avro and Protobuf', () => {
 describe('the whole rows of a reader', () => {
   it('are not read twice for long if only the plain decoder writes them', () => {
     const { value } = tableFormat({ topic: 't', key: 'string', value: 'connect', registry: undefined });
-    const fields = new RowFields(value, [], new Field(''));
+    const fields = new RowFields(value);
     const row = Buffer.from('{"a":1}');
     const before = fieldReading.taken;
     for (let i = 0; i < 100; i += 1) expect(fields.decoded(row, 0, row.length, undefined)).to.equal(undefined);

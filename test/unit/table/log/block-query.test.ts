@@ -9,6 +9,7 @@ import type { NewRecord } from '../../../../src/kafka/protocol/record-batch.ts';
 import { Groups } from '../../../../src/query/groups/groups.ts';
 import { parseQuery, type QueryTexts } from '../../../../src/query/query.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
+import { local } from '../../../../src/table/consistency.ts';
 import { BlockSinks } from '../../../../src/table/log/block-sinks.ts';
 import type { LogBlock, SinkTopic } from '../../../../src/table/log/vector-sink.ts';
 import { View } from '../../../../src/table/view.ts';
@@ -35,11 +36,26 @@ const schema = {
 const avroType = avro.Type.forSchema(schema as avro.Schema);
 /** Madrid changes its clocks within a day after this time. */
 const firstMs = Date.UTC(2026, 2, 28, 12);
-const oddValues = [null, '', '{}', '{"n":1', '[1]', 'text', '{"n":1,"n":2}', '{"$record":{"offset":1},"n":1.5}', '\0\0\0\0\x01'];
+const oddValues = [
+  null,
+  '',
+  '{}',
+  '{"n":1',
+  '[1]',
+  'text',
+  '{"n":1,"n":2}',
+  '{"$record":{"offset":1},"n":1.5}',
+  '\0\0\0\0\x01',
+];
 const numbers = ['1.50', '15e-1', '-0', '9007199254740993', '0.30000000000000004', '1e400', '"1.5"', 'null', '[1.5,2]'];
 const own = ['time', 'time', 'offset', 'partition', 'key', 'key.n', 'headers', 'headers.h', 'headerValues.h'];
 const fields = ['at', 'at', 'at', 'n', 'n', 'text', 'text.n', ...own.map((name) => `$record.${name}`)];
-const typeLists: TypeList[] = [{}, {}, { at: 'time', n: 'number' }, { at: 'epoch_ms', n: 'epoch_s', '$record.offset': 'epoch_s' }];
+const typeLists: TypeList[] = [
+  {},
+  {},
+  { at: 'time', n: 'number' },
+  { at: 'epoch_ms', n: 'epoch_s', '$record.offset': 'epoch_s' },
+];
 
 function drawRecord(random: Random, queries: RandomQueries, hasAvro: boolean): NewRecord {
   const at = firstMs + random.below(48) * hourMs + random.pick([0, 0, -1, random.below(hourMs)]);
@@ -136,6 +152,21 @@ describe('a query over blocks of the log', () => {
       expect(fieldReading.taken - takenBefore).to.be.above(2_000);
     });
   }
+
+  it("agrees with a table's column of the records' times, also on later pages", async () => {
+    const topic = topics[0]!;
+    const timeMsOf = (i: number): number => (i % 997 === 0 ? -1 : firstMs + ((i * 7_919) % 3_001));
+    await topic.append(0, { records: Array.from({ length: 9_000 }, (_, i) => recordOf({}, timeMsOf(i))) });
+    const table = await topic.table();
+    for (const field of ['$record.time', '-$record.time']) {
+      const query = View.all.ask(parseQuery({ sort: [field], limit: 20 }));
+      const first = await table.query(query, local);
+      const second = await table.query({ ...query, after: first.after }, local);
+      const { entries } = await askLog([topic], { sort: [field], limit: 40 });
+      const offsets = [...first.entries, ...second.entries].map(([, { offset }]) => offset);
+      expect(offsets, field).to.deep.equal(entries.map(({ offset }) => offset));
+    }
+  });
 
   it('keeps the meaning of numbers, times, arrays, odd names and absent values', async () => {
     const values = [
