@@ -16,6 +16,7 @@ import {
   byteAt,
   forgetTexts,
   kindOfTexts,
+  oddEscapeCount,
 } from './json/syntax';
 
 export * from './json/layout';
@@ -104,6 +105,7 @@ function readTape(start: usize, end: usize): bool {
 function readObject(node: i32, start: usize, level: i32): usize {
   let at = afterSpace(start + 1);
   let roles = 0;
+  const oddBefore = oddEscapeCount;
   for (let hasMore = byteAt(at) !== 0x7d; hasMore; ) {
     if (byteAt(at) !== 0x22) return 0;
     let nameEnd = inline.always(afterExpectedName(plan, node, at));
@@ -123,6 +125,8 @@ function readObject(node: i32, start: usize, level: i32): usize {
     if (hasMore) at = inline.always(afterSpace(at + 1));
   }
   if (byteAt(at) !== 0x7d) return 0;
+  // In SQL, one odd text anywhere in a field decides the values of all paths into it.
+  if (node !== 0 && oddEscapeCount !== oddBefore) roles |= isAmbiguous;
   putCell(node, roles & isAmbiguous ? objectKind : objectKind | hasMembers, start, at + 1);
   return at + 1;
 }

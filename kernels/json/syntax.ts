@@ -9,6 +9,9 @@ const levelsMax = 92;
 /** The highest kind of the texts that were read since `forgetTexts`. */
 export let kindOfTexts = textKind;
 
+/** Counts the escapes of NUL and of halves of surrogate pairs. */
+export let oddEscapeCount = 0;
+
 /** Whether a text may have a control character, which marks a time in the notation for queries. */
 let hasMarks = false;
 
@@ -86,7 +89,10 @@ function afterEscape(at: usize): usize {
   const code = hexAt(at + 2);
   if (code < 0) return 0;
   if (code >> 10 === 0x36 && load<u16>(at, 6) === 0x755c && hexAt(at + 8) >> 10 === 0x37) return at + 12;
-  if (code === 0 || code >> 11 === 0x1b) kindOfTexts = oddTextKind;
+  if (code === 0 || code >> 11 === 0x1b) {
+    kindOfTexts = oddTextKind;
+    oddEscapeCount += 1;
+  }
   return at + 6;
 }
 

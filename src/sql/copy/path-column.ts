@@ -1,9 +1,9 @@
-import type { Document } from '../../formats/json/bytes.ts';
+import { type Document, missing, skipValue } from '../../formats/json/bytes.ts';
 import { valuesIn } from '../../formats/vectors/values.ts';
 import { type Vector, valueKinds } from '../../formats/vectors/vectors.ts';
 import type { Run } from '../../table/api/table-api.ts';
 import { type JsonPath, storedNameOf } from '../paths/path.ts';
-import { mayBeginWithMark, PathReader } from '../paths/path-reader.ts';
+import { mayBeginWithMark, oddTextIn, PathReader } from '../paths/path-reader.ts';
 import { Cells } from './cells.ts';
 
 /** Returns the text that a `json` column has for a value, to which `depth` names lead from the top of the row. */
@@ -17,11 +17,14 @@ export class PathColumn {
   readonly path: JsonPath;
   readonly cells = new Cells();
   readonly #reader: PathReader;
+  /** The number of steps from the top of a row to the path's value. */
+  readonly #endDepth: number;
 
   constructor(fieldStoredName: string, path: JsonPath) {
     this.storedName = storedNameOf(fieldStoredName, path);
     this.path = path;
     this.#reader = new PathReader(path);
+    this.#endDepth = 1 + path.hops.flat().length;
   }
 
   /** Sets a row's cell from the text that the field's `json` column has in that row. */
@@ -32,13 +35,12 @@ export class PathColumn {
   /** Sets the cells of a run from the vector of `vectorPathOf`, from the row number `place` on. */
   takeRun(vector: Vector, { from, to, source }: Run, place: number, rewrite: Rewrite): void {
     const { cells } = this;
-    const { isText, hops } = this.path;
+    const { isText } = this.path;
     const { kinds, depths, numbers, offsets } = vector;
     const value = valuesIn(vector, source.isTyped);
-    const endDepth = 1 + hops.flat().length;
     for (let i = from, row = place; i < to; i += 1, row += 1) {
       if (kinds[i] === valueKinds.missing) continue;
-      const kind = depths[i] === endDepth ? kinds[i] : undefined;
+      const kind = depths[i] === this.#endDepth ? kinds[i] : undefined;
       const start = offsets[i]!;
       const end = offsets[i + 1]!;
       if (isText && kind === valueKinds.text) cells.put(row, value.bytes, start + 1, end - 1);
@@ -48,9 +50,22 @@ export class PathColumn {
       } else {
         value.start = start;
         value.end = end;
-        const json = rewrite(value, depths[i]!);
-        this.#reader.fill(cells, row, json.bytes, json.start, json.end, depths[i]! - 1);
+        this.#takeOther(row, value, depths[i]!, rewrite);
       }
     }
+  }
+
+  #takeOther(row: number, value: Document, depth: number, rewrite: Rewrite): void {
+    const { bytes, start, end } = value;
+    // Rewriting only the path's value is cheaper, but an odd text, or a field's JSON in a text, changes the way there.
+    const findsFirst = depth > 1 && depth < this.#endDepth && oddTextIn(bytes, start, end) === undefined;
+    if (findsFirst) {
+      value.start = this.#reader.find(bytes, start, end, depth - 1);
+      if (value.start === missing) return;
+      value.end = skipValue(bytes, value.start, end);
+    }
+    const reached = findsFirst ? this.#endDepth : depth;
+    const json = rewrite(value, reached);
+    this.#reader.fill(this.cells, row, json.bytes, json.start, json.end, reached - 1);
   }
 }

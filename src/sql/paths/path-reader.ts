@@ -56,12 +56,18 @@ export class PathReader {
       sink.putText(row, faultMark + oddText);
       return;
     }
+    const at = this.find(bytes, start, end, depth);
+    if (at !== missing) this.#put(sink, row, bytes, at, skipValue(bytes, at, end));
+  }
+
+  /** Returns the position of the path's value, or `missing`. The first `depth` steps have led to `start`. */
+  find(bytes: Buffer, start: number, end: number, depth: number): number {
     const steps = this.#steps;
     let at = skipSpace(bytes, start, end);
     for (let step = depth; step < steps.length && at !== missing; step += 1) {
       if (step === depth || steps[step - 1]!.endsHop) at = this.#followHop(bytes, at, end, step);
     }
-    if (at !== missing) this.#put(sink, row, bytes, at, skipValue(bytes, at, end));
+    return at;
   }
 
   #put(sink: CellSink, row: number, bytes: Buffer, start: number, end: number): void {
@@ -135,7 +141,7 @@ function hasEscape(bytes: Buffer, start: number, end: number): boolean {
 }
 
 /** Returns the JSON of the first text or name that SQL's type `text` cannot hold. */
-function oddTextIn(bytes: Buffer, start: number, end: number): string | undefined {
+export function oddTextIn(bytes: Buffer, start: number, end: number): string | undefined {
   if (!hasEscape(bytes, start, end)) return undefined;
   for (let at = start; at < end; at += 1) {
     if (bytes[at] !== quote) continue;

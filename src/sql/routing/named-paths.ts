@@ -68,8 +68,9 @@ function literalIn(node: Node): Hop | undefined {
 }
 
 function itemsIn(node: Node): (string | null)[] {
-  if ('A_ArrayExpr' in node)
+  if ('A_ArrayExpr' in node) {
     return (node.A_ArrayExpr.elements ?? []).map((item) => literalIn(item)?.toString() ?? null);
+  }
   const text = String(literalIn(node));
   return /^\{[^{}]/.test(text) ? elementTexts(text.replace(/,\s+/g, ',')) : [];
 }

@@ -1,6 +1,6 @@
 import { BLOB, type DuckDBBlobValue, DuckDBScalarFunction, VARCHAR } from '@duckdb/node-api';
-import type { JsonPath } from './path.ts';
-import { type CellSink, PathReader } from './path-reader.ts';
+import type { JsonPath } from '../paths/path.ts';
+import { type CellSink, PathReader } from '../paths/path-reader.ts';
 
 /**
  * Creates DuckDB's function `path_cell`, which takes a constant `pathKey` and the bytes of JSON, and gives the path's
