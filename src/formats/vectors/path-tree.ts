@@ -44,6 +44,8 @@ export class PathTree {
   roleOf(parent: number, name: string): number {
     const { joinsDots, summarizes, hasRecords } = this.#plan;
     if (parent === 0 && hasRecords && ownName.test(name)) return role.declines;
+    // SQL must learn of each odd text inside a field, but the kernel does not look into a name that it expects.
+    if (parent !== 0 && summarizes && /[\0\p{Surrogate}]/u.test(name)) return role.declines;
     const field = parent === 0 && summarizes ? this.#fieldOf(name) : 0;
     if (field === undefined) return role.declines;
     const children = this.nodes[parent]!;

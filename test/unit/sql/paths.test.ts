@@ -83,6 +83,12 @@ describe('the columns of paths into JSON', function () {
     expect([...sent]).to.have.members(['["data","user","name"]', '["data","tags"]']);
   });
 
+  it('fail on NUL in a name that many rows repeat', async () => {
+    await rig.add(Array.from({ length: 400 }, (_, id) => `{"id":${id},"data":{"a":1,"\\u0000":2}}`));
+    const outcome = await run(`select data->'a' from t where id = 399`).catch((error: Error) => error.message);
+    expect(outcome).to.equal('unsupported Unicode escape sequence');
+  });
+
   it('are limited in number', async () => {
     await rig.add(['{"data":{"a":1}}']);
     const most = Array.from({ length: pathsMax }, (_, i) => `data->${i}`);
