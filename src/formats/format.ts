@@ -11,6 +11,7 @@ import type { Field, FieldReader } from './fields/field.ts';
 import type { IdHeaders } from './id-headers.ts';
 import type { Document } from './json/bytes.ts';
 import type { KeyValues } from './key-values.ts';
+import type { Patterns, RecordSpans } from './records/record-marks.ts';
 import type { Spellings } from './spelling.ts';
 import type { UsedSchemas } from './used-schemas.ts';
 import type { SeenSchemas } from './versions/seen-schemas.ts';
@@ -123,11 +124,14 @@ export interface LabelReader {
 
 /** Each method returns true if the bytes alone show that they do not contain a search's text. */
 export interface RecordSieve {
-  /** Judges a whole row of a table of records. The other methods judge the parts of a record as Kafka has them. */
+  readonly patterns: Patterns;
+  /** Judges a whole row of a table of records. */
   rulesOutRow(stored: WordBytes, start: number, end: number, contentType: string | undefined): boolean;
-  valueLacks(chunk: WordBytes, start: number, end: number, contentType: string | undefined): boolean;
-  keyLacks(chunk: WordBytes, start: number, end: number): boolean;
-  headerLacks(value: Buffer): boolean;
+  /**
+   * Judges the record `i`, in whose bytes the kernel has not found the patterns. Without `records`, it judges all
+   * records that have these marks and this content type.
+   */
+  rulesOutMarked(marks: number, contentType: string | undefined, records: RecordSpans | undefined, i: number): boolean;
 }
 
 /**

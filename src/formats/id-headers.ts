@@ -30,6 +30,8 @@ export type ApicurioFields = Readonly<
 >;
 
 const keyHeader = '__key_schema_id';
+/** The names of all headers that `idParameters` reads begin with one of these. */
+export const idHeaderPrefixes = [keyHeader, 'apicurio.'] as const;
 const keyHeaderBytesMax = 96;
 const fieldText = /^[\w.$]{1,255}$/;
 const parameters = /;apicurio-(key|value)="[^"]*"|;key-schema-id=[\w-]*/g;

@@ -210,6 +210,8 @@ export interface StretchBatch {
   readonly nextOffset: number;
   readonly count: number;
   readonly maxTimestampMs: number;
+  /** The unchecked batch as Kafka stores it, for a reader that unpacks it itself. After `free`, it cannot be read. */
+  readonly stored?: { readonly bytes: Buffer; readonly start: number; readonly end: number; free(): void };
   /**
    * Returns the batch's records. Their arrays are used again, so they are valid only until the next step. The
    * promise and the iterator throw a `DamagedBatchError` if the batch cannot be read. With `freesBytes`, the
@@ -365,7 +367,7 @@ export interface RecordSlices {
   readonly valueStarts: Float64Array;
   readonly valueLengths: Int32Array;
   /** The headers by record index, for the records that have any. It is undefined if no record has headers. */
-  readonly headers: ReadonlyMap<number, RecordHeaders> | undefined;
+  readonly headers: Pick<ReadonlyMap<number, RecordHeaders>, 'get'> | undefined;
   /** The reader's position after these records. */
   readonly nextOffset: number;
   /** The leader epoch in which the last of these records was appended, or -1 if it is unknown. */

@@ -7,6 +7,7 @@ import { isLagging } from '../node/log-queries.ts';
 import type { TableSettings } from '../node/table-settings.ts';
 import type { Tables } from '../node/tables.ts';
 import type { Clock } from '../runtime/clock.ts';
+import { logThreads, spareProcessors } from '../runtime/thread-pool.ts';
 import { LogLimits, type TableLog } from '../table/log/log-query.ts';
 import type { MemoryBudget } from '../table/memory/memory-budget.ts';
 import type { Config } from './config/config.ts';
@@ -36,12 +37,21 @@ export function topicLogOf(
   return { log: kafka.topic(topic), format };
 }
 
-export function logLimitsOf(config: Config, tables: Tables, memory: MemoryBudget, clock: Clock): LogLimits {
+/** Returns the limits for queries over the log, and sizes the threads of the process. */
+export function logLimitsOf(
+  config: Config,
+  tables: Tables,
+  memory: MemoryBudget,
+  clock: Clock,
+  { usesMainThread = false } = {},
+): LogLimits {
+  logThreads.size = config.logThreads ?? (usesMainThread ? spareProcessors() : undefined);
   return new LogLimits({
     bytesMax: config.logBytesMax,
     bytesPerSecond: config.logBytesPerSecond,
     allowance: memory.working.log,
     isLagging: () => isLagging(tables),
+    usesMainThread,
     clock,
   });
 }

@@ -48,6 +48,7 @@ export const readerOptions = {
   },
   logBytesMax: options.logBytesMax,
   logBytesPerSecond: options.logBytesPerSecond,
+  logThreads: options.logThreads,
   sqlTimeoutMs: options.sqlTimeoutMs,
   sqlMemoryMax: { ...options.sqlMemoryMax, defaultNote: 'a quarter of the machine or container' },
   logLevel: { ...options.logLevel, default: 'error' },

@@ -3,10 +3,22 @@ import type { Sought, WordBytes } from '../documents/sought.ts';
 import type { FieldReader } from '../fields/field.ts';
 import type { RecordSieve, TableFormat } from '../format.ts';
 import { closeBrace, openBrace } from '../json/bytes.ts';
+import {
+  hasBinaryKey,
+  hasBinaryValue,
+  hasKey,
+  isBraced,
+  keyByteOf,
+  type Patterns,
+  patternsOf,
+  type RecordSpans,
+  valueByteOf,
+} from './record-marks.ts';
 import { headBytes, headersBytesAt, keyBytesAt } from './record-row.ts';
 
 /** Rules out records by the bytes of their keys, headers and values, without decoding them. */
 export class RawRecordSieve implements RecordSieve {
+  readonly patterns: Patterns;
   readonly #sought: Sought;
   readonly #keys: TableFormat;
   readonly #values: TableFormat;
@@ -19,6 +31,7 @@ export class RawRecordSieve implements RecordSieve {
   readonly #mayHideId: boolean;
 
   constructor(sought: Sought, keys: TableFormat, values: TableFormat) {
+    this.patterns = patternsOf(sought);
     this.#sought = sought;
     this.#keys = keys;
     this.#values = values;
@@ -32,17 +45,38 @@ export class RawRecordSieve implements RecordSieve {
     const keyBytes = keyBytesAt(stored.view, start);
     const headersStart = keyStart + Math.max(0, keyBytes);
     const valueStart = headersStart + headersBytesAt(stored.view, start);
-    if (!this.valueLacks(stored, valueStart, end, type)) return false;
-    if (keyBytes >= 0 && !this.keyLacks(stored, keyStart, headersStart)) return false;
+    if (!this.#valueLacks(stored, valueStart, end, type)) return false;
+    if (keyBytes >= 0 && !this.#keyLacks(stored, keyStart, headersStart)) return false;
     const sought = this.#sought;
     return sought.isInField || headersStart === valueStart || !sought.mayBeInWords(stored, headersStart, valueStart);
   }
 
-  valueLacks(chunk: WordBytes, start: number, end: number, type: string | undefined): boolean {
+  rulesOutMarked(marks: number, type: string | undefined, records: RecordSpans | undefined, i: number): boolean {
+    const { isInField } = this.#sought;
+    const valueLacks = beginsVerbatim(this.#values, valueByteOf(marks), type)
+      ? (marks & hasBinaryValue) === 0 && (!isInField || (marks & isBraced) !== 0)
+      : records !== undefined &&
+        this.#addsNothing(this.#valueTest, records.buffer, records.valueStarts[i]!, records.valueLengths[i]!, type);
+    if (!valueLacks || isInField || (marks & hasKey) === 0) return valueLacks;
+    return beginsVerbatim(this.#keys, keyByteOf(marks), undefined)
+      ? (marks & hasBinaryKey) === 0
+      : records !== undefined &&
+          this.#addsNothing(this.#keyTest, records.buffer, records.keyStarts[i]!, records.keyLengths[i]!);
+  }
+
+  /** Whether decoding cannot make the sought text out of bytes that lack it. */
+  #addsNothing(test: FieldReader | undefined, bytes: Buffer, start: number, length: number, type?: string): boolean {
+    const end = start + Math.max(0, length);
+    return test?.(bytes, start, end, type) === true && !(this.#mayHideId && this.#sought.hasIdIn(bytes, start, end));
+  }
+
+  #valueLacks(chunk: WordBytes, start: number, end: number, type: string | undefined): boolean {
     const sought = this.#sought;
     const { bytes } = chunk;
     if (!isVerbatim(this.#values, bytes, start, end, type)) {
-      return this.#valueTest?.(bytes, start, end, type) === true && this.#binaryLacks(bytes, start, end);
+      return (
+        this.#addsNothing(this.#valueTest, bytes, start, end - start, type) && !sought.mayBeInBinary(bytes, start, end)
+      );
     }
     // Do not skip a value that is not a complete JSON object. The query must read it, so that it can warn of
     // undecodable values in a hint.
@@ -50,22 +84,12 @@ export class RawRecordSieve implements RecordSieve {
     return !sought.mayBeInWords(chunk, start, end);
   }
 
-  keyLacks(chunk: WordBytes, start: number, end: number): boolean {
+  #keyLacks(chunk: WordBytes, start: number, end: number): boolean {
     const sought = this.#sought;
     const { bytes } = chunk;
     if (sought.isInField) return true;
     if (isVerbatim(this.#keys, bytes, start, end, undefined)) return !sought.mayBeInWords(chunk, start, end);
-    return this.#keyTest?.(bytes, start, end, undefined) === true && this.#binaryLacks(bytes, start, end);
-  }
-
-  #binaryLacks(bytes: Buffer, start: number, end: number): boolean {
-    const sought = this.#sought;
-    return !sought.mayBeInBinary(bytes, start, end) && !(this.#mayHideId && sought.hasIdIn(bytes, start, end));
-  }
-
-  headerLacks(value: Buffer): boolean {
-    // A row may show a value that begins with a control character as a number. Invalid UTF-8 always passes `mayBeIn`.
-    return this.#sought.isInField || ((value[0] ?? 0x20) >= 0x20 && !this.#sought.mayBeIn(value, 0, value.length));
+    return this.#addsNothing(this.#keyTest, bytes, start, end - start) && !sought.mayBeInBinary(bytes, start, end);
   }
 }
 
@@ -77,5 +101,9 @@ export function isVerbatim(
   end: number,
   type: string | undefined,
 ): boolean {
-  return format.names.value !== 'bytes' && showsStored(format.value, start < end ? bytes[start]! : -1, type);
+  return beginsVerbatim(format, start < end ? bytes[start]! : -1, type);
+}
+
+function beginsVerbatim(format: TableFormat, firstByte: number, type: string | undefined): boolean {
+  return format.names.value !== 'bytes' && showsStored(format.value, firstByte, type);
 }

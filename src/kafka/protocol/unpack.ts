@@ -1,6 +1,6 @@
-import { MessageChannel, Worker } from 'node:worker_threads';
+import { MessageChannel } from 'node:worker_threads';
 import { onDemand } from '../../runtime/on-demand.ts';
-import { packageFile } from '../../runtime/package-file.ts';
+import { logThreads } from '../../runtime/thread-pool.ts';
 import { type Codec, CodecError, decompress } from './codecs.ts';
 
 export interface PackedRecords {
@@ -9,7 +9,7 @@ export interface PackedRecords {
   readonly bytesMax: number;
 }
 
-export type UnpackedRecords =
+type UnpackedRecords =
   | { readonly records: Uint8Array<ArrayBuffer> }
   | { readonly reason: CodecError['reason']; readonly message: string };
 
@@ -19,6 +19,8 @@ export type UnpackedRecords =
  */
 const packedSyncBytesMax = 128 * 1024;
 const unpackedSyncBytesMax = 1024 * 1024;
+/** The first limit applies only after this many batches have exceeded it, so that a small read starts no thread. */
+let exemptionsLeft = 32;
 
 const fromThread = new WeakSet<ArrayBufferLike>();
 /** A closed port discards each message, together with the buffers that were transferred with it. */
@@ -28,8 +30,7 @@ const closedPort = onDemand(() => {
   return port1;
 });
 
-let thread: Worker | undefined;
-/** The latest request to the thread. Requests run one at a time, so that results do not pile up. */
+/** The latest request to a thread. Requests run one at a time, so that results do not pile up. */
 let turn: Promise<unknown> = Promise.resolve();
 
 /**
@@ -37,8 +38,9 @@ let turn: Promise<unknown> = Promise.resolve();
  * block the event loop. For gzip, Node.js provides that thread.
  */
 export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Promise<Buffer> {
-  if (codec === 'gzip') return decompress(codec, packed, bytesMax);
-  if (packed.length <= packedSyncBytesMax) {
+  if (codec === 'gzip' || logThreads.size === 0) return decompress(codec, packed, bytesMax);
+  if (packed.length > packedSyncBytesMax) exemptionsLeft -= 1;
+  if (packed.length <= (exemptionsLeft < 0 ? packedSyncBytesMax : unpackedSyncBytesMax)) {
     try {
       return await decompress(codec, packed, Math.min(bytesMax, unpackedSyncBytesMax));
     } catch (error) {
@@ -46,7 +48,10 @@ export async function unpack(codec: Codec, packed: Buffer, bytesMax: number): Pr
       if (!isLarge) throw error;
     }
   }
-  const unpacked = turn.then(() => unpackInThread({ codec, packed: new Uint8Array(packed), bytesMax }));
+  const unpacked = turn.then(() => {
+    const job = { codec, packed: new Uint8Array(packed), bytesMax } satisfies PackedRecords;
+    return logThreads.run<UnpackedRecords>(job, [job.packed.buffer]);
+  });
   turn = unpacked.catch(() => {});
   const answer = await unpacked.catch(() => undefined);
   // Unpack here if the thread cannot run, as in a program that was bundled into one file.
@@ -64,27 +69,13 @@ export function freeUnpacked({ buffer }: Buffer): void {
   if (fromThread.delete(buffer)) closedPort().postMessage(undefined, [buffer as ArrayBuffer]);
 }
 
-/**
- * Decompresses records in the worker thread. Rejects if the thread fails, in which case the next call starts a new one.
- */
-async function unpackInThread(request: PackedRecords): Promise<UnpackedRecords> {
-  // Start the thread if it is not running. Give it an empty `execArgv`, because it needs neither the loader nor the
-  // debugger of this process.
-  const hasEnded = thread === undefined || thread.threadId < 0;
-  if (hasEnded) thread = new Worker(packageFile('dist/kafka/protocol/unpacking-thread.js'), { execArgv: [] });
-  const worker = thread!;
-  worker.ref();
+/** Does the job that `unpack` has given to a thread. */
+export async function unpackForMainThread({ codec, packed, bytesMax }: PackedRecords): Promise<UnpackedRecords> {
   try {
-    return await new Promise((resolve, reject) => {
-      worker.once('message', resolve).once('error', reject).once('exit', reject);
-      worker.postMessage(request, [request.packed.buffer as ArrayBuffer]);
-    });
+    // Copy the result, because the memory of native libraries cannot be transferred to another thread.
+    return { records: new Uint8Array(await decompress(codec, Buffer.from(packed.buffer), bytesMax)) };
   } catch (error) {
-    thread = undefined;
-    throw error;
-  } finally {
-    for (const event of ['message', 'error', 'exit']) worker.removeAllListeners(event);
-    // An idle thread must not keep the process running, and its errors can be ignored.
-    worker.on('error', () => {}).unref();
+    if (!(error instanceof CodecError)) throw error;
+    return { reason: error.reason, message: error.message };
   }
 }

@@ -1,5 +1,6 @@
 import { excessiveHeaders, type RecordHeaders, type RecordSlices, wholeBatch } from '../log.ts';
 import { type BatchHeader, headerBytesMax } from '../protocol/record-batch.ts';
+import { headersAt } from '../protocol/record-headers.ts';
 import { WireError, WireReader } from '../protocol/wire.ts';
 
 /**
@@ -273,28 +274,4 @@ export class BatchColumns {
     this.#lastEnd = reader.at;
     return this.#last;
   }
-}
-
-/**
- * Parses a record's headers into a map from name to value. For a repeated name, the last value counts, as in Kafka's
- * `lastHeader`. If that value is null, the map omits the name. If any name is repeated or any value is null, the map
- * gets a property `list` with all headers in their order.
- */
-function headersAt(reader: WireReader): RecordHeaders | undefined {
-  const count = reader.varint();
-  if (count < 0) throw new WireError(`a record has ${count} headers`);
-  let headers: (Map<string, Buffer> & { list?: [string, Buffer | null][] }) | undefined;
-  for (let left = count; left > 0; left -= 1) {
-    const nameLength = reader.varint();
-    if (nameLength < 0) throw new WireError('a header of a record has no name');
-    const name = reader.text(nameLength);
-    const valueLength = reader.varint();
-    headers ??= new Map();
-    const value = valueLength < 0 ? null : reader.slice(valueLength);
-    if (value === null || headers.has(name)) headers.list ??= [...headers];
-    headers.list?.push([name, value]);
-    if (value === null) headers.delete(name);
-    else headers.set(name, value);
-  }
-  return headers;
 }

@@ -60,8 +60,11 @@ class PackedBatch implements StretchBatch {
   readonly nextOffset: number;
   readonly count: number;
   readonly maxTimestampMs: number;
+  readonly stored = this;
+  readonly bytes: Buffer;
+  readonly start: number;
+  readonly end: number;
   readonly #origin: Origin;
-  readonly #at: number;
   readonly #header: BatchHeader;
   #isFreed = false;
 
@@ -72,16 +75,18 @@ class PackedBatch implements StretchBatch {
     this.maxTimestampMs = header.maxTimestampMs;
     this.#origin = origin;
     origin.users += 1;
-    this.#at = at;
+    this.bytes = origin.bytes;
+    this.start = at;
+    this.end = at + header.bytes;
     this.#header = header;
   }
 
   async open({ freesBytes = false } = {}): Promise<Iterable<RecordSlices>> {
     if (this.#isFreed) throw new Error('the batch has been freed');
-    const { bytes } = this.#origin;
-    if (!hasSoundCrc(bytes, this.#at, this.#header.bytes)) throw this.#damage('it has a wrong CRC');
+    const { bytes, start } = this;
+    if (!hasSoundCrc(bytes, start, this.#header.bytes)) throw this.#damage('it has a wrong CRC');
     try {
-      return this.#slicesOf(await recordBytes(bytes, this.#at, this.#header, unpackedBytesMax), freesBytes);
+      return this.#slicesOf(await recordBytes(bytes, start, this.#header, unpackedBytesMax), freesBytes);
     } catch (error) {
       throw error instanceof CodecError ? this.#damage(error.message) : error;
     }
@@ -98,9 +103,14 @@ class PackedBatch implements StretchBatch {
     }
     columns.end();
     spareColumns = columns;
-    if (!freesBytes || this.#isFreed) return;
-    this.#isFreed = true;
+    if (!freesBytes) return;
     freeUnpacked(records);
+    this.free();
+  }
+
+  free(): void {
+    if (this.#isFreed) return;
+    this.#isFreed = true;
     this.#origin.users -= 1;
     if (this.#origin.users === 0) this.#origin.release();
   }

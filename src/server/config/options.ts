@@ -173,6 +173,12 @@ export const options = {
     defaultNote: 'no limit',
     help: 'How many bytes all queries over the log together may fetch from Kafka in a second.',
   },
+  logThreads: {
+    env: 'BITACORA_LOG_THREADS',
+    type: integer(0, 64),
+    defaultNote: 'one less than the processors of the machine or container, up to 8',
+    help: 'How many threads beside the main one may unpack, search and decode large reads of Kafka. 0: the main thread does everything.',
+  },
   readThreads: {
     env: 'READ_THREADS',
     type: integer(0, 64),

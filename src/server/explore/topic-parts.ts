@@ -55,7 +55,7 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   open.tables.unopened = unopenedTopics({ ...parts, topics, open, wishesFor, isComplete: options.isComplete });
   open.tables.memory = memory.working.account;
-  open.tables.logLimits = logLimitsOf(config, open.tables, memory, clock);
+  open.tables.logLimits = logLimitsOf(config, open.tables, memory, clock, { usesMainThread: true });
   /**
    * Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the message ends with `usage`, an
    * example of how to name a broker.

@@ -4,6 +4,7 @@ import { Patience, type ReadLog } from '../../kafka/read/patience.ts';
 import { ReadAhead, windowBytesMax } from '../../kafka/read/read-ahead.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import type { ThreadPool } from '../../runtime/thread-pool.ts';
 import type { Holding, User } from '../../runtime/working-memory.ts';
 import type { Allowance, Reservation } from '../memory/allowance.ts';
 
@@ -15,6 +16,10 @@ export interface LogLimitsOptions {
   readonly allowance: Allowance;
   /** Returns whether a table of this process has fallen behind its topic. */
   readonly isLagging?: (() => boolean) | undefined;
+  /** Whether the main thread shares the work of the other threads in a large read, because no look-ups wait for it. */
+  readonly usesMainThread?: boolean;
+  /** By default, queries use the threads of the process. */
+  readonly threads?: ThreadPool;
   readonly clock: Clock;
 }
 
@@ -41,12 +46,15 @@ export class LogLimits {
   restUntilMs = 0;
   /** The bytes that all queries have fetched ahead beyond their own room. */
   readonly borrowed: Holding;
+  /** The blocks that all queries have unpacked, and their spare buffers. */
+  readonly unpacked: Holding;
   /** The user of each running query. */
   readonly #users: User[] = [];
 
   constructor(options: LogLimitsOptions) {
     this.options = options;
     this.borrowed = options.allowance.account.open('log');
+    this.unpacked = options.allowance.account.open('log');
   }
 
   get runningCount(): number {

@@ -4,6 +4,8 @@ import { type Clock, pause, unlessAborted, withDeadline } from '../../runtime/cl
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { Reservation } from '../memory/allowance.ts';
 import { BatchMatches } from './batch-matches.ts';
+import { rangeWithin } from './blocks/batch-run.ts';
+import { type BlockOrder, BlockReader } from './blocks/block-reader.ts';
 import { type Collected, type Collector, collectorOf } from './collectors.ts';
 import { badLogCursor, formatLogCursor } from './cursor.ts';
 import { olderSchemaHints, sampleHints } from './hints.ts';
@@ -99,15 +101,15 @@ class LogRun {
   readonly #clock: Clock;
   readonly #memory: Reservation;
   readonly #meter: Meter;
+  readonly #blocks: BlockReader;
   readonly #row: Examined;
   readonly #collector: Collector;
   #topics: readonly TopicScan[] = [];
   #lanes: readonly Lane[] = [];
-  /** The matches of a stream in the batch that is being examined. */
+  /** The matches of a stream in the block that is being examined. */
   #found: BatchMatches | undefined;
   /** The most bytes of a piece. It is set whenever a lane is chosen. */
   #pieceBytes = 0;
-  #openedAhead: PartitionScan | undefined;
   #waitingBytes = 0;
   #matches = 0;
   #sent = 0;
@@ -121,6 +123,7 @@ class LogRun {
     this.#clock = clock;
     this.#memory = memory;
     this.#meter = new Meter(limits, signal);
+    this.#blocks = new BlockReader(limits);
     this.#row = new Examined(clock, listener.keepsHeaders ?? false);
     const onMatch = (match: LogMatch): void => this.#found!.add(match);
     this.#collector = collectorOf(request, this.#row, { clock, pageBytesMax: this.#meter.roomBytes / 2, onMatch });
@@ -130,8 +133,12 @@ class LogRun {
   async run(sources: readonly NamedSource[]): Promise<LogResult> {
     await this.#waitForRoom();
     await this.#open(sources);
-    await this.#read();
-    if (this.#request.readsOn) await this.#readOn();
+    try {
+      await this.#read();
+      if (this.#request.readsOn) await this.#readOn();
+    } finally {
+      this.#blocks.close();
+    }
     for (const { scan } of this.#lanes) scan.forgetAhead();
     const isCut = !this.#isPageFull && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
     const isCancelled = this.#signal.aborted;
@@ -170,6 +177,7 @@ class LogRun {
     const parts = {
       request,
       meter: this.#meter,
+      blocks: this.#blocks,
       clock: this.#clock,
       nowMs: this.#clock.nowMs(),
       signal: this.#signal,
@@ -314,50 +322,69 @@ class LogRun {
     const hadEstimate = this.#hasEstimate;
     topic.arrived(piece);
     if (!hadEstimate && this.#hasEstimate) this.#progressAtMs = 0;
-    const batches = scan.begin(piece);
+    const orders = scan.begin(piece);
     // The first pieces often fill a page. Otherwise, Kafka should work while this piece is examined.
     const isFirst = scan.from === scan.planned.from && scan.to === scan.planned.to;
     const maySuffice = isFirst && this.#request.isStream && Number.isFinite(this.#placesLeft);
     if (mayOrderNext && !maySuffice && !this.#meter.isSpent) scan.order(this.#meter.ahead, this.#pieceBytes, piece);
-    const open = (i: number) => batches[i] && scan.open(batches[i].batch);
     const { roomBytes } = this.#meter;
     // Matches that may go on waiting must not keep the pieces of other partitions small.
     const keptBytes = Math.min(this.#waitingBytes, this.#excessBytesMax);
     let done = 0;
     let isWhole = true;
-    for (let opened = open(0); opened !== undefined; ) {
-      const { batch, earlierMs } = batches[done]!;
-      const upcoming = open(done + 1);
-      // An unpacked batch may be large, so only one lane keeps one.
-      if (upcoming === undefined && !this.#openedAhead?.hasOpenedAhead) {
-        this.#openedAhead = this.#nextAhead(lane).scan;
-        this.#openedAhead.openAhead();
+    const upcoming = (): Iterable<BlockOrder> => this.#upcoming(orders.slice(done), lane);
+    try {
+      for (const order of orders) {
+        const found = await this.#examine(lane, order, upcoming);
+        scan.advance(found.range, found.kept, found.droppedMs);
+        this.#waitingBytes += found.bytes;
+        isWhole = found.range === order.run.range;
+        done += 1;
+        this.#blocks.drop(order.run);
+        await this.#tellProgress();
+        // Forwards, no other partition can have a match that goes first.
+        while (!scan.isBackward && scan.waitingCount > 0 && this.#goesOn) await this.#sendFirst(lane);
+        const hasEnough = this.#waitingBytes - keptBytes > roomBytes / 2 || scan.waitingCount >= this.#placesLeft;
+        if (hasEnough || !isWhole || !this.#goesOn) break;
       }
-      const range = { from: Math.max(piece.from, batch.baseOffset), to: Math.min(piece.to, batch.nextOffset) };
-      const found = new BatchMatches(range, scan.isBackward, this.#placesLeft);
-      this.#found = found;
-      await matcher.examine(opened, range, scan.isNew(range));
-      this.#found = undefined;
-      scan.advance(found.range, found.kept, [earlierMs, found.droppedMs]);
-      this.#waitingBytes += found.bytes;
-      isWhole = found.range === range;
-      done += 1;
-      await this.#tellProgress();
-      // Forwards, no other partition can have a match that goes first.
-      while (!scan.isBackward && scan.waitingCount > 0 && this.#goesOn) await this.#sendFirst(lane);
-      const hasEnough = this.#waitingBytes - keptBytes > roomBytes / 2 || scan.waitingCount >= this.#placesLeft;
-      opened = hasEnough || !isWhole || !this.#goesOn ? undefined : upcoming;
+    } finally {
+      this.#blocks.rest();
+      for (const { run } of orders.slice(done)) this.#blocks.drop(run);
     }
-    const examined = batches.slice(0, done).map(({ batch }) => batch);
+    const examined = orders
+      .slice(0, done)
+      .flatMap(({ run }) => (scan.isBackward ? run.batches.toReversed() : run.batches));
     scan.end(piece, examined, { isWhole, hasRoom: this.#waitingBytes - keptBytes < roomBytes / 8 });
     if (!this.#request.isStream) await this.#waitFor(this.#memory.hold(roomBytes + this.#collector.bytes));
   }
 
-  /** Returns the lane that will probably be read after this one, among those that have fetched ahead. */
-  #nextAhead(current: Lane): Lane {
-    const hasArrived = (lane: Lane): boolean => lane !== current && lane.scan.ahead?.state === 'arrived';
-    const others = best(this.#lanes, (lane) => (hasArrived(lane) ? lane.scan.urgency : undefined));
-    return others ?? current;
+  /** Examines one block, and returns the matches of a stream in it. */
+  async #examine(
+    { topic, scan }: Lane,
+    order: BlockOrder,
+    upcoming: () => Iterable<BlockOrder>,
+  ): Promise<BatchMatches> {
+    const { range, batches } = order.run;
+    const matcher = topic.matcher!;
+    const found = new BatchMatches(range, scan.isBackward, this.#placesLeft);
+    const isNew = scan.isNew(range);
+    const steps = await this.#blocks.read(order, upcoming);
+    this.#found = found;
+    if (steps !== undefined) await matcher.examine(steps, range, isNew);
+    for (const batch of batches) {
+      if (steps !== undefined) batch.stored!.free();
+      else await matcher.examine(batch.open({ freesBytes: true }), rangeWithin(range, batch), isNew);
+    }
+    this.#found = undefined;
+    return found;
+  }
+
+  /** Lists the blocks that have been fetched, in the order in which they will probably be examined. */
+  *#upcoming(ofPiece: readonly BlockOrder[], current: Lane): Generator<BlockOrder, void> {
+    yield* ofPiece;
+    const others = this.#lanes.filter((lane) => lane !== current && lane.scan.ahead?.state === 'arrived');
+    for (const { scan } of others.sort((a, b) => b.scan.urgency - a.scan.urgency || 0)) yield* scan.blocksAhead;
+    yield* current.scan.blocksAhead;
   }
 
   /** Runs a step of one topic. If it fails, the query gives up the topic, and goes on with the others. */

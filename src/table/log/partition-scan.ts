@@ -1,6 +1,9 @@
-import type { RecordSlices, StretchBatch } from '../../kafka/log.ts';
+import type { StretchBatch } from '../../kafka/log.ts';
 import type { OffsetRange, PartitionReader, Piece } from '../../kafka/read/partition-reader.ts';
 import type { Ahead, ReadAhead } from '../../kafka/read/read-ahead.ts';
+import { firstWhere } from '../../runtime/first-where.ts';
+import { runsOf } from './blocks/batch-run.ts';
+import type { BlockOrder, BlockReader, BlockTopic } from './blocks/block-reader.ts';
 import type { LogMatch } from './match.ts';
 
 /** The first piece of a partition is small, because a page often needs no more. Later pieces are larger. */
@@ -11,6 +14,13 @@ interface Waiting {
   readonly match: LogMatch;
   /** The latest timestamp that is known at or before the match's offset. */
   rankMs: number;
+}
+
+interface ScanParts {
+  readonly isBackward: boolean;
+  readonly futureMs: number;
+  readonly blocks: BlockReader;
+  readonly topic: BlockTopic;
 }
 
 /** The progress of a query in one partition, which it reads from one end. */
@@ -31,9 +41,12 @@ export class PartitionScan {
   #pieceBytes = firstPieceBytes;
   /** Whether the matches of the last piece have left room for those of a larger one. */
   #mayGrow = true;
-  /** The batch of `ahead` that will be examined first, once that piece has arrived. */
-  #firstAhead: StretchBatch | undefined;
-  #opened: { readonly batch: StretchBatch; readonly records: Promise<Iterable<RecordSlices>> } | undefined;
+  readonly #blocks: BlockReader;
+  readonly #topic: BlockTopic;
+  /** The piece of `ahead` once it has arrived, and its blocks once they have been asked for. */
+  #arrived: { readonly piece: Piece; orders?: readonly BlockOrder[] } | undefined;
+  /** For each batch of the piece that is being examined, its end and the latest timestamp of the batches before it. */
+  #earlier: readonly { readonly nextOffset: number; readonly ms: number }[] = [];
   /** The matches that have not been sent, from the index `#sent` on, in the order of reading. */
   #waiting: Waiting[] = [];
   #sent = 0;
@@ -42,7 +55,7 @@ export class PartitionScan {
   /** The offsets that have never been examined. Unlike `from` and `to`, they do not return with dropped matches. */
   #unseen: OffsetRange;
 
-  constructor(reader: PartitionReader, planned: OffsetRange, isBackward: boolean, futureMs: number) {
+  constructor(reader: PartitionReader, planned: OffsetRange, { isBackward, futureMs, blocks, topic }: ScanParts) {
     this.partition = reader.partition;
     this.#reader = reader;
     this.planned = planned;
@@ -51,14 +64,19 @@ export class PartitionScan {
     this.to = planned.to;
     this.#unseen = planned;
     this.#futureMs = futureMs;
+    this.#blocks = blocks;
+    this.#topic = topic;
   }
 
   get isExamined(): boolean {
     return this.from >= this.to;
   }
 
-  get hasOpenedAhead(): boolean {
-    return this.#opened !== undefined;
+  /** The blocks of the piece that was fetched ahead, in the order of reading. There are none until it has arrived. */
+  get blocksAhead(): readonly BlockOrder[] {
+    if (this.#arrived === undefined) return [];
+    this.#arrived.orders ??= this.#blocksOf(this.#arrived.piece);
+    return this.#arrived.orders;
   }
 
   get waitingCount(): number {
@@ -108,7 +126,7 @@ export class PartitionScan {
     this.#unseen = { from: this.#unseen.from, to };
   }
 
-  /** Returns whether a batch's range is examined for the first time, and notes that it has been. */
+  /** Returns whether a block's range is examined for the first time, and notes that it has been. */
   isNew(range: OffsetRange): boolean {
     const { from, to } = this.#unseen;
     if (range.from >= to || range.to <= from) return false;
@@ -125,62 +143,43 @@ export class PartitionScan {
     const bytes = Math.min(bytesMax, this.#pieceBytes * (after && this.#mayGrow ? growth : 1));
     this.#pieceBytes = Math.min(bytesMax, this.#pieceBytes);
     this.ahead = window.order({ reader: this.#reader, range, bytes, isBackward });
-    this.#firstAhead = undefined;
     const { ahead } = this;
-    const note = ({ batches }: Piece): void => {
-      if (this.ahead === ahead) this.#firstAhead = batches.at(isBackward ? -1 : 0);
+    const note = (piece: Piece): void => {
+      if (this.ahead === ahead) this.#arrived = { piece };
     };
     // The query may end without this piece, so its error is ignored here.
     ahead.piece.then(note, () => {});
   }
 
-  /**
-   * Begins to unpack a batch, unless that has begun. Another thread may do it while the query examines earlier ones.
-   */
-  open(batch: StretchBatch): Promise<Iterable<RecordSlices>> {
-    const records = this.#opened?.batch === batch ? this.#opened.records : batch.open({ freesBytes: true });
-    if (this.#opened?.batch === batch) this.#opened = undefined;
-    records.catch(() => {});
-    return records;
-  }
-
-  /** Begins to unpack the first batch of the piece that was fetched ahead, if that has arrived. */
-  openAhead(): void {
-    const batch = this.#firstAhead;
-    if (batch !== undefined) this.#opened = { batch, records: this.open(batch) };
-    this.#firstAhead = undefined;
-  }
-
-  /**
-   * Takes the piece that was ordered. Returns its batches in the order of reading, each with the latest
-   * timestamp of the batches before it.
-   */
-  begin(piece: Piece): { readonly batch: StretchBatch; readonly earlierMs: number }[] {
+  /** Takes the piece that was ordered, and returns its blocks in the order of reading. */
+  begin(piece: Piece): readonly BlockOrder[] {
+    const orders = this.#arrived?.orders ?? this.#blocksOf(piece);
     this.ahead = undefined;
-    this.#firstAhead = undefined;
+    this.#arrived = undefined;
     this.hasHoles ||= piece.hasHoles;
+    if (!this.isBackward) return orders;
     let latestMs = Number.NEGATIVE_INFINITY;
-    const batches = piece.batches.map((batch) => {
-      const earlierMs = latestMs;
-      latestMs = Math.max(latestMs, this.#plausible(batch.maxTimestampMs));
-      return { batch, earlierMs };
+    this.#earlier = piece.batches.map(({ nextOffset, maxTimestampMs }) => {
+      const ms = latestMs;
+      latestMs = Math.max(latestMs, this.#plausible(maxTimestampMs));
+      return { nextOffset, ms };
     });
-    if (!this.isBackward) return batches;
     for (let i = this.#sent; i < this.#waiting.length; i += 1) {
       this.#waiting[i]!.rankMs = Math.max(this.#waiting[i]!.rankMs, latestMs);
     }
-    return batches.reverse();
+    return orders;
   }
 
   /**
-   * Notes that a batch has been examined, and takes its matches, which are in the order of their offsets. `earlierMs`
-   * has timestamps of records before them.
+   * Notes that a block has been examined, and takes its matches, which are in the order of their offsets. `earlierMs`
+   * is the timestamp of a record before them.
    */
-  advance(range: OffsetRange, matches: readonly LogMatch[], earlierMs: readonly number[]): void {
-    let rankMs = Math.max(...earlierMs.map((ms) => this.#plausible(ms)));
+  advance(range: OffsetRange, matches: readonly LogMatch[], earlierMs = Number.NEGATIVE_INFINITY): void {
+    let rankMs = this.#plausible(earlierMs);
     const waiting = matches.map((match) => {
-      const { timestampMs } = match.stored;
-      rankMs = Math.max(rankMs, this.#plausible(timestampMs));
+      const { offset, timestampMs } = match.stored;
+      const earlier = this.#earlier[firstWhere(this.#earlier, ({ nextOffset }) => nextOffset > offset)];
+      rankMs = Math.max(rankMs, earlier?.ms ?? rankMs, this.#plausible(timestampMs));
       return { match, rankMs: Math.max(rankMs, timestampMs) };
     });
     for (const each of this.isBackward ? waiting.reverse() : waiting) this.#waiting.push(each);
@@ -199,11 +198,12 @@ export class PartitionScan {
     { isWhole, hasRoom }: Record<'isWhole' | 'hasRoom', boolean>,
   ): void {
     this.#mayGrow = hasRoom;
+    this.#earlier = [];
     if (examined.length < piece.batches.length || !isWhole) {
       this.forgetAhead();
       this.#pieceBytes = Math.ceil((piece.bytes * examined.length) / piece.batches.length) + 1;
     } else {
-      this.advance(piece, [], []);
+      this.advance(piece, []);
       if (hasRoom) this.#pieceBytes *= growth;
     }
     // Two batches decide, so that one with an old timestamp does not make the partition wait for all others.
@@ -239,8 +239,14 @@ export class PartitionScan {
   forgetAhead(): void {
     this.ahead?.drop();
     this.ahead = undefined;
-    this.#firstAhead = undefined;
-    this.#opened = undefined;
+    for (const { run } of this.#arrived?.orders ?? []) this.#blocks.drop(run);
+    this.#arrived = undefined;
+  }
+
+  #blocksOf(piece: Piece): BlockOrder[] {
+    const topic = this.#topic;
+    const runs = runsOf(piece, this.partition, this.#blocks.blockBytes / topic.growth, this.#unseen);
+    return (this.isBackward ? runs.reverse() : runs).map((run) => ({ run, topic }));
   }
 
   #plausible(timestampMs: number): number {

@@ -1,8 +1,5 @@
 import { awaitSchema } from '../../formats/documents/documents.ts';
-import type { WordBytes } from '../../formats/documents/sought.ts';
 import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
-import type { RecordSieve } from '../../formats/format.ts';
-import type { RecordHeaders } from '../../kafka/log.ts';
 import { copyOfHeaderList, DamagedBatchError, excessiveHeaders, type RecordSlices } from '../../kafka/log.ts';
 import type { OffsetRange } from '../../kafka/read/partition-reader.ts';
 import { type Query, typedQuery } from '../../query/query.ts';
@@ -12,10 +9,14 @@ import type { StoredValue } from '../../store/store.ts';
 import { type Candidate, RowMatcher } from '../execute/row-matcher.ts';
 import type { Sink } from '../execute/sinks/sink.ts';
 import { isReserved } from '../protocol/old-records.ts';
-import { contentTypeOf, isOwnHeader } from '../protocol/records.ts';
+import { isOwnHeader, typeHeaderPrefixes } from '../protocol/records.ts';
 import { RecordRow } from '../records/record-row.ts';
 import { View, type ViewedQuery } from '../view.ts';
 import { BlockDecoder } from './block-decoder.ts';
+import { type BlockWishes, rowsWithin, stepEnd } from './blocks/block.ts';
+import type { BlockTopic } from './blocks/block-reader.ts';
+import { MarkSieve } from './blocks/mark-sieve.ts';
+import type { MarkedSlices } from './blocks/marked-slices.ts';
 import { LogMatch } from './match.ts';
 import type { LogSource } from './source.ts';
 import type { SinkTopic, VectorSink } from './vector-sink.ts';
@@ -25,9 +26,8 @@ import type { SinkTopic, VectorSink } from './vector-sink.ts';
  */
 const sliceMs = 0.5;
 const bytesPerClockCheck = 32 * 1024;
-/** The records of one step, which is sieved and decoded without a pause, have about this size. */
-const stepBytes = 256 * 1024;
-const sievedBytesMax = 16 * 1024;
+/** The main thread decodes about this much without a pause. */
+const decodedBytesMax = 256 * 1024;
 /** Limits the rows of each topic that are kept to explain an empty result. */
 const sampleMax = { rows: 100, bytes: 32 * 1024 } as const;
 
@@ -120,11 +120,12 @@ export interface TopicMatcherOptions {
 }
 
 /** Gives the records of one topic's batches to a `RowMatcher`, if they exist for the query. */
-export class TopicMatcher {
+export class TopicMatcher implements BlockTopic {
   readonly name: string;
   readonly source: LogSource;
   readonly query: ViewedQuery;
   readonly sample: StoredValue[] = [];
+  growth = 6;
   examined = 0;
   /** The number of records in batches that could not be read. */
   damaged = 0;
@@ -135,6 +136,7 @@ export class TopicMatcher {
   readonly #row: Examined;
   readonly #matcher: RowMatcher;
   readonly #hidesHeader: ((name: string) => boolean) | undefined;
+  readonly #sieve: MarkSieve;
   readonly #vectorSink: VectorSink | undefined;
   readonly #decoder: BlockDecoder;
   readonly #countMatches: (count: number) => void;
@@ -150,16 +152,32 @@ export class TopicMatcher {
     this.#row = row;
     this.#matcher = new RowMatcher(this.query, format, format.value, sink, 'log');
     this.#hidesHeader = source.isWrittenByNodes ? (header) => isOwnHeader(header, {}) : undefined;
+    this.#sieve = new MarkSieve(this.#matcher.textSieve?.ofRecords ?? []);
     this.#decoder = new BlockDecoder(format.value);
     this.#countMatches = sink.countMatches;
     this.#vectorSink = sink.vectorsFor(this);
   }
 
+  get wishes(): BlockWishes {
+    const plan = this.#vectorSink?.plan;
+    return {
+      sieves: this.#sieve.patterns,
+      typeNames: typeHeaderPrefixes,
+      plan: plan && this.query.view.hasAllRows && this.#decoder.paysAhead(plan) ? plan : undefined,
+      sinceMs: this.#sinceMs,
+      untilMs: this.#untilMs,
+    };
+  }
+
   /**
-   * Examines the records of a batch that lie in the range, which must be within the batch. A damaged batch is counted.
+   * Examines the records of a block or a batch within a range, which must not exceed it. A damaged batch is counted.
    * Without `isNew`, the records have been counted before. Rejects with `schema_unavailable`, or as the sink throws.
    */
-  async examine(opened: Promise<Iterable<RecordSlices>>, range: OffsetRange, isNew: boolean): Promise<void> {
+  async examine(
+    opened: MarkedSlices[] | Promise<Iterable<RecordSlices>>,
+    range: OffsetRange,
+    isNew: boolean,
+  ): Promise<void> {
     const row = this.#row;
     const before = { examined: this.examined, undecoded: this.#matcher.undecoded };
     let reached = range.from;
@@ -167,9 +185,12 @@ export class TopicMatcher {
     try {
       for (const slices of await opened) {
         for (let i = 0; i < slices.count; ) {
-          const { chosen, end } = this.#choose(slices, i, range);
+          const end = stepEnd(slices, i);
+          const existing = this.#existing(slices, i, end, range);
+          this.#count(slices, existing);
+          const chosen = this.#sieve.passing(slices, existing);
           await this.#step(slices.valueStarts[end - 1]! - slices.keyStarts[i]!);
-          await this.#examineChosen(slices, chosen);
+          if (chosen.length > 0) await this.#examineChosen(slices, chosen);
           i = end;
         }
         reached = Math.max(reached, Math.min(range.to, slices.nextOffset));
@@ -190,32 +211,37 @@ export class TopicMatcher {
     if (!this.#row.goesOn(bytes)) await this.#row.yield();
   };
 
-  /** Counts the records of one step that exist for the query, and returns those that no sieve rules out. */
-  #choose(slices: RecordSlices, first: number, range: OffsetRange): { chosen: Uint16Array; end: number } {
-    const { count, keyStarts } = slices;
+  /** Returns the indexes of the records from `first` up to `end` that exist for the query. */
+  #existing(slices: RecordSlices, first: number, end: number, range: OffsetRange): Uint16Array {
     const { view } = this.query;
-    const sieves = this.#matcher.textSieve?.ofRecords;
-    const batch = this.#row.batchOf(slices);
-    const bytesEnd = keyStarts[first]! + stepBytes / (sieves?.length ?? 1);
-    const chosen: number[] = [];
-    let i = first;
-    for (; i < count && keyStarts[i]! < bytesEnd; i += 1) {
-      if (!this.#exists(slices, i, range) || !(view.hasAllRows || view.sees(this.#load(slices, i)))) continue;
-      this.examined += 1;
-      if (this.examined <= sampleMax.rows) this.#keepInSample(this.#load(slices, i));
-      if (sieves === undefined || !rulesOut(sieves, batch, slices, i)) chosen.push(i);
+    const rows = rowsWithin(slices, first, end, { range, sinceMs: this.#sinceMs, untilMs: this.#untilMs });
+    const hidesOwn = this.#hidesHeader !== undefined;
+    if (view.hasAllRows && !hidesOwn) return rows;
+    let count = 0;
+    for (let done = 0; done < rows.length; done += 1) {
+      const i = rows[done]!;
+      if (!(hidesOwn && isOfNodes(slices, i)) && (view.hasAllRows || view.sees(this.#load(slices, i))))
+        rows[count++] = i;
     }
-    return { chosen: new Uint16Array(chosen), end: i };
+    return rows.subarray(0, count);
+  }
+
+  #count(slices: RecordSlices, rows: Uint16Array): void {
+    const sampled = rows.subarray(0, Math.max(0, sampleMax.rows - this.examined));
+    for (const i of sampled) this.#keepInSample(this.#load(slices, i));
+    this.examined += rows.length;
   }
 
   /** Gives the records with these indexes to the sink of vectors, as far as it takes them. */
-  async #examineChosen(slices: RecordSlices, chosen: Uint16Array): Promise<void> {
+  async #examineChosen(slices: MarkedSlices, chosen: Uint16Array): Promise<void> {
     const sink = this.#vectorSink;
+    const ahead = [...this.#decoder.partsAhead(slices, chosen)];
     for (let rest = chosen; rest.length > 0; ) {
       const plan = sink?.plan;
       if (plan === undefined || !this.#decoder.canDecode(plan)) return this.#examineEach(slices, 0, rest);
       const first = rest[0]!;
-      const decoded = this.#decoder.decode(plan, slices, rest, stepBytes);
+      if (plan !== slices.decoded?.plan) ahead.length = 0;
+      const decoded = ahead.shift() ?? this.#decoder.decode(plan, slices, rest, decodedBytesMax);
       let count = 0;
       for (; count < rest.length && rest[count]! < first + decoded.count; count += 1) rest[count]! -= first;
       const load = (row: number): Examined => this.#load(slices, first + row);
@@ -252,41 +278,11 @@ export class TopicMatcher {
     return row;
   }
 
-  #exists(slices: RecordSlices, i: number, { from, to }: OffsetRange): boolean {
-    const offset = slices.offsets[i]!;
-    const timestampMs = slices.timestampsMs[i]!;
-    const isInRange = offset >= from && offset < to && timestampMs >= this.#sinceMs && timestampMs < this.#untilMs;
-    return isInRange && !(this.#hidesHeader !== undefined && isOfNodes(slices, i));
-  }
-
   #keepInSample(row: Examined): void {
     if (this.#sampleBytes + row.bytes > sampleMax.bytes) return;
     this.#sampleBytes += row.bytes;
     this.sample.push(row.copy());
   }
-}
-
-function rulesOut(sieves: readonly RecordSieve[], batch: WordBytes, slices: RecordSlices, i: number): boolean {
-  const keyStart = slices.keyStarts[i]!;
-  const keyLength = slices.keyLengths[i]!;
-  const valueStart = slices.valueStarts[i]!;
-  const valueLength = Math.max(0, slices.valueLengths[i]!);
-  // The matcher searches a large record in steps.
-  if (keyLength + valueLength > sievedBytesMax) return false;
-  const headers = slices.headers?.get(i);
-  const contentType = headers && contentTypeOf(headers);
-  for (let number = 0; number < sieves.length; number += 1) {
-    const sieve = sieves[number]!;
-    if (!sieve.valueLacks(batch, valueStart, valueStart + valueLength, contentType)) continue;
-    if (keyLength >= 0 && !sieve.keyLacks(batch, keyStart, keyStart + keyLength)) continue;
-    if (headers === undefined || headersLack(sieve, headers)) return true;
-  }
-  return false;
-}
-
-function headersLack(sieve: RecordSieve, headers: RecordHeaders): boolean {
-  for (const [, value] of headers.list ?? headers) if (value !== null && !sieve.headerLacks(value)) return false;
-  return true;
 }
 
 function isOfNodes({ buffer, keyStarts, keyLengths }: RecordSlices, i: number): boolean {

@@ -3,6 +3,7 @@ import type { TopicDescription } from '../../kafka/log.ts';
 import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import type { BlockReader } from './blocks/block-reader.ts';
 import type { TopicPlan } from './cursor.ts';
 import type { Meter } from './limits.ts';
 import { type Narrowing, narrowingOf } from './narrowing.ts';
@@ -16,6 +17,7 @@ import { TopicMatcher, type TopicMatcherOptions } from './topic-matcher.ts';
 export interface TopicScanParts extends Pick<TopicMatcherOptions, 'row' | 'sink'> {
   readonly request: LogRequest;
   readonly meter: Meter;
+  readonly blocks: BlockReader;
   readonly clock: Clock;
   readonly nowMs: number;
   readonly signal: AbortSignal;
@@ -59,7 +61,7 @@ export class TopicScan {
 
   /** Opens the topic, and finds the offsets to read, unless `continued` has them from an earlier page. */
   async open(
-    { request, meter, clock, nowMs, signal, row, sink }: TopicScanParts,
+    { request, meter, blocks, clock, nowMs, signal, row, sink }: TopicScanParts,
     continued?: TopicPlan,
   ): Promise<void> {
     const opened = await this.#named.open(signal);
@@ -97,9 +99,9 @@ export class TopicScan {
     this.matcher = new TopicMatcher({ name: this.name, source, query, sinceMs, untilMs, row, sink });
     const isByKey = continued ? continued.isByKey : request.partitioner !== undefined && topic.partitions > 1;
     this.#plan = { ...plan, hidden: hidesNoEarlier ? 0 : plan.hidden, isByKey };
+    const parts = { isBackward, futureMs: nowMs + slackMs, blocks, topic: this.matcher };
     this.partitions = plan.ranges.map(
-      ([partition, from, to]) =>
-        new PartitionScan(new PartitionReader(source.log, partition), { from, to }, isBackward, nowMs + slackMs),
+      ([partition, from, to]) => new PartitionScan(new PartitionReader(source.log, partition), { from, to }, parts),
     );
   }
 

@@ -1,3 +1,4 @@
+import { idHeaderPrefixes } from '../../formats/id-headers.ts';
 import { isNote } from '../../formats/kept/row-note.ts';
 import { schemaHeader, schemaHeadersIn, withoutSchemaId, withSchemaId } from '../../formats/schema-id.ts';
 import {
@@ -14,6 +15,8 @@ import { type Ending, endingHeader, formatEnding } from './ending.ts';
 import type { KeyWrite } from './operation.ts';
 
 const contentTypeHeader = 'content-type';
+/** The names of all headers that `contentTypeOf` reads begin with one of these. */
+export const typeHeaderPrefixes = [contentTypeHeader, schemaHeader, ...idHeaderPrefixes] as const;
 const authorHeader = 'bitacora-author';
 /** Authors are cut to this length. No token has a longer name, but any producer may set the header. */
 const authorBytesMax = 1_024;

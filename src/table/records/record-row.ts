@@ -32,7 +32,7 @@ export class RecordRow implements PlacedRow {
   /** Makes this the row of a record. The row leaves out the headers for which `hidesHeader` returns true. */
   load(slices: RecordSlices, i: number, hidesHeader?: (name: string) => boolean): void {
     const { keyLengths, valueLengths } = slices;
-    const { view } = this.batchOf(slices);
+    const { view } = this.#batchOf(slices);
     const headers = slices.headers?.get(i);
     // The headers are converted only when they change. Records with the same headers share one object, so comparing
     // identities is enough.
@@ -61,7 +61,7 @@ export class RecordRow implements PlacedRow {
   }
 
   /** Returns the buffer of the records, with a view that reads it in words. */
-  batchOf({ buffer }: RecordSlices): WordBytes {
+  #batchOf({ buffer }: RecordSlices): WordBytes {
     if (this.#batch?.bytes !== buffer) this.#batch = withView(buffer);
     return this.#batch;
   }

@@ -159,3 +159,19 @@ export async function askLog(
   const entries = lines.map((line): LogEntry => JSON.parse(line));
   return { ...result, lines, entries, gaps: result.report.gaps.map(({ code }) => code) };
 }
+
+/** Returns the topic with batches that only the plain code can open. */
+export function withoutBlocks(topic: ScriptedTopic): NamedSource {
+  const source = topic.open();
+  const fetchStretch: Log['fetchStretch'] = async (request) => {
+    const stretch = await topic.log.fetchStretch(request);
+    for (const batch of stretch?.batches ?? []) Object.assign(batch, { stored: undefined });
+    return stretch;
+  };
+  const memberOf = (log: Log, name: keyof Log): unknown =>
+    typeof log[name] === 'function' ? log[name].bind(log) : log[name];
+  const log = new Proxy(topic.log, {
+    get: (real, name: keyof Log) => (name === 'fetchStretch' ? fetchStretch : memberOf(real, name)),
+  });
+  return { name: topic.name, open: () => ({ ...source, log }) };
+}

@@ -117,7 +117,8 @@ describe('the columns of a batch', () => {
       headers: [['h', Buffer.from(h)] as const],
     }));
     const batch = writeBatch({ records });
-    const headers = [...slicesOf(bytesOf(batch), readHeader(batch))[0]!.headers!.values()];
+    const [slices] = slicesOf(bytesOf(batch), readHeader(batch));
+    const headers = values.map((_, i) => slices!.headers!.get(i)!);
     expect(headers.map((each) => String(each.get('h')))).to.deep.equal(values);
     expect(new Set(headers).size).to.equal(4);
   });

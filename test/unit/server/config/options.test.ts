@@ -77,6 +77,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   sqlTimeoutMs: { text: '30000', value: 30_000, bad: ['0', 'long'] },
   sqlMemoryMax: { text: '1073741824', value: 1_073_741_824, bad: ['512MiB'] },
   logBytesMax: { text: '1073741824', value: 1_073_741_824, bad: ['1KiB'] },
+  logThreads: { text: '3', value: 3, bad: ['65'] },
   logBytesPerSecond: { text: '1048576', value: 1_048_576, bad: ['0'] },
   sqlProcessesMax: { text: '0', value: 0, bad: ['65', '-1'] },
   sqlIdleMs: { text: '60000', value: 60_000, bad: ['0'] },

@@ -1,0 +1,2 @@
+/** Writes a character's entry into `folds`. */
+export declare function fold(code: u32): void;

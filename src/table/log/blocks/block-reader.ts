@@ -1,0 +1,200 @@
+import type { VectorPlan } from '../../../formats/vectors/vectors.ts';
+import { jobsPerThread, logThreads, type ThreadPool } from '../../../runtime/thread-pool.ts';
+import { nextQueryTurn } from '../../../runtime/turns.ts';
+import type { LogLimits } from '../limits.ts';
+import { type BatchRun, packedPartsOf } from './batch-run.ts';
+import { type Block, type BlockJob, type BlockWishes, buffersOf, columnBytesPerRow } from './block.ts';
+import { BlockKernel } from './block-kernel.ts';
+import { type MarkedSlices, slicesOf } from './marked-slices.ts';
+import { readBlock } from './read-block.ts';
+
+export interface BlockOrder {
+  readonly run: BatchRun;
+  readonly topic: BlockTopic;
+}
+
+export interface BlockTopic {
+  readonly wishes: BlockWishes;
+  /** How many times larger than its batches the last block was. The reader keeps it up to date. */
+  growth: number;
+}
+
+/** A block that is being read, or that waits to be examined. */
+interface Started {
+  readonly plan: VectorPlan | undefined;
+  /** It is undefined once the job has ended. */
+  running: Promise<void> | undefined;
+  block: Block | undefined;
+  /** The memory that is counted for it. */
+  bytes: number;
+}
+
+const mebibyte = 1024 * 1024;
+/** A read uses threads once its blocks add up to this size. Until then, starting one would cost more than it saves. */
+const largeReadBytes = 16 * mebibyte;
+/** The main thread of a node unpacks at most this much at once. */
+const briefBytesMax = 1.25 * mebibyte;
+const blockBytesMax = 16 * mebibyte;
+
+/**
+ * Turns the batches of one query into blocks. In a large read, threads do that ahead of the query, within a share of
+ * the memory. The fetched bytes stay on the main thread until their block is examined, so any job can be done again.
+ */
+export class BlockReader {
+  readonly #limits: LogLimits;
+  readonly #threads: ThreadPool;
+  readonly #usesMainThread: boolean;
+  readonly #started = new Map<BatchRun, Started>();
+  /** The buffers of examined blocks. New ones would cost page faults and garbage collections. */
+  readonly #spare: ArrayBuffer[] = [];
+  #startedBytes = 0;
+  #readBytes = 0;
+  #upcoming: () => Iterable<BlockOrder> = () => [];
+
+  constructor(limits: LogLimits) {
+    this.#limits = limits;
+    this.#threads = limits.options.threads ?? logThreads;
+    this.#usesMainThread = limits.options.usesMainThread ?? false;
+  }
+
+  /** The size at which joined batches should unpack. */
+  get blockBytes(): number {
+    return Math.min(this.#roomBytes / 8, this.#usesMainThread || this.#usesThreads ? mebibyte : mebibyte / 4);
+  }
+
+  /**
+   * Returns the records of a run, which are valid until `drop`, or undefined if its batches must be opened one by one.
+   * `upcoming` lists the runs that will probably follow.
+   */
+  async read(order: BlockOrder, upcoming: () => Iterable<BlockOrder>): Promise<MarkedSlices[] | undefined> {
+    const { run, topic } = order;
+    if (run.packedBytes > blockBytesMax || BlockKernel.shared().kernel === undefined) return undefined;
+    const isLong = run.packedBytes > briefBytesMax || this.#usesThreads;
+    this.#upcoming = upcoming;
+    if (this.#usesMainThread) this.#feedThreads();
+    let started = this.#started.get(run) ?? this.#start(order, isLong && !this.#usesMainThread);
+    this.#feedThreads();
+    while (this.#usesMainThread && started.running !== undefined && this.#usesThreads) {
+      await nextQueryTurn();
+      const next = started.running === undefined ? undefined : this.#nextUnstarted();
+      if (next === undefined) break;
+      await this.#start(next, false).running;
+    }
+    await started.running;
+    if (started.block === undefined) {
+      // The block may be larger than expected.
+      this.drop(run);
+      started = this.#start(order, !this.#usesMainThread, blockBytesMax);
+      await started.running;
+    }
+    const { block, plan } = started;
+    const size = block === undefined ? blockBytesMax : block.recordBytes + columnBytesPerRow * block.count;
+    topic.growth = size / run.packedBytes;
+    this.#readBytes += size;
+    return block && slicesOf(block, run.partition, plan);
+  }
+
+  /** Frees the block of a run, if it has one. */
+  drop(run: BatchRun): void {
+    const started = this.#started.get(run);
+    if (started === undefined) return;
+    this.#started.delete(run);
+    this.#resize(started, 0);
+    if (started.block === undefined) return;
+    this.#spare.push(started.block.buffer);
+    this.#limits.unpacked.add(started.block.buffer.byteLength);
+  }
+
+  /** Stops reading ahead until the next `read`. */
+  rest(): void {
+    this.#upcoming = () => [];
+  }
+
+  close(): void {
+    this.rest();
+    for (const run of this.#started.keys()) this.drop(run);
+    for (const { byteLength } of this.#spare.splice(0)) this.#limits.unpacked.add(-byteLength);
+  }
+
+  get #usesThreads(): boolean {
+    return this.#readBytes >= largeReadBytes && this.#threads.size > 0;
+  }
+
+  /** The blocks of all queries together may take half as much as their pool has. */
+  get #roomBytes(): number {
+    return this.#limits.options.allowance.poolBytes / 2 / this.#limits.runningCount;
+  }
+
+  #feedThreads(): void {
+    if (!this.#usesThreads) return;
+    for (let next = this.#nextUnstarted(); next && this.#threads.seekRoom(); next = this.#nextUnstarted()) {
+      this.#start(next, true);
+    }
+  }
+
+  /** Returns the next run to read ahead, if it is near enough and there is memory for it. */
+  #nextUnstarted(): BlockOrder | undefined {
+    let left = jobsPerThread * (this.#threads.runningCount + 1);
+    for (const order of this.#upcoming()) {
+      if (!this.#started.has(order.run)) {
+        const bytes = bufferBytesFor(order);
+        return bytes <= blockBytesMax && this.#startedBytes + bytes <= this.#roomBytes ? order : undefined;
+      }
+      left -= 1;
+      if (left === 0) break;
+    }
+    return undefined;
+  }
+
+  #start(order: BlockOrder, inThread: boolean, givenBytesMax?: number): Started {
+    const { run, topic } = order;
+    const buffer = this.#bufferOf(Math.min(blockBytesMax, bufferBytesFor(order)));
+    const usualBytesMax = Math.max(briefBytesMax, inThread || this.#usesMainThread ? buffer.byteLength : 0);
+    const bytesMax = givenBytesMax ?? usualBytesMax;
+    const job = { ...topic.wishes, packed: packedPartsOf(run), range: run.range, bytesMax, buffer };
+    const started: Started = { plan: job.plan, running: undefined, block: undefined, bytes: 0 };
+    this.#started.set(run, started);
+    this.#resize(started, buffer.byteLength);
+    started.running = (inThread ? this.#readInThread(job) : readBlock(job)).then((block) => {
+      started.running = undefined;
+      if (this.#started.get(run) !== started) return;
+      started.block = block;
+      this.#resize(started, block ? buffersOf(block).reduce((sum, { byteLength }) => sum + byteLength, 0) : 0);
+      this.#feedThreads();
+    });
+    // The query may end without this block.
+    started.running.catch(() => {});
+    return started;
+  }
+
+  async #readInThread(job: BlockJob): Promise<Block | undefined> {
+    const copy = new Uint8Array(job.buffer);
+    let size = 0;
+    for (const part of job.packed) {
+      copy.set(part, size);
+      size += part.length;
+    }
+    const sent = { ...job, packed: [copy.subarray(0, size)] };
+    const result = await this.#threads.run<{ block: Block | undefined }>(sent, [job.buffer]);
+    return result === undefined ? readBlock(job) : result.block;
+  }
+
+  #bufferOf(bytes: number): ArrayBuffer {
+    for (let spare = this.#spare.pop(); spare !== undefined; spare = this.#spare.pop()) {
+      this.#limits.unpacked.add(-spare.byteLength);
+      if (spare.byteLength >= bytes && spare.byteLength <= 2 * Math.max(bytes, mebibyte)) return spare;
+    }
+    return Buffer.allocUnsafeSlow(Math.ceil(1.125 * bytes)).buffer as ArrayBuffer;
+  }
+
+  #resize(started: Started, bytes: number): void {
+    const moreBytes = bytes - started.bytes;
+    started.bytes = bytes;
+    this.#startedBytes += moreBytes;
+    this.#limits.unpacked.add(moreBytes);
+  }
+}
+
+function bufferBytesFor({ run, topic }: BlockOrder): number {
+  return run.packedBytes * Math.max(1, 1.125 * topic.growth);
+}

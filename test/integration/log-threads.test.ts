@@ -1,0 +1,111 @@
+import { Worker } from 'node:worker_threads';
+import { expect } from 'chai';
+import { fieldReading } from '../../src/formats/fields/row-fields.ts';
+import { newLogWorker, ThreadPool } from '../../src/runtime/thread-pool.ts';
+import { Allowance } from '../../src/table/memory/allowance.ts';
+import { View } from '../../src/table/view.ts';
+import { askLog, logLimits, recordOf, ScriptedTopic, startMs, withoutBlocks } from '../support/rigs/log-rig.ts';
+import { until } from '../support/until.ts';
+
+const group = { by: ['kind'], values: { sum: { $sum: 'n' } } };
+const search = { where: { $search: 'zurich' }, limit: 1000, fields: ['n'] };
+
+describe('the threads of a query over the log', () => {
+  let topic: ScriptedTopic;
+  let workers: Worker[] = [];
+  let results = 0;
+
+  function limitsWith(newWorker = newLogWorker, usesMainThread = false) {
+    const threads = new ThreadPool(() => {
+      workers.push(
+        newWorker().on('message', ({ block }) => {
+          results += Number(block !== undefined);
+        }),
+      );
+      return workers.at(-1)!;
+    });
+    threads.size = 2;
+    return logLimits({ threads, usesMainThread, allowance: new Allowance(2 ** 30) });
+  }
+
+  async function expectAsPlain(texts: Parameters<typeof askLog>[1], limits: ReturnType<typeof logLimits>) {
+    const essence = ({ lines, groups, report }: Awaited<ReturnType<typeof askLog>>) => [
+      lines,
+      groups,
+      report.examined,
+      report.tables,
+    ];
+    const result = await askLog([topic], texts, { limits });
+    expect(result.report.matches).to.be.above(0);
+    expect(essence(result)).to.deep.equal(essence(await askLog([withoutBlocks(topic)], texts)));
+    expect(limits.unpacked.bytes).to.equal(0);
+  }
+
+  before(async () => {
+    topic = await ScriptedTopic.start('large', 3);
+    const padding = 'x'.repeat(4_000);
+    for (let batch = 0, n = 0; batch < 180; batch += 1) {
+      const records = Array.from({ length: batch === 20 ? 900 : 50 }, () => {
+        n += 1;
+        const value = { n, kind: `kind ${n % 7}`, city: n % 97 === 0 ? 'Zürich' : 'Lyon', padding };
+        return recordOf(n % 1_001 === 0 ? 'no JSON' : value, startMs + n, n % 2 === 0 ? 'eu' : 'us');
+      });
+      await topic.append(batch % 3, { records }, ([undefined, 'lz4', 'snappy', 'gzip'] as const)[batch % 4]);
+    }
+    topic.cluster.partitions[0]!.batches[10]!.bytes[70]! ^= 1;
+  });
+
+  afterEach(async () => {
+    await Promise.all(workers.map((worker) => worker.terminate()));
+    workers = [];
+    results = 0;
+    topic.source = {};
+  });
+
+  after(() => topic.stop());
+
+  it('do not start for a small read', async () => {
+    const { entries } = await askLog([topic], { limit: 5 }, { limits: limitsWith() });
+    expect([entries.length, workers.length]).to.deep.equal([5, 0]);
+  });
+
+  for (const usesMainThread of [false, true]) {
+    it(`give the results of the plain code, with usesMainThread ${usesMainThread}`, async () => {
+      const limits = limitsWith(newLogWorker, usesMainThread);
+      await until(() => limits.options.threads!.seekRoom());
+      await expectAsPlain(search, limits);
+      await expectAsPlain({ group, since: new Date(startMs + 777).toISOString() }, limits);
+      await expectAsPlain({ group, where: { kind: 'kind 3' } }, limits);
+      expect(results).to.be.above(0);
+    });
+  }
+
+  it('decode records for the main thread', async () => {
+    const before = fieldReading.taken;
+    const { report } = await askLog([topic], { group }, { limits: limitsWith() });
+    expect(fieldReading.taken - before).to.be.within(1, 0.8 * report.examined);
+  });
+
+  it('show a client only its own records', async () => {
+    topic.source = { view: View.ofRecords([Buffer.from('eu')]) };
+    await expectAsPlain({ group }, limitsWith());
+  });
+
+  it('lose nothing if they die with jobs at hand', async () => {
+    const program = `const { parentPort } = require('node:worker_threads');
+      parentPort.on('message', () => process.exit()).postMessage('ready');`;
+    await expectAsPlain(
+      search,
+      limitsWith(() => (workers.length < 2 ? new Worker(program, { eval: true, execArgv: [] }) : newLogWorker())),
+    );
+    expect(workers.length).to.be.above(2);
+  });
+
+  it('leave the work to the main thread if they cannot start', async () => {
+    await expectAsPlain(
+      search,
+      limitsWith(() => new Worker('throw 1', { eval: true, execArgv: [] })),
+    );
+    expect(results).to.equal(0);
+  });
+});
