@@ -10,7 +10,7 @@ import { answerTo, byteLoop, httpGet, httpServer, type Server } from '../support
 import { scattered } from '../support/keys.ts';
 import { startDuckDb, startPostgres } from '../support/peers.ts';
 import { execution, withStatements } from '../support/postgres-wire.ts';
-import { productFormats } from '../support/product-formats.ts';
+import { jsonProducts } from '../support/product-formats.ts';
 import {
   categories,
   checkRows,
@@ -69,7 +69,7 @@ async function openShop(stage: Stage): Promise<Shop> {
   const cellOf = (value: unknown) => (typeof value === 'object' ? JSON.stringify(value) : value);
   const file = writeLines(stage, 'products.tsv', products, (i) => Object.values(productAt(i)).map(cellOf).join('\t'));
   const [topic] = await Promise.all([
-    filledTopic(stage, products, (i) => productFormats.JSON.recordOf(productAt(i))),
+    filledTopic(stage, products, (i) => jsonProducts.recordOf(productAt(i))),
     postgres.sql(`CREATE TABLE products (${columns});
       \\copy products FROM '${file}'
       ALTER TABLE products ADD PRIMARY KEY (sku); CREATE INDEX ON products (ean);

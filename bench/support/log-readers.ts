@@ -56,8 +56,23 @@ export class Kcat {
   }
 
   /** Pipes records into a shell command. The locale `C` makes grep and sort as fast as they get. */
-  async piped(flags: string, filter: string): Promise<string[]> {
-    const words = ['-c', `"$0" -b "$1" -e -q ${kcatFlags} ${flags} | ${filter}`, this.#file, this.#broker.brokerList];
+  piped(flags: string, filter: string): Promise<string[]> {
+    return this.#run(`${flags} | ${filter}`);
+  }
+
+  /** Writes the values of a topic into a file. */
+  async save(topic: string, file: string): Promise<void> {
+    await this.#run(`-C -t ${topic} > '${file}'`);
+  }
+
+  /** Copies the keys and values of a topic into another, with zstd, which bitacora cannot write. */
+  async copyWithZstd(from: string, to: string, batchRecords: number): Promise<void> {
+    const batching = `-X linger.ms=1000 -X batch.num.messages=${batchRecords}`;
+    await this.piped(`-C -t ${from} -K '|'`, `"$0" -b "$1" -P -t ${to} -K '|' -z zstd ${batching}`);
+  }
+
+  async #run(rest: string): Promise<string[]> {
+    const words = ['-c', `"$0" -b "$1" -e -q ${kcatFlags} ${rest}`, this.#file, this.#broker.brokerList];
     return linesOf((await runWell('sh', words, { timeoutMs: commandTimeoutMs, env: { LC_ALL: 'C' } })).stdout);
   }
 }

@@ -73,6 +73,17 @@ export function groupQuestion(products: number): Question {
   };
 }
 
+/** Asks for the number of products of each brand, which is a field that `groupQuestion` does not name. */
+export function brandsQuestion(products: number): Omit<Question, 'body'> {
+  const counts = new Map<string, number>();
+  for (let i = 0; i < products; i += 1) {
+    const { brand } = productAt(i);
+    counts.set(brand, (counts.get(brand) ?? 0) + 1);
+  }
+  const expected = [...counts].sort(([a], [b]) => (a < b ? -1 : 1));
+  return { sql: 'SELECT brand, count(*) FROM products GROUP BY 1 ORDER BY 1', expected };
+}
+
 /** Asks for the number of products within two ranges, which a fifth of them are. */
 export function rangesQuestion(products: number): Question {
   let count = 0;
@@ -94,7 +105,7 @@ export async function rowsAt(node: NodeProcess, { body }: Question): Promise<Row
 }
 
 /** Compares numbers to the cent, because DuckDB adds doubles when it reads JSON. */
-export function checkRows(rows: Rows, { expected }: Question): void {
+export function checkRows(rows: Rows, { expected }: Pick<Question, 'expected'>): void {
   const cellOf = (cell: unknown): unknown => (Number.isNaN(Number(cell)) ? cell : Number(Number(cell).toFixed(2)));
   deepStrictEqual(
     rows.map((row) => row.map(cellOf)),
