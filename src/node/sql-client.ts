@@ -51,11 +51,8 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
     // A change of the configuration replaces this list.
     viewsVersion: () => tables.all,
     noticesOf(name) {
-      const doubts = (unopened?.doubtsOf(name) ?? []).map((doubt) => `"${name}": ${doubt}`);
-      const hidden = tables.kindOf(name) === 'table' && tables.find(name).replica.hiddenOffsets;
-      if (!hidden) return doubts;
-      const records = hidden === 1 ? '1 record' : `up to ${withCommas(hidden)} records`;
-      return [...doubts, `An open transaction hides ${records} of "${name}" until it ends.`];
+      const hidden = tables.kindOf(name) === 'table' ? tables.find(name).replica.hiddenOffsets : 0;
+      return topicNotices(name, unopened?.doubtsOf(name) ?? [], hidden);
     },
     async table(name, signal) {
       if (allows(name)) await unopened?.open(name, signal);
@@ -74,4 +71,12 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
       );
     },
   };
+}
+
+/** Returns the notices about a topic's guessed settings, and about the offsets that open transactions hide. */
+export function topicNotices(name: string, doubts: readonly string[], hiddenOffsets: number): string[] {
+  const notices = doubts.map((doubt) => `"${name}": ${doubt}`);
+  if (hiddenOffsets === 0) return notices;
+  const records = hiddenOffsets === 1 ? '1 record' : `up to ${withCommas(hiddenOffsets)} records`;
+  return [...notices, `An open transaction hides ${records} of "${name}" until it ends.`];
 }

@@ -23,7 +23,7 @@ import type { Cell, Statement } from './statement.ts';
 
 export type { Command, CopyForm, InnerQuery, Parsed, TransactionModes } from './command.ts';
 export type { ListedTable, NamedColumn, NamedDescription } from './link.ts';
-export type { ExploredTopics } from './log/coverage.ts';
+export type { Coverage, ExploredTopics, Feed, Unstored } from './log/coverage.ts';
 export { Pins } from './parent/pins.ts';
 export { sqlIsOff } from './parent/room.ts';
 export { changeableSettings, checkSetting } from './settings.ts';
@@ -219,7 +219,11 @@ export class SqlService {
     if (release !== undefined) job.ended.addEventListener('abort', release);
     const { rows, isLast, positions, notices, ...head } = await job.call(call).catch(fail);
     way.onColumns?.(head.columns);
-    const tables = Object.entries(positions).map(([name, own]) => ({ ...job.tables.get(name)!, positions: own }));
+    const tables = Object.entries(positions).map(([name, own]) => ({
+      // The job has not opened an unstored topic.
+      ...(job.tables.get(name) ?? { name, topic: name, staleMs: undefined }),
+      positions: own,
+    }));
     let first: RowList | undefined = rows;
     let isOver = isLast;
     if (isOver) job.close();

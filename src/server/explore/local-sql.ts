@@ -1,9 +1,11 @@
 import { resultJson, sqlProblem, tablesJson } from '../../doors/http/sql-results.ts';
-import { sqlClientOf } from '../../node/sql-client.ts';
+import { sqlClientOf, topicNotices } from '../../node/sql-client.ts';
+import type { SqlResult } from '../../sql/service.ts';
 import type { Statement } from '../../sql/statement.ts';
 import type { Table } from '../../table/table.ts';
 import { explorerParts, type PartsOptions } from './parts.ts';
 import type { Opening, Wishes } from './topics.ts';
+import { UnstoredTopics } from './unstored-topics.ts';
 
 export type { Opening, Wishes };
 
@@ -18,33 +20,48 @@ export interface LocalSql {
   run(statement: Statement, signal: AbortSignal): AsyncGenerator<string>;
   /** Returns the JSON of all tables, or of one with its columns. */
   tables(name: string | undefined, signal: AbortSignal): Promise<string>;
-  opened(): readonly { readonly table: Table; readonly about: Opening }[];
+  /** Lists the topics that statements have named. An unstored topic has no table. */
+  opened(): readonly { readonly name: string; readonly table?: Table; readonly about: Opening }[];
   /** Returns the problem document for an error of `run` or `tables`, or undefined if the error is a bug. */
   problemOf(error: unknown): string | undefined;
   stop(): Promise<void>;
 }
 
-/** Rejects with a `FatalError` if Kafka does not list its topics. */
-export async function startLocalSql(options: PartsOptions): Promise<LocalSql> {
-  const { open, sql, topicNames, stop } = explorerParts(options);
+/** `runsOnce` says that only one statement will run. Rejects with a `FatalError` if Kafka does not list its topics. */
+export async function startLocalSql(options: PartsOptions & { readonly runsOnce?: boolean }): Promise<LocalSql> {
+  const parts = explorerParts(options);
+  const { open, sql, stop } = parts;
   const client = sqlClientOf(open.tables, open.tables);
   // A statement reports it if SQL cannot run.
   sql.warmUp();
+  const topicNames = await parts.topicNames('bitacora sql --broker-list HOST:PORT').catch(async (error: unknown) => {
+    await stop();
+    throw error;
+  });
+  let unstored: UnstoredTopics | undefined;
+  const noticesOf = (name: string): readonly string[] => {
+    const topic = unstored?.named.get(name);
+    return topic === undefined ? client.noticesOf!(name) : topicNotices(name, topic.about.notes, topic.hiddenOffsets);
+  };
   return {
-    topicNames: await topicNames('bitacora sql --broker-list HOST:PORT').catch(async (error: unknown) => {
-      await stop();
-      throw error;
-    }),
+    topicNames,
     async *run(statement, signal) {
-      const result = await sql.run(client, statement, { signal });
+      const ending = new AbortController();
+      let result: SqlResult | undefined;
       try {
+        if (options.runsOnce) unstored = new UnstoredTopics(parts, topicNames, statement.text, ending.signal);
+        result = await sql.run({ ...client, unstored, noticesOf }, statement, { signal });
         yield* resultJson(result);
       } finally {
-        result.close();
+        result?.close();
+        ending.abort();
       }
     },
     tables: (name, signal) => tablesJson(sql, client, name, signal),
-    opened: () => open.all,
+    opened: () => [
+      ...[...(unstored?.named ?? [])].map(([name, { about }]) => ({ name, about })),
+      ...open.all.map((each) => ({ ...each, name: each.table.name })),
+    ],
     problemOf: (error) => sqlProblem(error)?.body,
     stop,
   };

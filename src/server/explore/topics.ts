@@ -4,6 +4,7 @@ import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient, ListedTopic } from '../../kafka/client.ts';
 import type { TableSettings } from '../../node/table-settings.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
+import type { Coverage } from '../../sql/service.ts';
 import type { LogSource } from '../../table/log/log-query.ts';
 import type { Config } from '../config/config.ts';
 import { type ChosenSetting, type Guess, guessTopic } from '../guess/guess-topic.ts';
@@ -60,9 +61,14 @@ export class Topics {
    * requests take effect in the user's order.
    */
   readonly #turns = new Map<string, Promise<unknown>>();
+  readonly #foreseen = new Map<string, Opening>();
 
   constructor(options: TopicsOptions) {
     this.#options = options;
+  }
+
+  get recordsBytesMax(): number {
+    return this.#options.recordsBytesMax;
   }
 
   async list(): Promise<{ readonly kafka: string; readonly topics: readonly ShownTopic[] }> {
@@ -88,13 +94,22 @@ export class Topics {
    * read the topic.
    */
   open(topic: string, wishes: Wishes): Promise<Opening> {
-    return this.#inTurn(topic, () => this.#open(topic, { ...this.#options.wishesFor?.(topic), ...wishes }));
+    const all = { ...this.#options.wishesFor?.(topic), ...wishes };
+    return this.#inTurn(topic, async () => this.#open(topic, await this.#guess(topic, all)));
+  }
+
+  /** Guesses the settings with which `keepOpen` will open the topic. */
+  async foresee(topic: string, signal: AbortSignal): Promise<Opening> {
+    const opening = await this.#guess(topic, this.#options.wishesFor?.(topic) ?? {}, signal);
+    this.#foreseen.set(topic, opening);
+    return opening;
   }
 
   /** Opens the topic for a SQL statement. If the topic is open already, it keeps its settings. */
   keepOpen(topic: string): Promise<Opening> {
     const { open, wishesFor } = this.#options;
-    return this.#inTurn(topic, async () => open.about(topic) ?? this.#open(topic, wishesFor?.(topic) ?? {}));
+    const guess = async () => this.#foreseen.get(topic) ?? this.#guess(topic, wishesFor?.(topic) ?? {});
+    return this.#inTurn(topic, async () => open.about(topic) ?? this.#open(topic, await guess()));
   }
 
   /**
@@ -134,9 +149,8 @@ export class Topics {
     return suggestedYaml(config, tables);
   }
 
-  async #open(topic: string, wishes: Wishes): Promise<Opening> {
+  #open(topic: string, opening: Opening): Opening {
     const { config, open, recordsBytesMax } = this.#options;
-    const opening = await this.#guess(topic, wishes);
     const { keyFormat, valueFormat, rows, types = {}, strictColumns = false, newestSchema = false } = opening.settings;
     const { ms: since, timeMs: sinceTimeMs } = opening.since ?? {};
     const limits = rows === 'records' && { since, sinceTimeMs, memoryMax: recordsBytesMax };
@@ -180,6 +194,14 @@ export class Topics {
     this.#turns.set(topic, ended);
     return result;
   }
+}
+
+/** Returns the range to which the user has limited a topic of records, if there is one. */
+export function rangeOf(opening: Opening | undefined, nowMs: number): Coverage['range'] {
+  const { settings, since, until } = opening ?? {};
+  if (settings?.rows !== 'records' || (since ?? until) === undefined) return undefined;
+  const timeOf = (wish: TimeWish | undefined) => wish && (wish.timeMs ?? Math.floor(nowMs) - wish.ms!);
+  return { sinceMs: timeOf(since) ?? Number.NEGATIVE_INFINITY, untilMs: timeOf(until) ?? Number.POSITIVE_INFINITY };
 }
 
 function kindOf(topic: ListedTopic, names: ReadonlySet<string>): ShownTopic['kind'] {

@@ -6,7 +6,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { isInternal } from './hint.ts';
 import type { OpenTables } from './open-tables.ts';
 import { type SampleParts, sampleTopics } from './samples.ts';
-import type { Opening, TimeWish, Topics } from './topics.ts';
+import { type Opening, rangeOf, type Topics } from './topics.ts';
 
 interface UnopenedParts extends SampleParts {
   readonly topics: Topics;
@@ -29,12 +29,7 @@ export function unopenedTopics(parts: UnopenedParts): Unopened {
     recordsMode: parts.isComplete ? 'complete' : 'log',
     keep: (names, signal) => open.keep(names, signal),
     isEmpty: (name) => open.all.find(({ table }) => table.name === name)?.table.rowCount === 0,
-    rangeOf(name, nowMs) {
-      const { settings, since, until } = open.about(name) ?? {};
-      if (settings?.rows !== 'records' || (since ?? until) === undefined) return undefined;
-      const timeOf = (wish: TimeWish | undefined) => wish && (wish.timeMs ?? Math.floor(nowMs) - wish.ms!);
-      return { sinceMs: timeOf(since) ?? Number.NEGATIVE_INFINITY, untilMs: timeOf(until) ?? Number.POSITIVE_INFINITY };
-    },
+    rangeOf: (name, nowMs) => rangeOf(open.about(name), nowMs),
     async names() {
       if (clock.monotonicMs() < listed.untilMs) return listed.names;
       const all = new Set(

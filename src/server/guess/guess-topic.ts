@@ -71,6 +71,8 @@ export interface Guess {
   readonly valueKind: string;
   /** The number of records that the guess rests on. */
   readonly sampled: number;
+  /** The mean size of a sampled record's key and value. */
+  readonly recordBytes: number;
   /** Sentences about what is uncertain or cannot be decoded, and what to do. */
   readonly notes: readonly string[];
   /** The notes that also concern a query over the log, which reads every record whatever `rows` is. */
@@ -150,6 +152,7 @@ export async function guessTopic({
     rows === 'keys' && keylessNote(topic, records, format),
     retention,
   ].filter((note) => typeof note === 'string');
+  const bytes = records.reduce((sum, record) => sum + (record.key?.length ?? 0) + (record.value?.length ?? 0), 0);
   return {
     settings: {
       keyFormat,
@@ -163,6 +166,7 @@ export async function guessTopic({
     keyKind: key.kind,
     valueKind: value.kind,
     sampled: records.length,
+    recordBytes: bytes / Math.max(1, records.length),
     notes: [...doubts, ...notesOnRows],
     doubts,
     envelopeRatio: rows === 'keys' ? envelopeRatio(format, measured) : undefined,

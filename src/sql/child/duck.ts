@@ -1,4 +1,3 @@
-import { DuckDBInstance } from '@duckdb/node-api';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import { Copies, type OpenTables } from '../copy/copies.ts';
@@ -6,6 +5,7 @@ import type { Ask, FeedReply, FeedRequest } from '../copy/messages.ts';
 import { LacksColumns, type Part, type TableShape } from '../copy/shape.ts';
 import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 import type { Reach } from '../direct/plan.ts';
+import { DuckDBInstance } from '../duckdb.ts';
 import { type Health, outOfMemory, type Phase, type Question, type ResultHead } from '../link.ts';
 import type { Define } from '../log/log-reading.ts';
 import { Planner } from '../log/planner.ts';
@@ -155,6 +155,7 @@ export class Duck {
         return this.#open({ ...run, tables, part }, task);
       },
       fork: (name) => copying(task, run.tables, (ask) => copies.fork(name, ask, task.signal)),
+      snapshots: copies.snapshots,
       dropCopies: (kept) => copies.dropIdle(kept),
       run: (statement, definer, open) => this.#trying(run, () => this.#run({ ...run, statement, definer }, task, open)),
     });

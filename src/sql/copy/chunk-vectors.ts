@@ -2,22 +2,10 @@
 
 import { isUtf8 } from 'node:buffer';
 import { createRequire } from 'node:module';
-import {
-  BIGINT,
-  BLOB,
-  BOOLEAN,
-  DATE,
-  DECIMAL,
-  DOUBLE,
-  type DuckDBDataChunk,
-  type DuckDBType,
-  INTERVAL,
-  TIMESTAMP,
-  TIMESTAMPTZ,
-  VARCHAR,
-} from '@duckdb/node-api';
+import type { DuckDBDataChunk, DuckDBType } from '@duckdb/node-api';
 import { readIsoTime } from '../../formats/documents/types/time-bytes.ts';
 import { parseTime } from '../../formats/times/time.ts';
+import { BIGINT, BLOB, BOOLEAN, DATE, DECIMAL, DOUBLE, INTERVAL, TIMESTAMP, TIMESTAMPTZ, VARCHAR } from '../duckdb.ts';
 import { isExact } from '../types/column-type.ts';
 import { type CellType, type CellValues, hasNumber, textOf } from './cells.ts';
 import { microsOf } from './vector-cells.ts';

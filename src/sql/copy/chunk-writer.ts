@@ -1,4 +1,5 @@
-import { type DuckDBConnection, DuckDBDataChunk } from '@duckdb/node-api';
+import type { DuckDBConnection } from '@duckdb/node-api';
+import { DuckDBDataChunk } from '../duckdb.ts';
 import type { CellType, CellValues } from './cells.ts';
 import { chunkRowsMax, fillVector, layoutOf } from './chunk-vectors.ts';
 

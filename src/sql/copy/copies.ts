@@ -55,14 +55,14 @@ const wholeShare = 1 / 2;
  * aborts its wait while another statement is copying.
  */
 export class Copies {
-  readonly #snapshots: Snapshots;
+  readonly snapshots: Snapshots;
   readonly #copies = new Map<string, Copy>();
   readonly #wholeBytesMax: number;
 
   /** `bytesMax` is DuckDB's memory limit. */
   constructor(instance: DuckDBInstance, bytesMax = Number.POSITIVE_INFINITY) {
     this.#wholeBytesMax = bytesMax * wholeShare;
-    this.#snapshots = new Snapshots(instance);
+    this.snapshots = new Snapshots(instance);
   }
 
   /**
@@ -81,7 +81,7 @@ export class Copies {
       const { table, positions } = versionOf(copy);
       const fork = copy.fork();
       const storedNames = fork.reader.columns.map(({ storedName }) => storedName);
-      return { ...fork, table: { ...table, storedNames, paths: undefined }, positions, snapshots: this.#snapshots };
+      return { ...fork, table: { ...table, storedNames, paths: undefined }, positions, snapshots: this.snapshots };
     });
   }
 
@@ -106,7 +106,7 @@ export class Copies {
 
   /** Updates the copies of the tables, and pins them with all columns. The caller must release each pin. */
   async pin(names: readonly string[], ask: Ask, signal?: AbortSignal): Promise<Pin[]> {
-    const pinned = (version: Version): Pin => ({ ...version, release: this.#snapshots.pin(version.table.relation) });
+    const pinned = (version: Version): Pin => ({ ...version, release: this.snapshots.pin(version.table.relation) });
     return this.#openAll(names, ask, {}, signal, async (versions) => versions.map(pinned)).catch(fail);
   }
 
@@ -114,7 +114,7 @@ export class Copies {
   async openPinned(versions: readonly Version[]): Promise<OpenTables> {
     const tables = versions.map(({ table }) => table);
     return {
-      ...(await this.#snapshots.take(tables.map(({ relation }) => relation))),
+      ...(await this.snapshots.take(tables.map(({ relation }) => relation))),
       outdatedBytes: () => versions.reduce((sum, version) => sum + version.outdatedBytes(), 0),
       tables,
       positions: Object.fromEntries(versions.map(({ table, positions }) => [table.name, positions])),
@@ -125,7 +125,7 @@ export class Copies {
   /** Returns undefined if the statement needs a copy after all, because too few first rows could be fetched. */
   async #openFew(name: string, sought: Sought, ask: Ask, signal?: AbortSignal): Promise<OpenTables | undefined> {
     if ('rowCount' in sought && sought.rowCount > previewMax.rows) return undefined;
-    const connection = await this.#snapshots.instance.connect();
+    const connection = await this.snapshots.instance.connect();
     const close = (): Promise<void> => disconnect(connection);
     let open: OpenTables | undefined;
     try {
@@ -222,7 +222,7 @@ export class Copies {
   }
 
   #copy(name: string): Copy {
-    return getOrAdd(this.#copies, name, () => new Copy(name, this.#snapshots, this.#wholeBytesMax));
+    return getOrAdd(this.#copies, name, () => new Copy(name, this.snapshots, this.#wholeBytesMax));
   }
 }
 

@@ -114,12 +114,7 @@ export class Copy {
     const notices: string[] = [];
     if (count > 0) notices.push(undecodedNotice(name, hasRecords, count, [...this.#examples.values()][0]));
     if (keylessCount > 0) notices.push(`"${name}": ${keylessHint(keylessCount, name).message}`);
-    const cause = isCutByAge
-      ? '--since, or the setting "since" of the table, leaves them out'
-      : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since. On the SQL port, SET bitacora.records = 'log' reads them from Kafka";
-    if (completeSince !== 'beginning') {
-      notices.push(`${lacksRecordsBefore(name)} ${completeSince}, because ${cause}.`);
-    }
+    if (completeSince !== 'beginning') notices.push(windowNotice(name, completeSince, isCutByAge));
     for (const field of unavailable) {
       notices.push(`The field ${shown(field)} of "${name}" is null in rows that lack its value. ${unavailableAdvice}`);
     }
@@ -430,6 +425,14 @@ export class Copy {
       throw error;
     }
   }
+}
+
+/** Returns the notice that a table of records begins at `completeSince`. */
+export function windowNotice(name: string, completeSince: string, isCutByAge: boolean): string {
+  const cause = isCutByAge
+    ? '--since, or the setting "since" of the table, leaves them out'
+    : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since. On the SQL port, SET bitacora.records = 'log' reads them from Kafka";
+  return `${lacksRecordsBefore(name)} ${completeSince}, because ${cause}.`;
 }
 
 /** Returns the beginning of the notice that memory lacks a table's older records. */

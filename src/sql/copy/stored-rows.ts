@@ -1,5 +1,6 @@
-import { blobValue, type DuckDBConnection, type DuckDBPreparedStatement } from '@duckdb/node-api';
+import type { DuckDBConnection, DuckDBPreparedStatement } from '@duckdb/node-api';
 import { withRoomFor } from '../../runtime/with-room.ts';
+import { blobValue } from '../duckdb.ts';
 import { isExact } from '../types/column-type.ts';
 import { Cells } from './cells.ts';
 import { ChunkWriter, type TakenColumn } from './chunk-writer.ts';

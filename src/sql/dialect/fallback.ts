@@ -1,6 +1,6 @@
-import { DuckDBScalarFunction, VARCHAR } from '@duckdb/node-api';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
+import { DuckDBScalarFunction, VARCHAR } from '../duckdb.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Settings } from '../statement.ts';
 import { calculate, type Operator } from './arithmetic.ts';

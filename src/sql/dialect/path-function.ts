@@ -1,4 +1,5 @@
-import { BLOB, type DuckDBBlobValue, DuckDBScalarFunction, VARCHAR } from '@duckdb/node-api';
+import type { DuckDBBlobValue } from '@duckdb/node-api';
+import { BLOB, DuckDBScalarFunction, VARCHAR } from '../duckdb.ts';
 import type { JsonPath } from '../paths/path.ts';
 import { type CellSink, PathReader } from '../paths/path-reader.ts';
 

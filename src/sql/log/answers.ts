@@ -1,11 +1,15 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { LogBatch, LogFeed, LogSelection, TableApi } from '../../table/api/table-api.ts';
-import { type Coverage, coverageOf, type LogClient } from './coverage.ts';
+import { type Coverage, coverageOf, type Feed, type LogClient } from './coverage.ts';
 
 /** A request from the SQL process to the node. A statement has one read of the log at a time, which `read` begins. */
 export type LogAsk =
   | { readonly kind: 'coverage'; readonly tables: readonly string[] }
   | { readonly kind: 'read'; readonly table: string; readonly selection: LogSelection }
+  /** Asks for the first records of an unstored topic. */
+  | { readonly kind: 'first'; readonly table: string }
+  /** Asks for tables in place of the unstored topics. */
+  | { readonly kind: 'store' }
   | { readonly kind: 'next' }
   | { readonly kind: 'stop' };
 
@@ -27,7 +31,7 @@ export class LogAnswers {
   readonly #signal: AbortSignal;
   /** Holds the last feed of each table. */
   readonly #feeds = new Map<string, LogFeed>();
-  #current: LogFeed | undefined;
+  #current: Feed | undefined;
 
   /** The signal must abort when the statement has ended. */
   constructor(client: Client, nowMs: () => number, signal: AbortSignal) {
@@ -42,11 +46,14 @@ export class LogAnswers {
   }
 
   async answer(ask: LogAsk): Promise<Coverages | LogReply | undefined> {
+    const { unstored } = this.#client;
     if (ask.kind === 'coverage') return this.#coverages(ask.tables);
     if (ask.kind !== 'next') await this.#current?.close();
-    if (ask.kind === 'stop') return undefined;
+    if (ask.kind === 'store') await unstored!.giveUp();
+    if (ask.kind === 'stop' || ask.kind === 'store') return undefined;
     if (ask.kind === 'read') await this.#open(ask.table, ask.selection);
-    return this.#current!.next().catch((error: unknown) => {
+    const batch = ask.kind === 'first' ? unstored!.firstBatchOf(ask.table) : this.#current!.next();
+    return batch.catch((error: unknown) => {
       if (!(error instanceof BitacoraError) || error.code === 'access_denied' || this.#signal.aborted) throw error;
       return { trouble: error.detail };
     });
@@ -55,16 +62,23 @@ export class LogAnswers {
   async #coverages(names: readonly string[]): Promise<Coverages> {
     const client = this.#client;
     client.explored?.keep(names, this.#signal);
-    const tables = await Promise.all(names.map((name) => client.table(name, this.#signal)));
-    return new Map(tables.map((table, i) => [names[i]!, coverageOf(client, table, this.nowMs())]));
+    const find = async (name: string): Promise<Coverage | TableApi> =>
+      (await client.unstored?.coverageOf(name)) ?? client.table(name, this.#signal);
+    const found = await Promise.all(names.map(find));
+    return new Map(
+      found.map((each, i) => [names[i]!, 'feeds' in each ? coverageOf(client, each, this.nowMs()) : each]),
+    );
   }
 
   async #open(name: string, selection: LogSelection): Promise<void> {
-    const { logLimits, explored } = this.#client;
+    const { logLimits, explored, unstored } = this.#client;
+    this.#current = await unstored?.openLog(name, selection);
+    if (this.#current !== undefined) return;
     if (logLimits === undefined) throw new BitacoraError('topic_unreadable', 'This server does not read the log.');
     const { feeds } = await this.#client.table(name, this.#signal);
     // Under `explore`, the table's `since` comes from a flag, and is already a part of the selection.
-    this.#current = feeds.openLog(logLimits, selection, { ignoresSince: explored !== undefined, signal: this.#signal });
-    this.#feeds.set(name, this.#current);
+    const feed = feeds.openLog(logLimits, selection, { ignoresSince: explored !== undefined, signal: this.#signal });
+    this.#current = feed;
+    this.#feeds.set(name, feed);
   }
 }

@@ -1,7 +1,7 @@
 // Decides whether memory can answer a statement on a table of records, or the log has to. The node and the SQL process
 // both use this file. See docs/adr/0056-sql-over-the-log.md.
 
-import type { TableApi } from '../../table/api/table-api.ts';
+import type { FeedFacts, LogBatch, LogFeed, LogSelection, TableApi } from '../../table/api/table-api.ts';
 import type { LogLimits } from '../../table/log/log-query.ts';
 import { type RecordsMode, recordsSetting, type Statement } from '../statement.ts';
 
@@ -22,11 +22,25 @@ export interface ExploredTopics {
   keep(names: readonly string[], signal: AbortSignal): void;
 }
 
+export type Feed = Pick<LogFeed, 'next' | 'close'>;
+
+/** The topics that one statement reads without a table. Its client may read all of their records. */
+export interface Unstored {
+  /** Returns undefined if the name needs a table. */
+  coverageOf(name: string): Promise<Coverage | undefined>;
+  firstBatchOf(name: string): Promise<LogBatch>;
+  /** Returns undefined if the name has a table. */
+  openLog(name: string, selection: LogSelection): Promise<Feed | undefined>;
+  /** From now on, all names need tables. */
+  giveUp(): Promise<void>;
+}
+
 /** The members of a `SqlClient` that concern the log. */
 export interface LogClient {
   /** Without the limits, no statement reads the log. */
   readonly logLimits?: LogLimits | undefined;
   readonly explored?: ExploredTopics | undefined;
+  readonly unstored?: Unstored | undefined;
 }
 
 /** Describes a table of records whose rows in memory are not the rows that statements should see. */
@@ -39,6 +53,13 @@ export interface Coverage {
   readonly range: TimeRange | undefined;
   /** Whether the range has left memory without a record, so that only the log can tell the table's columns. */
   readonly isEmpty: boolean;
+  /** Set if the topic has no table. The other members then describe a table with room for all records. */
+  readonly unstored?: {
+    readonly facts: FeedFacts;
+    readonly ends: readonly number[];
+    /** Whether a real table would have that room, by an estimate. */
+    readonly fitsMemory: boolean;
+  };
 }
 
 export const allTime: TimeRange = { sinceMs: Number.NEGATIVE_INFINITY, untilMs: Number.POSITIVE_INFINITY };

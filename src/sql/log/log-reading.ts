@@ -4,15 +4,17 @@ import type { Postgres } from '../catalogue/postgres.ts';
 import type { Fork, OpenTables } from '../copy/copies.ts';
 import { lacksRecordsBefore } from '../copy/copy.ts';
 import type { CopiedTable, TableShape } from '../copy/shape.ts';
+import type { Snapshots } from '../copy/snapshots.ts';
 import type { Dialect } from '../dialect/dialect.ts';
 import { firstNotices } from '../limits.ts';
-import { SqlError } from '../sql-error.ts';
+import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import { areSameColumns, type Statement } from '../statement.ts';
 import type { Coverages, LogAsk } from './answers.ts';
 import { allTime, type Coverage, lacksRecords, type TimeRange, whyLog } from './coverage.ts';
 import { LogFailure, LogTable, narrowing } from './log-table.ts';
 import { PinnedCounts } from './pinned-counts.ts';
 import { concernsColumns, type Plan, Planner } from './planner.ts';
+import { NeedsStore, UnstoredTable } from './unstored-table.ts';
 import { mayHaveNewest } from './wanted.ts';
 
 /** Defines a table's columns in PGlite. The columns of a trial are not those with which the statement runs. */
@@ -35,6 +37,7 @@ export interface ReadingParts {
   /** `hasRange` says that --since or --until will hide some of the rows. */
   openMemory(tables: readonly string[], hasRange: boolean): Promise<OpenTables>;
   fork(name: string): Promise<Fork>;
+  readonly snapshots: Snapshots;
 }
 
 const noticesMax = 20;
@@ -59,6 +62,7 @@ export class LogReading {
   #coverages: Coverages = new Map();
   #planner!: Planner;
   #readCount = 0;
+  #hasOpened = false;
   #define: Define | undefined;
 
   constructor(parts: ReadingParts) {
@@ -75,12 +79,14 @@ export class LogReading {
           await this.#readLog();
         }
         const open = await this.#tryToOpen();
+        this.#hasOpened = open !== undefined;
         if (open !== undefined) return open;
       }
     } catch (error) {
       // The hint for an error is made from the columns that were last defined outside a trial.
       const isOfStatement = error instanceof SqlError && !(error instanceof LogFailure) && this.#lacking.size > 0;
       await this.#drop();
+      if (this.needsStoreAfter(error)) throw error;
       for (const table of isOfStatement && this.#define ? this.#tables : []) this.define(this.#define!, table);
       throw error;
     } finally {
@@ -102,6 +108,21 @@ export class LogReading {
     } finally {
       if (this.fromLog.has(shape.name)) define(this.#lacking.get(shape.name)!.inMemory, true);
     }
+  }
+
+  /** Whether a statement that has failed with this error might succeed if its unstored topics had tables. */
+  needsStoreAfter(error: unknown): boolean {
+    if (error instanceof NeedsStore) return true;
+    if (this.#unstored.length === 0) return false;
+    if (error instanceof LogFailure || isOutOfMemory(error)) return true;
+    if (this.#hasOpened || !(error instanceof SqlError)) return false;
+    // A table might have fewer records than a survey has seen, and so narrower types, but no further columns.
+    const concernsTypes = concernsColumns(error) && error.fault.state !== '42703';
+    return concernsTypes || this.#unstored.some(({ isSurveyed }) => !isSurveyed);
+  }
+
+  get #unstored(): UnstoredTable[] {
+    return [...this.#lacking.values()].filter((table) => table instanceof UnstoredTable);
   }
 
   get #tables(): CopiedTable[] {
@@ -140,6 +161,13 @@ export class LogReading {
   /** Finds the columns that the tables have in memory, and the offsets at which reads of the log end. */
   async #prepare(): Promise<void> {
     const { statement, tables, isPinned, logCounts, hasStarted, ask, onWorking } = this.#parts;
+    for (const [name, coverage] of this.#coverages) {
+      if (coverage?.unstored === undefined || this.#lacking.has(name)) continue;
+      const table = await UnstoredTable.open(name, coverage, this.#parts.snapshots, ask);
+      this.#lacking.set(name, table);
+      this.#inMemory.set(name, table.inMemory);
+      this.fromLog.add(name);
+    }
     for (const name of this.#newlyLacking) {
       const fork = await this.#parts.fork(name);
       const counts = logCounts && getOrAdd(logCounts, name, () => new PinnedCounts());
@@ -176,10 +204,12 @@ export class LogReading {
   async #searchColumns(): Promise<void> {
     const outcome = () => this.#planner.plan(this.#tables);
     const isFound = (): boolean => !concernsColumns(outcome());
+    for (const table of this.#unstored) if (outcome() instanceof SqlError) await table.survey();
     if (isFound()) return;
     const guessed = this.#planner.guess(this.#tables, [...this.#lacking.keys()]);
     let detail: string | undefined;
     for (const [name, table] of this.#lacking) {
+      if (table instanceof UnstoredTable) continue;
       const needsLog = this.#needsLog(name, guessed);
       if (!needsLog && !this.#coverages.get(name)?.isEmpty) continue;
       const range = needsLog ? (guessed?.get(name)?.range ?? allTime) : undefined;

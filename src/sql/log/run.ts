@@ -33,6 +33,10 @@ export async function runWithLog<Result extends { readonly notices: readonly str
     try {
       return await run(parts.statement);
     } catch (error) {
+      if (reading?.needsStoreAfter(error)) {
+        await parts.ask({ kind: 'store' });
+        return runWithLog(parts);
+      }
       const fromLog = [...(reading?.fromLog ?? [])];
       const inMemory = parts.tables.filter((name) => !fromLog.includes(name));
       if (error instanceof LogFailure) failure = error;

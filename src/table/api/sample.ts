@@ -38,16 +38,21 @@ export async function tableSample(
       added = writer.add(id, row, contentType);
     }
   }
-  const facts: FeedFacts = {
+  const expectedFields = rows.length > 0 ? undefined : await format.value.latestFields?.();
+  return { facts: { ...unopenedFacts(format, hasStrictColumns), expectedFields }, rows: writer.batch };
+}
+
+/** Returns the facts of a topic that has rows, and is not open as a table. */
+export function unopenedFacts(format: TableFormat, hasStrictColumns: boolean): FeedFacts {
+  return {
     hasRecords: format.hasRecords ?? false,
     types: typeListOf(format.value.types) ?? {},
     hasStrictColumns,
-    expectedFields: rows.length > 0 ? undefined : await format.value.latestFields?.(),
+    expectedFields: undefined,
     completeSince: undefined,
     isCutByAge: false,
     unavailable: [],
     keylessCount: 0,
     unfilledFields: [],
   };
-  return { facts, rows: writer.batch };
 }

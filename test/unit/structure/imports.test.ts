@@ -127,6 +127,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'api/table-api.ts',
     'feed/vector-batch.ts',
     'log/log-query.ts',
+    'log/plan.ts',
     'memory/memory-budget.ts',
     'records/record-row.ts',
     'write/side-topic.ts',
@@ -173,6 +174,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'demo/demo-command.ts',
     'data/query/query-command.ts',
     'data/search/search-command.ts',
+    'data/sql/sql-command.ts',
     'operate/start-command.ts',
     'operate/broker-command.ts',
     'print/output.ts',
@@ -263,8 +265,8 @@ const packages: Readonly<Record<string, readonly string[]>> = {
 
 /** These optional packages are loaded only in a SQL process. */
 const sqlPackages: Readonly<Record<string, readonly string[]>> = {
-  '@duckdb/node-api': ['src/sql/child/duck.ts', 'src/sql/copy/', 'src/sql/dialect/'],
-  '@electric-sql/pglite': ['src/sql/catalogue/postgres.ts'],
+  '@duckdb/node-api': ['src/sql/duckdb.ts', 'src/sql/copy/', 'src/sql/dialect/'],
+  '@electric-sql/pglite': ['src/sql/catalogue/'],
   'libpg-query': ['src/sql/routing/', 'src/sql/child/engine.ts'],
 };
 

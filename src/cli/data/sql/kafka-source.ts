@@ -14,9 +14,9 @@ const quietMs = 2_000;
 
 /**
  * Returns a source that runs SQL in this process. It reads the topics that the statements name directly from Kafka, and
- * reports on stderr which settings it uses for each.
+ * reports on stderr which settings it uses for each. `runsOnce` says that only one statement will run.
  */
-export async function kafkaSource(given: SqlFlags, context: CliContext): Promise<Source> {
+export async function kafkaSource(given: SqlFlags, context: CliContext, runsOnce: boolean): Promise<Source> {
   const { note } = context;
   const flags = withFixedWishes(given, note);
   // The flags for single topics have the names of a node's options, but other types, so they must not be passed on.
@@ -28,6 +28,7 @@ export async function kafkaSource(given: SqlFlags, context: CliContext): Promise
   );
   const local = await startLocalSql({
     ...setUp,
+    runsOnce,
     isComplete: flags.complete,
     wishesFor: (topic) => wishesFor(flags, topic),
   }).catch(setUp.explain);
@@ -42,24 +43,24 @@ export async function kafkaSource(given: SqlFlags, context: CliContext): Promise
   const progress = progressTo(note);
   const tell = (waitedMs = 0): void => {
     const untold = local.opened().filter(({ about }) => !told.has(about));
-    for (const { table, about } of untold.filter(({ table }) => table.isReadyHere)) {
+    for (const { name, about } of untold.filter(({ table }) => table?.isReadyHere ?? true)) {
       told.add(about);
       const { rows, keyFormat, valueFormat, types = {} } = about.settings;
       const typed = Object.entries(types).map(([field, type]) => `${field}=${type}`);
-      const { strictColumns, newestSchema } = wishesFor(flags, table.name);
+      const { strictColumns, newestSchema } = wishesFor(flags, name);
       const words = [
         `--rows ${rows} --key-format ${keyFormat} --value-format ${valueFormat}`,
         typed.length > 0 && typedFlag('types', typed.join()),
         strictColumns && '--strict-columns',
         newestSchema !== undefined && `--newest-schema ${newestSchema}`,
       ];
-      note(`Read "${table.name}" as with ${words.filter(Boolean).join(' ')}.`);
-      for (const line of about.notes) note(`"${table.name}": ${line}`);
+      note(`Read "${name}" as with ${words.filter(Boolean).join(' ')}.`);
+      for (const line of about.notes) note(`"${name}": ${line}`);
     }
-    const reading = untold.flatMap(({ table }) => {
-      const { offsetsDone = 0, offsetsTotal } = table.status().progress ?? {};
-      if (table.isReadyHere || offsetsTotal === undefined) return [];
-      return `"${table.name}": ${withCommas(offsetsDone)} of ${withCommas(offsetsTotal)} records`;
+    const reading = untold.flatMap(({ name, table }) => {
+      const { offsetsDone = 0, offsetsTotal } = table?.status().progress ?? {};
+      if (table?.isReadyHere || offsetsTotal === undefined) return [];
+      return `"${name}": ${withCommas(offsetsDone)} of ${withCommas(offsetsTotal)} records`;
     });
     if (reading.length > 0) progress(`Reading ${reading.join(', ')}`);
     else if (waitedMs >= quietMs) progress(`Running for ${Math.floor(waitedMs / 1000)} s`);

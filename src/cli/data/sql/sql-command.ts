@@ -42,7 +42,7 @@ export const sqlCommand = command({
     const pieces = isPrompt ? [] : statementsIn(given === undefined ? await buffer(stdin) : Buffer.from(given));
     if (flags.param.length > 0 && pieces.length !== 1) throw new UsageError('--param needs exactly one statement');
     const source = readsKafka
-      ? await (await import('./kafka-source.ts')).kafkaSource(flags, context)
+      ? await (await import('./kafka-source.ts')).kafkaSource(flags, context, pieces.length === 1)
       : nodeSource(flags);
     const session = { source, flags, output, note };
     try {
