@@ -27,6 +27,8 @@ export class RecordLabels implements LabelReader {
   readonly #readStored: FieldReader | undefined;
   readonly #readDecoded: FieldReader | undefined;
   readonly #document = documentOf(noKey, true);
+  /** The result for a value at the path's end. It is undefined if the setting `types` has to convert that value. */
+  readonly #atEnd: Reached | undefined;
 
   constructor(path: Path, types: Document['types'], keys: TableFormat, decodeKey: KeyDecoder) {
     this.#path = path;
@@ -37,6 +39,7 @@ export class RecordLabels implements LabelReader {
     this.#readStored = keys.names.value === 'json' ? jsonReader(this.#key) : undefined;
     this.#readDecoded = keys.value.documents?.fieldReader?.(this.#key);
     this.#document.types = types;
+    this.#atEnd = path.typeIn(types) ? undefined : { document: this.#document, at: 0, depth: path.parts.length };
   }
 
   reach(bytes: Buffer, start: number): Reached | undefined {
@@ -63,7 +66,7 @@ export class RecordLabels implements LabelReader {
     key.clear();
     if (read?.(bytes, start, end, undefined)) return !scratch.hasOverflowed;
     key.clear();
-    const decoded = this.#decodeKey(bytes, start, end);
+    const decoded = isAsStored && read === undefined ? undefined : this.#decodeKey(bytes, start, end);
     if (typeof decoded === 'object') key.setJson(decoded.bytes, decoded.start, decoded.end);
     if (decoded !== undefined) return decoded !== 'lacking';
     return names.value !== 'bytes' && key.setText(bytes, start, end) && !scratch.hasOverflowed;
@@ -93,6 +96,8 @@ export class RecordLabels implements LabelReader {
     document.bytes = bytes;
     document.start = start;
     document.end = end;
-    return this.#path.reachFrom(document, start, depth);
+    if (this.#atEnd?.depth !== depth) return this.#path.reachFrom(document, start, depth);
+    this.#atEnd.at = start;
+    return this.#atEnd;
   }
 }

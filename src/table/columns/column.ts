@@ -20,6 +20,7 @@ export const everyOffset = Uint16Array.from({ length: pageRows }, (_, offset) =>
 const zonedMark = timeForms.indexOf('zoned') + 1;
 /** Holds the JSON of the last cell with `codes.time` that was read. */
 const printedTime: Reached = { document: documentOf(Buffer.alloc(40), true), at: 0, depth: 0 };
+const printed = { seconds: Number.NaN };
 const noNumbers = new Float64Array(pageRows);
 /**
  * A shared, all-zero placeholder for `Cells.codes`. The code 0 means that a row's value is a double, so a page with
@@ -158,10 +159,7 @@ export class Column {
   read(cells: Cells, offset: number): Reached {
     const code = cells.codes[offset]!;
     if (code !== codes.time) return this.dictionary.read(code);
-    const { document } = printedTime;
-    const timeMs = cells.moments![offset]!;
-    const seconds = Math.floor(timeMs / 1_000);
-    document.end = writeTime(zonedMark, seconds, (timeMs - 1_000 * seconds) * 1e6, document.bytes, 0);
+    printTime(cells.moments![offset]!);
     printedTime.depth = this.path.parts.length;
     return printedTime;
   }
@@ -195,6 +193,18 @@ export class Column {
   #counted<T extends Float64Array | Uint32Array>(array: T): T {
     this.#pageBytes += array.byteLength;
     return array;
+  }
+}
+
+/** Writes a time into `printedTime`. Consecutive records mostly differ only in their milliseconds. */
+function printTime(timeMs: number): void {
+  const { document } = printedTime;
+  const seconds = Math.floor(timeMs / 1_000);
+  if (seconds !== printed.seconds) document.end = writeTime(zonedMark, seconds, 0, document.bytes, 0);
+  printed.seconds = seconds;
+  const start = document.end - '000000000Z"'.length;
+  for (let at = start + 2, rest = (timeMs - 1_000 * seconds) | 0; at >= start; at -= 1, rest = (rest / 10) | 0) {
+    document.bytes[at] = 0x30 + (rest % 10);
   }
 }
 

@@ -34,7 +34,8 @@ const typedBit = 0x80;
 const sharedCodesMax = 1 << 17;
 const probesMax = 16;
 /** `codeOf` copies its value here, so that it can be read four bytes at a time. */
-const copied = new DataView(new ArrayBuffer(valueBytesMax));
+const copied = new Uint8Array(valueBytesMax);
+const copiedView = new DataView(copied.buffer);
 
 /** Whether many cells may have this code, and all of them the same value, so that a result can be cached under it. */
 export function isShared(code: number): boolean {
@@ -95,11 +96,13 @@ export class Dictionary {
     // for example to a time. A single value is converted before it is stored here, but the items of an array are
     // converted only when they are read.
     this.#reached.document.types ??= document.types;
-    for (let i = at; i < end; i += 1) {
-      copied.setUint8(i - at, bytes[i]!);
-      if (bytes[i]! <= timeForms.length) this.hasTimes = true;
+    const markMax = timeForms.length;
+    for (let i = at, to = copied; i < end; i += 1) {
+      const byte = bytes[i]!;
+      to[i - at] = byte;
+      if (byte <= markMax) this.hasTimes = true;
     }
-    return this.codeAt(copied, 0, end - at, depth, document.isTyped);
+    return this.codeAt(copiedView, 0, end - at, depth, document.isTyped);
   }
 
   /** A fast path of `codeOf` for the JSON in `view[at, end)`, which must have no time, and need no conversion. */
