@@ -16,6 +16,7 @@ export const {
   DuckDBDataChunk,
   DuckDBInstance,
   DuckDBScalarFunction,
+  INTEGER,
   INTERVAL,
   TIMESTAMP,
   TIMESTAMPTZ,

@@ -1,4 +1,5 @@
 import { backslash } from '../../formats/json/bytes.ts';
+import { plainNumber } from '../../formats/numbers.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type ColumnType, storedType } from './shape.ts';
 
@@ -9,7 +10,7 @@ import { type ColumnType, storedType } from './shape.ts';
  */
 export type CellType = ColumnType | 'epochMs';
 
-/** The bits that say what a cell has. A cell with neither is NULL. */
+/** The forms of a cell. That of NULL is 0. */
 export const hasText = 1;
 export const hasNumber = 2;
 
@@ -38,14 +39,15 @@ const escapedBytes = Uint8Array.from({ length: 128 }, (_, letter) => {
 });
 
 /**
- * Buffers the values of one column for DuckDB. A *cell* has one row's value as a text, as a double, or as both. Integers
- * and decimals of fields always have their texts, so their cells stay valid while the column's type widens.
+ * Buffers the values of one column for DuckDB. A *cell* has one row's value as a text or as a double. Neither depends
+ * on the scale of a decimal, so cells stay valid while the column's type widens.
  */
 export class Cells {
   /** Whether the column's values are wanted. Otherwise the methods that begin with `put` do nothing. */
   isWanted = true;
   #values: CellValues = { ...noValues };
   #size = 0;
+  #takenCount = 0;
 
   put(row: number, from: Buffer, start: number, end: number): void {
     if (!this.isWanted) return;
@@ -78,16 +80,38 @@ export class Cells {
     this.setText(row, start, this.#size);
   }
 
-  /** Gives a cell a number, besides any text that it has. */
   putNumber(row: number, number: number): void {
     if (!this.isWanted) return;
-    const values = this.#values;
-    if (row >= values.numbers.length) {
-      values.numbers = withRoomFor(row, values.numbers);
-      values.forms = withRoomFor(values.numbers.length - 1, values.forms);
-    }
-    values.forms[row]! |= hasNumber;
+    const values = this.withNumbers(row + 1);
+    values.forms[row] = hasNumber;
     values.numbers[row] = number;
+  }
+
+  /** Returns the lists, with room for the forms and numbers of `count` rows. */
+  withNumbers(count: number): CellValues {
+    const values = this.#values;
+    if (count <= values.numbers.length) return values;
+    values.numbers = withRoomFor(this.#lastRowFor(count), values.numbers);
+    values.forms = withRoomFor(values.numbers.length - 1, values.forms);
+    return values;
+  }
+
+  /** Returns the lists, with room for the forms and places of `count` texts. */
+  withTexts(count: number): CellValues {
+    const values = this.#values;
+    if (count <= values.starts.length) return values;
+    values.starts = withRoomFor(this.#lastRowFor(count), values.starts);
+    values.ends = withRoomFor(values.starts.length - 1, values.ends);
+    values.forms = withRoomFor(values.starts.length - 1, values.forms);
+    return values;
+  }
+
+  /** Turns the numbers into texts, because the column's type has become too long for doubles. */
+  spellNumbers(): void {
+    const { forms, numbers } = this.#values;
+    for (const [row, number] of numbers.entries()) {
+      if (forms[row] === hasNumber) this.putText(row, plainNumber(String(number)));
+    }
   }
 
   /** Copies the bytes of many texts at once. Returns what to add to a place in `from` to get one for `setText`. */
@@ -102,12 +126,7 @@ export class Cells {
   }
 
   setText(row: number, start: number, end: number): void {
-    const values = this.#values;
-    if (row >= values.starts.length) {
-      values.starts = withRoomFor(row, values.starts);
-      values.ends = withRoomFor(row, values.ends);
-      values.forms = withRoomFor(values.starts.length - 1, values.forms);
-    }
+    const values = this.withTexts(row + 1);
     values.forms[row] = hasText;
     values.starts[row] = start;
     values.ends[row] = end;
@@ -131,6 +150,7 @@ export class Cells {
     values.forms = withRoomFor(count - 1, values.forms);
     this.#values = { ...noValues };
     this.#size = 0;
+    this.#takenCount = count;
     return values;
   }
 
@@ -141,6 +161,11 @@ export class Cells {
     this.#size = 0;
   }
 
+  /** Lists of more than a few rows grow at once to about the size that they had last time. */
+  #lastRowFor(count: number): number {
+    return count > keptRowsMax ? Math.max(count, Math.ceil(1.125 * this.#takenCount)) : count - 1;
+  }
+
   #roomFor(length: number): Buffer {
     const { bytes } = this.#values;
     if (this.#size + length <= bytes.length) return bytes;
@@ -148,6 +173,15 @@ export class Cells {
     bytes.copy(this.#values.bytes, 0, 0, this.#size);
     return this.#values.bytes;
   }
+}
+
+/** A decimal with up to this many digits can be recovered from the nearest double. */
+export const doubleDigits = 15;
+
+/** Whether doubles hold all values of this type of numbers. */
+export function fitsDoubles(type: ColumnType): boolean {
+  if (type.startsWith('numeric')) return Number.parseInt(type.slice('numeric('.length), 10) <= doubleDigits;
+  return type === 'integer' || type === 'double precision';
 }
 
 /** Returns the text of a cell that is not NULL. */

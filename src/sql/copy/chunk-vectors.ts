@@ -5,9 +5,21 @@ import { createRequire } from 'node:module';
 import type { DuckDBDataChunk, DuckDBType } from '@duckdb/node-api';
 import { readIsoTime } from '../../formats/documents/types/time-bytes.ts';
 import { parseTime } from '../../formats/times/time.ts';
-import { BIGINT, BLOB, BOOLEAN, DATE, DECIMAL, DOUBLE, INTERVAL, TIMESTAMP, TIMESTAMPTZ, VARCHAR } from '../duckdb.ts';
+import {
+  BIGINT,
+  BLOB,
+  BOOLEAN,
+  DATE,
+  DECIMAL,
+  DOUBLE,
+  INTEGER,
+  INTERVAL,
+  TIMESTAMP,
+  TIMESTAMPTZ,
+  VARCHAR,
+} from '../duckdb.ts';
 import { isExact } from '../types/column-type.ts';
-import { type CellType, type CellValues, hasNumber, textOf } from './cells.ts';
+import { type CellType, type CellValues, doubleDigits, fitsDoubles, hasNumber, textOf } from './cells.ts';
 import { microsOf } from './vector-cells.ts';
 
 type DuckVector = object;
@@ -31,7 +43,7 @@ const bindings = createRequire(api)('@duckdb/node-bindings') as Bindings;
 /** Says how cells travel in a chunk. DuckDB casts `type` to the type of the column. */
 export interface Layout {
   readonly type: DuckDBType;
-  /** Writes the cells of the rows to `data`, and returns the bytes of an item. It returns 0 if it has set the vector. */
+  /** Writes the rows' cells to `data`, and returns the bytes of an item, or 0 if it has set the vector itself. */
   write(cells: CellValues, rows: Int32Array, vector: DuckVector): number;
 }
 
@@ -45,8 +57,6 @@ const word = 2 ** 32;
 const dayMicros = 86_400_000_000;
 /** A text of up to this many bytes lies in its item. A longer one has its first four bytes there, and its address. */
 const inlineBytesMax = 12;
-/** A decimal with up to this many digits can be recovered from the nearest double. */
-const doubleDigits = 15;
 
 const asTexts: Layout = { type: VARCHAR, write: writeTexts };
 const layouts: Partial<Record<CellType, Layout>> = {
@@ -64,15 +74,17 @@ const layouts: Partial<Record<CellType, Layout>> = {
 export function layoutOf(type: CellType, cells: CellValues): Layout {
   if (type === 'epochMs' || !isExact(type)) return layouts[type] ?? asTexts;
   const [precision = 0, scale = 0] = type.match(/\d+/g)?.map(Number) ?? [];
-  const mayBeLong = type === 'bigint' || precision > doubleDigits;
-  if (scale > doubleDigits || (mayBeLong && hasLongNumber(cells, scale))) return asTexts;
+  if (!fitsDoubles(type) && (scale > doubleDigits || hasLongNumber(cells, scale))) return asTexts;
+  if (type === 'integer') return { type: INTEGER, write: (_, rows) => writeScaled(cells, rows, 1, 4) };
+  // DuckDB keeps a decimal of 5 to 9 digits in four bytes, and one of up to 18 digits in eight.
+  const digits = Math.max(5, Math.min(precision || 18, 18));
   return {
-    type: precision === 0 ? BIGINT : DECIMAL(18, scale),
-    write: (_, rows) => writeScaled(cells, rows, 10 ** scale),
+    type: type === 'bigint' ? BIGINT : DECIMAL(digits, scale),
+    write: (_, rows) => writeScaled(cells, rows, 10 ** scale, digits <= 9 ? 4 : 8),
   };
 }
 
-/** Fills a column of a chunk that has been reset. There may be up to `chunkRowsMax` rows. */
+/** Fills a column of a chunk that has been reset. There may be up to `chunkRowsMax` rows, in ascending order. */
 export function fillVector(
   chunk: DuckDBDataChunk,
   column: number,
@@ -85,14 +97,12 @@ export function fillVector(
   data.fill(0, 0, 16 * rows.length);
   const itemBytes = layout.write(cells, rows, vector);
   bindings.copy_data_to_vector(vector, 0, data.buffer, 0, itemBytes * rows.length);
-  let hasNulls = false;
+  if (!forms.subarray(rows[0], rows.at(-1)! + 1).includes(0)) return;
   validity.fill(0xff);
   for (let i = 0; i < rows.length; i += 1) {
     if (forms[rows[i]!] !== 0) continue;
     validity[i >> 3]! ^= 1 << (i & 7);
-    hasNulls = true;
   }
-  if (!hasNulls) return;
   bindings.vector_ensure_validity_writable(vector);
   bindings.copy_data_to_vector_validity(vector, 0, validity.buffer, 0, Math.ceil(rows.length / 8));
 }
@@ -135,12 +145,14 @@ function parseDouble(cells: CellValues, row: number): number {
   return (isNegative ? -digits : digits) / (divisor || 1);
 }
 
-function writeScaled(cells: CellValues, rows: Int32Array, factor: number): number {
+function writeScaled(cells: CellValues, rows: Int32Array, factor: number, itemBytes: 4 | 8): number {
   for (let i = 0; i < rows.length; i += 1) {
-    const scaled = doubleOf(cells, rows[i]!) * factor;
-    setLong(i, scaled < 0 ? -Math.round(-scaled) : Math.round(scaled));
+    const number = doubleOf(cells, rows[i]!);
+    const scaled = factor === 1 ? number : Math.floor(number * factor + 0.5);
+    if (itemBytes === 4) words[i] = scaled;
+    else setLong(i, scaled);
   }
-  return 8;
+  return itemBytes;
 }
 
 function writeDoubles(cells: CellValues, rows: Int32Array): number {

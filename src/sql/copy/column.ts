@@ -36,7 +36,7 @@ import {
   textKinds,
   timeKinds,
 } from '../types/value-kinds.ts';
-import { Cells } from './cells.ts';
+import { Cells, fitsDoubles } from './cells.ts';
 import {
   InnerTypes,
   isCompactJson,
@@ -49,7 +49,7 @@ import {
 import type { PathColumn } from './path-column.ts';
 import type { ColumnType, FieldFacts, WidenedColumn } from './shape.ts';
 import type { ColumnTyping } from './typing.ts';
-import { putDoubles, putExactNumbers, putTexts, putTimes } from './vector-cells.ts';
+import { putDoubles, putLongNumbers, putTexts, putTimes } from './vector-cells.ts';
 
 const families = {
   number: numberKinds,
@@ -212,8 +212,9 @@ export class Column {
     if (has(kinds.oddText)) return 'a text has the character NUL or half of a surrogate pair';
     if (has(nestedKinds)) return undefined;
     if (has(kinds.oddTime)) return "a time does not fit SQL's types";
-    if (hasTimes(this.#summary.kinds, this.#settings))
+    if (hasTimes(this.#summary.kinds, this.#settings)) {
       return has(-1) ? 'not all of its values are times of one kind' : undefined;
+    }
     if (has(-1) && !has(~(numberKinds | kinds.hugeNumber))) return 'no type of number holds all of its values exactly';
     if (this.#setting !== undefined) return 'not all of its values are numbers';
     const isMisfit = has(kinds.text) && (this.#summary.declared === 'uuid' || this.#summary.declared === 'bytes');
@@ -272,8 +273,8 @@ export class Column {
     const run = { vector, value, from, to, rowShift, takeOther };
     const isPlain = !needsDigits && setting === undefined;
     if (isPlain && (type === 'text' || type === 'uuid' || type === 'bytea')) putTexts(cells, run);
-    else if (isPlain && isExact(type)) putExactNumbers(cells, run);
-    else if (isPlain && type === 'double precision') putDoubles(cells, run);
+    else if (isPlain && fitsDoubles(type)) putDoubles(cells, run);
+    else if (isPlain && isExact(type)) putLongNumbers(cells, run);
     else if (!needsDigits && (type === 'date' || type.startsWith('timestamp'))) putTimes(cells, run, setting);
     else for (let i = from; i < to; i += 1) takeOther(i);
   }
@@ -382,6 +383,7 @@ export class Column {
     this.#heldKinds = heldKindsOf(summary, this.#settings);
     this.type = columnTypeOf(summary, this.#settings);
     const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
+    if (isCast && fitsDoubles(before) && !fitsDoubles(this.type)) this.cells.spellNumbers();
     if (this.type !== before && hadValues && !isCast && this.isBuffered) this.#listener.lostCells();
   }
 

@@ -8,7 +8,7 @@ import { deferred } from '../../runtime/promises.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import type { FeedBatch, FeedPoint, RowBatch, Run, VectorBatch } from '../../table/api/table-api.ts';
 import { isSamePath, type StoredPath } from '../paths/path.ts';
-import { partsOf } from './batch-parts.ts';
+import { cellBytesOf, partsOf } from './batch-parts.ts';
 import { literalSql } from './cells.ts';
 import { ChunkWriter } from './chunk-writer.ts';
 import type { Ask, FeedReply, Sought } from './messages.ts';
@@ -342,6 +342,7 @@ export class Copy {
     const reader = this.#reader;
     const stored = this.#stored;
     const bytes = bufferOf(rows);
+    const cellBytes = cellBytesOf(vectors, reader);
     for (const id of removedIds) this.#remove(id);
     for (const part of partsOf(rows, vectors)) {
       // Write to DuckDB in the middle of a batch if needed. With many columns, a batch can have millions of values, too
@@ -349,7 +350,7 @@ export class Copy {
       if (stored?.needsFlush && !reader.hasLostCells) await this.flush(false);
       const row = stored === undefined || reader.hasLostCells ? -1 : stored.nextRow;
       if (typeof part === 'number') this.#applyRow(rows, bytes, part, row);
-      else this.#applyRun(vectors!, part, row);
+      else this.#applyRun(vectors!, part, row, cellBytes);
     }
     if (moment !== undefined) this.#expire(moment.nowMs);
     this.#received = serial;
@@ -363,8 +364,9 @@ export class Copy {
     const id = rows.ids[i]!;
     this.#remove(id);
     const isRead = reader.read(rows, bytes, i, row);
-    if (isRead)
+    if (isRead) {
       this.#stored?.add(id, rows.valueEnds[i]! - (i === 0 ? 0 : rows.valueEnds[i - 1]!) + reader.emptyRowBytes);
+    }
     if (!isRead || rows.forms[i] === 'partial') {
       this.#undecoded = withRoomFor(id, this.#undecoded);
       this.#undecoded[id] = 1;
@@ -374,12 +376,12 @@ export class Copy {
     if (Number.isFinite(rows.expiriesMs[i])) this.#expireAt(id, rows.expiriesMs[i]!);
   }
 
-  #applyRun(batch: VectorBatch, run: Run, row: number): void {
+  #applyRun(batch: VectorBatch, run: Run, row: number, cellBytes: number): void {
     const { ids, sizes, expiriesMs } = batch;
     const { emptyRowBytes } = this.#reader;
     for (let i = run.from; i < run.to; i += 1) {
       this.#remove(ids[i]!);
-      this.#stored?.add(ids[i]!, sizes[i]! + emptyRowBytes);
+      this.#stored?.add(ids[i]!, sizes[i]! + emptyRowBytes, cellBytes);
       if (i < expiriesMs.length && expiriesMs[i] !== 0) this.#expireAt(ids[i]!, expiriesMs[i]!);
     }
     this.#reader.readRun(batch, run, row);

@@ -130,6 +130,8 @@ export class RowReader implements ColumnListener {
   #schema: DeclaredFields | undefined;
   readonly #places = new MemberPlaces();
   #merged: MergedBatch | undefined;
+  /** No row with a higher id has a rare kind. That saves a look-up for most rows of a first pass. */
+  #rareIdMax = Number.POSITIVE_INFINITY;
   #columnCount = 0;
   #rowSerial = 0;
   #id = 0;
@@ -182,8 +184,9 @@ export class RowReader implements ColumnListener {
 
   set typing({ fields, members, unfitPaths, rareKinds, looks }: TableTyping) {
     for (const [field, typing] of fields) this.#fields.set(field, this.#newColumn(field, field, field, typing));
-    for (const [name, typing] of members)
+    for (const [name, typing] of members) {
       this.#members.set(name, this.#newColumn(name, `$record.${name}`, name, typing));
+    }
     for (const path of unfitPaths) this.unfitPaths.add(path);
     if (unfitPaths.size > 0) this.#unfit ??= new Cells();
     const all = this.#all;
@@ -480,7 +483,7 @@ export class RowReader implements ColumnListener {
    * reaches zero, the column's SQL type can narrow again. Call this when the row is gone, or is about to be read again.
    */
   forget(id: number): void {
-    const found = this.#rareKinds.get(id);
+    const found = id > this.#rareIdMax ? undefined : this.#rareKinds.get(id);
     if (found === undefined) return;
     for (const [column, kind] of found) column.forget(kind);
     this.#rareKinds.delete(id);
@@ -488,6 +491,7 @@ export class RowReader implements ColumnListener {
   }
 
   forgetRows(): void {
+    this.#rareIdMax = -1;
     this.#rareKinds.clear();
     this.#rareKeys.clear();
     for (const column of this.#all) column.forgetRows();
@@ -502,6 +506,7 @@ export class RowReader implements ColumnListener {
   }
 
   foundRare(column: Column, kind: number): void {
+    this.#rareIdMax = Math.max(this.#rareIdMax, this.#id);
     getOrAdd(this.#rareKinds, this.#id, () => []).push([column, kind]);
   }
 

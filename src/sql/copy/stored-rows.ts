@@ -49,6 +49,7 @@ export class StoredRows {
   #addedIds: number[] = [];
   /** Counts the waiting rows that have no ids. A table has either only such rows, or none. */
   #appendedCount = 0;
+  #hasIds = true;
   /**
    * For each row id, the index in `#addedIds` at which the row was last added. `remove` uses it to find a row that is
    * not written to DuckDB yet. The index is stale after a flush.
@@ -62,6 +63,7 @@ export class StoredRows {
   #waitingBytes = 0;
   /** This statement stays prepared, because planning it takes longer than running it. */
   #deletion: DuckDBPreparedStatement | undefined;
+  readonly #ids = new Cells();
   readonly #chunks = new ChunkWriter();
   #writing: Promise<void> = Promise.resolve();
 
@@ -90,16 +92,18 @@ export class StoredRows {
   }
 
   /**
-   * Adds a row whose values the caller has just buffered under the number `nextRow`. `bytes` is their approximate size.
-   * Any earlier row with this id must have been removed.
+   * Adds a row whose values the caller has just buffered under the number `nextRow`. `bytes` is the row's approximate
+   * size, and `bufferedBytes` that of its cells. Any earlier row with this id must have been removed.
    */
-  add(id: number, bytes: number): void {
-    this.#addedRows = withRoomFor(id, this.#addedRows);
+  add(id: number, bytes: number, bufferedBytes = bytes): void {
+    if (id >= this.#sizes.length) {
+      this.#addedRows = withRoomFor(id, this.#addedRows);
+      this.#sizes = withRoomFor(id, this.#sizes);
+    }
     this.#addedRows[id] = this.#addedIds.push(id) - 1;
-    this.#sizes = withRoomFor(id, this.#sizes);
     this.#sizes[id] = bytes;
     this.#liveBytes += bytes;
-    this.#waitingBytes += bytes;
+    this.#waitingBytes += bufferedBytes;
   }
 
   /** Adds rows as `add` does, but without ids. Such rows cannot be removed, and take no memory outside DuckDB. */
@@ -181,7 +185,7 @@ export class StoredRows {
   /** Takes the waiting rows out of the columns. With a `choice`, they pass through a table of their own. */
   #inserting(columns: readonly ReadColumn[], choice: string | undefined): Write {
     const { relation, nextRow: count } = this;
-    const ids = new Cells();
+    const ids = this.#ids;
     const live = new Int32Array(count);
     let liveCount = 0;
     for (; liveCount < this.#appendedCount; liveCount += 1) live[liveCount] = liveCount;
@@ -191,7 +195,7 @@ export class StoredRows {
       live[liveCount++] = row;
     }
     const byName = new Map(columns.map((column) => [column.storedName, column]));
-    const taken: TakenColumn[] = [{ type: 'integer', values: ids.take(count) }];
+    const taken: TakenColumn[] = this.#hasIds ? [{ type: 'integer', values: ids.take(count) }] : [];
     for (const [name, type] of this.#types!) {
       const { cells = new Cells(), cellType = type } = byName.get(name) ?? {};
       taken.push({ type: cellType, values: cells.take(count) });
@@ -254,7 +258,10 @@ export class StoredRows {
     this.#types = new Map(types);
     for (const { storedName, type } of changed) this.#types.set(storedName, type);
     if (types === undefined) {
-      return [attachSql(this.#database), `create table ${table} (${['id integer', ...columns.map(definition)]})`];
+      // A table needs at least one column.
+      this.#hasIds = this.#appendedCount === 0 || columns.length === 0;
+      const definitions = [...(this.#hasIds ? ['id integer'] : []), ...columns.map(definition)];
+      return [attachSql(this.#database), `create table ${table} (${definitions})`];
     }
     const alter = (column: ReadColumn): string => {
       const { storedName: name, type } = column;

@@ -5,7 +5,7 @@ import type { FieldType } from '../../formats/documents/types/field-type.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { type Vector, valueKinds } from '../../formats/vectors/vectors.ts';
 import { hasExponent } from '../types/numbers.ts';
-import type { Cells } from './cells.ts';
+import { type Cells, hasNumber, hasText } from './cells.ts';
 
 /** The values `[from, to)` of a vector. The value `i` belongs into the cell `i + rowShift`. */
 export interface ValueRun {
@@ -21,33 +21,40 @@ export interface ValueRun {
 export function putTexts(cells: Cells, { vector, value, from, to, rowShift, takeOther }: ValueRun): void {
   const { kinds, offsets } = vector;
   const shift = cells.addBytes(value.bytes, offsets[from]!, offsets[to]!);
-  for (let i = from; i < to; i += 1) {
+  const values = cells.withTexts(to + rowShift);
+  for (let i = from, row = from + rowShift; i < to; i += 1, row += 1) {
     const start = offsets[i]! + shift + 1;
     const end = offsets[i + 1]! + shift - 1;
-    if (kinds[i] === valueKinds.text) cells.setText(i + rowShift, start, end);
-    else if (kinds[i] === valueKinds.escapedText) cells.setEscapedText(i + rowShift, start, end);
+    if (kinds[i] === valueKinds.text) {
+      values.forms[row] = hasText;
+      values.starts[row] = start;
+      values.ends[row] = end;
+    } else if (kinds[i] === valueKinds.escapedText) cells.setEscapedText(row, start, end);
     else takeOther(i);
   }
 }
 
-export function putExactNumbers(cells: Cells, { vector, value, from, to, rowShift, takeOther }: ValueRun): void {
-  const { kinds, numbers, offsets, texts } = vector;
+export function putLongNumbers(cells: Cells, { vector, value, from, to, rowShift, takeOther }: ValueRun): void {
+  const { kinds, offsets, texts } = vector;
   const shift = cells.addBytes(value.bytes, offsets[from]!, offsets[to]!);
   for (let i = from; i < to; i += 1) {
     const isPlain = kinds[i] === valueKinds.number && !hasExponent(texts, offsets[i]!, offsets[i + 1]!);
     if (isPlain) cells.setText(i + rowShift, offsets[i]! + shift, offsets[i + 1]! + shift);
     else takeOther(i);
-    if (isPlain && !Number.isNaN(numbers[i])) cells.putNumber(i + rowShift, numbers[i]!);
   }
 }
 
 export function putDoubles(cells: Cells, { vector, from, to, rowShift, takeOther }: ValueRun): void {
   const { kinds, numbers } = vector;
-  for (let i = from; i < to; i += 1) {
+  const values = cells.withNumbers(to + rowShift);
+  for (let i = from, row = from + rowShift; i < to; i += 1, row += 1) {
+    const number = kinds[i] === valueKinds.number ? numbers[i]! : Number.NaN;
     // The sign of a zero depends on its spelling.
-    const isPlain = kinds[i] === valueKinds.number && !Number.isNaN(numbers[i]) && !Object.is(numbers[i], -0);
-    if (isPlain) cells.putNumber(i + rowShift, numbers[i]!);
-    else takeOther(i);
+    if (Number.isNaN(number) || Object.is(number, -0)) takeOther(i);
+    else {
+      values.forms[row] = hasNumber;
+      values.numbers[row] = number;
+    }
   }
 }
 

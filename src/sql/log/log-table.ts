@@ -1,5 +1,5 @@
 import type { LogBatch, LogSelection } from '../../table/api/table-api.ts';
-import { partsOf } from '../copy/batch-parts.ts';
+import { cellBytesOf, partsOf } from '../copy/batch-parts.ts';
 import type { Fork } from '../copy/copies.ts';
 import { earlyBatches } from '../copy/copy.ts';
 import { bufferOf, recordColumnNames } from '../copy/row-reader.ts';
@@ -25,9 +25,6 @@ export interface LogTableOptions {
   readonly counts: PinnedCounts | undefined;
   ask<T>(ask: LogAsk): Promise<T>;
 }
-
-/** A cell takes about this much memory, even if it is NULL. */
-const cellBytes = 8;
 
 export const narrowing = 'Let the statement begin later, with a lower bound on _timestamp';
 
@@ -231,8 +228,7 @@ export class LogTable {
   #parse({ rows, vectors }: LogBatch): void {
     const { reader } = this.#options.fork;
     const bytes = bufferOf(rows);
-    const wantedCount = reader.columns.filter(({ cells }) => cells.isWanted).length + reader.pathColumns.length;
-    const vectorRowBytes = vectors ? vectors.bytes / vectors.count + cellBytes * wantedCount : 0;
+    const vectorRowBytes = cellBytesOf(vectors, reader);
     for (const part of partsOf(rows, vectors)) {
       const stored = reader.hasLostCells ? undefined : this.#stored;
       if (typeof part !== 'number') {

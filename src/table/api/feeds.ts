@@ -331,8 +331,12 @@ export class RowFeed {
     const writer = new BatchWriter(format, this.#view);
     const removedIds: number[] = [];
     const vectors = this.#blocks?.writer;
+    // The first batch is short, because the reader may find types in it with which it has to begin again.
+    const isFirst = received === 0;
     const hasRoom = (): boolean =>
-      writer.byteLength + (vectors?.byteLength ?? 0) < batchBytesMax && ids.length < batchIdsMax && !this.#isDone();
+      writer.byteLength + (vectors?.byteLength ?? 0) < batchBytesMax &&
+      ids.length - (isFirst ? 0 : (vectors?.rowCount ?? 0)) < batchIdsMax &&
+      !this.#isDone();
     for (let slices = 0; slices < batchSlicesMax; slices += 1) {
       const budget = new WorkBudget(clock, sliceMs);
       let lacking: Lacking | undefined;

@@ -1,6 +1,9 @@
-import { newVector, type Vector } from '../../formats/vectors/vectors.ts';
+import { newVector, type Vector, valueKinds } from '../../formats/vectors/vectors.ts';
 
-/** Joins values into one vector. Rows must come in ascending order, and a skipped row is `missing`. */
+/**
+ * Joins values into one vector for each batch, in a buffer that it reuses. Rows must come in ascending order, and a
+ * skipped row is `missing`.
+ */
 export class VectorBuilder {
   #vector = newVector(0, 0);
   #count = 0;
@@ -12,12 +15,11 @@ export class VectorBuilder {
     const size = source.offsets[to]! - start;
     const shift = this.#size - start;
     const { kinds, depths, numbers, offsets, texts } = this.#reserve(row, to - from, size);
-    for (let i = from, at = row; i < to; i += 1, at += 1) {
-      kinds[at] = source.kinds[i]!;
-      depths[at] = source.depths[i]!;
-      numbers[at] = source.numbers[i]!;
-      offsets[at + 1] = source.offsets[i + 1]! + shift;
-    }
+    const ends = source.offsets;
+    for (let i = from + 1, at = row + 1; i <= to; i += 1, at += 1) offsets[at] = ends[i]! + shift;
+    kinds.set(source.kinds.subarray(from, to), row);
+    depths.set(source.depths.subarray(from, to), row);
+    numbers.set(source.numbers.subarray(from, to), row);
     texts.set(source.texts.subarray(start, start + size), start + shift);
     return size;
   }
@@ -33,21 +35,29 @@ export class VectorBuilder {
     return end - start;
   }
 
+  /** Returns the vector, and begins the next. A vector without a number has an empty list of `numbers`. */
   finish(count: number): Vector {
     const { kinds, depths, numbers, offsets, texts } = this.#reserve(count, 0, 0);
-    return {
-      kinds: kinds.subarray(0, count),
-      depths: depths.subarray(0, count),
-      numbers: numbers.subarray(0, count),
-      offsets: offsets.subarray(0, count + 1),
-      texts: texts.subarray(0, this.#size),
+    const vector = {
+      kinds: kinds.slice(0, count),
+      depths: depths.slice(0, count),
+      numbers: numbers.slice(0, kinds.includes(valueKinds.number) ? count : 0),
+      offsets: offsets.slice(0, count + 1),
+      texts: texts.slice(0, this.#size),
     };
+    kinds.fill(valueKinds.missing, 0, count);
+    this.#count = 0;
+    this.#size = 0;
+    return vector;
   }
 
   #reserve(row: number, count: number, size: number): Vector {
     const old = this.#vector;
     if (row + count > old.kinds.length || this.#size + size > old.texts.length) {
-      this.#vector = newVector(4 * (row + count), 4 * this.#size + size);
+      this.#vector = newVector(
+        Math.max(old.kinds.length, 2 * (row + count)),
+        Math.max(old.texts.length, 2 * this.#size + size),
+      );
       for (const part of ['kinds', 'depths', 'numbers', 'offsets'] as const) {
         this.#vector[part].set(old[part].subarray(0, this.#count + 1));
       }

@@ -4,7 +4,7 @@ import { type VectorPlan, type Vectors, valueKinds } from '../../formats/vectors
 import { getOrAdd } from '../../runtime/maps.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type AddMember, RecordMembers, type StoredRecord } from './record-members.ts';
-import { type BatchWriter, type StoredRow, shownKey } from './row-batch.ts';
+import { type BatchWriter, shownKey } from './row-batch.ts';
 import { RowSorter, type SortedBlock } from './row-sorter.ts';
 import { type FeedNeeds, type FieldTotals, isSampled, type Run, type VectorBatch } from './vector-batch.ts';
 import { VectorBuilder } from './vector-builder.ts';
@@ -22,11 +22,6 @@ class Draft {
   readonly vectors = new Map<string, VectorBuilder>();
   readonly members = new Map<string, VectorBuilder>();
   keys: VectorBuilder | undefined;
-  timestampsMs = new Float64Array(0);
-  partitions = new Int32Array(0);
-  offsets = new Float64Array(0);
-  ids = new Int32Array(0);
-  sizes = new Int32Array(0);
   expiriesMs = new Float64Array(0);
 }
 
@@ -41,6 +36,14 @@ export class VectorWriter {
   readonly #sorter: RowSorter;
   readonly #members: RecordMembers | undefined;
   #draft = new Draft();
+  /** The last batch's builders, and these lists, are reused. */
+  #builders = new Map<string, VectorBuilder>();
+  #timestampsMs = new Float64Array(0);
+  #partitions = new Int32Array(0);
+  #offsets = new Float64Array(0);
+  #ids = new Int32Array(0);
+  #sizes = new Int32Array(0);
+  #hasIds = false;
   #block: SortedBlock | undefined;
   /** The last rows of the draft are the rows `[#from, #to)` of the block, and their values are not copied yet. */
   #from = 0;
@@ -68,6 +71,10 @@ export class VectorWriter {
 
   get plan(): VectorPlan | undefined {
     return this.#sorter.plan;
+  }
+
+  get needsKeys(): boolean {
+    return this.#needs.keys === true;
   }
 
   get rowCount(): number {
@@ -119,39 +126,26 @@ export class VectorWriter {
     const run = at === 0 ? undefined : draft.runs[draft.runs.length - 1];
     if (run?.source === source && run.wholeRows === this.#wholeRows) run.to += 1;
     else draft.runs.push({ wholeRows: this.#wholeRows, from: at, to: at + 1, source });
-    if (this.#needs.times) {
-      draft.timestampsMs = withRoomFor(at, draft.timestampsMs);
-      draft.timestampsMs[at] = timestampMs;
-    }
-    if (this.#needs.places) {
-      draft.partitions = withRoomFor(at, draft.partitions);
-      draft.offsets = withRoomFor(at, draft.offsets);
-      draft.partitions[at] = partition;
-      draft.offsets[at] = offset;
-    }
+    if (at === this.#sizes.length) this.#growLists();
+    this.#timestampsMs[at] = timestampMs;
+    this.#partitions[at] = partition;
+    this.#offsets[at] = offset;
+    this.#sizes[at] = size;
     draft.count += 1;
     draft.storedBytes += size;
     this.#to = row + 1;
     this.#readCount += 1;
   }
 
-  /** Adds a row of a table's store, or returns false if it has to travel whole. */
-  addStored(row: number, id: number, stored: StoredRow, contentType: string | undefined): boolean {
-    if (!this.isUsual(row) || !this.addMembers(row, stored, contentType)) return false;
-    if (this.#needs.keys && !this.#addKey(stored.keyText)) return false;
+  /** Gives the last row its id in a store, and its expiry, which may be infinite. */
+  identify(id: number, expiryMs: number): void {
     const draft = this.#draft;
-    const at = draft.count;
-    const size = stored.valueEnd - stored.valueStart;
-    draft.ids = withRoomFor(at, draft.ids);
-    draft.sizes = withRoomFor(at, draft.sizes);
-    draft.ids[at] = id;
-    draft.sizes[at] = size;
-    if (Number.isFinite(stored.droppableAtMs)) {
-      draft.expiriesMs = withRoomFor(at, draft.expiriesMs);
-      draft.expiriesMs[at] = stored.droppableAtMs;
-    }
-    this.add(row, size, stored.partition, stored.offset, stored.timestampMs);
-    return true;
+    const at = draft.count - 1;
+    this.#hasIds = true;
+    this.#ids[at] = id;
+    if (expiryMs === Number.POSITIVE_INFINITY) return;
+    draft.expiriesMs = withRoomFor(at, draft.expiriesMs);
+    draft.expiriesMs[at] = expiryMs;
   }
 
   /** Notes that the other writer has added a row. */
@@ -172,6 +166,7 @@ export class VectorWriter {
     this.#wholeRows = 0;
     if (count === 0) return undefined;
     this.#draft = new Draft();
+    this.#builders = draft.vectors;
     return {
       count,
       runs,
@@ -179,11 +174,11 @@ export class VectorWriter {
       vectors: finished(draft.vectors),
       members: finished(draft.members),
       keys: draft.keys?.finish(count),
-      timestampsMs: draft.timestampsMs.subarray(0, count),
-      partitions: draft.partitions.subarray(0, count),
-      offsets: draft.offsets.subarray(0, count),
-      ids: draft.ids.subarray(0, count),
-      sizes: draft.sizes.subarray(0, count),
+      timestampsMs: this.#timestampsMs.slice(0, this.#needs.times ? count : 0),
+      partitions: this.#partitions.slice(0, this.#needs.places ? count : 0),
+      offsets: this.#offsets.slice(0, this.#needs.places ? count : 0),
+      ids: this.#ids.slice(0, this.#hasIds ? count : 0),
+      sizes: this.#sizes.slice(0, this.#hasIds ? count : 0),
       expiriesMs: draft.expiriesMs.subarray(0, count),
       storedBytes,
       bytes,
@@ -195,13 +190,23 @@ export class VectorWriter {
     draft.textBytes += getOrAdd(draft.members, member, newBuilder).add(draft.count, kind, bytes, start, end);
   };
 
-  #addKey(latin1: string): boolean {
+  /** Takes a usual row's key, before `add`. Returns false if the row travels whole after all. */
+  addKey(latin1: string): boolean {
     if (this.#format.key.lacksSchema?.(latin1)) return false;
     const draft = this.#draft;
     const key = Buffer.from(shownKey(this.#format, latin1));
     draft.keys ??= newBuilder();
     draft.textBytes += draft.keys.add(draft.count, valueKinds.text, key, 0, key.length);
     return true;
+  }
+
+  #growLists(): void {
+    const at = this.#sizes.length;
+    this.#timestampsMs = withRoomFor(at, this.#timestampsMs);
+    this.#partitions = withRoomFor(at, this.#partitions);
+    this.#offsets = withRoomFor(at, this.#offsets);
+    this.#ids = withRoomFor(at, this.#ids);
+    this.#sizes = withRoomFor(at, this.#sizes);
   }
 
   #copyValues(): void {
@@ -211,7 +216,8 @@ export class VectorWriter {
     const draft = this.#draft;
     const { decoded, sent, fields } = this.#block!;
     for (const place of sent) {
-      const builder = getOrAdd(draft.vectors, this.#sorter.pathKeys[place]!, newBuilder);
+      const key = this.#sorter.pathKeys[place]!;
+      const builder = getOrAdd(draft.vectors, key, () => this.#builders.get(key) ?? newBuilder());
       draft.textBytes += builder.addRows(draft.count - (to - from), decoded.vectors[place]!, from, to);
     }
     // Each batch with rows of the block gets the block's digits, and only the first gets its counts.

@@ -72,7 +72,8 @@ export function untidyRows(random: Random, count: number): string[] {
   const anything = [...odd, ...odd, ...Object.values(spellings).flat()];
   const fields = Object.entries(spellings).map(([name, all]) => ({
     name,
-    usual: [random.pick(all), random.pick(all)],
+    // The later spellings of `inner` make a row travel whole.
+    usual: name === 'inner' ? all.slice(0, 2) : [random.pick(all), random.pick(all)],
     rare: [random.pick(all), random.pick(random.below(3) === 0 ? anything : all)],
     rareEvery: random.pick([8, 100, count / 2, count / 2]),
     firstRow: random.below(6) === 0 ? random.below(count) : 0,

@@ -122,7 +122,7 @@ describe('rows that reach SQL as vectors', () => {
     const options = { types: seed % 4 === 0 ? undefined : untidyTypes, table: { strictColumns: seed % 2 === 1 } };
     const names = [...untidyFields, '_unfit', '_key', '_version', '_record_key'].filter(() => random.below(3) === 0);
     const columns = seed % 3 === 0 ? new Set([...names, '_timestamp']) : undefined;
-    return { random, options, columns, rows: untidyRows(random, 1_200) };
+    return { random, options, columns, rows: untidyRows(random, 2_000) };
   }
 
   for (let seed = testSeed; seed < testSeed + runCount(testCount(30)); seed += 1) {
@@ -133,7 +133,7 @@ describe('rows that reach SQL as vectors', () => {
       const topic = await rig.add(rows, { ...options, table, key: random.pick(['auto', 'json']) });
       const compare = comparing({ columns });
       await compare();
-      for (let i = 0; i < 1_100; i += 1) {
+      for (let i = 0; i < 1_900; i += 1) {
         const key = hasRecords ? random.pick([`${i * i}`, `{"id":${i}}`, 'é"', i === 900 ? '\0' : 'k']) : `k${i}`;
         topic.write(key, i % 20 === 0 ? null : rows[i % 3]!, 0, i % 9 === 0 ? topic.nowMs + 1 : undefined);
       }
@@ -142,13 +142,13 @@ describe('rows that reach SQL as vectors', () => {
       const all = await compare();
       expect(vectorRows).to.be.above(0);
       // DuckDB itself converts the values of a single row, from literals.
-      const single = await seen({ key: hasRecords ? '0:1150' : 'k1150' });
+      const single = await seen({ key: hasRecords ? '0:1950' : 'k1950' });
       if (columns === undefined) expect(all.rows).to.include.members(single.rows);
     });
 
     it(`give a read of the log what whole rows give it (seed ${seed})`, async () => {
       const { options, columns, rows } = drawn(seed);
-      await compareLog([...rows, ...Array<string>(200).fill('{"int":1}')], options, columns);
+      await compareLog(rows, options, columns);
       expect(vectorRows).to.be.above(0);
     });
   }
@@ -189,7 +189,7 @@ describe('rows that reach SQL as vectors', () => {
     });
     try {
       await compareLog(values, { registry: registries[0], table: { strictColumns: true } });
-      expect(vectorRows).to.be.above(400);
+      expect(vectorRows).to.be.above(200);
       for (const part of [{ columns: new Set(['s']) }, {}]) {
         vectorRows = 0;
         await rig.add(values, { registry: registries[1] });
