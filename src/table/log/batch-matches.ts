@@ -28,6 +28,11 @@ export class BatchMatches {
     return this.#matches.slice(this.#first);
   }
 
+  /** Whether the matches suffice for the page, so that it cannot reach beyond `range`. */
+  get isFull(): boolean {
+    return this.#matches.length - this.#first >= this.#countMax;
+  }
+
   add(match: LogMatch): void {
     if (match.stored.offset >= this.range.to) return;
     this.#matches.push(match);

@@ -4,7 +4,7 @@ import { type Clock, pause, unlessAborted, withDeadline } from '../../runtime/cl
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { Reservation } from '../memory/allowance.ts';
 import { BatchMatches } from './batch-matches.ts';
-import { rangeWithin } from './blocks/batch-run.ts';
+import { rangeWithin, widenedTo } from './blocks/batch-run.ts';
 import { type BlockOrder, BlockReader } from './blocks/block-reader.ts';
 import { type Collected, type Collector, collectorOf } from './collectors.ts';
 import { badLogCursor, formatLogCursor } from './cursor.ts';
@@ -376,6 +376,7 @@ class LogRun {
       else await matcher.examine(batch.open({ freesBytes: true }), rangeWithin(range, batch), isNew);
     }
     this.#found = undefined;
+    matcher.endBlock(found.isFull ? widenedTo(batches, found.range) : undefined);
     return found;
   }
 

@@ -28,6 +28,8 @@ const sliceMs = 0.5;
 const bytesPerClockCheck = 32 * 1024;
 /** The main thread decodes about this much without a pause. */
 const decodedBytesMax = 256 * 1024;
+/** One batch may have millions of undecoded records. Those beyond this number are never taken back. */
+const flawsMax = 16_384;
 /** Limits the rows of each topic that are kept to explain an empty result. */
 const sampleMax = { rows: 100, bytes: 32 * 1024 } as const;
 
@@ -141,6 +143,9 @@ export class TopicMatcher implements BlockTopic {
   readonly #decoder: BlockDecoder;
   readonly #countMatches: (count: number) => void;
   #sampleBytes = 0;
+  /** What the current block has added to `damaged` and `undecoded`. */
+  readonly #flaws: { readonly kind: 'damaged' | 'undecoded'; readonly offset: number; readonly count: number }[] = [];
+  #isNew = true;
 
   constructor({ name, source, query, sinceMs, untilMs, row, sink }: TopicMatcherOptions) {
     const { format, view = View.all } = source;
@@ -179,9 +184,10 @@ export class TopicMatcher implements BlockTopic {
     isNew: boolean,
   ): Promise<void> {
     const row = this.#row;
-    const before = { examined: this.examined, undecoded: this.#matcher.undecoded };
+    const { examined } = this;
     let reached = range.from;
     row.topic = this;
+    this.#isNew = isNew;
     try {
       for (const slices of await opened) {
         for (let i = 0; i < slices.count; ) {
@@ -197,14 +203,26 @@ export class TopicMatcher implements BlockTopic {
       }
     } catch (error) {
       if (!(error instanceof DamagedBatchError)) throw error;
-      if (isNew) this.damaged += Math.max(1, range.to - reached);
+      this.#noteFlaw('damaged', range.from, Math.max(1, range.to - reached));
     } finally {
-      if (isNew) this.undecoded += this.#matcher.undecoded - before.undecoded;
-      else this.examined = before.examined;
+      if (!isNew) this.examined = examined;
       row.release();
     }
     // Unpacking a batch may have taken long, even if it has few records.
     if (!row.goesOn(bytesPerClockCheck)) await row.yield();
+  }
+
+  /** Takes back the block's damaged and undecoded records outside of a range, because a later page reports them. */
+  endBlock(range: OffsetRange | undefined): void {
+    for (const { kind, offset, count } of this.#flaws.splice(0)) {
+      if (range !== undefined && (offset < range.from || offset >= range.to)) this[kind] -= count;
+    }
+  }
+
+  #noteFlaw(kind: 'damaged' | 'undecoded', offset: number, count: number): void {
+    if (!this.#isNew) return;
+    this[kind] += count;
+    if (this.#flaws.length < flawsMax) this.#flaws.push({ kind, offset, count });
   }
 
   readonly #step = async (bytes: number): Promise<void> => {
@@ -258,6 +276,7 @@ export class TopicMatcher implements BlockTopic {
     const matcher = this.#matcher;
     for (let done = 0; done < rows.length; ) {
       const row = this.#load(slices, first + rows[done]!);
+      const { undecoded } = matcher;
       const lacking = matcher.match(0, row);
       if (lacking !== undefined) {
         await awaitSchema(this.source.format.value, lacking);
@@ -266,6 +285,7 @@ export class TopicMatcher implements BlockTopic {
       done += 1;
       if (matcher.hasLargeRow) await matcher.matchLarge(this.#step);
       else if (!row.goesOn(row.valueEnd * matcher.passes)) await row.yield();
+      if (matcher.undecoded > undecoded) this.#noteFlaw('undecoded', row.offset, 1);
     }
   }
 

@@ -88,7 +88,9 @@ export class BlockReader {
       await started.running;
     }
     const { block, plan } = started;
-    const size = block === undefined ? blockBytesMax : block.recordBytes + columnBytesPerRow * block.count;
+    // A declined block may have been too large, or merely damaged.
+    const guessedBytes = Math.min(blockBytesMax, 2 * bufferBytesFor(order));
+    const size = block === undefined ? guessedBytes : block.recordBytes + columnBytesPerRow * block.count;
     topic.growth = size / run.packedBytes;
     this.#readBytes += size;
     return block && slicesOf(block, run.partition, plan);

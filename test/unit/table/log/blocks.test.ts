@@ -20,7 +20,7 @@ import { typeHeaderPrefixes } from '../../../../src/table/protocol/records.ts';
 import { runCount } from '../../../support/generators/counts.ts';
 import { testSeed } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
-import { askLog, recordOf, ScriptedTopic, startMs, withoutBlocks } from '../../../support/rigs/log-rig.ts';
+import { askLog, logLimits, recordOf, ScriptedTopic, startMs, withoutBlocks } from '../../../support/rigs/log-rig.ts';
 
 const characters = [
   ...'aAbesSnu07 -"\\/\n\téÉßẞæﬃ½ＡＫKİıσςΣиИйЙіїПр東한😀😁𝐀𐐀’“—٧\u00ad\u200d\ufe0f\u0301\u0306\u0308\ufffd\u{e0067}',
@@ -224,6 +224,42 @@ describe('a block of the log', () => {
       }
     });
   }
+
+  describe('with records that cannot be read', () => {
+    let topic: ScriptedTopic;
+
+    before(async () => {
+      topic = await ScriptedTopic.start('flawed', 1);
+      for (let n = 0; n < 20; n += 1) {
+        const value = n === 9 ? '{"n":' : { n, padding: 'x'.repeat(n === 19 ? 50_000 : 0) };
+        await topic.append(0, { records: [recordOf(value, startMs + n)] });
+      }
+      topic.cluster.partitions[0]!.batches[10]!.bytes[70]! ^= 1;
+    });
+
+    after(() => topic.stop());
+
+    for (const oldestFirst of [false, true]) {
+      it(`reports each only on the page that covers it, with oldestFirst ${oldestFirst}`, async () => {
+        const gaps: string[][] = [];
+        let after: string | undefined;
+        do {
+          const page = await askLog([topic], { where: { n: { $gte: 0 } }, limit: 4, oldestFirst, after });
+          gaps.push(page.gaps);
+          after = page.after;
+        } while (after !== undefined);
+        expect(gaps).to.deep.equal([[], [], ['undecoded', 'damaged'], [], []]);
+      });
+    }
+
+    it('takes little memory for the next block', async () => {
+      const limits = logLimits();
+      const sizes: number[] = [];
+      const onMatch = () => void sizes.push(limits.unpacked.bytes);
+      await askLog([topic], { oldestFirst: true }, { limits, onMatch });
+      expect(Math.max(...sizes)).to.be.within(1, limits.options.allowance.poolBytes / 2);
+    });
+  });
 
   it('rules out untidy and long records with headers, for words of any script', async () => {
     const value = String.raw`{"a":"café 東京 Привет 😀 ❤️ \u00e9\ud83d\ude00 \"x\" C:\\temp\n"}`;
