@@ -161,6 +161,26 @@ describe('paths into JSON, compared with PostgreSQL', function () {
     expect(await compare('strict', 'odd', texts)).to.deep.equal([['["0"]'], ['["\\"x\\""]'], ['["500"]']]);
   });
 
+  it('does not count a row with such a text towards a limit if the path is compared with NULL', async () => {
+    const text = `select id from t where odd->>'a' = null or id > 550 order by id limit 2`;
+    expect(await compare('plain', 'odd', [text])).to.deep.equal([['["551"]', '["552"]']]);
+  });
+
+  it('follows paths through lateral joins, windows, rows and casts', async () => {
+    const outcomes = await compare('plain', 'data', [
+      `select id, s.d->>'a' from t left join lateral (select data d where id % 2 = 0) s on true`,
+      `select id, lag(d->>'a') over (order by id) from (select id, data from t) s(id, d)`,
+      `select data->>'a' from (select distinct on (id % 7) data from t order by id % 7, id) s`,
+      `with w as materialized (select data from t) select count(*) from w where exists (select data from w limit 1)`,
+      `select count(*) from (select distinct data::text from t) s`,
+      `select (row(data)).f1->>'a', data::text::json->'b', coalesce(data)->'a', (select data)->>'b' from t`,
+      `select e->>'a' from t, json_array_elements(json_build_array(data->'a', data->'b')) e`,
+      `select json_array_elements(json_build_array(data))->'a'->>'b' from t`,
+      `select json_agg(data order by id)->3->>'a', (select x.data from t x where id = 9)->'a'->'a' from t`,
+    ]);
+    expect(outcomes.every(Array.isArray)).to.equal(true);
+  });
+
   it('reads headers, and shows a condition on a path in EXPLAIN', async () => {
     const text = `select count(*) from t where _headers->>'h' = '1'`;
     expect(await compare('plain', '_headers', [text])).to.deep.equal([['["200"]']]);

@@ -143,6 +143,8 @@ class Chooser {
     if (path === undefined) return unknown;
     const { storedName } = path;
     const test = this.#test(condition, cellValue(this.#foreseen.translation.session, storedName, path), storedName);
+    // The statement does not evaluate a path that it compares with NULL, so a kept row would only use up its LIMIT.
+    if (test.sql === 'false') return test;
     // A row on which the path fails is kept, because only the statement knows whether it evaluates the path there.
     return { ...test, sql: `(case when ${isFault(storedName)} then true else ${test.sql} end)` };
   }
@@ -166,7 +168,7 @@ class Chooser {
     const exact = { signature: [...signature, text], isExact: true };
     const itemOf = (item: string | null): Value => constant(elementType(operand.type)!, item);
     const items = text === null ? [] : kind === 'any' ? elementTexts(text).map(itemOf) : [operand];
-    if (items.length === 0) return { ...exact, sql: 'false', range: never };
+    if (items.every((item) => item.constant === null)) return { ...exact, sql: 'false', range: never };
     const [key, ...others] = this.#keys(column, items, kind === 'any' ? '=' : kind) ?? [];
     if (key === undefined) return unknown;
     const range = column.sql === '_timestamp' && kind !== 'any' ? this.#range(kind, operand.type, text!) : allTime;
