@@ -1,10 +1,11 @@
 import { resultJson, sqlProblem, tablesJson } from '../../doors/http/sql-results.ts';
 import { sqlClientOf, topicNotices } from '../../node/sql-client.ts';
+import { systemClock } from '../../runtime/clock.ts';
 import type { SqlResult } from '../../sql/service.ts';
 import type { Statement } from '../../sql/statement.ts';
 import type { Table } from '../../table/table.ts';
 import { explorerParts, type PartsOptions } from './parts.ts';
-import type { Opening, Wishes } from './topics.ts';
+import { fixedAt, type Opening, type Wishes } from './topics.ts';
 import { UnstoredTopics } from './unstored-topics.ts';
 
 export type { Opening, Wishes };
@@ -29,7 +30,10 @@ export interface LocalSql {
 
 /** `runsOnce` says that only one statement will run. Rejects with a `FatalError` if Kafka does not list its topics. */
 export async function startLocalSql(options: PartsOptions & { readonly runsOnce?: boolean }): Promise<LocalSql> {
-  const parts = explorerParts(options);
+  // All topics of the statement get the same range, whether their reads begin at once or their tables open late.
+  const startMs = systemClock.nowMs();
+  const wishesFor = (topic: string): Wishes => fixedAt(startMs, options.wishesFor?.(topic) ?? {});
+  const parts = explorerParts(options.runsOnce ? { ...options, wishesFor } : options);
   const { open, sql, stop } = parts;
   const client = sqlClientOf(open.tables, open.tables);
   // A statement reports it if SQL cannot run.

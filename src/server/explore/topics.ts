@@ -200,8 +200,23 @@ export class Topics {
 export function rangeOf(opening: Opening | undefined, nowMs: number): Coverage['range'] {
   const { settings, since, until } = opening ?? {};
   if (settings?.rows !== 'records' || (since ?? until) === undefined) return undefined;
-  const timeOf = (wish: TimeWish | undefined) => wish && (wish.timeMs ?? Math.floor(nowMs) - wish.ms!);
-  return { sinceMs: timeOf(since) ?? Number.NEGATIVE_INFINITY, untilMs: timeOf(until) ?? Number.POSITIVE_INFINITY };
+  return {
+    sinceMs: since ? timeOf(since, nowMs) : Number.NEGATIVE_INFINITY,
+    untilMs: until ? timeOf(until, nowMs) : Number.POSITIVE_INFINITY,
+  };
+}
+
+/** Returns the wishes with fixed times in place of those that count back from now. */
+export function fixedAt(nowMs: number, { since, until, ...chosen }: Wishes): Wishes {
+  const fixed = (wish: TimeWish): TimeWish => {
+    const { ms: _ms, ...rest } = wish;
+    return { ...rest, timeMs: timeOf(wish, nowMs) };
+  };
+  return { ...chosen, ...(since && { since: fixed(since) }), ...(until && { until: fixed(until) }) };
+}
+
+function timeOf({ timeMs, ms }: TimeWish, nowMs: number): number {
+  return timeMs ?? Math.floor(nowMs) - ms!;
 }
 
 function kindOf(topic: ListedTopic, names: ReadonlySet<string>): ShownTopic['kind'] {

@@ -44,7 +44,6 @@ export class UnstoredTopics implements Unstored {
   readonly #signal: AbortSignal;
   readonly #topicNames: readonly string[];
   readonly #found = new Map<string, Promise<UnstoredTopic | undefined>>();
-  readonly #nowMs: number;
   #early: EarlyRead | undefined;
   #hasGivenUp = false;
 
@@ -59,7 +58,6 @@ export class UnstoredTopics implements Unstored {
     this.#topicNames = topicNames;
     this.#statement = statement;
     this.#signal = signal;
-    this.#nowMs = parts.clock.nowMs();
     // If the statement does name the topic, it gets the error from `coverageOf`.
     for (const name of guessTables(statement)) this.#find(name).catch(() => {});
   }
@@ -119,7 +117,7 @@ export class UnstoredTopics implements Unstored {
     // Only a table notes the schemas of all records, to find the newest, or the fields that older records lack.
     if (source.format.versions !== undefined && (embedsSchemas(valueFormat) || !newestSchema)) return undefined;
     const log = new Patience({ clock, signal: this.#signal }).with(source.log);
-    const range = rangeOf(about, this.#nowMs);
+    const range = rangeOf(about, clock.nowMs());
     const ends = await log.ends();
     const starts = await offsetsSince(log, ends, range?.sinceMs);
     const offsets = ends.reduce((sum, { end }, i) => sum + end - starts[i]!, 0);

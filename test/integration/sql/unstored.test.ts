@@ -16,6 +16,7 @@ const msAt = (i: number): number => Date.UTC(2026, 0, 1, 0, i);
 const at = (i: number): string => new Date(msAt(i)).toISOString();
 const wishes: Readonly<Record<string, Wishes>> = {
   later: { since: { text: '', timeMs: msAt(500) } },
+  recent: { since: { text: '', ms: Date.now() - msAt(500) } },
   earlier: { until: { text: '', timeMs: msAt(500) } },
 };
 
@@ -76,7 +77,7 @@ describe('the only statement of "sql --broker-list"', function () {
   before(async function () {
     kafka = await ownKafka(this);
     unstoredMin.bytes = 1;
-    for (const topic of ['events', 'later', 'earlier', 'misfit']) {
+    for (const topic of ['events', 'later', 'recent', 'earlier', 'misfit']) {
       await createTopic(kafka, topic, { partitions: 2, config: keepsOldRecords });
       for (let first = 0; first < count; first += batchRecords) {
         const records = Array.from({ length: batchRecords }, (_, i) => recordOf(first + i));
@@ -141,6 +142,9 @@ describe('the only statement of "sql --broker-list"', function () {
     const sql = await start(true, '--log-bytes-max', '1200KiB');
     await expectAsStored('select count(*) from events', '[3000]', sql);
     expect(storedIn(sql)).to.deep.equal(['events']);
+    // A table that opens late must still reach back to the beginning of --since.
+    const joined = await outcomeOf(sql, 'select max(id) from recent, customers');
+    expect(joined).to.include('[2999]').and.not.to.include('only the records in memory');
   });
 
   it('takes the newest rows of a topic that is larger than memory from a table', async () => {
