@@ -228,10 +228,17 @@ export function statements(rows: readonly ShownRow[], absent: readonly string[])
   const cellsOf = ({ key, order }: ShownRow) => [key.text, order.no, order.status ?? null, order.total];
   const select = `SELECT _key, no, status, total FROM ${roleView}`;
   const sorted = rows.toSorted((a, b) => a.order.no - b.order.no);
+  const shownPaths = `address->>'city', items->0->>'sku'`;
+  const hiddenPaths = `address->'zip', address->>'city.x', address#>>'{added}', items->0->'cost'`;
+  const atPaths = ({ order }: ShownRow) => [order.address?.city ?? null, order.items[0]?.sku ?? null];
   return [
     giving(sql(`${select} WHERE _key = $1`, rows[0]!.key.text), [cellsOf(rows[0]!)], rowsOf),
     ...absent.slice(0, 3).map((key) => giving(sql(`${select} WHERE _key = $1`, key), [], rowsOf)),
     giving(sql(`${select} ORDER BY no`), sorted.map(cellsOf), rowsOf),
+    // Paths get columns of their own only while the copy lacks the whole values, so these come first.
+    giving(sql(`SELECT ${shownPaths} FROM ${roleView} ORDER BY no`), sorted.map(atPaths), rowsOf),
+    giving(sql(`SELECT no FROM ${roleView} WHERE num_nonnulls(${hiddenPaths}) > 0`), [], rowsOf),
+    refused(sql(`SELECT note->>'city' FROM ${roleView}`)),
     sql(`SELECT seen, tags, address, items FROM ${roleView} ORDER BY no`),
     ...['company', 'statos', '_value', '_headers', '_record_key'].map((name) =>
       sql(`SELECT ${name} FROM ${roleView} ORDER BY no`),
