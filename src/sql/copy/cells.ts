@@ -1,6 +1,7 @@
 import { backslash } from '../../formats/json/bytes.ts';
 import { plainNumber } from '../../formats/numbers.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
+import { doubleDigits } from '../types/numbers.ts';
 import { type ColumnType, storedType } from './shape.ts';
 
 /**
@@ -174,9 +175,6 @@ export class Cells {
     return this.#values.bytes;
   }
 }
-
-/** A decimal with up to this many digits can be recovered from the nearest double. */
-export const doubleDigits = 15;
 
 /** Whether doubles hold all values of this type of numbers. */
 export function fitsDoubles(type: ColumnType): boolean {

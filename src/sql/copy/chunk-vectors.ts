@@ -19,7 +19,8 @@ import {
   VARCHAR,
 } from '../duckdb.ts';
 import { isExact } from '../types/column-type.ts';
-import { type CellType, type CellValues, doubleDigits, fitsDoubles, hasNumber, textOf } from './cells.ts';
+import { doubleDigits } from '../types/numbers.ts';
+import { type CellType, type CellValues, fitsDoubles, hasNumber, textOf } from './cells.ts';
 import { microsOf } from './vector-cells.ts';
 
 type DuckVector = object;
@@ -111,7 +112,7 @@ export function fillVector(
 function hasLongNumber({ forms, starts, ends, bytes }: CellValues, scale: number): boolean {
   for (let row = 0; row < starts.length; row += 1) {
     if (forms[row] === 0) continue;
-    let point = scale === 0 ? ends[row]! : starts[row]!;
+    let point = starts[row]!;
     while (point < ends[row]! && bytes[point] !== 0x2e) point += 1;
     if (point - starts[row]! + scale > doubleDigits || ends[row]! - point - 1 > scale) return true;
   }

@@ -6,7 +6,7 @@ import { type Digits, mergeDigits } from '../../formats/vectors/summary.ts';
 /** A decimal of DuckDB has at most this many digits. */
 export const digitsMax = 38;
 /** A double can represent any number with up to this many digits without losing one. */
-const doubleDigits = 15;
+export const doubleDigits = 15;
 
 /**
  * Merges the number in `bytes[start, end)` into `known`, as `mergeDigits` does. Returns undefined if the number fits

@@ -512,8 +512,9 @@ export class RowFeed {
   }
 
   #save(id: number, entry: EntryCursor | undefined): void {
-    if (this.#moment === undefined) return;
-    if (entry === undefined) this.#saved.push([id], 0);
+    // Without a moment, the pass skips the row, which may have been the one to show the reader a new field.
+    if (this.#moment === undefined) this.#blocks?.writer.abandonBlock();
+    else if (entry === undefined) this.#saved.push([id], 0);
     else {
       const { keyText, valueStart, valueEnd, partition, offset, timestampMs, droppableAtMs } = entry;
       const bytes = Buffer.from(entry.chunk.bytes.subarray(valueStart, valueEnd));

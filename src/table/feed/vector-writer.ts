@@ -11,6 +11,8 @@ import { VectorBuilder } from './vector-builder.ts';
 
 /** A vector takes this many bytes for each row, besides its texts. */
 const itemBytes = 14;
+/** A new vector has items for all earlier rows of its batch, so a wide block may not join a long batch. */
+const itemsMax = 2 ** 18;
 
 /** The parts of a `VectorBatch` that is being written. */
 class Draft {
@@ -85,10 +87,14 @@ export class VectorWriter {
     return this.#draft.storedBytes;
   }
 
-  /** Estimates the size of the batch. */
+  /** Estimates the size of the batch, with the vectors that the block will add. */
   get byteLength(): number {
-    const { count, vectors, members, textBytes } = this.#draft;
-    return textBytes + count * itemBytes * (1 + vectors.size + members.size);
+    return this.#bytesWith(Math.max(this.#draft.vectors.size, this.#block?.sent.size ?? 0));
+  }
+
+  #bytesWith(vectorCount: number): number {
+    const { count, members, textBytes } = this.#draft;
+    return textBytes + count * itemBytes * (1 + vectorCount + members.size);
   }
 
   begin(decoded: Vectors): void {
@@ -104,7 +110,8 @@ export class VectorWriter {
 
   /** Whether the block's row may travel as vectors, if it is the next one. */
   isUsual(row: number): boolean {
-    return this.#block!.sourceNumbers[row] !== 0 && !isSampled(this.#readCount + 1);
+    const { sourceNumbers, sent } = this.#block!;
+    return sourceNumbers[row] !== 0 && !isSampled(this.#readCount + 1) && this.#draft.count * sent.size < itemsMax;
   }
 
   /** Takes the members of a usual row's `$record`, before `add`. Returns false if the row travels whole after all. */
@@ -157,7 +164,7 @@ export class VectorWriter {
   /** Ends the batch. Returns undefined if it has no rows. */
   take(): VectorBatch | undefined {
     this.#copyValues();
-    const bytes = this.byteLength;
+    const bytes = this.#bytesWith(this.#draft.vectors.size);
     const draft = this.#draft;
     const { count, runs, fields, storedBytes } = draft;
     const finished = (all: Map<string, VectorBuilder>) =>
