@@ -23,7 +23,16 @@ import {
 } from './rights-probes.ts';
 import { comparable, difference, pages } from './rights-responses.ts';
 import { refusedStatements, statements, statementsOnLinks } from './rights-sql.ts';
-import { cities, foreignItems, items, linksOfTwins, recordsOfTwins, Twin, unkept } from './rights-tables.ts';
+import {
+  cities,
+  foreignItems,
+  items,
+  linksOfTwins,
+  recordsOfTwins,
+  Twin,
+  unkept,
+  visitsOfTwins,
+} from './rights-tables.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
 import { shownKey } from './world.ts';
@@ -43,12 +52,13 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
   const { shard, crowd, keep = false } = rightsCase;
   const records = recordsOfTwins(random, keys, crowd);
   const links = linksOfTwins(keys, crowd);
+  const visits = visitsOfTwins();
   const twins = await Promise.all(
     ['a', 'b'].map((name) => Twin.create(stage, `rights-${seed}-${name}`, keys, rightsCase)),
   );
   const run = new RightsRun(random, keys, twins, keep);
   try {
-    await Promise.all(twins.map((twin, i) => twin.start(records[i]!, links[i]!, shard)));
+    await Promise.all(twins.map((twin, i) => twin.start(records[i]!, links[i]!, visits[i]!, shard)));
     const rows = items.stored.length;
     const reads = [
       ...keyReads(keys),

@@ -2,7 +2,7 @@ import { isShortForm } from '../generators/counts.ts';
 import type { KeySpace, RightsCase } from './rights-cases.ts';
 import { expecting, http, type Probe } from './rights-probes.ts';
 import type { Response } from './rights-responses.ts';
-import { items } from './rights-tables.ts';
+import { items, ownVisits } from './rights-tables.ts';
 
 function sql(text: string, status?: number, ...parameters: string[]): Probe {
   return http('POST', '/rpc/sql', { body: { sql: text, parameters } }, status);
@@ -68,6 +68,7 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
         isAtStart ? new RegExp(`^C COPY ${items.stored.length - 1}$`) : /^C COPY/,
       ),
     ),
+    withRows(ownVisits, 'SELECT _key, n FROM visits ORDER BY n'),
     withRows(2, 'SELECT FROM people LIMIT 2'),
     onPort(`SET bitacora.records = 'complete'; EXPLAIN ${all}; EXPLAIN SELECT bonus FROM people`, /^E ERROR 42703/),
     onPort('COPY people (bonus) TO STDOUT', /^E ERROR 42703/),

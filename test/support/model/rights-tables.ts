@@ -32,7 +32,7 @@ const keptFields = ['email', 'city', 'age', 'seen', 'salary', 'bonus', 'tags'];
 const prefixClaims = { org: { shop: 'north' }, list: ['south'], empty: '', escaped: '%73outh' };
 const claimedPrefixes = ['{org.shop}/', '4', '{list}/', 'south{empty}/', '{escaped}/', 'east{missing}/'];
 
-/** The token's prefix in the table `links`. */
+/** The token's prefix in the tables `links` and `visits`. */
 const ownLinks = 'own/';
 /** More rows than the includes of one entry may have. */
 const crowdedLinks = 10_100;
@@ -126,17 +126,28 @@ export function linksOfTwins(keys: KeySpace, crowd: number): [Message[], Message
   return [own, [...foreign, ...own]];
 }
 
-/** One of the two tables, with its nodes and their table `links`. */
+/** The token has enough rows in the table `visits` for most of them to reach SQL as vectors. */
+export const ownVisits = 600;
+
+/** In the second table, a foreign row with more digits and a further field follows each of the token's. */
+export function visitsOfTwins(): [Message[], Message[]] {
+  const own = Array.from({ length: ownVisits }, (_, n) => ({ key: `${ownLinks}${n}`, value: `{"n":${n}}` }));
+  return [own, own.flatMap((record, n) => [record, { key: `a/${n}`, value: '{"n":1.50,"secret":1}' }])];
+}
+
+/** One of the two tables, with its nodes and their tables `links` and `visits`. */
 export class Twin {
   readonly topic: Topic;
   readonly links: Topic;
   readonly cluster: Cluster;
+  readonly #visits: Topic;
   readonly #values: PackingName | undefined;
 
-  private constructor(topic: Topic, links: Topic, cluster: Cluster, values: PackingName | undefined) {
+  private constructor(topic: Topic, links: Topic, visits: Topic, cluster: Cluster, values: PackingName | undefined) {
     this.#values = values;
     this.topic = topic;
     this.links = links;
+    this.#visits = visits;
     this.cluster = cluster;
   }
 
@@ -155,21 +166,23 @@ export class Twin {
     const part = prefixes.flatMap((prefix) => ['read', 'write', 'history'].map((may) => `${may}:*/${prefix}`));
     const topic = await Topic.create(stage, name, shard ? 4 : 1);
     const links = await Topic.create(stage, `${name}-links`, shard ? 2 : 1);
+    const visits = await Topic.create(stage, `${name}-visits`, shard ? 2 : 1);
     const environment = {
       BROKER_LIST: stage.broker.brokerList,
       ...(!keep && { SNAPSHOT_INTERVAL_MS: '0' }),
       ...(keys.subject && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };
     const toLinks = `read:links/${ownLinks}`;
+    const partRights = [...part, toLinks, `read:visits/${ownLinks}`, 'sql'];
     const rights = {
       app: ['admin'],
-      ...(!claims && { part: [...part, toLinks, 'sql'] }),
+      ...(!claims && { part: partRights }),
       links: [toLinks, 'sql'],
       undoer: keys.prefixes.flatMap((prefix) => ['write', 'history'].map((may) => `${may}:*/${encodeBytes(prefix)}`)),
       reader: ['read'],
       none: [],
     };
-    const users = { part: { claims: prefixClaims, rights: [...part, toLinks, 'sql'] } };
+    const users = { part: { claims: prefixClaims, rights: partRights } };
     const logins = claims ? { issuer: stage.issuer, users } : undefined;
     const cluster = new Cluster({ size: shard ? 2 : 1, shard, environment, rights, logins });
     const people = {
@@ -181,9 +194,9 @@ export class Twin {
       ...(crowd === 0 && { indexes: ['email', 'city', ['city', 'age']] }),
       ...(keep && { keep: 'rows', keepFields: keptFields }),
     };
-    const tables = { people, links: { topic: links.name, indexes: ['city'] } };
+    const tables = { people, links: { topic: links.name, indexes: ['city'] }, visits: { topic: visits.name } };
     cluster.set(cluster.configFile({ tables }));
-    return new Twin(topic, links, cluster, values);
+    return new Twin(topic, links, visits, cluster, values);
   }
 
   /**
@@ -201,10 +214,12 @@ export class Twin {
     return this.topic.produce(records.map((record) => ({ ...record, value: packed(record) })));
   }
 
-  async start(records: readonly Message[], links: Message[], shard: boolean): Promise<void> {
+  async start(records: readonly Message[], links: Message[], visits: Message[], shard: boolean): Promise<void> {
     const { cluster } = this;
     for (let i = 0; i < records.length; i += crowdPerBatch) await this.produce(records.slice(i, i + crowdPerBatch));
     await this.links.produce(links);
+    // With SHARD, SQL is refused.
+    if (!shard) await this.#visits.produce(visits);
     await cluster.start(shard ? [0, 1] : [0]);
     for (const number of cluster.numbers) {
       await until(() => hasIndexes(cluster.doors(number)), { what: 'the indexes' });
@@ -213,6 +228,6 @@ export class Twin {
 
   async remove(): Promise<void> {
     await this.cluster.remove();
-    await Promise.all([this.topic.remove(), this.links.remove()]);
+    await Promise.all([this.topic.remove(), this.links.remove(), this.#visits.remove()]);
   }
 }
