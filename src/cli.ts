@@ -5,6 +5,7 @@ import { brokerCommand } from './cli/operate/broker-command.ts';
 import { startCommand } from './cli/operate/start-command.ts';
 import { Output } from './cli/print/output.ts';
 import { FatalError } from './runtime/errors.ts';
+import { collectSeldom } from './runtime/garbage.ts';
 import { stopSignals } from './runtime/process-end.ts';
 import { printableLines } from './runtime/terminal-text.ts';
 
@@ -33,7 +34,11 @@ async function commandsFor(word: string | undefined) {
   if (word === 'demo') return [(await import('./cli/demo/demo-command.ts')).demoCommand];
   if (word === 'search') return [(await import('./cli/data/search/search-command.ts')).searchCommand];
   if (word === 'query') return [(await import('./cli/data/query/query-command.ts')).queryCommand];
-  if (word === 'sql') return [(await import('./cli/data/sql/sql-command.ts')).sqlCommand];
+  if (word === 'sql') {
+    const { sqlCommand } = await import('./cli/data/sql/sql-command.ts');
+    collectSeldom();
+    return [sqlCommand];
+  }
   return (await import('./cli/commands.ts')).commands;
 }
 

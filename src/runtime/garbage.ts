@@ -19,8 +19,7 @@ let isDue = false;
  * This concerns the whole process, so the library never calls it. An operator's own flag stays in force.
  */
 export function keepHeapTight(isTight: boolean): void {
-  if (process.execArgv.some((flag) => /^--?heap[-_]growing[-_]percent\b/.test(flag))) return;
-  setFlagsFromString(`--heap-growing-percent=${isTight ? tightGrowthPercent : 0}`);
+  setGrowth(isTight ? tightGrowthPercent : 0);
 }
 
 /**
@@ -36,4 +35,17 @@ export function collectGarbageSoon(clock: Clock): void {
     collect ??= runInNewContext('gc') as () => void;
     collect();
   });
+}
+
+/**
+ * Lets the heap of a command grow to five times its live size. Buffers count against the heap's limit, so V8 would
+ * collect a small heap in full after every few fetches. Node.js loads its own modules more slowly after this call.
+ */
+export function collectSeldom(): void {
+  setGrowth(400);
+}
+
+function setGrowth(percent: number): void {
+  if (process.execArgv.some((flag) => /^--?heap[-_]growing[-_]percent\b/.test(flag))) return;
+  setFlagsFromString(`--heap-growing-percent=${percent}`);
 }

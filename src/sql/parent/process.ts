@@ -97,8 +97,12 @@ export class SqlProcess {
         UV_THREADPOOL_SIZE: `${threads}`,
         ...(process.versions.pnp && { NODE_OPTIONS: process.env.NODE_OPTIONS }),
       },
-      // Optimizing all of PGlite's WebAssembly would cost seconds of processor time and hundreds of megabytes.
-      execArgv: ['--liftoff-only'],
+      execArgv: [
+        // Optimizing all of PGlite's WebAssembly would cost seconds of processor time and hundreds of megabytes.
+        '--liftoff-only',
+        // Buffers count against the heap's limit, so a small heap would be collected in full after every few batches.
+        '--initial-old-space-size=128',
+      ],
       serialization: 'advanced',
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
