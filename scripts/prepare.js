@@ -39,7 +39,9 @@ function restoreGlobalFolder() {
 if (env.npm_command === 'exec' && existsSync(join(root, 'dist/cli.js'))) process.exit(0);
 
 restoreGlobalFolder();
-const hasCompiler = ['typescript', 'esbuild', 'assemblyscript'].every((name) => existsSync(join(root, 'node_modules', name)));
+const hasCompiler = ['typescript', 'esbuild', 'assemblyscript'].every((name) =>
+  existsSync(join(root, 'node_modules', name)),
+);
 if (!hasCompiler) npm('ci', '--include=dev', '--include=optional', '--ignore-scripts', '--no-audit', '--no-fund');
 npm('run', '--silent', 'build');
 // npm sets NODE_ENV for --omit=dev.

@@ -4,7 +4,7 @@ import { powersOfTen, putDecimal } from '../fields/binary.ts';
 import { type Field, holds } from '../fields/field.ts';
 import { scratch } from '../fields/scratch.ts';
 import { addTime, putTimeText } from '../fields/times.ts';
-import { quote } from '../json/bytes.ts';
+import { backslash, openBrace, openBracket, quote } from '../json/bytes.ts';
 import type { NumberedTime } from '../times/numbered.ts';
 
 /** Converts the JSON of a value according to its type in a schema, for example from a number of days to a date. */
@@ -27,10 +27,18 @@ export interface JsonType {
 }
 
 /**
- * The `JsonType.convert` function for types whose stored JSON is already what queries see. It does nothing, and returns
- * true to report success.
+ * The `JsonType.convert` function for types whose stored values are already what queries see. It returns false for an
+ * object or array that `show` may spell differently, because SQL shows the spelling.
  */
-export const unchanged = (): boolean => true;
+export function unchanged({ json: { bytes, start, end } }: Field): boolean {
+  if (bytes[start] !== openBrace && bytes[start] !== openBracket) return true;
+  for (let at = start, isInText = false; at < end; at += 1) {
+    const byte = bytes[at]!;
+    if (byte === quote) isInText = !isInText;
+    else if (byte === backslash || (byte <= 0x20 && !isInText)) return false;
+  }
+  return true;
+}
 
 /**
  * Returns a function that converts the fields under `root` to the form that queries compare. Call it after a JSON
@@ -39,14 +47,14 @@ export const unchanged = (): boolean => true;
  */
 export function conversionOf(root: Field, rootType: JsonType | undefined): () => boolean {
   const stepsOf = (field: Field, type: JsonType | undefined): { field: Field; type: JsonType }[] => {
-    if (type === undefined || type.convert === unchanged) return [];
+    if (type === undefined || (type.convert === unchanged && field.needsOnlyKind)) return [];
     return [{ field, type }, ...(field.children ?? []).flatMap((child) => stepsOf(child, type.member?.(child.name)))];
   };
   const steps = stepsOf(root, rootType);
   return () => {
     for (let i = 0; i < steps.length; i += 1) {
       const { field, type } = steps[i]!;
-      if (field.holds === holds.members && type.member === undefined) return false;
+      if (field.holds === holds.members && type.member === undefined && type.convert !== unchanged) return false;
       if (field.holds === holds.members || field.holds === holds.nothing) continue;
       const { bytes, start } = field.json;
       // Every type leaves null as it is.

@@ -63,10 +63,7 @@ export class Field {
   place = 0;
   /** The digits after the point that a decimal shows, if the field holds a number. */
   scale = 0;
-  /**
-   * The value as a double, so that queries need not parse it. It is NaN if the value is available only in `json`, as
-   * for a string or a JSON number with more than 15 digits.
-   */
+  /** The value, if the field holds a number. It is NaN if the field holds JSON. */
   number = Number.NaN;
   /** The value's JSON. The document ends exactly where the value ends. */
   readonly json: Document = documentOf(noBytes);

@@ -1,4 +1,3 @@
-import { powersOfTen } from '../documents/constant.ts';
 import { afterNumber, areHex, missing, shortEscapes, skipSpace } from '../json/bytes.ts';
 import { depthMax } from '../json/depth.ts';
 import { type Field, type FieldReader, holds, type Label } from './field.ts';
@@ -58,19 +57,12 @@ export function releaseView(): void {
 /** Returns a reader for values that are stored as JSON. */
 export function jsonReader(root: Field): FieldReader {
   return (bytes, start, end) => {
-    const after = readJson(root, bytes, skipSpace(bytes, start, end), end);
+    const after = readValue(root, bytes, viewOf(bytes), skipSpace(bytes, start, end), end, 0);
     return after === end || (after !== missing && skipSpace(bytes, after, end) === end);
   };
 }
 
-/**
- * Reads the value that begins at `start` into the field, or only checks it if there is no field. Returns its end, or
- * `missing`.
- */
-export function readJson(field: Field | undefined, bytes: Buffer, start: number, end: number): number {
-  return readValue(field, bytes, viewOf(bytes), start, end, 0);
-}
-
+/** Reads the value that begins at `start` into the field, or only checks it if there is no field. */
 function readValue(
   field: Field | undefined,
   bytes: Buffer,
@@ -215,34 +207,8 @@ function readNumber(field: Field | undefined, bytes: Buffer, words: DataView, st
       break;
     }
   }
-  return readAnyNumber(field, bytes, start, end);
-}
-
-/**
- * Reads any number. If the field is wanted and the number has up to 15 digits and no exponent, this also sets
- * `field.number`, as `shortNumberAt` would.
- */
-function readAnyNumber(field: Field | undefined, bytes: Buffer, start: number, end: number): number {
-  const first = bytes[start] === 0x2d ? start + 1 : start;
-  let whole = 0;
-  let point = -1;
-  let at = first;
-  let byte = 0;
-  for (; at < end; at += 1) {
-    byte = bytes[at]!;
-    if (byte >= 0x30 && byte <= 0x39) whole = whole * 10 + (byte - 0x30);
-    else if (byte === 0x2e && point < 0) point = at;
-    else break;
-  }
-  const wholeDigits = (point < 0 ? at : point) - first;
-  if (wholeDigits === 0 || (wholeDigits > 1 && bytes[first] === 0x30) || point === at - 1) return -1;
-  const hasExponent = (byte | 0x20) === 0x65;
-  const after = hasExponent ? afterNumber(bytes, start, end) : at;
-  if (field === undefined) return after;
-  field.setJson(bytes, start, after);
-  if (hasExponent || at - first > 15) return after;
-  const size = point < 0 ? whole : whole / powersOfTen[at - point - 1]!;
-  field.number = first > start ? -size : size;
+  const after = afterNumber(bytes, start, end);
+  field?.setJson(bytes, start, after);
   return after;
 }
 

@@ -2,6 +2,7 @@ import { deepStrictEqual } from 'node:assert/strict';
 import { doubleAt } from '../../../src/formats/documents/constant.ts';
 import { DocumentReader, isJson } from '../../../src/formats/documents/documents.ts';
 import { Path, type Reached } from '../../../src/formats/documents/path.ts';
+import { RowFields } from '../../../src/formats/fields/row-fields.ts';
 import type { Format } from '../../../src/formats/format.ts';
 import { documentOf, missing, skipValue } from '../../../src/formats/json/bytes.ts';
 import { VectorDecoder } from '../../../src/formats/vectors/decoder.ts';
@@ -33,6 +34,7 @@ export function comparing(format: Format, names: readonly string[], summaryMayDe
   const decoders = [false, true].map(
     (summarizes) => new VectorDecoder({ paths: paths.map(({ parts }) => parts), joinsDots: true, summarizes }, format),
   );
+  const whole = names.length === 0 ? new RowFields(format) : undefined;
   return (given: string | Buffer, contentType?: string): boolean => {
     const row = Buffer.from(given);
     const plain = new DocumentReader(format).read(row, 0, row.length, contentType);
@@ -44,6 +46,12 @@ export function comparing(format: Format, names: readonly string[], summaryMayDe
     };
     const same = (found: unknown, expected: unknown) =>
       JSON.stringify(found) === JSON.stringify(expected) || deepStrictEqual([found, `${row}`], [expected, `${row}`]);
+    const decoded = whole?.decoded(spans.buffer, 2, 2 + row.length, contentType);
+    if (decoded !== undefined) {
+      // SQL needs the same spelling of a whole row too, because the digits of a decimal decide its type.
+      const json = decoded.bytes.toString('utf8', decoded.start, decoded.end);
+      same(json, format.documents!.comparable(row.toString('latin1'), contentType));
+    }
     const [isTaken, isSummarized] = decoders.map((decoder) => {
       const { sourceNumbers, sources, vectors } = decoder.decode(spans, 1);
       const source = sources[sourceNumbers[0]! - 1];

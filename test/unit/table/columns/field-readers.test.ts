@@ -27,6 +27,7 @@ import { Random } from '../../../support/protocol/mutations.ts';
 import { cellChecker, cellValue } from '../../../support/rigs/cells.ts';
 import { silentLogger } from '../../../support/rigs/kafka-log.ts';
 import { PlainStore } from '../../../support/rigs/plain-store.ts';
+import { comparing } from '../../../support/rigs/vectors.ts';
 
 /** Each format gets so many tables. */
 const runs = runCount(testCount(40));
@@ -218,6 +219,9 @@ describe('field readers', function () {
         return [usual, { ...whole, bytes: usual.damaged(whole.bytes, usual.oneIn(10) ? 0 : whole.headLength) }];
       });
       compare(firstOdd);
+      // SQL also needs a summary of the members that no path names.
+      const summarizes = comparing(format.value, fields.slice(0, 2));
+      if (storage !== 'records') for (const { bytes, contentType } of rows) summarizes(bytes, contentType);
 
       // A later query needs one more column, and the readers then get other fields.
       const later = drawPath(odd, topic, storage);
