@@ -47,7 +47,8 @@ let rowCells: usize = 0;
 memory.data(i32(memoryEnd));
 
 /** Reads the rows of one source. The source 1 has stored JSON, and must be read first. The others have tapes. */
-export function read(planId: i32, nodeCount: i32, rowCount: i32, source: u32): void {
+export function read(planId: i32, nodeCount: i32, rowCount: i32, source: u32): i32 {
+  let taken = 0;
   plan = planId;
   if (source === 1) memory.fill(cells, 0, 16 * nodeCount * rowCount);
   allowMarks(source > 1);
@@ -65,7 +66,9 @@ export function read(planId: i32, nodeCount: i32, rowCount: i32, source: u32): v
       store<u8>(sources + row, 0);
     }
     store<u8>(end, following);
+    taken += i32(byteAt(sources + row) !== 0);
   }
+  return taken;
 }
 
 function readRow(start: usize, end: usize): bool {

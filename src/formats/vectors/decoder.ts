@@ -47,13 +47,15 @@ export class VectorDecoder {
     if (kernel === undefined || !rowsMax) return this.#declined(Math.min(spans.count - from, 256));
     const shapes: Shape[] = [];
     let count = 0;
+    let offered = 0;
     let work = 0;
     for (let i = from; i < spans.count && count < rowsMax && kernel.size + work < bytesMax; i += 1, count += 1) {
+      if (valueLengths[i]! < 0) continue;
+      offered += 1;
       const bytes = buffers === undefined ? buffer : buffers[i]!;
       const start = valueStarts[i]! | 0;
       const end = start + valueLengths[i]!;
       const contentType = contentTypes?.[i];
-      if (end < start) continue;
       if (documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true) {
         kernel.add(count, bytes, start, end);
         continue;
@@ -66,20 +68,18 @@ export class VectorDecoder {
     }
     this.#typed?.end();
     const { summarizes, hasRecords = false } = this.plan;
+    let taken = 0;
     const sources = [undefined, ...shapes].map((shape, i) => {
-      kernel.read(count, i + 1);
+      taken += kernel.read(count, i + 1);
       return {
         isTyped: hasRecords || i > 0,
         schema: shape?.schema,
         summary: summarizes ? kernel.summary() : undefined,
       };
     });
-    const sourceNumbers = kernel.sources;
-    for (let row = 0; row < count; row += 1) {
-      if (sourceNumbers[row] !== 0) fieldReading.taken += 1;
-      else if (valueLengths[from + row]! >= 0) fieldReading.declined += 1;
-    }
-    return { count, sourceNumbers, sources, vectorOf: kernel.vectorOf };
+    fieldReading.taken += taken;
+    fieldReading.declined += offered - taken;
+    return { count, sourceNumbers: kernel.sources, sources, vectorOf: kernel.vectorOf };
   }
 
   #declined(count: number): LentVectors {

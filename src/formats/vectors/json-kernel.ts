@@ -11,7 +11,7 @@ type Limit = 'rowsMax' | 'cellsMax' | 'inputBytesMax' | 'fieldBytes';
 type Region = 'spans' | 'sources' | 'chain' | 'cells' | 'input' | 'fields' | 'fieldOrder' | 'firstRows' | keyof Vector;
 
 interface Exports extends KernelMemory, Record<Limit | Region | 'fieldCount' | 'firstRowCount', { value: number }> {
-  read(plan: number, nodeCount: number, rowCount: number, source: number): void;
+  read(plan: number, nodeCount: number, rowCount: number, source: number): number;
   gather(pathLength: number, nodeCount: number, rowCount: number): number;
 }
 
@@ -115,10 +115,11 @@ export class JsonKernel {
     this.sources[row] = source;
   }
 
-  read(count: number, source: number): void {
+  /** Returns how many rows of the source the kernel has taken. */
+  read(count: number, source: number): number {
     this.#copyRun();
     this.#count = count;
-    this.#exports.read(this.#tree.id, this.#tree.nodes.length, count, source);
+    return this.#exports.read(this.#tree.id, this.#tree.nodes.length, count, source);
   }
 
   /** Returns the vector of one path, as views of the kernel's memory. */
@@ -142,12 +143,10 @@ export class JsonKernel {
   #summaryOf(field: number): FieldSummary {
     const at = this.#at.fields + field * this.#at.fieldBytes;
     const lane = (number: number): number => this.#bytes.readInt16LE(at + 2 * number);
-    const sizes = { whole: lane(0), scale: lane(1), neededScale: lane(2), integerBits: lane(3) };
-    return {
-      name: this.#tree.fieldNames[field]!,
-      counts: Array.from(this.#wordsAt(at + 32, kindCount)),
-      digits: { ...sizes, hasInexact: lane(4) > 0, hasZeros: lane(5) > 0 },
-    };
+    const counts: number[] = [];
+    for (let kind = 0; kind < kindCount; kind += 1) counts.push(this.#words[(at >> 2) + 8 + kind]!);
+    const digits = { whole: lane(0), scale: lane(1), neededScale: lane(2), integerBits: lane(3), hasInexact: lane(4) > 0, hasZeros: lane(5) > 0 };
+    return { name: this.#tree.fieldNames[field]!, counts, digits };
   }
 
   #wordsAt(address: number, count: number): Uint32Array {

@@ -155,6 +155,11 @@ export class Column {
     this.dictionary.hasTimes = true;
   }
 
+  /** Whether a time with a time of day needs nothing but its item in `Cells.moments`, and the code `unfit`. */
+  get keepsOnlyMoments(): boolean {
+    return false;
+  }
+
   /** Returns the value of a cell that is no double. The result is valid until any column is read again. */
   read(cells: Cells, offset: number): Reached {
     const code = cells.codes[offset]!;

@@ -20,6 +20,10 @@ export class BlockColumn extends Column {
     this.dictionary.chunksMax = 1;
   }
 
+  override get keepsOnlyMoments(): boolean {
+    return !this.makesGroups;
+  }
+
   override read(cells: Cells, offset: number): Reached {
     return cells.codes[offset] === codes.unfit ? this.#reach(offset) : super.read(cells, offset);
   }

@@ -6,7 +6,7 @@ import { timeForms } from '../../times/time.ts';
  * invalid spelling, and its result is valid until the next time is read.
  */
 
-const dateMark = timeForms.indexOf('date') + 1;
+export const dateMark = timeForms.indexOf('date') + 1;
 const localMark = timeForms.indexOf('local') + 1;
 const zonedMark = timeForms.indexOf('zoned') + 1;
 const daySeconds = 86_400;
@@ -28,6 +28,8 @@ export interface DayTime {
 }
 
 const lastTime = { mark: 0, seconds: 0, nanos: 0 };
+/** Consecutive rows mostly have the same date. */
+const lastDate = { year: 1970, month: 1, day: 1, days: 0 };
 
 function timeOf(mark: number, seconds: number, nanos: number): DayTime {
   lastTime.mark = mark;
@@ -42,10 +44,16 @@ export function readIsoTime(bytes: Buffer, start: number, end: number): DayTime 
   const year = pairAt(bytes, start) * 100 + pairAt(bytes, start + 2);
   const month = pairAt(bytes, start + 5);
   const day = pairAt(bytes, start + 8);
-  if (!(year > 0 && year < 9_999 && month > 0 && month <= 12 && day > 0)) return undefined;
-  const isLeap = month === 2 && year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
-  if (day > monthDays[month - 1]! + Number(isLeap)) return undefined;
-  let seconds = daysOf(year, month, day) * daySeconds;
+  if (day !== lastDate.day || month !== lastDate.month || year !== lastDate.year) {
+    if (!(year > 0 && year < 9_999 && month > 0 && month <= 12 && day > 0)) return undefined;
+    const isLeap = month === 2 && year % 4 === 0 && (year % 100 !== 0 || year % 400 === 0);
+    if (day > monthDays[month - 1]! + Number(isLeap)) return undefined;
+    lastDate.year = year;
+    lastDate.month = month;
+    lastDate.day = day;
+    lastDate.days = daysOf(year, month, day);
+  }
+  let seconds = lastDate.days * daySeconds;
   if (end === start + 10) return timeOf(dateMark, seconds, 0);
   const isClockNext = bytes[start + 10] === 0x54 || bytes[start + 10] === 0x20;
   if (end < start + 19 || !isClockNext || bytes[start + 13] !== 0x3a || bytes[start + 16] !== 0x3a) return undefined;
@@ -100,10 +108,12 @@ function isDigit(byte: number): boolean {
   return byte >= 0x30 && byte <= 0x39;
 }
 
-/** Returns the two-digit number at `at`, or NaN if either byte is not a digit. */
-function pairAt(bytes: Buffer, at: number): number {
-  return isDigit(bytes[at]!) && isDigit(bytes[at + 1]!) ? bytes[at]! * 10 + bytes[at + 1]! - 11 * 0x30 : Number.NaN;
-}
+/** Returns the two-digit number at `at`. If a byte is no digit, the result is too large for any part of a time. */
+const pairAt = (bytes: Buffer, at: number): number => {
+  const tens = bytes[at]! ^ 0x30;
+  const ones = bytes[at + 1]! ^ 0x30;
+  return tens < 10 && ones < 10 ? 10 * tens + ones : 10_000;
+};
 
 function daysOf(year: number, month: number, day: number): number {
   const years = month > 2 ? year : year - 1;
