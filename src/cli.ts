@@ -32,14 +32,16 @@ async function commandsFor(word: string | undefined) {
   const lightCommands = [startCommand, brokerCommand, ...dataCommands];
   if (lightCommands.some(({ path }) => path[0] === word)) return lightCommands;
   if (word === 'demo') return [(await import('./cli/demo/demo-command.ts')).demoCommand];
-  if (word === 'search') return [(await import('./cli/data/search/search-command.ts')).searchCommand];
-  if (word === 'query') return [(await import('./cli/data/query/query-command.ts')).queryCommand];
-  if (word === 'sql') {
-    const { sqlCommand } = await import('./cli/data/sql/sql-command.ts');
-    collectSeldom();
-    return [sqlCommand];
-  }
+  if (word === 'search') return asReader((await import('./cli/data/search/search-command.ts')).searchCommand);
+  if (word === 'query') return asReader((await import('./cli/data/query/query-command.ts')).queryCommand);
+  if (word === 'sql') return asReader((await import('./cli/data/sql/sql-command.ts')).sqlCommand);
   return (await import('./cli/commands.ts')).commands;
+}
+
+/** Prepares the process for a command that may read a whole topic. Its modules must have been loaded. */
+function asReader<Command>(command: Command): Command[] {
+  collectSeldom();
+  return [command];
 }
 
 try {

@@ -231,8 +231,9 @@ function readOther(step: Step, bytes: Buffer, start: number, end: number, level:
       ? readBlocks(inner, bytes, start, end, level + 1)
       : run(inner, 1, bytes, start, end, level + 1);
   if (isWritten) close(kind === 'array' ? ']' : '}');
-  else if (field?.needsOnlyKind)
+  else if (field?.needsOnlyKind) {
     field.setKind(step.type.layout!.kind === 'array' ? valueKinds.array : valueKinds.object);
+}
   else field?.setWritten(first);
   return at;
 }

@@ -117,7 +117,7 @@ export class TypedRows {
     return true;
   }
 
-  /** Returns undefined if the schema has fields that the reader lacks, because a newer schema may add them to the row. */
+  /** Returns undefined if the schema has fields that the reader lacks, because a newer schema may add them. */
   #shapeOf(bytes: Buffer, start: number, end: number, contentType: string | undefined): Shape | undefined {
     const { framing, branch } = scratch;
     if (framing !== this.#last?.framing) this.#last = { framing, shapes: getOrAdd(this.#shapes, framing!, () => []) };

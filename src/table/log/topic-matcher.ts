@@ -238,8 +238,9 @@ export class TopicMatcher implements BlockTopic {
     let count = 0;
     for (let done = 0; done < rows.length; done += 1) {
       const i = rows[done]!;
-      if (!(hidesOwn && isOfNodes(slices, i)) && (view.hasAllRows || view.sees(this.#load(slices, i))))
+      if (!(hidesOwn && isOfNodes(slices, i)) && (view.hasAllRows || view.sees(this.#load(slices, i)))) {
         rows[count++] = i;
+}
     }
     return rows.subarray(0, count);
   }

@@ -10,7 +10,7 @@ export interface SinkTopic {
   readonly query: ViewedQuery;
 }
 
-/** Consecutive records of one partition, with their vectors. Only the vectors stay valid after the sink has finished. */
+/** Consecutive records of one partition, with their vectors. Only the vectors outlast the sink's call. */
 export interface LogBlock {
   readonly slices: RecordSlices;
   /** The index in `slices` of the vectors' first row. */

@@ -88,8 +88,9 @@ export class BlockKernel {
     if (texts[0] === '') return;
     const { patterns, patternBytes, sieve } = this.#exports;
     this.#memory.fill(0, patterns.value, patterns.value + 2 * patternBytes.value);
-    for (const [i, text] of texts.entries())
+    for (const [i, text] of texts.entries()) {
       this.#memory.write(text, patterns.value + i * patternBytes.value, 'utf16le');
+}
     sieve(count, end, number, Number(isInField));
   }
 

@@ -203,8 +203,9 @@ describe('a block of the log', () => {
       const random = new Random(seed);
       const topic = await ScriptedTopic.start('untidy', 1);
       try {
-        for (const count of [1, 50, 150])
+        for (const count of [1, 50, 150]) {
           await topic.append(0, { records: some(count, (i) => untidyRecord(random, i)) }, 'lz4');
+}
         const words = [
           id,
           id.replaceAll('-', ''),
