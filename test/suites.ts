@@ -147,6 +147,7 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
     install: withInputs(
       short(30, named('install', '*')),
       'scripts/',
+      'kernels/',
       'tsconfig',
       'src/cli.ts',
       'test/support/nodes/installation.ts',

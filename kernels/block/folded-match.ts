@@ -26,7 +26,7 @@ export function findFolded(pattern: usize, start: usize, end: usize): i32 {
     const listEnd = dropUseless(pattern, listUnusual(at, min(end, at + windowBytes)), end);
     for (let item = suspects; item < listEnd; item += 4) {
       if (mayMatchWith(pattern, load<usize>(item), end)) return possible;
-}
+    }
   }
   return strayBytes === 0 ? absent : binary;
 }

@@ -233,8 +233,7 @@ function readOther(step: Step, bytes: Buffer, start: number, end: number, level:
   if (isWritten) close(kind === 'array' ? ']' : '}');
   else if (field?.needsOnlyKind) {
     field.setKind(step.type.layout!.kind === 'array' ? valueKinds.array : valueKinds.object);
-}
-  else field?.setWritten(first);
+  } else field?.setWritten(first);
   return at;
 }
 

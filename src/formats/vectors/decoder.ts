@@ -4,9 +4,11 @@ import { JsonKernel } from './json-kernel.ts';
 import { PathTree } from './path-tree.ts';
 import type { Spans } from './spans.ts';
 import { type Shape, TypedRows } from './typed-rows.ts';
-import { copyOfVector, type LentVectors, newVector, type VectorPlan, type Vectors } from './vectors.ts';
+import { copyOfVector, type LentVectors, newVector, type Vector, type VectorPlan, type Vectors } from './vectors.ts';
 
 const usualBytesMax = 1024 * 1024;
+/** Limits the texts of a result. If many paths stop at the same value, each vector has a copy of it. */
+const textBytesMax = 16 * 1024 * 1024;
 /** A batch ends once its rows have this many schemas. */
 const shapesMax = 200;
 
@@ -33,8 +35,24 @@ export class VectorDecoder {
    * bytes of JSON take. The result's first row is the row `from`.
    */
   decode(spans: Spans, from = 0, bytesMax = usualBytesMax): Vectors {
-    const { count, sourceNumbers, sources, vectorOf } = this.lend(spans, from, bytesMax);
-    const vectors = this.plan.paths.map((_, index) => copyOfVector(vectorOf(index), count));
+    for (let some = spans; ; ) {
+      const lent = this.lend(some, from, bytesMax);
+      const copy = this.#copyOf(lent);
+      if (copy !== undefined) return copy;
+      if (lent.count === 1) return this.#copyOf(this.#declined(1))!;
+      some = { ...spans, count: from + Math.ceil(lent.count / 8) };
+    }
+  }
+
+  /** Returns undefined if the copy would be too large. */
+  #copyOf({ count, sourceNumbers, sources, vectorOf }: LentVectors): Vectors | undefined {
+    const vectors: Vector[] = [];
+    for (let bytes = 0; vectors.length < this.plan.paths.length; ) {
+      const vector = vectorOf(vectors.length);
+      bytes += vector.offsets[count]!;
+      if (bytes > textBytesMax) return undefined;
+      vectors.push(copyOfVector(vector, count));
+    }
     return { count, sourceNumbers: sourceNumbers.slice(0, count), sources, vectors };
   }
 

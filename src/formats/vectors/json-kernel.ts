@@ -145,7 +145,14 @@ export class JsonKernel {
     const lane = (number: number): number => this.#bytes.readInt16LE(at + 2 * number);
     const counts: number[] = [];
     for (let kind = 0; kind < kindCount; kind += 1) counts.push(this.#words[(at >> 2) + 8 + kind]!);
-    const digits = { whole: lane(0), scale: lane(1), neededScale: lane(2), integerBits: lane(3), hasInexact: lane(4) > 0, hasZeros: lane(5) > 0 };
+    const digits = {
+      whole: lane(0),
+      scale: lane(1),
+      neededScale: lane(2),
+      integerBits: lane(3),
+      hasInexact: lane(4) > 0,
+      hasZeros: lane(5) > 0,
+    };
     return { name: this.#tree.fieldNames[field]!, counts, digits };
   }
 

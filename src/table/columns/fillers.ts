@@ -1,4 +1,7 @@
 import type { Path, Reached } from '../../formats/documents/path.ts';
+import { readDayTime } from '../../formats/documents/types/day-time.ts';
+import type { FieldType } from '../../formats/documents/types/field-type.ts';
+import { dateMark } from '../../formats/documents/types/time-bytes.ts';
 import { numberJson } from '../../formats/fields/binary.ts';
 import { fieldReading } from '../../formats/fields/row-fields.ts';
 import type { Format, LabelReader } from '../../formats/format.ts';
@@ -60,6 +63,7 @@ export function fillersOf(columns: readonly Column[], format: Format): Filler[] 
 class VectorFiller implements Filler {
   readonly #column: Column;
   readonly #index: number;
+  readonly #type: FieldType | undefined;
   readonly #hasType: boolean;
   /** Points into the texts of `#vector`. */
   readonly #document = documentOf('');
@@ -70,7 +74,8 @@ class VectorFiller implements Filler {
   constructor(column: Column, { types }: Format, index: number) {
     this.#column = column;
     this.#index = index;
-    this.#hasType = column.path.typeIn(types) !== undefined;
+    this.#type = column.path.typeIn(types);
+    this.#hasType = this.#type !== undefined;
     this.#document.types = types;
     this.#reached = { document: this.#document, at: 0, depth: column.path.parts.length };
   }
@@ -86,7 +91,9 @@ class VectorFiller implements Filler {
       const isTyped = sourceNumbers[row] !== 0 && sources[sourceNumbers[row]! - 1]!.isTyped;
       const next = isDouble
         ? this.#putDoubles(batch, cells, rows, i, count, isTyped)
-        : this.#putTexts(batch, cells, rows, i, count, isTyped);
+        : cells.moments !== undefined
+          ? this.#putMoments(batch, cells, rows, i, count, isTyped)
+          : this.#putTexts(batch, cells, rows, i, count, isTyped);
       if (next > i) {
         i = next;
         continue;
@@ -125,7 +132,7 @@ class VectorFiller implements Filler {
    */
   #putTexts(batch: Batch, cells: Cells, rows: Uint16Array, first: number, count: number, isTyped: boolean): number {
     const { dictionary } = this.#column;
-    if (this.#hasType || cells.codes === noCodes || cells.moments !== undefined || dictionary.isFull) return first;
+    if (this.#hasType || cells.codes === noCodes || dictionary.isFull) return first;
     const { sourceNumbers } = batch.decoded;
     const { kinds, depths, offsets, texts } = this.#vector;
     const { depth } = this.#reached;
@@ -140,6 +147,28 @@ class VectorFiller implements Filler {
       if (code === codes.unfit) return i;
       cells.codes[batch.offsets[row]!] = code;
       if (end - start > cells.longest) cells.longest = end - start;
+    }
+    return count;
+  }
+
+  /** The fast path for a run of times from one source. Returns the index in `rows` at which it has stopped. */
+  #putMoments(batch: Batch, cells: Cells, rows: Uint16Array, first: number, count: number, isTyped: boolean): number {
+    if (!this.#column.keepsOnlyMoments) return first;
+    const { sourceNumbers } = batch.decoded;
+    const { depths, offsets } = this.#vector;
+    const value = this.#document;
+    const source = sourceNumbers[rows[first]!];
+    value.isTyped = isTyped;
+    for (let i = first; i < count; i += 1) {
+      const row = rows[i]!;
+      value.start = offsets[row]! | 0;
+      value.end = offsets[row + 1]! | 0;
+      if (value.start === value.end || depths[row] !== this.#reached.depth || sourceNumbers[row] !== source) return i;
+      const time = readDayTime(value, this.#type);
+      if (time === undefined || time.mark === dateMark) return i;
+      const ms = time.nanos / 1e6;
+      cells.moments![batch.offsets[row]!] = 1_000 * time.seconds + (Math.floor(ms) + Math.ceil(ms)) / 2;
+      cells.codes[batch.offsets[row]!] = codes.unfit;
     }
     return count;
   }

@@ -240,7 +240,7 @@ export class TopicMatcher implements BlockTopic {
       const i = rows[done]!;
       if (!(hidesOwn && isOfNodes(slices, i)) && (view.hasAllRows || view.sees(this.#load(slices, i)))) {
         rows[count++] = i;
-}
+      }
     }
     return rows.subarray(0, count);
   }

@@ -90,7 +90,7 @@ export class BlockKernel {
     this.#memory.fill(0, patterns.value, patterns.value + 2 * patternBytes.value);
     for (const [i, text] of texts.entries()) {
       this.#memory.write(text, patterns.value + i * patternBytes.value, 'utf16le');
-}
+    }
     sieve(count, end, number, Number(isInField));
   }
 

@@ -63,8 +63,9 @@ describe('the decoder of JSON into vectors', function () {
       for (const [row, bytes] of rows.entries()) {
         const value = isUtf8(bytes) ? parsed(String(bytes)) : undefined;
         // Damage may repeat a name, for which a row is declined.
-        if (!isObject(value) || String(bytes) === texts[row])
+        if (!isObject(value) || String(bytes) === texts[row]) {
           expect(sourceNumbers[row], `${bytes}`).to.equal(Number(isObject(value)));
+        }
         if (sourceNumbers[row] === 0 || !isObject(value)) continue;
         for (const name of Object.keys(value)) members.push(`${row} ${name}`);
         for (const [i, vector] of vectors.entries()) {
@@ -125,6 +126,13 @@ describe('the decoder of JSON into vectors', function () {
       row,
       '1',
     ]);
+  });
+
+  it('takes fewer rows if many paths stop at one large value', () => {
+    const many = { paths: Array.from({ length: 500 }, (_, i) => ['a', `${i}`]) };
+    const rowOf = (bytes: number) => `{"a":["${'x'.repeat(bytes)}"]}`;
+    expect(decode(Array(100).fill(rowOf(9_000)), many).count).to.be.within(1, 4);
+    expect([...decode([rowOf(100_000)], many).sourceNumbers]).to.deep.equal([0]);
   });
 
   it('stays within its buffers for the largest, widest and deepest rows', () => {

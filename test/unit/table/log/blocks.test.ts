@@ -205,7 +205,7 @@ describe('a block of the log', () => {
       try {
         for (const count of [1, 50, 150]) {
           await topic.append(0, { records: some(count, (i) => untidyRecord(random, i)) }, 'lz4');
-}
+        }
         const words = [
           id,
           id.replaceAll('-', ''),
