@@ -166,6 +166,19 @@ describe('paths into JSON, compared with PostgreSQL', function () {
     expect(await compare('plain', 'odd', [text])).to.deep.equal([['["551"]', '["552"]']]);
   });
 
+  it('finds the first and the newest matches of a path beside the whole value', async () => {
+    const text = `select id, odd from t where odd->>'a' = 'y' and id > 590`;
+    const outcomes = await compare('strict', 'odd', [`${text} limit 2`]);
+    expect(outcomes[0]).to.have.length(2);
+    const newest = `${text.replace(' t ', ' strict_log ')} order by _timestamp desc nulls last, id desc limit 1`;
+    expect(await ours(newest)).to.deep.equal([['599', '{"a":"y"}']]);
+  });
+
+  it('takes no constant for a column that was not stored', async () => {
+    const text = `select 'uncopied_column' || id from t where id = 1`;
+    expect(await compare('plain', 'data', [text])).to.deep.equal([['["uncopied_column1"]']]);
+  });
+
   it('follows paths through lateral joins, windows, rows and casts', async () => {
     const outcomes = await compare('plain', 'data', [
       `select id, s.d->>'a' from t left join lateral (select data d where id % 2 = 0) s on true`,

@@ -13,7 +13,7 @@ export interface FormerCopy {
 
 /**
  * A new copy keeps what the former one had. If a small one lacked a column, it takes all but those that are only read
- * by paths. Once there are too many paths, it takes their columns whole, which serve every further path.
+ * by paths. Once there are too many paths, it takes their columns whole, and a whole column replaces its paths.
  */
 export function nextPart({ columns: named, paths: added = [] }: Part, former: FormerCopy | undefined): Part {
   const paths = [...(former?.paths ?? [])];
@@ -24,9 +24,9 @@ export function nextPart({ columns: named, paths: added = [] }: Part, former: Fo
     else columns.add(path.column);
   }
   const takesAll = former?.isSmall && [...columns].some((name) => former.columns.get(name) === false);
-  if (named === undefined || (takesAll && paths.length === 0)) return { paths };
+  if (named === undefined || (takesAll && paths.length === 0)) return {};
   for (const [name, wasStored] of former?.columns ?? []) {
     if (wasStored || (takesAll && !paths.some(({ column }) => column === name))) columns.add(name);
   }
-  return { columns, paths };
+  return { columns, paths: paths.filter(({ column }) => !columns.has(column)) };
 }

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import type { TypeList } from '../../formats/documents/types/types.ts';
 import type { ColumnPath, StoredPath } from '../paths/path.ts';
 import { SqlError } from '../sql-error.ts';
@@ -66,7 +67,8 @@ export interface CopiedTable extends TableShape {
   readonly paths?: readonly StoredPath[] | undefined;
 }
 
-export const absentName = 'uncopied_column';
+/** The name is random, so that no constant of a statement looks like it. */
+export const absentName = `uncopied_column_${randomBytes(8).toString('hex')}`;
 
 /** Says that a statement reads a column which its text does not name. It is then run again with all columns. */
 export class LacksColumns extends SqlError {

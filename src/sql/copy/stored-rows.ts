@@ -144,6 +144,13 @@ export class StoredRows {
     return this.#writing;
   }
 
+  /** Counts the written rows for which a condition holds. */
+  async count(condition: string): Promise<number> {
+    const connection = await this.#connection;
+    const result = await connection.runAndReadAll(`select count(*) from ${this.relation} where ${condition}`);
+    return Number(result.getRows()[0]![0]);
+  }
+
   /** Frees the rows as soon as no statement reads them. */
   async drop(): Promise<void> {
     await this.#writing.catch(() => {});

@@ -61,7 +61,7 @@ export function mayIndex(hop: Hop): boolean {
 }
 
 /** Returns SQL that computes a path's cell from the whole value. */
-function cellIn(whole: Value, path: JsonPath): string {
+export function cellIn(whole: Value, path: JsonPath): string {
   const exact = (json: string): string => `path_cell(${quoted(pathKey(path))}, encode(${json}))`;
   const steps = path.hops.flat();
   const isKnown = (step: string | number): boolean => (typeof step === 'number' ? step >= 0 : !!memberPath(step));

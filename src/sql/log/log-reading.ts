@@ -287,7 +287,8 @@ export class LogReading {
     if (!mayHaveNewest(plan.get(name)!, this.#parts.statement)) return false;
     const { filter, page } = plan.get(name)!;
     const whole = { ...allTime, sinceMs: this.#coverages.get(name)!.completeSinceMs };
-    const sql = `select count(*) from ${within(this.#inMemory.get(name)!, whole).relation} where ${filter}`;
+    const { relation } = within(this.#inMemory.get(name)!, whole);
+    const sql = `select count(*) from ${relation} where ${filter} and ${page!.counted ?? true}`;
     return Number((await connection.runAndReadAll(sql)).getRows()[0]![0]) >= page!.count;
   }
 

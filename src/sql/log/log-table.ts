@@ -11,7 +11,7 @@ import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { LogAsk, LogReply } from './answers.ts';
 import { allTime, overlapOf, type TimeRange } from './coverage.ts';
 import type { Counted, PinnedCounts } from './pinned-counts.ts';
-import type { Wanted } from './wanted.ts';
+import { limitOf, type Page, type Wanted } from './wanted.ts';
 
 /** The error of a statement that the log cannot answer, although memory could give a part of the result. */
 export class LogFailure extends SqlError {}
@@ -139,7 +139,7 @@ export class LogTable {
       }
       this.#keepOnly(wanted);
       if (stored.needsFlush || isPlainLimit || gaps) await this.#flush(wanted, isPlainLimit || gaps !== undefined);
-      if (isPlainLimit && stored.insertedCount >= wanted.page!.count) return;
+      if (isPlainLimit && (await fills(stored, wanted.page!))) return;
     }
     await this.#checkCount(found);
   }
@@ -256,7 +256,7 @@ export class LogTable {
     const stored = this.#stored!;
     const { reader } = this.#options.fork;
     const columns = [...reader.columns.filter(({ storedName }) => storedNames.has(storedName)), ...reader.pathColumns];
-    const choice = `where ${filter}${page ? `${page.order} limit ${page.count}` : ''}`;
+    const choice = `where ${filter}${page ? limitOf(page) : ''}`;
     try {
       await stored.flush(columns, /^where \(*true\)*$/.test(choice) ? undefined : choice);
       this.#clearCells();
@@ -270,6 +270,10 @@ export class LogTable {
     const { columns, pathColumns } = this.#options.fork.reader;
     for (const { cells } of [...columns, ...pathColumns]) cells.clear();
   }
+}
+
+async function fills(stored: StoredRows, { count, counted }: Page): Promise<boolean> {
+  return stored.insertedCount >= count && (counted === undefined || (await stored.count(counted)) >= count);
 }
 
 function rowCountOf({ rows, vectors }: LogBatch): number {

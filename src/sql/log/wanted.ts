@@ -1,10 +1,10 @@
 // Turns what a statement needs of a table into DuckDB's SQL, which chooses the rows of the log as they are stored.
 
 import type { Postgres } from '../catalogue/postgres.ts';
-import type { CopiedTable } from '../copy/shape.ts';
+import { absentName, type CopiedTable } from '../copy/shape.ts';
 import { cast } from '../dialect/calls.ts';
 import type { Foreseen } from '../dialect/dialect.ts';
-import { cellValue, hopOf, isFault } from '../dialect/json.ts';
+import { cellIn, cellValue, hopOf, isFault } from '../dialect/json.ts';
 import { comparable } from '../dialect/keys.ts';
 import { columnOf } from '../dialect/queries.ts';
 import { orderBy } from '../dialect/scope.ts';
@@ -28,10 +28,19 @@ export interface Wanted {
   readonly places: string | undefined;
   /** The condition on the rows, in DuckDB's SQL. */
   readonly filter: string;
-  /** Set if the first `count` rows that pass the filter are enough. `order` is empty if any such rows will do. */
-  readonly page: { readonly count: number; readonly order: string; readonly isNewestFirst: boolean } | undefined;
+  /** Set if the first `count` rows that pass the filter are enough. */
+  readonly page: Page | undefined;
   /** Two values with the same signature choose the same rows, although a column may have grown wider in between. */
   readonly signature: string;
+}
+
+export interface Page {
+  readonly count: number;
+  /** It is empty if any rows will do. */
+  readonly order: string;
+  readonly isNewestFirst: boolean;
+  /** If set, only rows with this condition count. A path fails on the others, and the statement may drop them. */
+  readonly counted: string | undefined;
 }
 
 interface Filter {
@@ -70,18 +79,26 @@ export function mayHaveNewest({ page, range }: Wanted, { records }: Statement): 
   return records !== 'complete' || isBounded || /^[^,]* nulls last/.test(page.order);
 }
 
+/** Returns the SQL after WHERE that keeps the rows of a page, and all that do not count towards it. */
+export function limitOf({ count, order, counted }: Page): string {
+  if (counted === undefined) return `${order} limit ${count}`;
+  const place = `row_number() over (partition by ${counted}${order || ' order by rowid'})`;
+  return ` qualify not ${counted} or ${place} <= ${count} order by rowid`;
+}
+
 class Chooser {
   readonly #foreseen: Foreseen;
   readonly #table: CopiedTable;
   readonly #postgres: Postgres;
   readonly #paths: readonly StoredPath[];
   readonly #spared: JsonReads['spared'];
+  /** The SQL for the cell of each path that the filter tests. */
+  readonly #tested = new Map<StoredPath, string>();
 
   constructor(foreseen: Foreseen, table: CopiedTable, { paths, spared }: JsonReads, postgres: Postgres) {
     const wholeOf = (column: string): string =>
       table.storedNames[table.columns.findIndex(({ name }) => name === column)]!;
-    this.#paths =
-      table.paths ?? paths.map((path) => ({ ...path, storedName: storedNameOf(wholeOf(path.column), path) }));
+    this.#paths = paths.map((path) => ({ ...path, storedName: storedNameOf(wholeOf(path.column), path) }));
     this.#spared = spared;
     this.#foreseen = foreseen;
     this.#table = table;
@@ -95,9 +112,10 @@ class Chooser {
     const page = own && this.#page(own);
     const sorted = own?.order.map(({ column, ...direction }) => [this.#signatureOf(column), direction]);
     const whole = needs.flatMap(({ columns }) => columns).filter((i) => !this.#spared.has(i));
+    const isWhole = ({ column }: StoredPath): boolean => whole.some((i) => this.#table.columns[i]!.name === column);
     return {
       storedNames: new Set(whole.map((i) => this.#table.storedNames[i]!)),
-      paths: this.#paths,
+      paths: this.#paths.filter((path) => this.#tested.has(path) || !isWhole(path)),
       range: filter.range,
       places: filter.places,
       filter: filter.sql,
@@ -115,7 +133,8 @@ class Chooser {
       direction: `${isDescending ? 'desc' : 'asc'} nulls ${hasNullsFirst ? 'first' : 'last'}`,
     }));
     const isNewestFirst = sorts[0]?.value.sql === '_timestamp' && order[0]!.isDescending;
-    return { count, order: orderBy(sorts), isNewestFirst };
+    const faults = [...this.#tested.values()].map(isFault).join(' or ');
+    return { count, order: orderBy(sorts), isNewestFirst, counted: faults ? `((${faults}) is not true)` : undefined };
   }
 
   #filter(condition: Condition): Filter {
@@ -140,13 +159,21 @@ class Chooser {
         : this.#test(condition, this.#column(column), this.#signatureOf(column));
     }
     const path = this.#storedPathOf(condition);
-    if (path === undefined) return unknown;
-    const { storedName } = path;
-    const test = this.#test(condition, cellValue(this.#foreseen.translation.session, storedName, path), storedName);
-    // The statement does not evaluate a path that it compares with NULL, so a kept row would only use up its LIMIT.
+    const cell = path && this.#cellOf(path, this.#column(column));
+    if (path === undefined || cell === undefined) return unknown;
+    const test = this.#test(condition, cellValue(this.#foreseen.translation.session, cell, path), path.storedName);
+    // The statement does not evaluate a path that it compares with NULL.
     if (test.sql === 'false') return test;
+    if (test === unknown) return unknown;
+    this.#tested.set(path, cell);
     // A row on which the path fails is kept, because only the statement knows whether it evaluates the path there.
-    return { ...test, sql: `(case when ${isFault(storedName)} then true else ${test.sql} end)` };
+    return { ...test, sql: `(case when ${isFault(cell)} then true else ${test.sql} end)` };
+  }
+
+  /** A copy has no column for a path if it has the whole value. */
+  #cellOf(path: StoredPath, whole: Value): string | undefined {
+    const stored = (this.#table.paths ?? this.#paths).find((other) => isSamePath(other, path));
+    return stored?.storedName ?? (whole.sql === absentName ? undefined : cellIn(whole, path));
   }
 
   #storedPathOf({ column, path }: Subject): StoredPath | undefined {

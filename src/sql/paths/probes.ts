@@ -1,7 +1,6 @@
 // Finds which paths and which whole `json` columns a statement reads. The statement is translated with a made-up name,
 // a probe, for each such column and path. It needs those whose probes remain in DuckDB's SQL.
 
-import { randomBytes } from 'node:crypto';
 import { absentName, type CopiedTable } from '../copy/shape.ts';
 import { type ColumnPath, type JsonPath, pathKey, pathsMax } from './path.ts';
 
@@ -12,8 +11,7 @@ export interface JsonReads {
   readonly spared: ReadonlySet<number>;
 }
 
-/** The prefix is random, so that no constant of a statement looks like a probe. */
-const prefix = `${absentName}_${randomBytes(8).toString('hex')}`;
+const prefix = `${absentName}_probe`;
 
 /** Returns the probe for a path into the value, or undefined if the value is no probe. */
 export function probeOf(sql: string, path: JsonPath): string | undefined {

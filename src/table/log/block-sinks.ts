@@ -3,16 +3,24 @@ import { vectorPlanOf } from '../columns/fillers.ts';
 import { BlockQuery, blockPathsOf, type Pacer } from './block-query.ts';
 import type { LogBlock, SinkTopic, Taken, VectorSink } from './vector-sink.ts';
 
+/** Sets the memory of a query's columns, and returns false if there is not that much. */
+export type Reserve = (bytes: number) => boolean;
+
+/** A column needs about this much for its page and its smallest dictionary. */
+const columnBytes = 200 * 1024;
+
 /** Makes the sinks of vectors for the topics of one query. The query must give them one block at a time. */
 export class BlockSinks {
   /** The number of matches that the sinks have taken. */
   matches = 0;
   readonly #pacer: Pacer;
   readonly #groups: Groups | undefined;
+  readonly #reserve: Reserve;
   /** A query may have thousands of topics, so only the one that is being read has columns. */
   #current: BlockQuery | undefined;
 
-  constructor(pacer: Pacer, groups: Groups | undefined) {
+  constructor(pacer: Pacer, groups: Groups | undefined, reserve: Reserve) {
+    this.#reserve = reserve;
     this.#pacer = pacer;
     this.#groups = groups;
   }
@@ -27,8 +35,10 @@ export class BlockSinks {
     const wantsEntries = !query.isCount && query.grouping === undefined;
     if (paths === undefined || (wantsEntries && paths.length === 0)) return undefined;
     const take = async (block: LogBlock): Promise<Taken> => {
-      if (this.#current?.query !== query) this.#current = new BlockQuery(query, paths, format, this.#groups);
-      if (this.#current.needsRows(block)) {
+      if (this.#current?.query !== query && this.#reserve(paths.length * columnBytes)) {
+        this.#current = new BlockQuery(query, paths, format, this.#groups);
+      }
+      if (this.#current?.query !== query || this.#current.needsRows(block)) {
         sink.plan = undefined;
         return { matches: 0, left: [...block.rows] };
       }

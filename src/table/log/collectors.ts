@@ -6,7 +6,7 @@ import type { QueryFacts, QueryResult } from '../execute/result.ts';
 import { GroupSink } from '../execute/sinks/groups.ts';
 import { Ranking } from '../execute/sinks/ranking.ts';
 import type { Keyed } from '../execute/sinks/sink.ts';
-import { BlockSinks } from './block-sinks.ts';
+import { BlockSinks, type Reserve } from './block-sinks.ts';
 import type { LogMatch } from './match.ts';
 import type { LogRequest } from './request.ts';
 import type { Examined } from './topic-matcher.ts';
@@ -42,10 +42,15 @@ const interimGroupsMax = 5_000;
 export function collectorOf(
   { query, isStream }: LogRequest,
   row: Examined,
-  options: { readonly clock: Clock; readonly pageBytesMax: number; onMatch(match: LogMatch): void },
+  options: {
+    readonly clock: Clock;
+    readonly pageBytesMax: number;
+    readonly reserve: Reserve;
+    onMatch(match: LogMatch): void;
+  },
 ): Collector {
   const sink = query.grouping && new GroupSink(query, options.clock);
-  const blocks = new BlockSinks(row, sink?.groups);
+  const blocks = new BlockSinks(row, sink?.groups, options.reserve);
   const vectorsFor = blocks.sinkFor.bind(blocks);
   if (isStream) {
     const add = (): void => options.onMatch(row.toMatch());

@@ -46,7 +46,7 @@ export class LogLimits {
   restUntilMs = 0;
   /** The bytes that all queries have fetched ahead beyond their own room. */
   readonly borrowed: Holding;
-  /** The blocks that all queries have unpacked, and their spare buffers. */
+  /** The blocks that all queries have unpacked, their spare buffers, and their columns. */
   readonly unpacked: Holding;
   /** The user of each running query. */
   readonly #users: User[] = [];

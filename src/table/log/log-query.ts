@@ -1,10 +1,10 @@
 import type { Hint } from '../../query/hints/field-check.ts';
 import { passedOverHints } from '../../query/hints/passed-over.ts';
 import { type Clock, pause, unlessAborted, withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import { BitacoraError, type ErrorCode, hasCode } from '../../runtime/errors.ts';
 import type { Reservation } from '../memory/allowance.ts';
 import { BatchMatches } from './batch-matches.ts';
-import { rangeWithin, widenedTo } from './blocks/batch-run.ts';
+import { rangeWithin, runsOf, widenedTo } from './blocks/batch-run.ts';
 import { type BlockOrder, BlockReader } from './blocks/block-reader.ts';
 import { type Collected, type Collector, collectorOf } from './collectors.ts';
 import { badLogCursor, formatLogCursor } from './cursor.ts';
@@ -126,7 +126,9 @@ class LogRun {
     this.#blocks = new BlockReader(limits);
     this.#row = new Examined(clock, listener.keepsHeaders ?? false);
     const onMatch = (match: LogMatch): void => this.#found!.add(match);
-    this.#collector = collectorOf(request, this.#row, { clock, pageBytesMax: this.#meter.roomBytes / 2, onMatch });
+    const reserve = (bytes: number): boolean => this.#blocks.reserveForColumns(bytes);
+    const pageBytesMax = this.#meter.roomBytes / 2;
+    this.#collector = collectorOf(request, this.#row, { clock, pageBytesMax, onMatch, reserve });
     this.#progressAtMs = clock.monotonicMs() + progressEveryMs;
   }
 
@@ -322,7 +324,7 @@ class LogRun {
     const hadEstimate = this.#hasEstimate;
     topic.arrived(piece);
     if (!hadEstimate && this.#hasEstimate) this.#progressAtMs = 0;
-    const orders = scan.begin(piece);
+    const orders = [...scan.begin(piece)];
     // The first pieces often fill a page. Otherwise, Kafka should work while this piece is examined.
     const isFirst = scan.from === scan.planned.from && scan.to === scan.planned.to;
     const maySuffice = isFirst && this.#request.isStream && Number.isFinite(this.#placesLeft);
@@ -334,13 +336,19 @@ class LogRun {
     let isWhole = true;
     const upcoming = (): Iterable<BlockOrder> => this.#upcoming(orders.slice(done), lane);
     try {
-      for (const order of orders) {
+      while (done < orders.length) {
+        const order = orders[done]!;
         const found = await this.#examine(lane, order, upcoming);
+        this.#blocks.drop(order.run);
+        if (found === undefined) {
+          const runs = runsOf({ ...piece, batches: order.run.batches }, scan.partition, 0, piece);
+          orders.splice(done, 1, ...(scan.isBackward ? runs.reverse() : runs).map((run) => ({ ...order, run })));
+          continue;
+        }
         scan.advance(found.range, found.kept, found.droppedMs);
         this.#waitingBytes += found.bytes;
         isWhole = found.range === order.run.range;
         done += 1;
-        this.#blocks.drop(order.run);
         await this.#tellProgress();
         // Forwards, no other partition can have a match that goes first.
         while (!scan.isBackward && scan.waitingCount > 0 && this.#goesOn) await this.#sendFirst(lane);
@@ -358,24 +366,39 @@ class LogRun {
     if (!this.#request.isStream) await this.#waitFor(this.#memory.hold(roomBytes + this.#collector.bytes));
   }
 
-  /** Examines one block, and returns the matches of a stream in it. */
+  /**
+   * Examines one block, and returns the matches of a stream in it. Returns undefined if its batches have to be examined
+   * one by one, because a schema is missing and the page may end before the batch that needs it.
+   */
   async #examine(
     { topic, scan }: Lane,
     order: BlockOrder,
     upcoming: () => Iterable<BlockOrder>,
-  ): Promise<BatchMatches> {
+  ): Promise<BatchMatches | undefined> {
     const { range, batches } = order.run;
     const matcher = topic.matcher!;
     const found = new BatchMatches(range, scan.isBackward, this.#placesLeft);
     const isNew = scan.isNew(range);
     const steps = await this.#blocks.read(order, upcoming);
+    const { examined } = matcher;
+    // Matches that a listener or a collector has taken cannot be taken back.
+    const maySplit =
+      batches.length > 1 && this.#request.isStream && !this.#listener.takes && !this.#listener.vectorsFor;
     this.#found = found;
-    if (steps !== undefined) await matcher.examine(steps, range, isNew);
-    for (const batch of batches) {
-      if (steps !== undefined) batch.stored!.free();
-      else await matcher.examine(batch.open({ freesBytes: true }), rangeWithin(range, batch), isNew);
+    try {
+      if (steps !== undefined) await matcher.examine(steps, range, isNew);
+      for (const batch of steps === undefined ? batches : []) {
+        await matcher.examine(batch.open({ freesBytes: !maySplit }), rangeWithin(range, batch), isNew);
+      }
+    } catch (error) {
+      if (!maySplit || !hasCode(error, 'schema_unavailable')) throw error;
+      matcher.examined = examined;
+      matcher.endBlock({ from: 0, to: 0 });
+      return undefined;
     }
     this.#found = undefined;
+    if (steps !== undefined || maySplit) for (const { stored } of batches) stored!.free();
+    if (isNew) scan.markSeen(range);
     matcher.endBlock(found.isFull ? widenedTo(batches, found.range) : undefined);
     return found;
   }

@@ -126,12 +126,15 @@ export class PartitionScan {
     this.#unseen = { from: this.#unseen.from, to };
   }
 
-  /** Returns whether a block's range is examined for the first time, and notes that it has been. */
+  /** Returns whether a block's range is examined for the first time. */
   isNew(range: OffsetRange): boolean {
+    return range.from < this.#unseen.to && range.to > this.#unseen.from;
+  }
+
+  /** Notes that a new range has been examined. */
+  markSeen(range: OffsetRange): void {
     const { from, to } = this.#unseen;
-    if (range.from >= to || range.to <= from) return false;
     this.#unseen = this.isBackward ? { from, to: range.from } : { from: range.to, to };
-    return true;
   }
 
   /** Orders the next piece, unless that has been done. `after` is a piece that is still being examined. */

@@ -5,7 +5,7 @@ import { Postgres } from '../../../src/sql/catalogue/postgres.ts';
 import { absentName } from '../../../src/sql/copy/shape.ts';
 import { Dialect } from '../../../src/sql/dialect/dialect.ts';
 import { cellsOf } from '../../../src/sql/encoded-rows.ts';
-import { wantedOf } from '../../../src/sql/log/wanted.ts';
+import { limitOf, wantedOf } from '../../../src/sql/log/wanted.ts';
 import { pathsMax } from '../../../src/sql/paths/path.ts';
 import { routeOf } from '../../../src/sql/routing/route.ts';
 import { testSeed } from '../../support/generators/seeds.ts';
@@ -89,11 +89,33 @@ describe('the columns of paths into JSON', function () {
     expect(outcome).to.equal('unsupported Unicode escape sequence');
   });
 
+  it('are not stored beside the whole value, unless they choose rows of the log', async () => {
+    for (const whole of ['*', 'data']) {
+      await rig.add(['{"data":{"a":1,"b":2}}']);
+      const text = `select ${whole}, data->'a' from t where data->>'b' = '2'`;
+      expect(await run(text)).to.include({ hasWhole: true, pathCount: 0 });
+      expect((await wantedOfLog(text)).paths.map(({ hops }) => hops)).to.deep.equal([['b']]);
+    }
+  });
+
+  it('keep a row on which they fail, without counting it towards a limit', async () => {
+    await rig.add(['\0', 'y', 'x', 'x'].map((a, id) => JSON.stringify({ id, data: { a } })));
+    for (const order of ['', 'order by id']) {
+      const text = `select id from t where data->>'a' = 'x' ${order} limit 1`;
+      const { filter, page } = await wantedOfLog(text);
+      const { tables, connection, close } = await rig.copies.open(['t'], rig.ask, routeOf(text).part);
+      const { relation, storedNames } = tables[0]!;
+      const sql = `select ${storedNames[0]} from ${relation} where ${filter}${limitOf(page!)}`;
+      const kept = await connection.runAndReadAll(sql).finally(close);
+      expect(kept.getRows().join()).to.equal('0,2');
+    }
+  });
+
   it('are limited in number', async () => {
     await rig.add(['{"data":{"a":1}}']);
     const most = Array.from({ length: pathsMax }, (_, i) => `data->${i}`);
     expect(await run(`select ${most} from t`)).to.include({ hasWhole: false, pathCount: pathsMax });
-    expect(await run(`select data->'a' from t`)).to.deep.equal({ rows: ['1'], hasWhole: true, pathCount: pathsMax });
+    expect(await run(`select data->'a' from t`)).to.deep.equal({ rows: ['1'], hasWhole: true, pathCount: 0 });
   });
 
   it('are not needed to read many fields of wide JSON in little memory', async () => {

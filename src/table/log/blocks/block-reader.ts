@@ -48,6 +48,7 @@ export class BlockReader {
   /** The buffers of examined blocks. New ones would cost page faults and garbage collections. */
   readonly #spare: ArrayBuffer[] = [];
   #startedBytes = 0;
+  #columnBytes = 0;
   #readBytes = 0;
   #upcoming: () => Iterable<BlockOrder> = () => [];
 
@@ -107,6 +108,14 @@ export class BlockReader {
     this.#limits.unpacked.add(started.block.buffer.byteLength);
   }
 
+  /** Sets the part of the query's room that its columns take. Returns false if they do not fit. */
+  reserveForColumns(bytes: number): boolean {
+    if (bytes > this.#roomBytes) return false;
+    this.#limits.unpacked.add(bytes - this.#columnBytes);
+    this.#columnBytes = bytes;
+    return true;
+  }
+
   /** Stops reading ahead until the next `read`. */
   rest(): void {
     this.#upcoming = () => [];
@@ -114,6 +123,7 @@ export class BlockReader {
 
   close(): void {
     this.rest();
+    this.reserveForColumns(0);
     for (const run of this.#started.keys()) this.drop(run);
     for (const { byteLength } of this.#spare.splice(0)) this.#limits.unpacked.add(-byteLength);
   }
@@ -140,7 +150,8 @@ export class BlockReader {
     for (const order of this.#upcoming()) {
       if (!this.#started.has(order.run)) {
         const bytes = bufferBytesFor(order);
-        return bytes <= blockBytesMax && this.#startedBytes + bytes <= this.#roomBytes ? order : undefined;
+        const freeBytes = this.#roomBytes - this.#startedBytes - this.#columnBytes;
+        return bytes <= Math.min(blockBytesMax, freeBytes) ? order : undefined;
       }
       left -= 1;
       if (left === 0) break;

@@ -19,7 +19,7 @@ import { RandomQueries } from '../../../support/generators/random-queries.ts';
 import { testSeed } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { silentLogger } from '../../../support/rigs/kafka-log.ts';
-import { askLog, hourMs, recordOf, ScriptedTopic } from '../../../support/rigs/log-rig.ts';
+import { askLog, hourMs, logLimits, recordOf, ScriptedTopic } from '../../../support/rigs/log-rig.ts';
 import { spansOf } from '../../../support/rigs/vectors.ts';
 
 type Texts = Parameters<typeof askLog>[1];
@@ -168,6 +168,33 @@ describe('a query over blocks of the log', () => {
     }
   });
 
+  for (const oldestFirst of [false, true]) {
+    it(`keeps the matches before a batch whose schema is unavailable, with oldestFirst ${oldestFirst}`, async () => {
+      server.answers['schemas/ids/2'] = (response) => void response.writeHead(503).end();
+      for (let n = 0; n < 41; n += 1) {
+        await topics[0]!.append(0, { records: [recordOf(n === 20 ? '\0\0\0\0\x02\x02' : { n }, firstMs + n)] });
+      }
+      const texts = { where: { n: { $gte: 0 } }, oldestFirst };
+      const page = await ask({ ...texts, limit: 20 }, true);
+      expect(page).to.deep.include({ matches: 20, examined: 20, gaps: [] });
+      const longer = await ask({ ...texts, limit: 21 }, true);
+      expect([longer.lines, longer.gaps.map(({ code }) => code)]).to.deep.equal([page.lines, ['unreadable']]);
+    });
+  }
+
+  it('counts the memory of its columns, and does without them if they do not fit', async () => {
+    await topics[0]!.fill(0, 1, () => recordOf({ f0: 1 }, firstMs));
+    const limits = logLimits();
+    const sizes: number[] = [];
+    for (const length of [5, 30]) {
+      const where = { $or: Array.from({ length }, (_, i) => ({ [`f${i}`]: 1 })) };
+      await askLog(topics, { where }, { limits, onMatch: () => void sizes.push(limits.unpacked.bytes) });
+    }
+    expect(sizes[0]).to.be.above(1_000_000);
+    expect(sizes[1]).to.be.below(200_000);
+    expect(limits.unpacked.bytes).to.equal(0);
+  });
+
   it('keeps the meaning of numbers, times, arrays, odd names and absent values', async () => {
     const values = [
       ...['1.50', '1.5', '15e-1', '[0,1.5]', '9007199254740992', '9007199254740993', 'null'].map((n) => `{"n":${n}}`),
@@ -197,7 +224,7 @@ describe('the sink of blocks', () => {
     const query = View.all.ask(parseQuery(texts));
     const seen = { steps: 0, left: 0 };
     const pacer = { goesOn: () => ++seen.steps > 0, yield: async () => {} };
-    const sinks = new BlockSinks(pacer, query.grouping && new Groups(query.grouping));
+    const sinks = new BlockSinks(pacer, query.grouping && new Groups(query.grouping), () => true);
     const format = recordsFormat({ topic: 't', key: 'auto', value: 'json', registry: undefined });
     const sink = sinks.sinkFor({ query, source: { format } } as SinkTopic)!;
     const slices = spansOf(values.map((value) => JSON.stringify(value)));
