@@ -5,7 +5,7 @@ import { batchRecords, hourMs, type OrderTopic, ordersOf, orderTopic, weekStartM
 import { LogSql } from '../support/log-sql.ts';
 import { filledTopic } from '../support/topics.ts';
 
-const memoryFlags = ['--memory-max', '256MiB', '--sql-memory-max', '1700MiB'];
+const memoryFlags = (sqlMib: number): string[] => ['--memory-max', '256MiB', '--sql-memory-max', `${sqlMib}MiB`];
 const dayAt = (day: number): string => `'${new Date(weekStartMs + day * 24 * hourMs).toISOString()}'::timestamptz`;
 const statements = {
   'Failed orders by the hour': `select extract(epoch from date_trunc('hour', _timestamp))::int as hour, count(*)::int as errors
@@ -21,9 +21,11 @@ export async function largeSql(stage: Stage): Promise<Figure[]> {
   const orders = await orderTopic(stage, records);
   const customers = Array.from({ length: 20_000 }, (_, id) => JSON.stringify({ id, region: `region-${id % 37}` }));
   const topic = await filledTopic(stage, customers.length, (id) => [`${id}`, customers[id]!]);
-  const sql = await LogSql.start(stage, memoryFlags);
+  // The group keeps a row for each record, and the other statements keep fewer.
+  const grouping = await LogSql.start(stage, memoryFlags(1_700));
+  const sql = await LogSql.start(stage, memoryFlags(1_400));
   const size = `${inWords(records)} records`;
-  const rounds = await stage.alternate(sql.programsFor(orders.group), 1);
+  const rounds = await stage.alternate(grouping.programsFor(orders.group), 1);
   const figures: Figure[] = [{ what: `A group by SQL on ${size}`, unit: 'ms', rounds }];
   await sql.duckDb.run(sourcesIn(stage, orders, customers));
   for (const [name, text] of Object.entries(statements)) {
@@ -32,7 +34,7 @@ export async function largeSql(stage: Stage): Promise<Figure[]> {
     figures.push({ what: `${name}, by SQL on ${size}`, unit: 'ms', rounds: { bitacora: [ms] } });
   }
   const what = 'The peak memory of the command and its SQL process';
-  return [...figures, { what, unit: 'MiB', rounds: { bitacora: [sql.peakMib] } }];
+  return [...figures, { what, unit: 'MiB', rounds: { bitacora: [Math.max(grouping.peakMib, sql.peakMib)] } }];
 }
 
 /** Writes each distinct order once, and the batches that repeat them. Returns SQL that defines the tables on them. */

@@ -46,7 +46,9 @@ export function cachedRoleOf(plan: i32, node: i32, start: usize, end: usize): i3
     latest = entry;
     return load<i32>(entry, 8);
   }
-  return remember(freeEntry(plan, hash), key, roleOf(node, start, end), start + 1, length);
+  const role = roleOf(node, start, end);
+  // The host may decline a name only for now.
+  return role < 0 ? role : remember(freeEntry(plan, hash), key, role, start + 1, length);
 }
 
 function entryAt(slot: u32): usize {

@@ -1,7 +1,4 @@
-/**
- * The minimum memory of a SQL process. It uses about 500 MiB before the first row, and 730 MiB to start if PGlite's
- * files are not cached.
- */
+/** The minimum memory of a SQL process. It needs most of this to start if PGlite's files are not cached. */
 export const processBytesMin = 768 * 2 ** 20;
 
 /** A statement on the catalogue waits this long for samples of the topics that are not open. */

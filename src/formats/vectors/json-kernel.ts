@@ -17,6 +17,8 @@ interface Exports extends KernelMemory, Record<Limit | Region | 'fieldCount' | '
 
 /** Values are copied together with the bytes between them, if those are at most this many. */
 const gapBytesMax = 512;
+/** A batch asks for the roles of this many names, because objects whose names are ids would otherwise take long. */
+const newNamesMax = 8_192;
 const kindCount = Object.keys(valueKinds).length;
 const noBytes = Buffer.alloc(0);
 
@@ -47,6 +49,7 @@ export class JsonKernel {
   readonly #vector: Vector;
   #tree!: PathTree;
   #count = 0;
+  #newNames = 0;
   /** The last bytes of the input still lie in `#run[#runStart, #runEnd)`. */
   #run: Buffer = noBytes;
   #runStart = 0;
@@ -75,6 +78,7 @@ export class JsonKernel {
   begin(tree: PathTree): number {
     const { rowsMax, cellsMax } = this.#at;
     this.#tree = tree;
+    this.#newNames = 0;
     this.#run = noBytes;
     this.size = this.#runStart = this.#runEnd = 0;
     this.sources.fill(0);
@@ -168,6 +172,7 @@ export class JsonKernel {
   }
 
   #roleOf(node: number, start: number, end: number): number {
+    if (++this.#newNames > newNamesMax) return -1;
     return this.#tree.roleOf(node, JSON.parse(this.#bytes.toString('utf8', start, end)));
   }
 }

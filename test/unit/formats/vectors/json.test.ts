@@ -128,6 +128,13 @@ describe('the decoder of JSON into vectors', function () {
     ]);
   });
 
+  it('declines rows once a batch has had too many new names, and takes them in a later batch', () => {
+    const rowOf = (row: number) => `{${Array.from({ length: 5_000 }, (_, i) => `"${row}-${i}":1`)}}`;
+    const decoder = new VectorDecoder({ paths });
+    const spans = spansOf([rowOf(0), rowOf(1)]);
+    expect([0, 1].map((from) => [...decoder.decode(spans, from).sourceNumbers])).to.deep.equal([[1, 0], [1]]);
+  });
+
   it('takes fewer rows if many paths stop at one large value', () => {
     const many = { paths: Array.from({ length: 500 }, (_, i) => ['a', `${i}`]) };
     const rowOf = (bytes: number) => `{"a":["${'x'.repeat(bytes)}"]}`;
