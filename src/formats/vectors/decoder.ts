@@ -35,13 +35,8 @@ export class VectorDecoder {
    * bytes of JSON take. The result's first row is the row `from`.
    */
   decode(spans: Spans, from = 0, bytesMax = usualBytesMax): Vectors {
-    for (let some = spans; ; ) {
-      const lent = this.lend(some, from, bytesMax);
-      const copy = this.#copyOf(lent);
-      if (copy !== undefined) return copy;
-      if (lent.count === 1) return this.#copyOf(this.#declined(1))!;
-      some = { ...spans, count: from + Math.ceil(lent.count / 8) };
-    }
+    const lent = this.lend(spans, from, bytesMax);
+    return this.#copyOf(lent) ?? this.#copyOf(this.#declined(lent.count))!;
   }
 
   /** Returns undefined if the copy would be too large. */

@@ -39,8 +39,9 @@ export function comparing(format: Format, names: readonly string[], summaryMayDe
     const row = Buffer.from(given);
     const plain = new DocumentReader(format).read(row, 0, row.length, contentType);
     // The bytes after the row would mend most rows that end too early.
+    const tail = /[:\d]/.test(String.fromCharCode(row.at(-1) ?? 0)) ? '1}}' : '"}]}"}';
     const spans = {
-      ...spansOf(['{"', row, row[0] === 0x7b ? '"}]}"}' : Buffer.alloc(8)]),
+      ...spansOf(['{"', row, row[0] === 0x7b ? tail : Buffer.alloc(8)]),
       count: 2,
       contentTypes: [undefined, contentType],
     };

@@ -135,10 +135,10 @@ describe('the decoder of JSON into vectors', function () {
     expect([0, 1].map((from) => [...decoder.decode(spans, from).sourceNumbers])).to.deep.equal([[1, 0], [1]]);
   });
 
-  it('takes fewer rows if many paths stop at one large value', () => {
+  it('declines a batch if many paths stop at one large value', () => {
     const many = { paths: Array.from({ length: 500 }, (_, i) => ['a', `${i}`]) };
     const rowOf = (bytes: number) => `{"a":["${'x'.repeat(bytes)}"]}`;
-    expect(decode(Array(100).fill(rowOf(9_000)), many).count).to.be.within(1, 4);
+    expect([...decode([rowOf(9_000)], many).sourceNumbers]).to.deep.equal([1]);
     expect([...decode([rowOf(100_000)], many).sourceNumbers]).to.deep.equal([0]);
   });
 
