@@ -12,7 +12,7 @@ describe('the first `npx bitacora` in a clone', () => {
   beforeEach(async () => {
     folder = await mkdtemp(join(tmpdir(), 'bitacora-npx-'));
     cwd = join(folder, 'clone');
-    for (const name of ['dist', 'node_modules/typescript', 'node_modules/esbuild']) {
+    for (const name of ['dist', 'node_modules/typescript', 'node_modules/esbuild', 'node_modules/assemblyscript']) {
       await mkdir(join(cwd, name), { recursive: true });
     }
     await cp(new URL('../../scripts/prepare.js', import.meta.url), join(cwd, 'scripts/prepare.js'));
