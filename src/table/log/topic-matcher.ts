@@ -143,7 +143,7 @@ export class TopicMatcher implements BlockTopic {
   readonly #decoder: BlockDecoder;
   readonly #countMatches: (count: number) => void;
   #sampleBytes = 0;
-  /** What the current block has added to `damaged` and `undecoded`. */
+  /** Lists the damaged and undecoded records of the current block, so that `endBlock` can take them back. */
   readonly #flaws: { readonly kind: 'damaged' | 'undecoded'; readonly offset: number; readonly count: number }[] = [];
   #isNew = true;
 
