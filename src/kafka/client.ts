@@ -1,11 +1,10 @@
-import { type Clock, pause } from '../runtime/clock.ts';
+import { pause } from '../runtime/clock.ts';
 import type { Service } from '../runtime/lifecycle.ts';
-import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
 import { defaultMaxMessageBytes, TopicAdmin } from './admin.ts';
 import type { LastValue } from './cluster-state.ts';
-import { Brokers } from './connection/brokers.ts';
+import { Brokers, type BrokersOptions } from './connection/brokers.ts';
 import type { Throttled } from './connection/throttles.ts';
 import { leftOutText } from './create-topic.ts';
 import { unfit } from './follow/topic-guard.ts';
@@ -27,7 +26,6 @@ import {
   type TopicSettings,
   type TransactionHolder,
 } from './log.ts';
-import type { KafkaConnection } from './options.ts';
 import { Sampler, type TopicSample } from './read/newest-records.ts';
 import { OwnBatches } from './read/own-batches.ts';
 import { Patience } from './read/patience.ts';
@@ -45,10 +43,7 @@ import { PartitionWriter, type PartitionWriterOptions } from './write/writer.ts'
 
 export type { ListedTopic };
 
-export interface KafkaClientOptions {
-  readonly connection: KafkaConnection;
-  /** If true, the client sends no request that could change Kafka. */
-  readonly isReadOnly?: boolean;
+export interface KafkaClientOptions extends BrokersOptions {
   /**
    * The suffix of a consumer group's name. If it is set, the process commits its positions to the group
    * `TOPIC-groupSuffix`, so that Kafka's tools show its lag.
@@ -56,8 +51,6 @@ export interface KafkaClientOptions {
   readonly groupSuffix?: string | undefined;
   readonly writeTimeoutMs: number;
   readonly damageOf?: TopicReaderOptions['damageOf'];
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 export interface TopicOptions {

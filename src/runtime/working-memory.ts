@@ -5,7 +5,7 @@ import { workingBytes } from './memory-limits.ts';
 import type { Metrics } from './metrics.ts';
 import { paced } from './turns.ts';
 
-const parts = ['queries', 'pages', 'log', 'live', 'saved_rows', 'connections', 'caches'] as const;
+const parts = ['queries', 'pages', 'log', 'live', 'saved_rows', 'connections', 'caches', 'idle_buffers'] as const;
 export type Part = (typeof parts)[number];
 
 /** The name of a user. It is undefined for clients without a login and for the node's own work, which count as one. */
@@ -243,7 +243,7 @@ export class WorkingMemory {
 
   readonly #count = (holding: Holding, moreBytes: number): void => {
     this.#bytesByPart[holding.part] += moreBytes;
-    if (holding.part !== 'caches') this.#noteRequestBytes(moreBytes);
+    if (holding.part !== 'caches' && holding.part !== 'idle_buffers') this.#noteRequestBytes(moreBytes);
     if (holding.holder.isExempt) return;
     if (holding.holder.giveWay === undefined) this.#firmBytes += moreBytes;
     else {
@@ -300,6 +300,7 @@ export class WorkingMemory {
     this.#isReviewDue = false;
     this.#slowed.request.clear();
     this.#slowed.response.clear();
+    if (this.isFull) this.#dropIdleBuffers();
     if (this.isFull) this.#reclaim();
     for (const user of this.#blockedSinceMs.keys()) {
       if (!this.#slowed.request.has(user)) this.#blockedSinceMs.delete(user);
@@ -325,6 +326,17 @@ export class WorkingMemory {
     const isBusy = this.#requestBytes > (this.#isBusy ? busyBytes / 2 : busyBytes);
     if (isBusy !== this.#isBusy) this.onBusy?.(isBusy);
     this.#isBusy = isBusy;
+  }
+
+  /** Idle buffers save only time, so all of them go before anything that a client would miss. */
+  #dropIdleBuffers(): void {
+    for (const holding of this.#yielding.keys()) if (holding.part === 'idle_buffers') this.#takeBack(holding);
+  }
+
+  #takeBack(holding: Holding): void {
+    this.#reclaimsByPart[holding.part] += 1;
+    holding.release();
+    holding.holder.giveWay!();
   }
 
   /**
@@ -355,11 +367,7 @@ export class WorkingMemory {
         sparedBytes += holding.bytes;
         if (holding !== only || isOverdrawn) this.#slow(holding.holder.user?.(), state);
       } else if (!isNeeded) return;
-      else {
-        this.#reclaimsByPart[holding.part] += 1;
-        holding.release();
-        holding.holder.giveWay!();
-      }
+      else this.#takeBack(holding);
     }
   }
 

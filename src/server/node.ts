@@ -11,7 +11,7 @@ import { RedisServer } from '../doors/redis/redis-server.ts';
 import { ReaderThreads } from '../doors/threads/reader-threads.ts';
 import { ServerTls } from '../doors/tls.ts';
 import { SchemaRegistry } from '../formats/registry.ts';
-import { KafkaClient } from '../kafka/client.ts';
+import { KafkaClient, type KafkaClientOptions } from '../kafka/client.ts';
 import { Access } from '../node/access.ts';
 import { TableKeeper } from '../node/keeper.ts';
 import { Register } from '../node/swaps/register.ts';
@@ -100,7 +100,8 @@ export function createNode(
   const { apiHost: host, apiPort, valueBytesMax } = config;
   const self = { id: config.nodeId, instance: randomUUID(), socket: config.avroSocket };
   const { hosted, broker } = config.mayHostBroker ? localBroker(config, clock, logger, metrics) : {};
-  const kafka = kafkaClient(config, broker, clock, logger);
+  const memory = new MemoryBudget(config.memoryMax ?? defaultMemoryMax());
+  const kafka = kafkaClient(config, broker, { account: memory.working.account, clock, logger });
   kafka.register(metrics);
   let onNamed!: (name: string | undefined) => void;
   const clusterName = new Promise<string | undefined>((resolve) => {
@@ -123,7 +124,6 @@ export function createNode(
   });
   const hasThreads = config.readThreads > 0;
   const registry = schemaRegistry(config, clock, logger);
-  const memory = new MemoryBudget(config.memoryMax ?? defaultMemoryMax());
   memory.register(metrics);
   if (isProgram) memory.working.account.onBusy = keepHeapTight;
   const keeper = new TableKeeper({
@@ -337,14 +337,17 @@ function localBroker(
   };
 }
 
-function kafkaClient(config: Config, broker: LocalBroker | undefined, clock: Clock, logger: Logger): KafkaClient {
+function kafkaClient(
+  config: Config,
+  broker: LocalBroker | undefined,
+  parts: Pick<KafkaClientOptions, 'account' | 'clock' | 'logger'>,
+): KafkaClient {
   return new KafkaClient({
     connection: broker === undefined ? config.kafka : { ...config.kafka, login: () => broker.login },
     groupSuffix: `${config.nodename}-${config.apiPort}`,
     writeTimeoutMs: config.writeTimeoutMs,
     damageOf: (topic, partition) => broker?.damageOf(topic, partition),
-    clock,
-    logger,
+    ...parts,
   });
 }
 

@@ -9,13 +9,14 @@ import { WriteApi } from '../../src/table/api/writes.ts';
 import { HeavyUser } from '../support/clients/heavy-user.ts';
 import { kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
-import { freshTopicName } from '../support/kafka/topics.ts';
+import { freshTopicName, produceRaw } from '../support/kafka/topics.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { wantRoom } from '../support/rigs/full-account.ts';
 import { until } from '../support/until.ts';
 
 describe(`a node whose working memory fills, on ${kafkaName}`, () => {
   const body = JSON.stringify({ text: 'x'.repeat(900_000) });
+  const topic = freshTopicName('working');
   let node: InProcessNode;
   let redisPort: number;
   let user: HeavyUser;
@@ -33,7 +34,6 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
   before(async function () {
     const { brokerList } = await sharedKafka(this);
     redisPort = await freePort();
-    const topic = freshTopicName('working');
     node = await InProcessNode.start({ BROKER_LIST: brokerList, KAFKA_TOPIC: topic, REDIS_PORT: `${redisPort}` });
     await node.ready();
     user = new HeavyUser(node.port, 'none');
@@ -54,6 +54,14 @@ describe(`a node whose working memory fills, on ${kafkaName}`, () => {
     await until(() => whole.take(allowance.poolBytes));
     whole.release();
     expect(await node.metric('bitacora_working_memory_reclaims_total', 'part="log"')).to.equal(1);
+  });
+
+  it("counts the buffers that it keeps for Kafka's responses, and drops them when it is full", async function () {
+    await produceRaw(await sharedKafka(this), topic, [{ key: '0', value: body }]);
+    await (await node.fetch('/rpc/history?key=0')).text();
+    expect(bytesOf('idle_buffers')).to.be.above(body.length);
+    await fillAccount();
+    expect(bytesOf('idle_buffers')).to.equal(0);
   });
 
   it('lists no further row of a diff that has given way', async () => {

@@ -1,6 +1,7 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import type { WorkingMemory } from '../../runtime/working-memory.ts';
 import { mechanismOf } from '../login/mechanisms.ts';
 import { defaultRequestBytesMax, type KafkaConnection } from '../options.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
@@ -18,6 +19,8 @@ export interface BrokersOptions {
   readonly connection: KafkaConnection;
   /** If true, requests that could change Kafka are refused before they are sent. */
   readonly isReadOnly?: boolean;
+  /** Counts the buffers and batches that the client keeps for later requests. */
+  readonly account?: WorkingMemory | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -67,6 +70,7 @@ const addressPattern = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/;
  */
 export class Brokers {
   readonly clock: Clock;
+  readonly account: WorkingMemory | undefined;
   readonly throttles: Throttles;
   /** The size limit for combining records into one request. A larger record is sent alone. */
   readonly requestBytesMax: number;
@@ -94,10 +98,11 @@ export class Brokers {
   #loginAttempts = 0;
   #isClosed = false;
 
-  constructor({ connection, isReadOnly, clock, logger }: BrokersOptions) {
+  constructor({ connection, isReadOnly, account, clock, logger }: BrokersOptions) {
     const { brokers, clientId, tls, sasl, login } = connection;
     this.#bootstrap = brokers.map(asAddress);
     this.clock = clock;
+    this.account = account;
     this.requestBytesMax = connection.requestBytesMax ?? defaultRequestBytesMax;
     this.#logger = logger;
     this.throttles = new Throttles(clock, logger);
@@ -109,6 +114,7 @@ export class Brokers {
       sasl,
       login,
       isReadOnly,
+      account,
       clock,
       answerBytesMax,
       onThrottle,

@@ -2,6 +2,7 @@ import { connect, isIP, type OnReadOpts, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Clock } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
+import type { WorkingMemory } from '../../runtime/working-memory.ts';
 import { lifetimeUsed } from '../login/mechanism.ts';
 import { mechanismOf } from '../login/mechanisms.ts';
 import type { SaslSettings, TlsSettings } from '../options.ts';
@@ -25,6 +26,7 @@ export interface ConnectionOptions {
   readonly login?: (() => SaslSettings | undefined) | undefined;
   /** If true, requests that could change Kafka are refused before they are sent. */
   readonly isReadOnly?: boolean | undefined;
+  readonly account?: WorkingMemory | undefined;
   readonly clock: Clock;
   /** The time limit for the TCP and TLS handshakes. */
   readonly connectTimeoutMs: number;
@@ -125,7 +127,7 @@ export class BrokerConnection {
     const { tls, clock, answerBytesMax } = options;
     this.address = address;
     this.#options = options;
-    this.#pool = new BufferPool(answerBytesMax, clock);
+    this.#pool = new BufferPool(answerBytesMax, clock, options.account);
     this.#frames = new FrameReader(() => answerBytesMax, this.#pool);
     const readBuffer = Buffer.allocUnsafeSlow(readBytes);
     const onread = {

@@ -1,4 +1,5 @@
 import type { Clock } from '../../runtime/clock.ts';
+import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 
 /** Buffers below this size are not pooled, because they are cheap to allocate. */
 const pooledBytesMin = 64 * 1024;
@@ -11,6 +12,7 @@ const idleMs = 10_000;
 export class BufferPool {
   readonly #idleBytesMax: number;
   readonly #clock: Clock;
+  readonly #held: Holding | undefined;
   /** The idle buffers, oldest first. Their sizes are powers of two. */
   #idle: Buffer[] = [];
   #idleBytes = 0;
@@ -23,11 +25,12 @@ export class BufferPool {
 
   /**
    * The pool keeps up to `idleBytesMax` bytes of idle buffers. It drops them all once no buffer has been given back for
-   * `idleMs`.
+   * `idleMs`, or when the account is full.
    */
-  constructor(idleBytesMax: number, clock: Clock) {
+  constructor(idleBytesMax: number, clock: Clock, account?: WorkingMemory) {
     this.#idleBytesMax = idleBytesMax;
     this.#clock = clock;
+    this.#held = account?.open('idle_buffers', { giveWay: () => this.clear() });
   }
 
   get idleBytes(): number {
@@ -43,6 +46,7 @@ export class BufferPool {
     const index = this.#idle.findLastIndex((buffer) => buffer.length === size);
     if (index >= 0) {
       this.#idleBytes -= size;
+      this.#held?.resize(this.#idleBytes);
       return this.#idle.splice(index, 1)[0]!.subarray(0, bytes);
     }
     if (newBytes < pooledBytesMin) return Buffer.allocUnsafe(newBytes);
@@ -58,6 +62,7 @@ export class BufferPool {
     this.#idle.push(Buffer.from(buffer.buffer));
     this.#idleBytes += size;
     while (this.#idleBytes > this.#idleBytesMax) this.#idleBytes -= this.#idle.shift()!.length;
+    this.#held?.resize(this.#idleBytes);
     this.#cancelClear();
     this.#cancelClear = this.#clock.after(idleMs, () => this.clear());
   }
@@ -66,6 +71,7 @@ export class BufferPool {
     this.#cancelClear();
     this.#idle = [];
     this.#idleBytes = 0;
+    this.#held?.release();
   }
 }
 

@@ -4,7 +4,7 @@ import { PartitionReader, passOn, type ReadableLog } from './partition-reader.ts
 import { ReadAhead } from './read-ahead.ts';
 
 /** The window is small, because all tables of a node may be checked at once. */
-const checkWindowBytes = 4 * 1024 * 1024;
+export const checkWindowBytes = 4 * 1024 * 1024;
 
 /**
  * Passes all records of a compacted topic to `onRecords`, for as long as `goesOn` returns true. A record may be removed

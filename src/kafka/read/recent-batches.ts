@@ -1,4 +1,5 @@
 import type { Clock } from '../../runtime/clock.ts';
+import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { BatchHeader } from '../protocol/record-batch.ts';
 
 /** A batch with its records unpacked. */
@@ -25,10 +26,11 @@ export class RecentBatches {
   /** The oldest comes first. Each has the name of its partition, and the function that cancels its expiry. */
   readonly #kept = new Map<OpenBatch, { readonly name: string; cancel(): void }>();
   readonly #fetching = new Map<string, Set<Fetching>>();
-  #keptBytes = 0;
+  readonly #held: Holding;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, account = new WorkingMemory()) {
     this.#clock = clock;
+    this.#held = account.open('caches', { giveWay: () => this.#clear() });
   }
 
   /**
@@ -65,14 +67,19 @@ export class RecentBatches {
 
   #keep(name: string, batch: OpenBatch): void {
     this.#kept.set(batch, { name, cancel: this.#clock.after(keptMs, () => this.#forget(batch)) });
-    this.#keptBytes += batch.bytes.length;
-    for (const oldest of this.#kept.keys()) if (this.#keptBytes > keptBytesMax) this.#forget(oldest);
+    this.#held.add(batch.bytes.length);
+    for (const oldest of this.#kept.keys()) if (this.#held.bytes > keptBytesMax) this.#forget(oldest);
   }
 
   #forget(batch: OpenBatch): void {
     this.#kept.get(batch)!.cancel();
     this.#kept.delete(batch);
-    this.#keptBytes -= batch.bytes.length;
+    this.#held.add(-batch.bytes.length);
+  }
+
+  #clear(): void {
+    for (const { cancel } of this.#kept.values()) cancel();
+    this.#kept.clear();
   }
 }
 

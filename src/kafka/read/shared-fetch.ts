@@ -49,7 +49,7 @@ class PartFetcher {
 
   constructor(brokers: Brokers) {
     this.#brokers = brokers;
-    this.#pool = new BufferPool(idleBytesMax, brokers.clock);
+    this.#pool = new BufferPool(idleBytesMax, brokers.clock, brokers.account);
   }
 
   async fetch(question: PartQuestion, mayShare: boolean): Promise<PartAnswer> {

@@ -213,7 +213,7 @@ export async function fingerprintAt(brokers: Brokers, place: Place): Promise<str
   return fingerprint;
 }
 
-const recentBatchesOf = perClient(({ clock }) => new RecentBatches(clock));
+const recentBatchesOf = perClient(({ clock, account }) => new RecentBatches(clock, account));
 
 /**
  * Returns all headers of one record, in their order. Duplicate names and null values are preserved. Returns undefined

@@ -44,10 +44,17 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const [first] = options.config.tables;
   const config: Config = { ...options.config, snapshotIntervalMs: 0, tables: [{ ...first, readOnly: true }] };
   const metrics = new Metrics();
-  const kafka = new KafkaClient({ connection, isReadOnly: true, writeTimeoutMs: config.writeTimeoutMs, clock, logger });
+  const memory = new MemoryBudget(config.memoryMax ?? Math.floor(defaultMemoryMax() * shareOfNode));
+  const kafka = new KafkaClient({
+    connection,
+    isReadOnly: true,
+    writeTimeoutMs: config.writeTimeoutMs,
+    account: memory.working.account,
+    clock,
+    logger,
+  });
   kafka.register(metrics);
   const registry = options.registry && new SchemaRegistry(options.registry, { clock, logger });
-  const memory = new MemoryBudget(config.memoryMax ?? Math.floor(defaultMemoryMax() * shareOfNode));
   memory.register(metrics);
   const parts = { config, kafka, registry, memory, clock, logger, metrics };
   const opener = openerOf({ ...parts, broker: undefined, cluster: undefined });

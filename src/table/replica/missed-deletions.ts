@@ -1,5 +1,5 @@
 import type { RecordSlices } from '../../kafka/log.ts';
-import { readAllKeys } from '../../kafka/read/all-keys.ts';
+import { checkWindowBytes, readAllKeys } from '../../kafka/read/all-keys.ts';
 import type { ReadableLog } from '../../kafka/read/partition-reader.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
@@ -56,7 +56,9 @@ async function compare(check: DeletionCheck, goesOn: () => boolean, held: Holdin
     const bytes = present[records.partition]!.add(records);
     held?.add(bytes);
   };
+  held?.add(checkWindowBytes);
   await readAllKeys(readPart, note, goesOn);
+  held?.add(-checkWindowBytes);
 
   // The successor of each removed record lies below these ends.
   const ends = await log.ends();

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
-import { readAllKeys } from '../../kafka/read/all-keys.ts';
+import { checkWindowBytes, readAllKeys } from '../../kafka/read/all-keys.ts';
 import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
 import { valuesAmong } from '../../store/copies.ts';
@@ -13,7 +13,7 @@ import { UnconfirmedRows } from '../../store/snapshot/unconfirmed-rows.ts';
 import type { Basics } from '../parts.ts';
 import { tooOld, unrecognized } from './resume.ts';
 
-export interface SnapshotGuardOptions extends SnapshotPaths, Pick<Basics, 'log' | 'clock' | 'logger'> {
+export interface SnapshotGuardOptions extends SnapshotPaths, Pick<Basics, 'log' | 'memory' | 'clock' | 'logger'> {
   /** If this rule allows retention, rows before the start of their partition do not count as lost. */
   readonly retention?: RetentionRule | undefined;
 }
@@ -121,14 +121,16 @@ export class SnapshotGuard {
 
   /** Reads the topic until it has confirmed all rows, or has no more records. */
   async #confirm(rows: UnconfirmedRows, signal: AbortSignal): Promise<void> {
-    const { log } = this.#options;
+    const { log, memory } = this.#options;
     const onRecords = ({ partition, count, buffer, keyStarts, keyLengths, offsets }: RecordSlices) => {
       for (let i = 0; i < count; i += 1) {
         const start = keyStarts[i]!;
         if (keyLengths[i]! >= 0) rows.confirm(buffer, start, start + keyLengths[i]!, partition, offsets[i]!);
       }
     };
-    await readAllKeys(log, onRecords, () => rows.count > 0 && !signal.aborted);
+    const held = memory?.working.account.open('log');
+    held?.add(checkWindowBytes);
+    await readAllKeys(log, onRecords, () => rows.count > 0 && !signal.aborted).finally(() => held?.release());
     signal.throwIfAborted();
   }
 }

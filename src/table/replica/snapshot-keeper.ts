@@ -28,7 +28,7 @@ export interface SnapshotOptions extends Pick<SnapshotPaths, 'keptPath'> {
 
 export interface SnapshotKeeperOptions
   extends SnapshotOptions,
-    Pick<SnapshotGuardOptions, 'retention'>,
+    Pick<SnapshotGuardOptions, 'retention' | 'memory'>,
     Pick<Basics, 'log' | 'clock' | 'logger' | 'metrics'> {
   readonly homes: Homes;
   readonly skipped: SkippedRecords;

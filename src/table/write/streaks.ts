@@ -1,9 +1,9 @@
 import type { Clock } from '../../runtime/clock.ts';
+import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { KeyWrite, Streak } from '../protocol/operation.ts';
 
 /** The sender of an operation has this long to read the log, and to try again. */
 const keptMs = 30_000;
-const lengthMax = 1024 * 1024;
 /** The memory of a streak besides its texts. */
 const entryLength = 300;
 
@@ -14,10 +14,11 @@ const entryLength = 300;
 export class Streaks {
   readonly #clock: Clock;
   readonly #byRow = new Map<string, { readonly streak: Streak; cancelExpiry(): void }>();
-  #length = 0;
+  readonly #held: Holding;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, account = new WorkingMemory()) {
     this.#clock = clock;
+    this.#held = account.open('caches', { giveWay: () => this.#clear() });
   }
 
   /** Returns the row's running streak if it has the same terms. Otherwise the given one begins. */
@@ -25,9 +26,8 @@ export class Streaks {
     const running = this.#byRow.get(row)?.streak;
     if (running?.terms === streak.terms) return running;
     this.#end(row);
-    if (this.#length >= lengthMax) return streak;
     this.#byRow.set(row, { streak, cancelExpiry: this.#clock.after(keptMs, () => this.#end(row)) });
-    this.#length += lengthOf(row, streak);
+    this.#held.add(lengthOf(row, streak));
     return streak;
   }
 
@@ -44,7 +44,12 @@ export class Streaks {
     if (kept === undefined) return;
     kept.cancelExpiry();
     this.#byRow.delete(row);
-    this.#length -= lengthOf(row, kept.streak);
+    this.#held.add(-lengthOf(row, kept.streak));
+  }
+
+  #clear(): void {
+    for (const { cancelExpiry } of this.#byRow.values()) cancelExpiry();
+    this.#byRow.clear();
   }
 }
 

@@ -40,7 +40,7 @@ export class Tenure implements BatchSender {
     this.terms = agreement.terms;
     this.topic = replica.topic;
     this.headers = new RecordHeaders(log);
-    this.streaks = new Streaks(clock);
+    this.streaks = new Streaks(clock, options.memory?.working.account);
     this.#since = momentNow(clock);
   }
 
