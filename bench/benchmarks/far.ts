@@ -142,5 +142,6 @@ class FarRun {
 }
 
 async function hasLines(lines: Promise<readonly unknown[]>, count: number): Promise<void> {
-  deepStrictEqual((await lines).length, count);
+  const all = await lines;
+  deepStrictEqual(all.length, count, `${all.length} lines, beginning with ${JSON.stringify(all.slice(0, 3))}`);
 }

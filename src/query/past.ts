@@ -86,6 +86,11 @@ export function moveText({ from, to }: Move): string {
   return `moves from partition ${from} to ${to}`;
 }
 
+/** Whether a row with this action is shown as the undo's write, from the bad value to the old one. */
+export function showsWrite(action: UndoAction | undefined): boolean {
+  return action !== undefined && (action === 'unconfirmed' || writingActions.includes(action));
+}
+
 /** Counts the rows with some actions. A node of an earlier release does not know all of them. */
 function rowsWith({ actions }: Pick<UndoSummary, 'actions'>, some: readonly UndoAction[]): number {
   return some.reduce((sum, action) => sum + (actions[action] ?? 0), 0);

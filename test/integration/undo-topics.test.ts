@@ -127,6 +127,22 @@ describe('the topic under an undo', function () {
     expect(await undo).to.include('may have overwritten a change');
   });
 
+  it('does not confirm a field whose producer writes to another partition, however late its record may be', async () => {
+    await createTopic(kafka, topic, { partitions: 2, config });
+    const key = [...'abcdef'].find((each) => partitioners.murmur2(Buffer.from(each), 2) === 1)!;
+    await produceRaw(
+      kafka,
+      topic,
+      ['{"n":1}', '{"n":2}'].map((value) => ({ key, value, partition: 0 })),
+    );
+    const { port } = await start();
+    const undo = () => cli(`undo --node http://127.0.0.1:${port} --since 0:1,1:0 --until 0:2,1:0 --yes --fields n`);
+    expect(await undo())
+      .to.include('on its way to another partition')
+      .and.include('could not confirm 1 row. No row stays changed');
+    expect(await undo()).to.include('There is nothing to write');
+  });
+
   for (const flags of ['', ' --fields n']) {
     it(`says which rows an undo${flags} moves to another partition`, async () => {
       await createTopic(kafka, topic, { partitions: 2, config });

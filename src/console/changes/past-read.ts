@@ -8,9 +8,9 @@ import {
   type Move,
   moveText,
   type PastProgress,
+  showsWrite,
   type UndoAction,
   type WritesOverTime,
-  writingActions,
 } from '../../query/past.ts';
 import { relativeTime } from '../../query/short-filter.ts';
 import type { Place } from '../base/address.ts';
@@ -155,7 +155,7 @@ function changeView({ action, before, after, present, fields, rewritten }: PastR
   }
   if (rewritten) return [h('span.muted', 'The values are equal.')];
   // A plan shows the write that it is going to make.
-  const isReversed = action !== undefined && writingActions.includes(action);
+  const isReversed = showsWrite(action);
   const [from, to] = isReversed ? [after, before] : [before, after];
   if (fields.length === 0) return [from && h('del', preview(from)), from && to && ' → ', to && h('ins', preview(to))];
   return differenceView(fields, isReversed);

@@ -118,13 +118,17 @@ class Repair {
     const [{ rows }] = await Promise.all([this.#undo(true).finally(() => ended.abort()), ...writing]);
     await this.#checkRows(rows, (law, id, row) => {
       const role = roleOf(id);
-      if (row?.action === 'unconfirmed') {
+      const isSpread = row?.action === 'unconfirmed' && JSON.stringify(row).includes('way to another partition');
+      if (row?.action === 'unconfirmed' && !isSpread) {
         this.#excused.add(id);
         return role === 'produced' ? undefined : 'is unconfirmed, although only nodes have written it';
       }
-      const isWritten = row?.action === 'restore' || row?.action === 'partial';
+      const isWritten = row?.action === 'restore' || row?.action === 'partial' || isSpread;
       if (law.repairs.length !== Number(isWritten)) return `was written ${law.repairs.length} times`;
       const { partition } = law.versions[law.repairs[0] ?? -1] ?? {};
+      if (isSpread !== (isWritten && law.versions.some((each) => each.partition !== partition))) {
+        return 'must be unconfirmed exactly if it has records in another partition';
+      }
       const { since, until } = this.#terms;
       const undone = law.versions.filter(
         (each) => each.offset >= since[each.partition]! && each.offset < until[each.partition]!,

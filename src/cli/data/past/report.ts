@@ -6,10 +6,10 @@ import {
   groupsOf,
   type Move,
   moveText,
+  showsWrite,
   type Tally,
   type UndoAction,
   type WritesOverTime,
-  writingActions,
 } from '../../../query/past.ts';
 import { printable } from '../../../runtime/terminal-text.ts';
 import { withCommas } from '../../../runtime/with-commas.ts';
@@ -121,8 +121,7 @@ export function listedOf(json: string): Listed {
     if (!value.startsWith('"')) return cut(compact(value));
     return cut(JSON.parse(value) || value) + (memberOf(entry, 'encoding') && ' (base64)');
   };
-  // A plan shows the write that it is going to make.
-  const order = action && writingActions.includes(action) ? ['after', 'before'] : ['before', 'after'];
+  const order = showsWrite(action) ? ['after', 'before'] : ['before', 'after'];
   const fields = itemsOf(memberOf(json, 'fields') || '[]').map((field) => {
     const shown = (name: string): string => cut(memberOf(field, name)) || 'none';
     const texts: Record<string, string> = {

@@ -134,7 +134,8 @@ async function step(
   });
   if (members.write && result.moving) {
     const title = `${withCommas(result.moving)} of the written rows moved to another partition`;
-    const moved = listed.filter(({ move }) => move !== undefined);
+    // An undo by field has listed these rows as unconfirmed.
+    const moved = listed.filter(({ move }) => move !== undefined && flags.fields.length === 0);
     groups.push(...groupLines(title, result.moving, moved, writeCountOf(result) + result.actions.unconfirmed));
   }
   const head = members.write ? ['Outcome'] : [...rangeLines(result, flags.zone), ...summaryLines(result)];
@@ -189,7 +190,8 @@ function conclude(flags: Flags, summary: UndoSummary, { note }: CliContext): voi
   const isKnown = summary.staying !== undefined && stayingWords(summary.staying, summary) !== '';
   const lines = isKnown ? [stayingText(flags, summary)] : [];
   if (count > 0) {
-    throw new FatalError([`the undo is not complete: it could not put back ${rowsText(count)}`, ...lines].join('. '));
+    const verb = count === summary.actions.unconfirmed ? 'confirm' : 'put back';
+    throw new FatalError([`the undo is not complete: it could not ${verb} ${rowsText(count)}`, ...lines].join('. '));
   }
   for (const line of lines) note(line);
 }

@@ -108,9 +108,15 @@ export class FieldUndo extends Undo {
     // A condition on the version proves by itself that the row's partition has no record in between.
     const isChecked =
       refusals < versionTriesMax ? hasRead || ends.length === 1 : hasRead && ends[written.partition]! >= written.offset;
-    if (isChecked && !this.#named.isOverrun(step.change.row)) return step;
-    const detail = 'The fields were written, but that may have overwritten a change of the same moment.';
-    return failedStep(step, new BitacoraError('condition_unconfirmed', detail));
+    if (!isChecked || this.#named.isOverrun(step.change.row)) {
+      const detail = 'The fields were written, but that may have overwritten a change of the same moment.';
+      return failedStep(step, new BitacoraError('condition_unconfirmed', detail));
+    }
+    if (!this.withMove(step).isSpread) return step;
+    const detail =
+      'The fields were written, but that would hide a record which is still on its way to another partition.';
+    const details = [detail, ...(step.error === undefined ? [] : [step.error.detail])].join(' ');
+    return { ...step, action: 'unconfirmed', error: new BitacoraError('condition_unconfirmed', details) };
   }
 
   async #judge(change: RowChange): Promise<Judgment> {

@@ -78,6 +78,7 @@ export class UndoCounts {
       for (const { name } of (await this.#changes.withFields(change)).fields) this.#ofWriters.count(name);
     }
     if (settled.includes(action) || change.isRewritten) return;
+    if (action === 'unconfirmed' && step.fields?.every(({ outcome }) => ['restore', 'done'].includes(outcome))) return;
     if (action !== 'touched' || (await this.#noteTouched(step))) this.#staying += 1;
   }
 
