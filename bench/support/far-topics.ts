@@ -1,5 +1,6 @@
 import { partitioners } from '../../src/kafka/partitioner.ts';
 import { freshTopicName, produceRaw, withAdmin } from '../../test/support/kafka/topics.ts';
+import { until } from '../../test/support/until.ts';
 import type { Stage } from '../stage.ts';
 import { hourMs, ordersOf, rareNumber, weekHours, weekStartMs } from './log-orders.ts';
 import { batchOf, newTopic, produce } from './topics.ts';
@@ -49,6 +50,10 @@ export async function smallTopics(stage: Stage, count: number): Promise<string> 
   const topics = names.map((topic) => ({ topic, numPartitions: 3 }));
   await withAdmin(stage.kafka, (admin) => admin.createTopics({ topics, waitForLeaders: false, timeout: 60_000 }));
   stage.defer(() => withAdmin(stage.kafka, (admin) => admin.deleteTopics({ topics: names, timeout: 60_000 })));
+  // If one partition has no leader yet, kafkajs repeats the whole request, and so writes the others' records twice.
+  await withAdmin(stage.kafka, async (admin) => {
+    for (const name of names) await until(() => admin.fetchTopicOffsets(name).catch(() => undefined));
+  });
   for (const name of names) {
     const own = [name === names[0] ? rareValue : values[0]!, ...values.slice(1, 30)];
     await produceRaw(
