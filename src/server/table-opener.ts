@@ -127,7 +127,7 @@ export function tableOpener(parts: OpenerParts): Opener {
         collectGarbageSoon(clock);
         if (snapshot === 'keep' || intervalMs === 0) return;
         // The table has stopped its own log.
-        const guard = new SnapshotGuard({ ...paths, log: kafka.topic(topic), retention, clock, logger });
+        const guard = new SnapshotGuard({ ...paths, log: kafka.topic(topic), retention, memory, clock, logger });
         await guard.release((await unlessAborted(wasInOrder, signal)) ?? false, signal);
       },
     };
