@@ -111,16 +111,19 @@ describe('the topic under an undo', function () {
 
   it("reports a row whose write has beaten another producer's late record in another partition", async () => {
     await createTopic(kafka, topic, { partitions: 2, config });
-    const key = [...'abcdef'].find((each) => partitioners.murmur2(Buffer.from(each), 2) === 1)!;
+    // The other two rows are unconfirmed too, and must not crowd this one out of the list.
+    const keys = [...'abcdefghijkl'].filter((each) => partitioners.murmur2(Buffer.from(each), 2) === 1).slice(0, 3);
+    const key = keys[1]!;
     const recordOf = (value: string) => ({ key, value, partition: 0, timestamp: String(Date.now()) });
-    await produceRaw(kafka, topic, ['{"n":1}', '{"n":2}'].map(recordOf));
+    const records = ['{"n":1}', '{"n":2}'].flatMap((value) => keys.map((each) => ({ ...recordOf(value), key: each })));
+    await produceRaw(kafka, topic, records);
     const node = await start();
     const late = recordOf('{"n":2,"sold":1}');
     // The undo's second lasts until the record has arrived, however slow this machine is.
     const arrived = deferred();
     const after = node.clock.after.bind(node.clock);
     node.clock.after = (ms, call) => after(ms, ms === 1_000 ? () => void arrived.promise.then(call) : call);
-    const undo = cli(`undo --node http://127.0.0.1:${node.port} --since 0:1,1:0 --yes --fields n`);
+    const undo = cli(`undo --node http://127.0.0.1:${node.port} --since 0:3,1:0 --yes --fields n --limit 1`);
     await until(async () => (await (await node.fetch(`/rpc?key=${key}`)).text()).includes('"n":1'));
     await produceRaw(kafka, topic, [late]);
     arrived.resolve();
@@ -139,6 +142,7 @@ describe('the topic under an undo', function () {
     const undo = () => cli(`undo --node http://127.0.0.1:${port} --since 0:1,1:0 --until 0:2,1:0 --yes --fields n`);
     expect(await undo())
       .to.include('on its way to another partition')
+      .and.include('To plan an undo of this undo')
       .and.include('could not confirm 1 row. No row stays changed');
     expect(await undo()).to.include('There is nothing to write');
   });

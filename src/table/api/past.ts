@@ -158,7 +158,9 @@ export class PastApi extends ApiGroup {
     /** Counts a step, and resolves with whether the client gets its row. */
     const count = async (step: Step): Promise<boolean> => {
       await counts.add(step);
-      return isListed(`${step.action} ${step.change.kind}`);
+      // Rows that are unconfirmed only as a precaution must not crowd out those that may have lost a write.
+      const isPrecaution = step.action === 'unconfirmed' && step.writtenTo !== undefined;
+      return isListed(`${step.action} ${step.change.kind} ${isPrecaution}`);
     };
     return this.#run({ ...listener, writes }, async (parts) => {
       const { outbox } = parts;
@@ -196,6 +198,7 @@ export class PastApi extends ApiGroup {
       const summary = { ...summaryOf(past, states.before, changes, positionText), ...counts.summary };
       const writeCount = writeCountOf(summary);
       const { written } = undo;
+      const hasWritten = written.until.some((end, partition) => end > written.since[partition]!);
       const range = {
         ...written,
         since: positionText(written.since),
@@ -206,8 +209,8 @@ export class PastApi extends ApiGroup {
         ...summary,
         notes: [...summary.notes, ...counts.notes, ...(named && !writes && writeCount > 0 ? [producersNote] : [])],
         earlierRecords: past.earlierRecords,
-        addsOwners: !hadOwners && writeCount > 0,
-        written: writes && writeCount > 0 ? range : undefined,
+        addsOwners: !hadOwners && (writeCount > 0 || hasWritten),
+        written: hasWritten ? range : undefined,
       };
     });
   }

@@ -97,7 +97,7 @@ export const undoCommand = command({
         `To plan an undo of this undo, run: ${undoLine(flags, { ...own, prefix: flags.prefix, fields: selection.fields })}`,
       );
       if (done.actions.done + done.actions.unconfirmed > 0) {
-        note('That range has only the confirmed writes of this run, and none of an earlier one.');
+        note('That range has only the writes that this run knows it has made, and none of an earlier run.');
       }
       if (hasOthers && own.author === undefined) note(othersNote);
     }
