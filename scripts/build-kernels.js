@@ -1,7 +1,8 @@
 // Compiles each AssemblyScript file at the top of kernels/ to dist/kernels/, unless that is newer than all sources.
 import { readdirSync, statSync } from 'node:fs';
 
-const flags = ['-O3', '--enable', 'simd', '--runtime', 'stub', '--noAssert'];
+// Warning 112 concerns vectors that cross to the host, but is also given between a kernel's own files.
+const flags = ['-O3', '--enable', 'simd', '--runtime', 'stub', '--noAssert', '--disableWarning', '112'];
 const changedMsOf = (path) => statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0;
 const sources = readdirSync('kernels', { recursive: true }).map((name) => `kernels/${name}`);
 const changedMs = Math.max(...[...sources, 'package.json', 'scripts/build-kernels.js'].map(changedMsOf));

@@ -6,6 +6,7 @@ import { startCommand } from './cli/operate/start-command.ts';
 import { Output } from './cli/print/output.ts';
 import { FatalError } from './runtime/errors.ts';
 import { collectSeldom } from './runtime/garbage.ts';
+import { optimizeOnlyHotCode } from './runtime/optimizer.ts';
 import { stopSignals } from './runtime/process-end.ts';
 import { printableLines } from './runtime/terminal-text.ts';
 
@@ -41,6 +42,7 @@ async function commandsFor(word: string | undefined) {
 /** Prepares the process for a command that may read a whole topic. Its modules must have been loaded. */
 function asReader<Command>(command: Command): Command[] {
   collectSeldom();
+  optimizeOnlyHotCode();
   return [command];
 }
 

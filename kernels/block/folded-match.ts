@@ -1,6 +1,7 @@
 // Finds the matches that have an unusual character, which is an escape or lies beyond ASCII, by the first such one. It
 // tries each backslash as an escape, so it need not know whether the bytes are JSON, plain text or binary.
 
+import { repeated } from '../shared/vectors';
 import { backslash, backslashesMax, codeMask, escapeAt, unitsOf, unsure, utf8At } from './characters';
 import { suspects, windowBytes } from './layout';
 import { indexes, slotOf, useless, uselessBits } from './pattern';
@@ -32,7 +33,7 @@ export function findFolded(pattern: usize, start: usize, end: usize): i32 {
 }
 
 function unusualBitsAt(at: usize): i32 {
-  const backslashes = i8x16.splat(i8(backslash));
+  const backslashes = repeated(backslash);
   const low = v128.load(at);
   const high = v128.load(at, 16);
   const lowBits = i8x16.bitmask(v128.or(low, i8x16.eq(low, backslashes)));

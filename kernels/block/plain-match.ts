@@ -1,5 +1,6 @@
 // Finds the matches that are written in ASCII without escapes, in one pass over the block.
 
+import { repeated } from '../shared/vectors';
 import { plainBytes, plainLength, plainMatch } from './pattern';
 
 /** Whether such a match may begin between `start` and `end`. The calls for one pattern must ascend. */
@@ -11,7 +12,7 @@ export function hasPlainMatch(pattern: usize, start: usize, end: usize, blockEnd
 function nextMatch(pattern: usize, start: usize, end: usize): usize {
   const length = load<usize>(pattern, plainLength);
   if (length === 0) return end;
-  const small = i8x16.splat(0x20);
+  const small = repeated(0x20);
   const first = v128.load8_splat(pattern, plainBytes);
   const middle = v128.load8_splat(pattern + length / 2, plainBytes);
   const last = v128.load8_splat(pattern + length - 1, plainBytes);

@@ -1,6 +1,7 @@
 // The entry point of the child process in which a node runs SQL. When run by itself, without a node, it only creates
 // the cache of PGlite's files and exits. The Dockerfile runs it that way to put the cache into the image.
 import { setFlagsFromString } from 'node:v8';
+import { optimizeOnlyHotCode } from '../runtime/optimizer.ts';
 import { Postgres } from './catalogue/postgres.ts';
 import type { Task } from './child/duck.ts';
 import { Engine } from './child/engine.ts';
@@ -78,6 +79,7 @@ async function serve(bytesMax: number, parentId: number): Promise<void> {
   // Most of PGlite's functions are never called, so V8 need not check them. On the command line, the flag would stop a
   // version of Node.js that does not know it.
   setFlagsFromString('--wasm-lazy-validation');
+  optimizeOnlyHotCode();
   const engine = new Engine(bytesMax);
   const jobs = new Map<number, ChildJob>();
   process.on('message', async (message: ToChild) => {

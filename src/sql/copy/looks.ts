@@ -7,7 +7,7 @@ import { parseDuration } from '../../formats/times/duration.ts';
 import { dependsOnCountry } from '../../formats/times/spellings.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
 import { addToCount, getOrAdd } from '../../runtime/maps.ts';
-import { isSampled } from '../../table/feed/vector-batch.ts';
+import { sampleWeightOf } from '../../table/feed/vector-batch.ts';
 
 /**
  * The type that a field's values seem to have. `localSpelling` stands for dates such as `03/01/2026`, which no type
@@ -40,6 +40,8 @@ export class Looks {
   readonly #fields = new Map<string, Seen>();
   /** Counts all rows, whether they are sampled or not. */
   rowCount = 0;
+  /** Whether the rows come from the log. See `sampleWeightOf`. */
+  thinsSample = false;
 
   get typing() {
     return { objectKey: this.objectKey, fields: this.#fields, rowCount: this.rowCount };
@@ -59,7 +61,7 @@ export class Looks {
   /** Counts a row, and returns whether it belongs to the sample. The caller must then pass it to `add`. */
   wantsNext(): boolean {
     this.rowCount += 1;
-    return isSampled(this.rowCount);
+    return sampleWeightOf(this.rowCount, this.thinsSample) > 0;
   }
 
   add(key: string, row: Document): void {
@@ -78,7 +80,7 @@ export class Looks {
     seen.example = text;
     const form = timeForms[timeMarkAt(document, at) - 1];
     const look = form === undefined ? lookOf(text) : form === 'duration' ? form : isClock(form) ? undefined : 'time';
-    addToCount(seen.counts, look, 1);
+    addToCount(seen.counts, look, sampleWeightOf(this.rowCount, this.thinsSample));
     const layout = /^\d{4}[-/]\d\d[-/]\d\d/.test(text) ? text.replace(/(?<![T ].*[-+].*)\d/g, '0') : '';
     if (look === 'time') seen.layout = layout === (seen.layout ?? layout) ? layout : '';
   }

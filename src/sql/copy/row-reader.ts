@@ -207,6 +207,7 @@ export class RowReader implements ColumnListener {
     fork.#schema = this.#schema;
     fork.#columnCount = this.#columnCount;
     fork.#rowSerial = this.#rowSerial;
+    fork.#looks.thinsSample = true;
     return fork;
   }
 

@@ -99,7 +99,8 @@ export class LogFeed {
     this.#signal = AbortSignal.any([signal, this.#closing.signal]);
     this.#selection = selection;
     this.#clock = limits.options.clock;
-    this.#vectors = VectorWriter.of(source.format, selection.needs, selection.needsRecord);
+    const needs = selection.needs && { ...selection.needs, thinsSample: true };
+    this.#vectors = VectorWriter.of(source.format, needs, selection.needsRecord);
     this.#writer = this.#newWriter();
     this.#running = this.#read(limits, name, selection).then(
       (last) => this.#offer(last),

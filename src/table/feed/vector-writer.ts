@@ -6,7 +6,7 @@ import { withRoomFor } from '../../runtime/with-room.ts';
 import { type AddMember, RecordMembers, type StoredRecord } from './record-members.ts';
 import { type BatchWriter, shownKey } from './row-batch.ts';
 import { RowSorter, type SortedBlock } from './row-sorter.ts';
-import { type FeedNeeds, type FieldTotals, isSampled, type Run, type VectorBatch } from './vector-batch.ts';
+import { type FeedNeeds, type FieldTotals, type Run, sampleWeightOf, type VectorBatch } from './vector-batch.ts';
 import { VectorBuilder } from './vector-builder.ts';
 
 /** A vector takes this many bytes for each row, besides its texts. */
@@ -111,7 +111,8 @@ export class VectorWriter {
   /** Whether the block's row may travel as vectors, if it is the next one. */
   isUsual(row: number): boolean {
     const { sourceNumbers, sent } = this.#block!;
-    return sourceNumbers[row] !== 0 && !isSampled(this.#readCount + 1) && this.#draft.count * sent.size < itemsMax;
+    const isSampled = sampleWeightOf(this.#readCount + 1, this.#needs.thinsSample) > 0;
+    return sourceNumbers[row] !== 0 && !isSampled && this.#draft.count * sent.size < itemsMax;
   }
 
   /** Takes the members of a usual row's `$record`, before `add`. Returns false if the row travels whole after all. */

@@ -124,7 +124,7 @@ class LogRun {
     this.#memory = memory;
     this.#meter = new Meter(limits, signal);
     this.#blocks = new BlockReader(limits);
-    this.#row = new Examined(clock, listener.keepsHeaders ?? false);
+    this.#row = new Examined(limits.options, listener.keepsHeaders ?? false);
     const onMatch = (match: LogMatch): void => this.#found!.add(match);
     const reserve = (bytes: number): boolean => this.#blocks.reserveForColumns(bytes);
     const pageBytesMax = this.#meter.roomBytes / 2;

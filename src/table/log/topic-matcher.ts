@@ -17,17 +17,20 @@ import { type BlockWishes, rowsWithin, stepEnd } from './blocks/block.ts';
 import type { BlockTopic } from './blocks/block-reader.ts';
 import { MarkSieve } from './blocks/mark-sieve.ts';
 import type { MarkedSlices } from './blocks/marked-slices.ts';
+import type { LogLimits } from './limits.ts';
 import { LogMatch } from './match.ts';
 import type { LogSource } from './source.ts';
 import type { SinkTopic, VectorSink } from './vector-sink.ts';
 
 /**
- * A query runs for this long before it yields to the event loop. It may last for minutes, so look-ups must not wait.
+ * A query runs for `sliceMs` before it yields to the event loop, and decodes about `decodedBytes` without a pause. It
+ * may last for minutes, so a node's look-ups must not wait. A command has none.
  */
-const sliceMs = 0.5;
+const paces = {
+  ofNode: { sliceMs: 0.5, decodedBytes: 256 * 1024 },
+  ofCommand: { sliceMs: 2, decodedBytes: 2 * 1024 * 1024 },
+} as const;
 const bytesPerClockCheck = 32 * 1024;
-/** The main thread decodes about this much without a pause. */
-const decodedBytesMax = 256 * 1024;
 /** One batch may have millions of undecoded records. Those beyond this number are never taken back. */
 const flawsMax = 16_384;
 /** Limits the rows of each topic that are kept to explain an empty result. */
@@ -40,15 +43,17 @@ export class Examined extends RecordRow implements Candidate {
   timestampMs = 0;
   topic!: TopicMatcher;
   readonly clock: Clock;
+  readonly pace: (typeof paces)[keyof typeof paces];
   readonly #keepsHeaders: boolean;
   #budget: WorkBudget;
   #work = 0;
 
-  constructor(clock: Clock, keepsHeaders: boolean) {
+  constructor({ clock, usesMainThread }: LogLimits['options'], keepsHeaders: boolean) {
     super();
     this.clock = clock;
+    this.pace = usesMainThread ? paces.ofCommand : paces.ofNode;
     this.#keepsHeaders = keepsHeaders;
-    this.#budget = new WorkBudget(clock, sliceMs);
+    this.#budget = new WorkBudget(clock, this.pace.sliceMs);
   }
 
   get bytes(): number {
@@ -81,7 +86,7 @@ export class Examined extends RecordRow implements Candidate {
 
   async yield(): Promise<void> {
     await nextQueryTurn();
-    this.#budget = new WorkBudget(this.clock, sliceMs);
+    this.#budget = new WorkBudget(this.clock, this.pace.sliceMs);
   }
 }
 
@@ -260,7 +265,7 @@ export class TopicMatcher implements BlockTopic {
       if (plan === undefined || !this.#decoder.canDecode(plan)) return this.#examineEach(slices, 0, rest);
       const first = rest[0]!;
       if (plan !== slices.decoded?.plan) ahead.length = 0;
-      const decoded = ahead.shift() ?? this.#decoder.decode(plan, slices, rest, decodedBytesMax);
+      const decoded = ahead.shift() ?? this.#decoder.decode(plan, slices, rest, this.#row.pace.decodedBytes);
       let count = 0;
       for (; count < rest.length && rest[count]! < first + decoded.count; count += 1) rest[count]! -= first;
       const load = (row: number): Examined => this.#load(slices, first + row);

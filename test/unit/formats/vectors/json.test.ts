@@ -19,7 +19,7 @@ function decode(rows: readonly (string | Buffer)[], plan: Partial<VectorPlan> = 
 
 function randomText(random: Random): string {
   const parts = String.raw`a é € 😀 \n \" \\ \u00e9 \ud83d \ude00 \ud83d\ude00 \u0000 0123456789abcde`.split(' ');
-  return `"${Array.from({ length: random.below(6) }, () => random.pick(parts)).join('')}"`;
+  return `"${Array.from({ length: random.below(random.pick([6, 40])) }, () => random.pick(parts)).join('')}"`;
 }
 
 function randomNumber(random: Random): string {
@@ -110,6 +110,24 @@ describe('the decoder of JSON into vectors', function () {
       );
       const rows = sequences.map((bytes) => Buffer.from(`{"x":"${String.fromCharCode(...bytes)}"}`, 'latin1'));
       expect([...decode(rows).sourceNumbers]).to.deep.equal(rows.map((row) => Number(isUtf8(row))));
+    }
+  });
+
+  it('judges escapes and characters alike at each distance from the first one', () => {
+    const bytes = Array.from({ length: 256 }, (_, code) => String.fromCharCode(code));
+    const units = String.raw`\u0000 \u0100 \uD7FF \uD800 \udbff\uDC00 \udfff \ud800\ud800\udc00 \ud800\\udc00 \u12`;
+    const pieces = [
+      ...bytes.flatMap((byte) => [byte, `\\${byte}`, `\\u${byte}123`, `\\u123${byte}`]),
+      ...Array.from({ length: 70 }, (_, count) => '\\'.repeat(count)),
+      ...units.split(' '),
+      ...['\xf0\x9f\x98\x80', '\xf0\x9f\x98', '\xed\xa0\x80', '\xe2\x82\xac\x80'],
+    ];
+    for (let distance = 0; distance < 35; distance += 1) {
+      const texts = pieces.map((piece) => Buffer.from(`"\xc3\xa9${'x'.repeat(distance)}${piece}"`, 'latin1'));
+      const { kinds } = decode(texts.map((text) => Buffer.concat([Buffer.from('{"a":'), text, Buffer.from('}')])))
+        .vectors[0]!;
+      const kindOf = (text: Buffer) => (isUtf8(text) && parsed(`${text}`) !== undefined ? kindOfJson(`${text}`) : 0);
+      expect(texts.filter((text, i) => kinds[i] !== kindOf(text)).map(String)).to.deep.equal([]);
     }
   });
 
