@@ -36,6 +36,25 @@ function unpackBlock(from: usize, end: usize, window: usize, start: usize, limit
   let at = from;
   let to = start;
   while (true) {
+    // A short sequence takes 3 to 17 bytes, and gives fewer than 8 for each. So one test covers both ends.
+    const shortEnd = min(end - 17, at + ((limit - min(limit, to + 32)) >> 3));
+    while (at < shortEnd) {
+      const token = usize(load<u8>(at));
+      const literal = token >> 4;
+      const length = token & 15;
+      const distance = usize(load<u16>(at + literal, 1));
+      const target = to + literal;
+      const source = target - distance;
+      if (literal === 15) break;
+      if (length === 15) break;
+      if (distance < 16) break;
+      if (source < window) break;
+      v128.store(to, v128.load(at, 1));
+      v128.store(target, v128.load(source));
+      store<u16>(target, load<u16>(source, 16), 16);
+      at += literal + 3;
+      to = target + length + 4;
+    }
     const token = usize(load<u8>(at));
     let length = token >> 4;
     at += 1;
@@ -53,18 +72,12 @@ function unpackBlock(from: usize, end: usize, window: usize, start: usize, limit
     at += 2;
     length = (token & 15) + 4;
     if (distance - 1 >= to - window || to > limit) return 0;
-    if (length < 19 && distance >= 18) {
-      const source = to - distance;
-      v128.store(to, v128.load(source));
-      store<u16>(to, load<u16>(source, 16), 16);
-    } else {
-      if (length === 19) {
-        do length += load<u8>(at++);
-        while (load<u8>(at - 1) === 255 && at < end);
-      }
-      if (to + length > limit) return 0;
-      inline.always(copyMatch(to, distance, length));
+    if (length === 19) {
+      do length += load<u8>(at++);
+      while (load<u8>(at - 1) === 255 && at < end);
     }
+    if (to + length > limit) return 0;
+    inline.always(copyMatch(to, distance, length));
     to += length;
   }
   return at === end && to <= limit ? to : 0;

@@ -1,7 +1,7 @@
 import { guarded, type Native } from './fallback.ts';
 import { jsonNatives } from './json.ts';
 import { jsonbNatives } from './jsonb.ts';
-import { arithmetic, asNumeric, castable, commonDigits, decimal, rounding, widened } from './numerics.ts';
+import { arithmetic, asNumeric, castable, commonDigits, decimal, rounding, widened, withDigits } from './numerics.ts';
 import { regexpNatives } from './regexps.ts';
 import { isAscii, scaleMax } from './texts.ts';
 import { timeNatives } from './times.ts';
@@ -99,7 +99,7 @@ const numerics: Entry[] = [
     ({ args: [value, modifier] }) => {
       const { precision, scale } = digitsOf(Number(modifier!.constant));
       if (!(precision <= 38 && scale <= Math.min(precision, scaleMax))) return undefined;
-      return decimal(castable(value!, scale), precision, scale);
+      return withDigits(value!, { precision, scale });
     },
   ],
   [

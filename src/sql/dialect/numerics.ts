@@ -137,3 +137,15 @@ export function rounding(name: string): Native {
 export function castable(value: Value, scale: number): string {
   return (value.digits ? value : cut(value, scale + 1)).sql;
 }
+
+/** Casts a numeric to `numeric(precision, scale)`. A text that fits as it is avoids the slow DECIMAL of 38 digits. */
+export function withDigits(value: Value, { precision, scale }: Digits): Value {
+  const rounded = (each: Value): Value => decimal(castable(each, scale), precision, scale);
+  if (value.digits || value.quotient || scale === precision) return rounded(value);
+  const fitting = `-?\\d{1,${precision - scale}}(\\.\\d{0,${scale}})?`;
+  const sql = bindSql(value.sql, (text) => {
+    const [direct, other] = [decimal(text, precision, scale), rounded({ type: 'numeric', sql: text })];
+    return `case when regexp_full_match(${text}, '${fitting}') then ${direct.sql} else ${other.sql} end`;
+  });
+  return typed(sql, precision, scale);
+}
