@@ -1,9 +1,9 @@
 // Finds the matches that have an unusual character, which is an escape or lies beyond ASCII, by the first such one. It
 // tries each backslash as an escape, so it need not know whether the bytes are JSON, plain text or binary.
 
-import { repeated } from '../shared/vectors';
+import { repeated, wideTopBitsOf } from '../shared/vectors';
 import { backslash, backslashesMax, codeMask, escapeAt, unitsOf, unsure, utf8At } from './characters';
-import { suspects, windowBytes } from './layout';
+import { keyShifts, suspects, windowBytes } from './layout';
 import { indexes, slotOf, useless, uselessBits } from './pattern';
 
 export const absent = 0;
@@ -15,6 +15,12 @@ export const possible = 2;
 let stepsLeft = 0;
 /** Counts the bytes beyond ASCII that belong to no valid character. */
 let strayBytes = 0;
+
+for (let first = 0; first < 256; first += 1) {
+  store<u8>(keyShifts + first, 64 - 8 * min(4, max(2, clz(~(first << 24)))));
+}
+for (let second = 1; second < 256; second += 1) memory.copy(keyShifts + 256 * second, keyShifts, 256);
+store<u8>(keyShifts + 0x755c, 64 - 8 * 6);
 
 export function findFolded(pattern: usize, start: usize, end: usize): i32 {
   let at = start;
@@ -40,28 +46,33 @@ function unusualBitsAt(at: usize): i32 {
   return lowBits | (i8x16.bitmask(v128.or(high, i8x16.eq(high, backslashes))) << 16);
 }
 
+/** Sets the top bit of each backslash, and of each first byte of a character beyond ASCII. */
+function firstsIn(bytes: v128): v128 {
+  return v128.or(v128.and(bytes, i8x16.add(bytes, bytes)), i8x16.eq(bytes, repeated(backslash)));
+}
+
 /** Lists the places of the unusual characters in `suspects`, and returns the list's end. */
 function listUnusual(start: usize, end: usize): usize {
   let item = suspects;
   let highBytes = 0;
-  for (let at = start; at < end; at += 32) {
-    const within = i32(u32.MAX_VALUE >> (32 - u32(min<usize>(32, end - at))));
-    const low = v128.load(at);
-    const high = v128.load(at, 16);
-    highBytes += popcnt((i8x16.bitmask(low) | (i8x16.bitmask(high) << 16)) & within);
-    // Bit 6 is set in a backslash and in the first byte of a character, and not in its other bytes.
-    const firsts = i8x16.bitmask(i8x16.add(low, low)) | (i8x16.bitmask(i8x16.add(high, high)) << 16);
-    let bits = inline.always(unusualBitsAt(at)) & firsts & within;
-    const next = item + 4 * popcnt(bits);
+  for (let at = start; at < end; at += 64) {
+    const within = u64.MAX_VALUE >> (64 - min<usize>(64, end - at));
+    const a = v128.load(at);
+    const b = v128.load(at, 16);
+    const c = v128.load(at, 32);
+    const d = v128.load(at, 48);
+    highBytes += i32(popcnt(inline.always(wideTopBitsOf(a, b, c, d)) & within));
+    let bits = inline.always(wideTopBitsOf(firstsIn(a), firstsIn(b), firstsIn(c), firstsIn(d))) & within;
+    const next = item + 4 * usize(popcnt(bits));
     // To write some items too many costs less than a branch that the processor cannot predict.
     do {
-      store<usize>(item, at + ctz(bits));
+      store<usize>(item, at + usize(ctz(bits)));
       bits &= bits - 1;
-      store<usize>(item, at + ctz(bits), 4);
+      store<usize>(item, at + usize(ctz(bits)), 4);
       bits &= bits - 1;
-      store<usize>(item, at + ctz(bits), 8);
+      store<usize>(item, at + usize(ctz(bits)), 8);
       bits &= bits - 1;
-      store<usize>(item, at + ctz(bits), 12);
+      store<usize>(item, at + usize(ctz(bits)), 12);
       bits &= bits - 1;
       item += 16;
     } while (bits !== 0);
@@ -78,11 +89,12 @@ function dropUseless(pattern: usize, listEnd: usize, end: usize): usize {
   for (let item = suspects; item < listEnd; item += 4) {
     const place = load<usize>(item);
     const key = inline.always(keyAt(place));
-    const size = inline.always(utf8BytesAt(place));
-    const isUseless = i32(load<u64>(pattern + inline.always(hashOf(key)), useless) === key) & i32(place + size <= end);
-    validBytes += size * isUseless;
-    store<usize>(kept, place);
-    kept += 4 - 4 * isUseless;
+    const size = load<u64>(pattern + inline.always(hashOf(key)), useless) ^ key;
+    if (size <= u64(min<usize>(4, end - place))) validBytes += i32(size);
+    else {
+      store<usize>(kept, place);
+      kept += 4;
+    }
   }
   strayBytes -= validBytes;
   return kept;
@@ -95,8 +107,7 @@ function utf8BytesAt(place: usize): i32 {
 
 /** Returns the bytes of an unusual character, of half of an escaped pair, or of two backslashes. */
 function keyAt(place: usize): u64 {
-  const escapeBytes = 2 * i32(load<u8>(place) === backslash) + 4 * i32(load<u16>(place) === 0x755c);
-  return load<u64>(place) << (64 - 8 * (inline.always(utf8BytesAt(place)) + escapeBytes));
+  return load<u64>(place) << load<u8>(load<u16>(place), keyShifts);
 }
 
 function hashOf(key: u64): usize {
@@ -133,7 +144,7 @@ function mayMatchWith(pattern: usize, place: usize, end: usize): bool {
 
 function noteUseless(pattern: usize, place: usize): void {
   const key = keyAt(place);
-  store<u64>(pattern + hashOf(key), key, useless);
+  store<u64>(pattern + hashOf(key), key | utf8BytesAt(place), useless);
 }
 
 /** Whether a match may begin with ASCII, and have the character at `place` at one of the given indexes. */

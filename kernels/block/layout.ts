@@ -10,8 +10,10 @@ const slack: usize = 256;
 /** Lists the places of the unusual characters among this many bytes. */
 export const windowBytes: usize = 4096;
 export const suspects: usize = 1 << 16;
+/** For the first two bytes of an unusual character, the number of bits by which 64 exceed its key. */
+export const keyShifts: usize = suspects + 4 * windowBytes + slack;
 /** The two patterns of a sieve. */
-export const patterns: usize = suspects + 4 * windowBytes + slack;
+export const patterns: usize = keyShifts + (1 << 16);
 /** The beginnings of the names of the headers that make a content type. Each follows its length, and a zero ends them. */
 export const typeNames: usize = patterns + 2 * patternBytes;
 /** Those headers of the current record, and those of the last record that had any. */

@@ -9,7 +9,7 @@ export const plainLength: usize = 256;
 export const plainMatch: usize = 260;
 /** For each slot of `slotOf`, the bits of the indexes at which the pattern has such a unit, after nothing but ASCII. */
 export const indexes: usize = 512;
-/** A hash table with the bytes of characters that have been found to be of no use for a match. */
+/** A hash table of the characters that are of no use for a match. An entry has a key, plus its bytes beyond ASCII. */
 export const useless: usize = indexes + 8 * 256;
 export const uselessBits = 12;
 export const patternBytes: usize = useless + (8 << uselessBits);

@@ -1,6 +1,6 @@
 // Finds the matches that are written in ASCII without escapes, in one pass over the block.
 
-import { repeated } from '../shared/vectors';
+import { repeated, topBitsOf } from '../shared/vectors';
 import { plainBytes, plainLength, plainMatch } from './pattern';
 
 /** Whether such a match may begin between `start` and `end`. The calls for one pattern must ascend. */
@@ -16,11 +16,16 @@ function nextMatch(pattern: usize, start: usize, end: usize): usize {
   const first = v128.load8_splat(pattern, plainBytes);
   const middle = v128.load8_splat(pattern + length / 2, plainBytes);
   const last = v128.load8_splat(pattern + length - 1, plainBytes);
-  for (let at = start; at < end; at += 16) {
-    const firsts = i8x16.eq(v128.or(v128.load(at), small), first);
-    const middles = i8x16.eq(v128.or(v128.load(at + length / 2), small), middle);
-    const lasts = i8x16.eq(v128.or(v128.load(at + (length - 1)), small), last);
-    for (let bits = i8x16.bitmask(v128.and(v128.and(firsts, middles), lasts)); bits !== 0; bits &= bits - 1) {
+  for (let at = start; at < end; at += 32) {
+    const atMiddle = at + length / 2;
+    const atLast = at + (length - 1);
+    // A lane has the bits in which any of three bytes differs from the pattern's.
+    let low = v128.or(v128.xor(v128.load(at), first), v128.xor(v128.load(atMiddle), middle));
+    let high = v128.or(v128.xor(v128.load(at, 16), first), v128.xor(v128.load(atMiddle, 16), middle));
+    low = v128.or(low, v128.xor(v128.load(atLast), last));
+    high = v128.or(high, v128.xor(v128.load(atLast, 16), last));
+    let bits = topBitsOf(i8x16.eq(v128.or(low, small), small), i8x16.eq(v128.or(high, small), small));
+    for (; bits !== 0; bits &= bits - 1) {
       const place = at + ctz(bits);
       let same: usize = 0;
       for (let done: usize = 0; same === done && done < length; done += 16) {

@@ -10,3 +10,8 @@ export function repeated(byte: usize): v128 {
 export function topBitsOf(low: v128, high: v128): u32 {
   return i8x16.bitmask(low) | (i8x16.bitmask(high) << 16);
 }
+
+/** Returns the top bits of 64 bytes. */
+export function wideTopBitsOf(a: v128, b: v128, c: v128, d: v128): u64 {
+  return u64(inline.always(topBitsOf(a, b))) | (u64(inline.always(topBitsOf(c, d))) << 32);
+}

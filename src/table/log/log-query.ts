@@ -329,6 +329,7 @@ class LogRun {
     const isFirst = scan.from === scan.planned.from && scan.to === scan.planned.to;
     const maySuffice = isFirst && this.#request.isStream && Number.isFinite(this.#placesLeft);
     if (mayOrderNext && !maySuffice && !this.#meter.isSpent) scan.order(this.#meter.ahead, this.#pieceBytes, piece);
+    if (!maySuffice) this.#blocks.expect(topic.bytesEstimate);
     const { roomBytes } = this.#meter;
     // Matches that may go on waiting must not keep the pieces of other partitions small.
     const keptBytes = Math.min(this.#waitingBytes, this.#excessBytesMax);

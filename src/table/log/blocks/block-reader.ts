@@ -97,6 +97,11 @@ export class BlockReader {
     return block && slicesOf(block, run.partition, plan);
   }
 
+  /** Starts a thread ahead of need, if the read will probably fetch many more bytes than make it large. */
+  expect(packedBytes: number): void {
+    if (packedBytes > 2 * largeReadBytes && this.#threads.runningCount === 0) this.#threads.seekRoom();
+  }
+
   /** Frees the block of a run, if it has one. */
   drop(run: BatchRun): void {
     const started = this.#started.get(run);
