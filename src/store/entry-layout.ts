@@ -172,6 +172,23 @@ export function readExpiry(bytes: Buffer, position: number, hasId: boolean): num
   return expires ? bytes.readDoubleLE(at) : Number.POSITIVE_INFINITY;
 }
 
+/**
+ * A fast path that finds the value of an entry in an ordered store, and sets `starts[row]`. Returns the value's length,
+ * or -1 if only a cursor can read the entry, because it has traits, is beaten, or has a long key.
+ */
+export function findPlainValue(bytes: Buffer, position: number, starts: Int32Array, row: number): number {
+  let at = position;
+  if ((bytes[at]! & (traitsBit | beatenBit)) !== 0) return -1;
+  while (bytes[at]! >= 0x80) at += 1;
+  const keyLength = bytes[++at]!;
+  if (keyLength >= 0x80) return -1;
+  let length = bytes[++at]! & 0x7f;
+  for (let shift = 7; bytes[at++]! >= 0x80; shift += 7) length |= (bytes[at]! & 0x7f) << shift;
+  while (bytes[at]! >= 0x80) at += 1;
+  starts[row] = at + 1 + idBytes + timestampBytes + keyLength;
+  return length;
+}
+
 function idPosition(bytes: Buffer, position: number): number {
   let at = position;
   for (let varints = 0; varints < 4 && at < bytes.length; at += 1) if (bytes[at]! < 0x80) varints += 1;

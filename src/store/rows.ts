@@ -1,8 +1,9 @@
 import type { Entries } from './entries.ts';
-import { EntryCursor } from './entry-layout.ts';
+import { EntryCursor, findPlainValue } from './entry-layout.ts';
 import { IdSet } from './id-set.ts';
 import type { Listeners } from './listeners.ts';
 import type { OrderedIndex } from './ordered-index.ts';
+import type { ValueSpans } from './value-spans.ts';
 
 const drawsMax = 1_000;
 
@@ -41,6 +42,33 @@ export class Rows {
    */
   currentOf(id: number): EntryCursor | undefined {
     return this.#superseded.has(id) ? undefined : this.valueOf(id);
+  }
+
+  /**
+   * Finds the values that `currentOf` gives for the first `spans.count` ids, unless they have expired. It lowers that
+   * count to end after the value with which they reach `bytesMax`.
+   */
+  locate(spans: ValueSpans, nowMs: number, bytesMax: number): void {
+    const entries = this.#entries;
+    const { arena, idEnd } = entries;
+    const { count, ids, buffers, valueStarts, valueLengths, contentTypes, expiriesMs } = spans;
+    const superseded = this.bytes === 0 ? undefined : this.#superseded;
+    let row = 0;
+    for (let size = 0; row < count && size < bytesMax; row += 1) {
+      const id = ids[row]!;
+      const reference = id < 0 || id >= idEnd || superseded?.has(id) ? 0 : entries.referenceOf(id);
+      valueLengths[row] = -1;
+      if (reference === 0) continue;
+      const { bytes } = arena.chunkOf(reference);
+      buffers[row] = bytes;
+      contentTypes[row] = undefined;
+      expiriesMs[row] = Number.POSITIVE_INFINITY;
+      valueLengths[row] = findPlainValue(bytes, arena.positionOf(reference), valueStarts, row);
+      const entry = valueLengths[row]! < 0 ? this.valueOf(id) : undefined;
+      if (entry?.isLive(nowMs)) spans.set(row, entry);
+      size += Math.max(0, valueLengths[row]!);
+    }
+    spans.count = row;
   }
 
   /**

@@ -2,6 +2,8 @@ import type { DocumentReader, NoDocument } from '../formats/documents/documents.
 import { type RowBytes, type RowFormat, ShownRow } from '../formats/documents/shown-row.ts';
 import type { WordBytes } from '../formats/documents/sought.ts';
 import type { Document } from '../formats/json/bytes.ts';
+import { valueStartAt } from '../formats/records/record-row.ts';
+import type { ValueSpans } from '../store/value-spans.ts';
 
 /** Says where a row's key, value and content type are in a buffer. The buffer need not belong to a store. */
 export interface PlacedRow extends RowBytes {
@@ -24,4 +26,20 @@ export function shownRowIn(format: RowFormat, reader: DocumentReader, row: Place
 export function typeFor({ decodes }: DocumentReader, row: PlacedRow): string | undefined {
   if (!decodes || row.contentTypeStart < 0) return undefined;
   return row.chunk.bytes.toString('latin1', row.contentTypeStart, row.contentTypeEnd);
+}
+
+/** Turns the spans of stored records into those of the records' own values. A tombstone gets the length -1. */
+export function narrowToRecordValues({ count, buffers, valueStarts, valueLengths }: ValueSpans): void {
+  let bytes: Buffer | undefined;
+  let view!: DataView;
+  for (let row = 0; row < count; row += 1) {
+    if (valueLengths[row]! < 0) continue;
+    if (bytes !== buffers[row]) {
+      bytes = buffers[row]!;
+      view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    }
+    const start = valueStartAt(view, valueStarts[row]!);
+    valueLengths[row] = start < 0 ? -1 : valueStarts[row]! + valueLengths[row]! - start;
+    valueStarts[row] = start;
+  }
 }

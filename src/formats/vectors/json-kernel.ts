@@ -173,7 +173,7 @@ export class JsonKernel {
 
   #roleOf(node: number, start: number, end: number): number {
     if (++this.#newNames > newNamesMax) return -1;
-    return this.#tree.roleOf(node, JSON.parse(this.#bytes.toString('utf8', start, end)));
+    return this.#tree.roleInJsonOf(node, JSON.parse(this.#bytes.toString('utf8', start, end)));
   }
 }
 

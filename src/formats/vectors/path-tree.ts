@@ -57,6 +57,13 @@ export class PathTree {
     return node | (isEntered ? role.isEntered : 0) | (isAmbiguous ? role.isAmbiguous : 0) | (field << role.fieldShift);
   }
 
+  /** Returns the role of a member in JSON, where the kernel is faster if it need not summarize the member. */
+  roleInJsonOf(parent: number, name: string): number {
+    const own = this.roleOf(parent, name);
+    const isOmitted = this.#plan.mayOmitOthers && own > 0 && !this.nodes[parent]!.has(name);
+    return isOmitted ? own & role.isAmbiguous : own;
+  }
+
   #fieldOf(name: string): number | undefined {
     const hasRoom = this.#fields.size < fieldsMax && this.#namesLength + name.length <= namesLengthMax;
     if (hasRoom && !this.#fields.has(name)) {

@@ -28,6 +28,8 @@ export interface VectorPlan {
   readonly joinsDots?: boolean;
   /** Whether to summarize all members at the top of the rows. Numbers then always have their texts. */
   readonly summarizes?: boolean;
+  /** Whether a summary may leave out the members with which no path begins. */
+  readonly mayOmitOthers?: boolean;
   /** Whether the rows are the values of records. A row with a member that poses as `$record` is then declined. */
   readonly hasRecords?: boolean;
 }

@@ -108,6 +108,12 @@ export function fillVector(
   bindings.copy_data_to_vector_validity(vector, 0, validity.buffer, 0, Math.ceil(rows.length / 8));
 }
 
+/** Returns the values of a chunk's column, which has the type `integer` and no NULL. */
+export function integersOf({ chunk, rowCount }: DuckDBDataChunk, column: number): Int32Array {
+  const { buffer, byteOffset } = bindings.vector_get_data(bindings.data_chunk_get_vector(chunk, column), 4 * rowCount);
+  return new Int32Array(buffer, byteOffset, rowCount);
+}
+
 /** Whether the text of a number has more digits than a double keeps at this scale, or would have to be rounded. */
 function hasLongNumber({ forms, starts, ends, bytes }: CellValues, scale: number): boolean {
   for (let row = 0; row < starts.length; row += 1) {

@@ -8,12 +8,14 @@ import { deferred } from '../../runtime/promises.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import type { FeedBatch, FeedPoint, RowBatch, Run, VectorBatch } from '../../table/api/table-api.ts';
 import { isSamePath, type StoredPath } from '../paths/path.ts';
+import { isOutOfMemory } from '../sql-error.ts';
+import { bufferedColumnsOf, joinColumns } from './added-columns.ts';
 import { cellBytesOf, partsOf } from './batch-parts.ts';
 import { literalSql } from './cells.ts';
 import { ChunkWriter } from './chunk-writer.ts';
 import type { Ask, FeedReply, Sought } from './messages.ts';
 import { nextPart } from './next-part.ts';
-import { bufferOf, type ReadColumn, RowReader } from './row-reader.ts';
+import { bufferOf, type ReadColumn, RowReader, recordColumnNames } from './row-reader.ts';
 import { absentName, type Part, storedType, type TableShape } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
 import { StoredRows } from './stored-rows.ts';
@@ -66,8 +68,8 @@ export class Copy {
   #unlocked: Promise<void> = Promise.resolve();
 
   /**
-   * If a statement needs further columns, all rows are sent again. If they all travel whole, the copy then takes all
-   * columns, so that this happens only once, unless they would have more than `wholeBytesMax` bytes.
+   * If all rows travel whole and a statement needs further columns, the copy takes all columns, so that the rows are
+   * sent again only once, unless they would have more than `wholeBytesMax` bytes.
    */
   constructor(name: string, snapshots: Snapshots, wholeBytesMax: number) {
     this.name = name;
@@ -180,6 +182,10 @@ export class Copy {
     }
     this.#opened = opened;
     if (opened.expectedFields !== undefined) this.#reader.declare(opened.expectedFields);
+    if (part?.columns !== undefined && this.#stored !== undefined && this.#hasVectors && !this.stores(part)) {
+      if (!(await this.refresh(opened, ask, undefined))) return false;
+      await this.#addColumns(part, ask);
+    }
     // If a column changes its type while the rows are fetched, those stored so far may become invalid. With a `part`,
     // the loop then fetches them all again. It ends because types can narrow only in its first round, and afterwards
     // can only widen.
@@ -196,18 +202,58 @@ export class Copy {
     }
   }
 
-  /**
-   * Begins a new table in DuckDB, and returns the part that it will have. Columns are never added to stored rows, so
-   * all of them show the same moment.
-   */
-  async #beginRows(part: Part): Promise<Part> {
+  #nextPart(part: Part): Part {
     const reader = this.#reader;
     const former = this.#stored && {
       columns: new Map(reader.columns.map(({ name, cells }) => [name, cells.isWanted])),
       paths: reader.storedPaths,
       isSmall: !this.#hasVectors && this.#stored.bytes <= this.#wholeBytesMax,
     };
-    const { columns, paths = [] } = nextPart(part, former);
+    return nextPart(part, former);
+  }
+
+  /**
+   * Adds the part's columns to the stored rows if it can, after a complete pass. A row that has changed since then may
+   * get NULL, so another pass must follow, which replaces that row.
+   */
+  async #addColumns(part: Part, ask: Ask): Promise<void> {
+    const reader = this.#reader;
+    const { columns, paths = [] } = this.#nextPart(part);
+    const { storedPaths } = reader;
+    const lacking = reader.columns.filter((column) => !column.cells.isWanted && this.#isIn({ columns }, column));
+    const names = new Set(lacking.map(({ storedName }) => storedName));
+    // `_unfit` depends on all fields, and a whole column replaces those of its paths.
+    const needsNewCopy = names.has('_unfit') || storedPaths.some(({ column }) => columns?.has(column));
+    // A fork converts the values, so that no row counts twice for the columns' types.
+    const fork = reader.fork();
+    fork.bufferOnly(({ storedName }) => names.has(storedName));
+    fork.bufferPaths(paths.filter((path) => !storedPaths.some((stored) => isSamePath(path, stored))));
+    fork.wantedFields = new Set();
+    const added = bufferedColumnsOf(fork);
+    if (this.#stored === undefined || needsNewCopy || fork.needs === undefined || added.length === 0) return;
+    const hasMembers = recordColumnNames.some(
+      (name) => columns?.has(name) || paths.some((path) => path.column === name),
+    );
+    const wanted = { ...fork.needs, knowsTypes: true, ...(!hasMembers && { members: [] }) };
+    const fetch = async (ids: Int32Array) =>
+      (await ask({ kind: 'repeat', table: this.name, feed: this.#opened!.feed, ids, wanted })).repeated;
+    await this.flush(true);
+    try {
+      if (!(await this.#stored.addColumns(added, (move) => joinColumns(move, fork, fetch)))) return;
+    } catch (error) {
+      // A new copy needs less memory, because the former one is dropped first.
+      if (isOutOfMemory(error)) return;
+      throw error;
+    }
+    for (const { cells } of lacking) cells.isWanted = true;
+    reader.bufferPaths(paths);
+    this.moment = undefined;
+  }
+
+  /** Begins a new table in DuckDB, and returns the part that it will have. */
+  async #beginRows(part: Part): Promise<Part> {
+    const reader = this.#reader;
+    const { columns, paths = [] } = this.#nextPart(part);
     await this.dropRows();
     reader.bufferOnly((column) => this.#isIn({ columns }, column));
     reader.bufferPaths(paths);
@@ -420,7 +466,7 @@ export class Copy {
   async flush(waits: boolean): Promise<void> {
     const stored = this.#stored!;
     try {
-      await stored.flush([...this.#reader.columns.filter(({ cells }) => cells.isWanted), ...this.#reader.pathColumns]);
+      await stored.flush(bufferedColumnsOf(this.#reader));
       if (waits) await stored.written();
     } catch (error) {
       await this.dropRows();

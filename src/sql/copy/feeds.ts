@@ -1,6 +1,6 @@
 import type { RowFeed, TableApi } from '../../table/api/table-api.ts';
 import type { Consistency } from '../../table/consistency.ts';
-import type { FeedReply, FeedRequest, Sought } from './messages.ts';
+import type { FeedReply, FeedRequest } from './messages.ts';
 
 /** Gives one statement access to its tables, and says how current each must be. */
 export interface Reach {
@@ -31,11 +31,7 @@ export class Feeds {
     if (request.kind === 'open') return this.#open(request.table, reach);
     const feed = this.#feeds.get(request.table);
     if (feed?.number !== request.feed) return {};
-    const reply = feed.lastCall.then(async () =>
-      request.kind === 'pull'
-        ? { pulled: await feed.rows.pull(request.received, request.beginsPass, request.needs) }
-        : { found: await found(feed.rows, request.sought) },
-    );
+    const reply = feed.lastCall.then(() => replyOf(feed.rows, request));
     const forget = (): void => {};
     feed.lastCall = reply.then(forget, forget);
     return reply;
@@ -64,6 +60,9 @@ export class Feeds {
   }
 }
 
-function found(rows: RowFeed, sought: Sought): Promise<FeedReply['found']> {
-  return 'key' in sought ? rows.find(sought.key) : rows.first(sought.rowCount);
+async function replyOf(rows: RowFeed, request: Exclude<FeedRequest, { kind: 'open' }>): Promise<FeedReply> {
+  if (request.kind === 'pull') return { pulled: await rows.pull(request.received, request.beginsPass, request.needs) };
+  if (request.kind === 'repeat') return { repeated: await rows.repeat(request.ids, request.wanted) };
+  const { sought } = request;
+  return { found: await ('key' in sought ? rows.find(sought.key) : rows.first(sought.rowCount)) };
 }

@@ -1,9 +1,9 @@
-import type { FeedBatch, FeedFacts, FeedNeeds, FoundRows, RowFeed } from '../../table/api/table-api.ts';
+import type { FeedBatch, FeedFacts, FeedNeeds, FoundRows, ListedBatch, RowFeed } from '../../table/api/table-api.ts';
 
 /**
  * A request from the SQL process to the node for a table's rows. The node sends them through a *feed*: first all rows,
  * and later the changed ones. `open` waits until the table meets the statement's consistency level, and returns the
- * feed's number. `pull` and `find` need that number.
+ * feed's number. The other requests need that number.
  */
 export type FeedRequest = { readonly table: string } & (
   | { readonly kind: 'open' }
@@ -14,6 +14,7 @@ export type FeedRequest = { readonly table: string } & (
       readonly beginsPass: boolean;
       readonly needs?: FeedNeeds | undefined;
     }
+  | { readonly kind: 'repeat'; readonly feed: number; readonly ids: Int32Array; readonly wanted: FeedNeeds }
   | { readonly kind: 'find'; readonly feed: number; readonly sought: Sought }
 );
 
@@ -33,6 +34,7 @@ export interface FeedReply {
     | (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<RowFeed['unchanged']> })
     | undefined;
   readonly pulled?: FeedBatch | undefined;
+  readonly repeated?: ListedBatch | undefined;
   readonly found?: FoundRows | undefined;
 }
 

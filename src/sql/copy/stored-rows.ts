@@ -14,12 +14,19 @@ import type { Snapshots } from './snapshots.ts';
  */
 const deletedBytesSlack = 8 * 1024 * 1024;
 /** Pending changes are flushed to DuckDB when they exceed this many bytes, or when a statement needs them. */
-const waitingBytesMax = 8 * 1024 * 1024;
+export const waitingBytesMax = 8 * 1024 * 1024;
 
 let databaseCount = 0;
 
 /** A statement that changes a table's columns or its database, or a function that changes its rows. */
 type Write = string | ((connection: DuckDBConnection) => Promise<void>);
+
+/** Names a table, and the empty one to which its rows move. */
+export interface Move {
+  readonly connection: DuckDBConnection;
+  readonly from: string;
+  readonly to: string;
+}
 
 /**
  * Stores the rows of one table in DuckDB. Changes are buffered until `flush`.
@@ -142,6 +149,30 @@ export class StoredRows {
   /** Resolves when the last write has finished. Rejects if a write has failed, and the rows are then invalid. */
   written(): Promise<void> {
     return this.#writing;
+  }
+
+  /**
+   * Lets `fill` move the rows to a table that also has these columns. All changes must have been written. If `fill`
+   * returns false or rejects, so does this method, and the rows stay as they were.
+   */
+  async addColumns(columns: readonly ReadColumn[], fill: (move: Move) => Promise<boolean>): Promise<boolean> {
+    const database = newDatabaseName();
+    const move = { connection: await this.#connection, from: this.relation, to: `${database}.t` };
+    const added = columns.map(({ storedName, type }) => `null::${storedType(type)} as ${storedName}`);
+    try {
+      await this.#write([
+        attachSql(database),
+        `create table ${move.to} as select *, ${added} from ${move.from} limit 0`,
+      ]);
+      if (!(await fill(move))) return false;
+      await this.#snapshots.drop(move.from);
+      this.#database = database;
+      this.#deletedBytes = 0;
+      for (const { storedName, type } of columns) this.#types!.set(storedName, type);
+      return true;
+    } finally {
+      if (this.#database !== database) await this.#snapshots.drop(move.to);
+    }
   }
 
   /** Counts the written rows for which a condition holds. */

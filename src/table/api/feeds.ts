@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { attempt } from '../../formats/codec.ts';
 import type { DeclaredFields } from '../../formats/declared.ts';
 import { awaitSchema } from '../../formats/documents/documents.ts';
@@ -14,8 +15,11 @@ import { IdSet } from '../../store/id-set.ts';
 import type { Rows } from '../../store/rows.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import { rowOf } from '../execute/search.ts';
+import { DueBlocks } from '../feed/due-blocks.ts';
+import { batchBytesMax, batchIdsMax, batchSlicesMax, sliceMs, stepWork } from '../feed/limits.ts';
+import { type ListedBatch, ListedRows } from '../feed/listed-rows.ts';
 import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } from '../feed/row-batch.ts';
-import { contentTypeOf, StoredBlocks } from '../feed/stored-blocks.ts';
+import { contentTypeOf, type FeedRows } from '../feed/stored-block.ts';
 import type { FeedNeeds, VectorBatch } from '../feed/vector-batch.ts';
 import { VectorWriter } from '../feed/vector-writer.ts';
 import { keyBytesMax } from '../key-limits.ts';
@@ -96,13 +100,6 @@ export interface FeedBatch {
  */
 type Saved = readonly [id: number, row?: StoredRow, contentType?: string | undefined];
 
-const sliceMs = 4;
-/** The feed reads the clock after this many bytes of rows that travel as vectors. */
-const stepWork = 32 * 1024;
-/** A batch ends at the first of these limits. */
-const batchBytesMax = 1024 * 1024;
-const batchIdsMax = 8_192;
-const batchSlicesMax = 64;
 /** A view's filter has to read a row's value, so `first` tries only this many rows of a view. */
 const filteredIdsMax = 1_000;
 
@@ -260,7 +257,9 @@ export class RowFeed {
    */
   #last = { serial: 0, after: 0, ids: [] as number[] };
   /** Turns the usual rows of the current pass into vectors. Without it, all rows travel whole. */
-  #blocks: StoredBlocks | undefined;
+  #blocks: DueBlocks | undefined;
+  /** Keeps the decoder and the buffers of `repeat` until the next pass. */
+  #listed: ListedRows | undefined;
 
   /** Users with equal rights share a feed. Its saved rows count for `user`, who has opened it. */
   constructor(table: Table, view: View, user: User) {
@@ -305,6 +304,7 @@ export class RowFeed {
     this.#stopListening();
     this.#table = undefined;
     this.#blocks = undefined;
+    this.#listed = undefined;
     this.#next = Number.POSITIVE_INFINITY;
     this.#giveUpMoment();
   }
@@ -366,6 +366,22 @@ export class RowFeed {
       removedIds,
       moment: this.#isDone() ? this.#moment : undefined,
     };
+  }
+
+  /**
+   * Sends rows of a complete pass again, for a reader that needs further values of them. A row that has changed since
+   * may be blank, and the next pass sends it. Returns undefined and rejects as `pull` does.
+   */
+  async repeat(ids: Int32Array, needs: FeedNeeds): Promise<ListedBatch | undefined> {
+    if (!this.#isOpen()) return undefined;
+    const { format, clock } = this.#table!;
+    const kept = isDeepStrictEqual(this.#listed?.needs, needs) ? this.#listed : undefined;
+    const listed = kept ?? new ListedRows(format, this.#view, needs, this.#feedRows(true));
+    this.#listed = undefined;
+    const batch = await listed.read(ids, clock);
+    if (!this.#isOpen()) return undefined;
+    this.#listed = listed;
+    return batch;
   }
 
   /**
@@ -478,6 +494,7 @@ export class RowFeed {
   }
 
   async #beginPass(needs: FeedNeeds | undefined): Promise<void> {
+    this.#listed = undefined;
     this.#giveUpMoment();
     await this.#awaitKeys();
     if (!this.#isOpen()) return;
@@ -488,7 +505,7 @@ export class RowFeed {
     const { format } = this.#table!;
     // A named view hides rows by their values, and hides fields. Neither may reach a summary.
     const writer = this.#view.hidesFields ? undefined : VectorWriter.of(format, needs, true);
-    this.#blocks = writer && new StoredBlocks(writer, format, this.#due, (id) => this.#table && this.#rowOf(id));
+    this.#blocks = writer && new DueBlocks(writer, format, this.#due, this.#feedRows(false));
   }
 
   /**
@@ -509,6 +526,24 @@ export class RowFeed {
 
   #rowOf(id: number): EntryCursor | undefined {
     return rowOf(this.#rows, this.#view, id, this.#moment?.nowMs ?? 0);
+  }
+
+  #feedRows(skipsChanged: boolean): FeedRows {
+    const rowOf: FeedRows['rowOf'] = (id) =>
+      this.#table === undefined || (skipsChanged && this.#changed.has(id)) ? undefined : this.#rowOf(id);
+    const locate: FeedRows['locate'] = (spans, bytesMax) => {
+      const { ids, count, valueLengths } = spans;
+      if (this.#table === undefined) return void valueLengths.fill(-1);
+      if (skipsChanged && this.#hasChanged) {
+        for (let row = 0; row < count; row += 1) if (this.#changed.has(ids[row]!)) ids[row] = -1;
+      }
+      this.#rows.locate(spans, this.#moment?.nowMs ?? 0, bytesMax);
+      if (this.#view.hasAllRows) return;
+      for (let row = 0; row < spans.count; row += 1) {
+        if (valueLengths[row]! >= 0 && rowOf(ids[row]!) === undefined) valueLengths[row] = -1;
+      }
+    };
+    return { rowOf, locate };
   }
 
   #save(id: number, entry: EntryCursor | undefined): void {

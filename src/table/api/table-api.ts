@@ -20,6 +20,7 @@ import { WatchApi } from './watches.ts';
 import { type OnWritten, WriteApi } from './writes.ts';
 
 export { slowLimits } from '../execute/query-log.ts';
+export type { ListedBatch } from '../feed/listed-rows.ts';
 export type { RowBatch } from '../feed/row-batch.ts';
 export type { FeedNeeds, Run, VectorBatch } from '../feed/vector-batch.ts';
 export type { KeyVersion } from '../history/history.ts';

@@ -127,7 +127,9 @@ export class RowPages {
     const { states, known } = page;
     const { offsets, others } = block;
     others.length = 0;
+    const { ids } = batch.spans;
     let count = 0;
+    let lackingCount = 0;
     let offset = from - base;
     let end = to - base;
     const isWhole = end - offset === pageRows && flags === undefined;
@@ -143,16 +145,21 @@ export class RowPages {
       if (states[offset] === plain && (known[offset]! & needed) === needed) offsets[count++] = offset;
       else if (states[offset] !== noRow) {
         const isHopeless = states[offset] === special || (states[offset] === plain && hasUnfit(used, number, offset));
-        if (!isHopeless && this.#addToBatch(page, base + offset, nowMs)) offsets[count++] = offset;
-        else if (states[offset] !== noRow) others.push(base + offset);
-        if (batch.bytes > batchBytesMax || batch.count === this.#batchRowsMax) end = offset + 1;
+        if (isHopeless) others.push(base + offset);
+        else {
+          if (states[offset] === stale) known[offset] = 0;
+          offsets[count++] = offset;
+          ids[lackingCount++] = base + offset;
+          if (lackingCount === this.#batchRowsMax) end = offset + 1;
+        }
       }
     }
     block.start = from;
     block.page = number;
     block.count = count;
     block.end = base + offset;
-    if (batch.count > 0 && !this.#decodeBatch(block, page, all, needed)) keepKnown(block, page, needed);
+    batch.spans.count = lackingCount;
+    if (lackingCount > 0 && !this.#decodeBatch(block, page, all, needed, nowMs)) keepKnown(block, page, needed);
     if (!isKnown && isWhole && block.end === to && others.length === 0) {
       page.knownToAll = needed | (page.knownToAll ?? 0);
       page.offsets = block.count === pageRows ? everyOffset : offsets.slice(0, block.count);
@@ -191,55 +198,50 @@ export class RowPages {
     }
   }
 
-  /** Returns false if the id has no row, or one that cannot be cached. */
-  #addToBatch(page: RowPage, id: number, nowMs: number): boolean {
-    const offset = id & (pageRows - 1);
-    const entry = this.#options.rows.currentOf(id);
-    page.knownToAll = undefined;
-    if (entry === undefined || !entry.isLive(nowMs) || entry.bytes > rowBytesMax) {
-      page.states[offset] = entry === undefined ? noRow : special;
-      return false;
-    }
-    if (page.states[offset] === stale) page.known[offset] = 0;
-    if (entry.droppableAtMs < page.expiresAtMs) page.expiresAtMs = entry.droppableAtMs;
-    batch.add(entry, offset, page.known[offset]!, this.#options.format);
-    return true;
-  }
-
   /**
    * Decodes the batch into the columns `all`, and empties it. If that is too much work, it ends the block before the
    * first row that it leaves. Returns whether the columns `needed` now have all rows of the batch.
    */
-  #decodeBatch(block: Block, { states, known }: RowPage, all: readonly Column[], needed: number): boolean {
+  #decodeBatch(block: Block, page: RowPage, all: readonly Column[], needed: number, nowMs: number): boolean {
     const { decoder } = this;
-    const base = block.page << pageBits;
+    const { rows, format } = this.#options;
+    const { states, known } = page;
+    const { spans, offsets, declined } = batch;
+    const { count, ids } = spans;
     try {
+      page.knownToAll = undefined;
+      rows.locate(spans, nowMs, batchBytesMax);
+      page.expiresAtMs = Math.min(page.expiresAtMs, batch.prepare(known, format, rowBytesMax));
       let end = decoder.decode(batch, all, block.page, known);
       let hasAll = true;
       for (let row = 0; row < end; row += 1) {
-        const offset = batch.offsets[row]!;
-        states[offset] = plain;
-        if (batch.declined[row] === 1) {
-          const problem = decoder.decodeRow(
-            this.#options.rows.currentOf(base + offset)!,
-            offset,
-            all,
-            block.page,
-            known,
-          );
-          if (problem !== undefined) states[offset] = problem === 'lacking' ? stale : special;
+        const offset = offsets[row]!;
+        if (declined[row] === 0) {
+          states[offset] = plain;
+          this.decoded += 1;
+        } else {
+          states[offset] = this.#decodeRow(ids[row]!, known, all, nowMs);
           if (decoder.isSpent) end = row + 1;
         }
         hasAll &&= states[offset] === plain && (known[offset]! & needed) === needed;
       }
-      this.decoded += end;
-      if (end < batch.count) block.end = base + batch.offsets[end]!;
-      if (end < batch.count || end === this.#batchRowsMax) this.#batchRowsMax = end + (end >> 4) + 1;
-      return hasAll && end === batch.count;
+      if (end < count) block.end = ids[end]!;
+      if (end < count || end === this.#batchRowsMax) this.#batchRowsMax = end + (end >> 4) + 1;
+      return hasAll && end === count;
     } finally {
       batch.clear();
       decoder.release();
     }
+  }
+
+  /** Gives a declined row to the plain decoder, if it can be cached. Returns the row's new state. */
+  #decodeRow(id: number, known: Int32Array, all: readonly Column[], nowMs: number): number {
+    const entry = this.#options.rows.currentOf(id);
+    if (entry === undefined) return noRow;
+    if (!entry.isLive(nowMs) || entry.valueBytes > rowBytesMax) return special;
+    this.decoded += 1;
+    const problem = this.decoder.decodeRow(entry, id & (pageRows - 1), all, id >>> pageBits, known);
+    return problem === undefined ? plain : problem === 'lacking' ? stale : special;
   }
 }
 
@@ -252,7 +254,7 @@ function keepKnown(block: Block, { states, known }: RowPage, needed: number): vo
   for (let i = 0; i < count && base + offsets[i]! < end; i += 1) {
     const offset = offsets[i]!;
     if (states[offset] === plain && (known[offset]! & needed) === needed) offsets[block.count++] = offset;
-    else others.push(base + offset);
+    else if (states[offset] !== noRow) others.push(base + offset);
   }
 }
 

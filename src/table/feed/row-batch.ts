@@ -165,6 +165,16 @@ export class BatchWriter {
     return true;
   }
 
+  /** Adds a row without a key or a value, which only takes a place in the order. */
+  addBlank(id: number): void {
+    const { ids, forms, schemas, partitions, offsets, timestampsMs, expiriesMs, keyEnds, valueEnds } = this.#lists;
+    ids.push(id);
+    forms.push('undecoded');
+    schemas.push(undefined);
+    for (const list of [partitions, offsets, timestampsMs, expiriesMs]) list.push(0);
+    for (const list of [keyEnds, valueEnds]) list.push(this.#end);
+  }
+
   #read(bytes: Buffer, start: number, end: number, contentType: string | undefined): Document | NoDocument {
     const reader = this.#reader;
     if (!this.#needsRecord) {

@@ -69,12 +69,25 @@ export class RowSorter {
   constructor(needs: FeedNeeds, types: FieldTypes, hasRecords: boolean) {
     this.#needs = needs;
     this.#types = types;
-    this.#innerPaths = needs.ignoresInnerTypes ? [] : [...types.keys()].filter((path) => path.includes('.'));
-    this.#plan = { paths: [], summarizes: true, hasRecords, joinsDots: this.#innerPaths.length > 0 };
+    const typedPaths = [...types.keys()].filter((path) => this.#concerns(path));
+    this.#innerPaths = needs.ignoresInnerTypes ? [] : typedPaths.filter((path) => path.includes('.'));
+    this.#plan = {
+      paths: [],
+      summarizes: true,
+      mayOmitOthers: needs.knowsTypes === true,
+      hasRecords,
+      joinsDots: this.#innerPaths.length > 0,
+    };
     for (const path of needs.paths) this.#placeOf(path);
-    for (const path of types.keys()) {
+    for (const path of typedPaths) {
       if (!path.includes('.') || !needs.ignoresInnerTypes) this.#placeOf(path.split('.'));
     }
+  }
+
+  /** Whether the reader has to learn of unusual values at this field or dotted path. */
+  #concerns(path: string): boolean {
+    const { knowsTypes, paths } = this.#needs;
+    return !knowsTypes || paths.some(([field]) => `${path}.`.startsWith(`${field}.`));
   }
 
   /** The plan for the next block. It is undefined once all rows have to travel whole. */
@@ -153,8 +166,8 @@ export class RowSorter {
   #newRule({ source, rules }: KnownSource, name: string): FieldRule {
     const { paths, otherFieldsBut } = this.#needs;
     const declared = source.schema?.get(name);
-    const setting = this.#types.get(name);
-    const usual = usualValuesOf(declared, setting);
+    const setting = this.#concerns(name) ? this.#types.get(name) : undefined;
+    const usual: UsualValues = this.#concerns(name) ? usualValuesOf(declared, setting) : { kinds: -1 };
     const checked = this.#innerPaths
       .filter((path) => path.startsWith(`${name}.`))
       .map((path) => this.#checked([name, ...path.slice(name.length + 1).split('.')], undefined));

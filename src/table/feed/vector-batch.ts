@@ -14,6 +14,8 @@ export interface FeedNeeds {
   readonly keys?: boolean;
   /** Whether the reader ignores the types of paths below the fields. */
   readonly ignoresInnerTypes?: boolean;
+  /** Whether the reader has seen the rows before. It then needs no sample, no ids, and nothing of other fields. */
+  readonly knowsTypes?: boolean;
   /** The number of rows that the reader has read so far. It decides which rows are sampled. */
   readonly rowCount?: number;
   /** See `sampleWeightOf`. */

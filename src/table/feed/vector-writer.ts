@@ -33,6 +33,8 @@ class Draft {
  * anywhere in a block, and joins many blocks.
  */
 export class VectorWriter {
+  /** Whether the reader needs nothing of a row but its value, and neither its key, headers, time nor place. */
+  readonly needsOnlyValues: boolean;
   readonly #format: TableFormat;
   readonly #needs: FeedNeeds;
   readonly #sorter: RowSorter;
@@ -69,6 +71,7 @@ export class VectorWriter {
     this.#readCount = needs.rowCount ?? 0;
     this.#sorter = new RowSorter(needs, value.types ?? new Map(), hasRecords);
     if (hasRecords && needsRecord) this.#members = new RecordMembers(format, needs.members ?? [], this.#addMember);
+    this.needsOnlyValues = !(this.#members || needs.keys || needs.times || needs.places);
   }
 
   get plan(): VectorPlan | undefined {
@@ -111,7 +114,7 @@ export class VectorWriter {
   /** Whether the block's row may travel as vectors, if it is the next one. */
   isUsual(row: number): boolean {
     const { sourceNumbers, sent } = this.#block!;
-    const isSampled = sampleWeightOf(this.#readCount + 1, this.#needs.thinsSample) > 0;
+    const isSampled = !this.#needs.knowsTypes && sampleWeightOf(this.#readCount + 1, this.#needs.thinsSample) > 0;
     return sourceNumbers[row] !== 0 && !isSampled && this.#draft.count * sent.size < itemsMax;
   }
 
@@ -134,7 +137,7 @@ export class VectorWriter {
     const run = at === 0 ? undefined : draft.runs[draft.runs.length - 1];
     if (run?.source === source && run.wholeRows === this.#wholeRows) run.to += 1;
     else draft.runs.push({ wholeRows: this.#wholeRows, from: at, to: at + 1, source });
-    if (at === this.#sizes.length) this.#growLists();
+    if (at >= this.#sizes.length) this.#growLists(at);
     this.#timestampsMs[at] = timestampMs;
     this.#partitions[at] = partition;
     this.#offsets[at] = offset;
@@ -145,8 +148,25 @@ export class VectorWriter {
     this.#readCount += 1;
   }
 
+  /**
+   * Adds the usual rows that follow the last added one, and returns their number. It adds none unless the reader knows
+   * the types and needs only values.
+   */
+  extendRun(): number {
+    if (!this.#needs.knowsTypes || !this.needsOnlyValues) return 0;
+    const { sourceNumbers } = this.#block!;
+    const from = this.#to;
+    let to = from;
+    while (to < sourceNumbers.length && sourceNumbers[to] === sourceNumbers[from - 1]) to += 1;
+    this.#draft.runs.at(-1)!.to += to - from;
+    this.#draft.count += to - from;
+    this.#to = to;
+    return to - from;
+  }
+
   /** Gives the last row its id in a store, and its expiry, which may be infinite. */
   identify(id: number, expiryMs: number): void {
+    if (this.#needs.knowsTypes) return;
     const draft = this.#draft;
     const at = draft.count - 1;
     this.#hasIds = true;
@@ -208,8 +228,7 @@ export class VectorWriter {
     return true;
   }
 
-  #growLists(): void {
-    const at = this.#sizes.length;
+  #growLists(at: number): void {
     this.#timestampsMs = withRoomFor(at, this.#timestampsMs);
     this.#partitions = withRoomFor(at, this.#partitions);
     this.#offsets = withRoomFor(at, this.#offsets);

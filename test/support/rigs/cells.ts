@@ -3,7 +3,6 @@ import type { Reached } from '../../../src/formats/documents/path.ts';
 import { numberJson } from '../../../src/formats/fields/binary.ts';
 import type { Format } from '../../../src/formats/format.ts';
 import { documentOf } from '../../../src/formats/json/bytes.ts';
-import type { EntryCursor } from '../../../src/store/entry-layout.ts';
 import { CellDecoder } from '../../../src/table/columns/cell-decoder.ts';
 import { Cells, Column } from '../../../src/table/columns/column.ts';
 import { codes } from '../../../src/table/columns/dictionary.ts';
@@ -30,11 +29,15 @@ export function cellChecker(format: Format, names: readonly string[], meaningOf:
   const reader = new DocumentReader(format);
   reader.parts = columns.reduce((parts, { path }) => parts | path.rowParts, 0);
   return (bytes: Buffer, start: number, end: number, contentType?: string): boolean => {
-    const chunk = { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
+    const { spans } = batch;
     const known = new Int32Array(1);
     batch.clear();
-    batch.add({ chunk, valueStart: start, valueEnd: end, bytes: end } as EntryCursor, 0, 0, format);
-    batch.contentTypes[0] = contentType;
+    spans.count = 1;
+    spans.buffers[0] = bytes;
+    spans.valueStarts[0] = start;
+    spans.valueLengths[0] = end - start;
+    spans.contentTypes[0] = contentType;
+    batch.prepare(known, format, Number.POSITIVE_INFINITY);
     decoder.decode(batch, columns, 0, known);
     if (batch.declined[0] === 1) return false;
     const row = Buffer.from(bytes.subarray(start, end));

@@ -78,6 +78,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'sorted-texts.ts',
     'rows.ts',
     'id-set.ts',
+    'value-spans.ts',
     'paged-uint32.ts',
     'listeners.ts',
   ],
