@@ -8,6 +8,7 @@ export interface MemoryPlanOptions {
   readonly config: Pick<Config, 'readThreads'>;
   /** The setting MEMORY_MAX, or its default. */
   readonly tablesBytesMax: number;
+  readonly logThreadCount: number;
   readonly hasBroker: () => boolean;
   readonly logger: Pick<Logger, 'warn'>;
   /** The memory of the container or the machine. The default is what the system reports. */
@@ -16,6 +17,7 @@ export interface MemoryPlanOptions {
 
 const mebibyte = 2 ** 20;
 const readerThreadBytes = 24 * mebibyte;
+const logThreadBytes = 32 * mebibyte;
 const brokerBytes = 88 * mebibyte;
 /** The advice gives tables at most this share of what SQL leaves, as the default does for a node without SQL. */
 const tablesShareMax = 0.75;
@@ -33,7 +35,7 @@ export class MemoryPlan {
 
   /** Adds up the parts, with these SQL processes. After a warning, only a larger sum causes another one. */
   check(sql: SqlDemand | undefined): void {
-    const { config, tablesBytesMax, hasBroker, logger } = this.#options;
+    const { config, tablesBytesMax, logThreadCount, hasBroker, logger } = this.#options;
     const { machineBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) } =
       this.#options;
     const sqlBytes = sql === undefined ? 0 : sql.processes * sql.bytesMax;
@@ -42,6 +44,7 @@ export class MemoryPlan {
       'the process': nodeBytes,
       'working memory': workingBytes(tablesBytesMax),
       'reader threads': config.readThreads * readerThreadBytes,
+      'log threads': logThreadCount * logThreadBytes,
       'the embedded broker': hasBroker() ? brokerBytes : 0,
       SQL: sqlBytes,
     }).filter(([, bytes]) => bytes > 0);

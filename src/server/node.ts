@@ -28,6 +28,7 @@ import { createLogger, type Logger } from '../runtime/logger.ts';
 import { Metrics } from '../runtime/metrics.ts';
 import { exitWhenIdle, limitStopping, stopSignals } from '../runtime/process-end.ts';
 import { printableLines } from '../runtime/terminal-text.ts';
+import { logThreads } from '../runtime/thread-pool.ts';
 import { traceSettings } from '../runtime/trace-settings.ts';
 import { startTracing } from '../runtime/tracing.ts';
 import { registerTroubles, type Trouble, trouble, troublesOf } from '../runtime/troubles.ts';
@@ -167,7 +168,13 @@ export function createNode(
   }
   const tls = config.tls && new ServerTls({ ...config.tls, clock, logger });
   const guard = { anyHost: allowAnonymous || access !== undefined, allowedOrigins: config.allowedOrigins ?? [] };
-  const plan = new MemoryPlan({ config, tablesBytesMax: memory.bytesMax, hasBroker: () => !!broker?.isHost, logger });
+  const plan = new MemoryPlan({
+    config,
+    tablesBytesMax: memory.bytesMax,
+    logThreadCount: logThreads.size,
+    hasBroker: () => !!broker?.isHost,
+    logger,
+  });
   const sql = sqlServiceOf({ config, memory, onGrowth: (demand) => plan.check(demand), clock, logger, metrics });
   let isStopping = false;
   const troubles = (): Trouble[] =>

@@ -9,6 +9,7 @@ describe('the memory plan of a node', () => {
     const warnings: string[] = [];
     const plan = new MemoryPlan({
       config: { readThreads: 0 },
+      logThreadCount: 0,
       hasBroker: () => false,
       logger: { warn: (text: unknown) => void warnings.push(`${text}`) },
       machineBytes: machineMiB * MiB,
@@ -35,6 +36,12 @@ describe('the memory plan of a node', () => {
       return warnings.length;
     });
     expect(counts).to.deep.equal([0, 0, 1, 1, 1, 2]);
+  });
+
+  it('counts the threads of the log', () => {
+    const { plan, warnings } = planFor(3072, 2304, { logThreadCount: 8 });
+    plan.check(undefined);
+    expect(warnings.join()).to.include('256 for log threads');
   });
 
   it('suggests no MEMORY_MAX if none would fit', () => {
