@@ -156,7 +156,10 @@ describe('the decoder of JSON into vectors', function () {
   it('declines a batch if many paths stop at one large value', () => {
     const many = { paths: Array.from({ length: 500 }, (_, i) => ['a', `${i}`]) };
     const rowOf = (bytes: number) => `{"a":["${'x'.repeat(bytes)}"]}`;
-    expect([...decode([rowOf(9_000)], many).sourceNumbers]).to.deep.equal([1]);
+    expect([...decode(Array(3).fill(rowOf(9_000)), many).sourceNumbers]).to.deep.equal([1, 1, 1]);
+    const { count, sourceNumbers, sources, vectors } = decode([...Array(4).fill(rowOf(9_000)), '{"a":{"0":1}}'], many);
+    expect([count, [...sourceNumbers], sources, vectors.length]).to.deep.equal([5, [0, 0, 0, 0, 0], [], 500]);
+    for (const { kinds, texts } of vectors) expect([[...kinds], texts.length]).to.deep.equal([[0, 0, 0, 0, 0], 0]);
     expect([...decode([rowOf(100_000)], many).sourceNumbers]).to.deep.equal([0]);
   });
 

@@ -253,6 +253,19 @@ describe('a block of the log', () => {
       });
     }
 
+    it('counts a broken object exactly if its bytes may have the sought text', async () => {
+      const mayMatch = ['needle', 'needle😀', '\\u006eeedle', '\\\\u006eeedle'];
+      const values = [...mayMatch, 'plain', '😀', 'b\\\\c'].map((text) => `{"a":"${text}",}`).concat('{"a":"😀');
+      const broken = await ScriptedTopic.start('broken', 1);
+      try {
+        await broken.fill(0, values.length, (i) => recordOf(values[i], startMs + i));
+        const { report } = await askLog([broken], { where: { a: 'needle' }, count: true });
+        expect(report.tables[0]).to.include({ undecoded: mayMatch.length + 1 });
+      } finally {
+        await broken.stop();
+      }
+    });
+
     it('takes little memory for the next block', async () => {
       const limits = logLimits();
       const sizes: number[] = [];
