@@ -151,7 +151,8 @@ export class TypedRows {
 
   #build(): void {
     const { summarizes = false } = this.#plan;
-    const wanted = fieldTree(this.#tree.paths);
+    // SQL must learn of an odd text anywhere in a field, so the kernel gets the whole field and follows the path.
+    const wanted = fieldTree(this.#tree.paths.map((parts) => (summarizes ? parts.slice(0, 1) : parts)));
     const children = [...this.#names].map(
       (name) => wanted.child(name) ?? Object.assign(new Field(name), { needsOnlyKind: true }),
     );
