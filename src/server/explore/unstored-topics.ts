@@ -7,6 +7,7 @@ import { type LogBatch, LogFeed, type LogSelection, unopenedFacts } from '../../
 import type { LogSource } from '../../table/log/log-query.ts';
 import { offsetsSince } from '../../table/log/plan.ts';
 import { topicLogOf } from '../table-log.ts';
+import { RecordNotes } from './record-notes.ts';
 import { guessNeeds, guessTables } from './statement-guess.ts';
 import type { topicParts } from './topic-parts.ts';
 import { type Opening, rangeOf } from './topics.ts';
@@ -14,6 +15,7 @@ import { type Opening, rangeOf } from './topics.ts';
 interface UnstoredTopic {
   readonly about: Opening;
   readonly source: LogSource;
+  readonly notes: RecordNotes;
   readonly coverage: Coverage;
   readonly hiddenOffsets: number;
 }
@@ -64,8 +66,13 @@ export class UnstoredTopics implements Unstored {
 
   async coverageOf(name: string): Promise<Coverage | undefined> {
     const topic = this.#hasGivenUp ? undefined : await this.#find(name);
-    if (topic !== undefined) this.named.set(name, topic);
-    return topic?.coverage;
+    if (topic === undefined) return undefined;
+    this.named.set(name, topic);
+    const unfilled = topic.source.format.versions?.unfilled;
+    await unfilled?.prepare();
+    const unstored = topic.coverage.unstored!;
+    const facts = { ...unstored.facts, unfilledFields: unfilled?.paths ?? [] };
+    return { ...topic.coverage, unstored: { ...unstored, facts } };
   }
 
   async firstBatchOf(name: string): Promise<LogBatch> {
@@ -77,6 +84,12 @@ export class UnstoredTopics implements Unstored {
   async openLog(name: string, selection: LogSelection): Promise<Feed | undefined> {
     const topic = this.named.get(name);
     if (topic === undefined) return undefined;
+    const needsRecord = selection.needsRecord || topic.notes.needsKeys;
+    const feed = await this.#earlyOrNewFeed(name, topic, { ...selection, needsRecord });
+    return { next: () => feed.next().finally(() => topic.notes.checkRead(needsRecord)), close: () => feed.close() };
+  }
+
+  async #earlyOrNewFeed(name: string, topic: UnstoredTopic, selection: LogSelection): Promise<Feed> {
     if (this.#early?.name !== name) return this.#feedOf(name, topic, selection);
     const { feed, first } = this.#early;
     const taken = [first];
@@ -107,15 +120,13 @@ export class UnstoredTopics implements Unstored {
 
   /** Returns undefined if the topic needs a table. */
   async #examine(name: string): Promise<UnstoredTopic | undefined> {
-    const { topics, config, clock } = this.#parts;
+    const { topics, config, clock, kafka } = this.#parts;
     // The limit on the rate does not slow a table down.
     if (!this.#topicNames.includes(name) || config.logBytesPerSecond !== undefined) return undefined;
     const about = await topics.foresee(name, this.#signal);
     const { rows, valueFormat, newestSchema, strictColumns = false } = about.settings;
     if (rows !== 'records') return undefined;
     const source = topicLogOf({ ...this.#parts, schemaFiles: config.schemaFiles }, { topic: name, ...about.settings });
-    // Only a table notes the schemas of all records, to find the newest, or the fields that older records lack.
-    if (source.format.versions !== undefined && (embedsSchemas(valueFormat) || !newestSchema)) return undefined;
     const log = new Patience({ clock, signal: this.#signal }).with(source.log);
     const range = rangeOf(about, clock.nowMs());
     const ends = await log.ends();
@@ -123,6 +134,14 @@ export class UnstoredTopics implements Unstored {
     const offsets = ends.reduce((sum, { end }, i) => sum + end - starts[i]!, 0);
     const bytes = offsets * (about.recordBytes + recordOverheadBytes);
     if (bytes < unstoredMin.bytes) return undefined;
+    if (newestSchema && embedsSchemas(valueFormat)) {
+      // The newest records nearly always have the newest schema. If they do not, the notes find that out.
+      const { records = [] } = (await kafka.sample(name, this.#signal)) ?? {};
+      source.format.versions!.seen.noteSample(
+        records.filter(({ partition, offset }) => offset >= starts[partition]! && offset < ends[partition]!.end),
+      );
+    }
+    const notes = new RecordNotes(source.format);
     const isCutByAge = ends.some(({ earliest }, i) => starts[i]! > earliest);
     const completeSinceMs = isCutByAge ? range!.sinceMs : Number.NEGATIVE_INFINITY;
     const unstored = {
@@ -131,7 +150,8 @@ export class UnstoredTopics implements Unstored {
       fitsMemory: bytes <= topics.recordsBytesMax,
     };
     const hiddenOffsets = ends.reduce((sum, { end, highWatermark = end }) => sum + highWatermark - end, 0);
-    return { about, source, hiddenOffsets, coverage: { completeSinceMs, isCutByAge, range, isEmpty: false, unstored } };
+    const coverage = { completeSinceMs, isCutByAge, range, isEmpty: false, unstored };
+    return { about, source: { ...source, observe: notes.observe }, notes, hiddenOffsets, coverage };
   }
 
   #begin(name: string, topic: UnstoredTopic): EarlyRead {

@@ -15,12 +15,16 @@ export interface OpenTables extends Snapshot {
   readonly tables: readonly CopiedTable[];
   readonly positions: Readonly<Record<string, readonly number[]>>;
   readonly notices: readonly string[];
+  /** Has an item for each of the tables that come from copies. */
+  readonly tableNotices: ReadonlyMap<string, TableNotices>;
   /** Estimates the size of the copies that have since been replaced or dropped. DuckDB keeps them until `close`. */
   outdatedBytes(): number;
 }
 
+type TableNotices = Pick<Copy, 'gapNotices' | 'columnNotices'>;
+
 /** A table's copy as it was at one moment. */
-interface Version extends Pick<Copy, 'gapNotices' | 'columnNotices'> {
+interface Version extends TableNotices {
   readonly table: CopiedTable;
   readonly positions: readonly number[];
   /** Estimates the version's size if the copy has since been replaced or dropped. Otherwise it returns 0. */
@@ -119,6 +123,7 @@ export class Copies {
       tables,
       positions: Object.fromEntries(versions.map(({ table, positions }) => [table.name, positions])),
       notices: noticesOf(versions),
+      tableNotices: new Map(versions.map((version) => [version.table.name, version])),
     };
   }
 
@@ -135,7 +140,7 @@ export class Copies {
         if (found === undefined) return undefined;
         if (found === 'too few') return false;
         const own = { tables: [found.table], positions: { [name]: found.positions }, notices: noticesOf([copy]) };
-        open = { ...own, outdatedBytes: () => 0, connection, close };
+        open = { ...own, tableNotices: new Map([[name, copy]]), outdatedBytes: () => 0, connection, close };
         return true;
       });
       return open;
@@ -245,7 +250,7 @@ function fail(error: unknown): never {
  * Returns the warnings to send to the SQL client about the tables that its statement reads, at most `noticesMax`.
  * Warnings about missing rows and values take priority over those about columns.
  */
-function noticesOf(copies: readonly (Copy | Version)[]): readonly string[] {
+export function noticesOf(copies: readonly TableNotices[]): readonly string[] {
   const all = [...copies.flatMap((copy) => copy.gapNotices), ...copies.flatMap((copy) => copy.columnNotices)];
   return firstNotices(all, noticesMax);
 }

@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
-import type { Fork, OpenTables } from '../copy/copies.ts';
+import { type Fork, noticesOf, type OpenTables } from '../copy/copies.ts';
 import { lacksRecordsBefore } from '../copy/copy.ts';
 import type { CopiedTable, TableShape } from '../copy/shape.ts';
 import type { Snapshots } from '../copy/snapshots.ts';
@@ -143,6 +143,9 @@ export class LogReading {
 
   async #askCoverages(): Promise<void> {
     this.#coverages = await this.#parts.ask({ kind: 'coverage', tables: this.#parts.tables });
+    for (const table of this.#unstored) {
+      table.unfilledFields = this.#coverages.get(table.inMemory.name)!.unstored!.facts.unfilledFields;
+    }
   }
 
   #openMemory(tables: readonly string[]): Promise<OpenTables> {
@@ -299,7 +302,11 @@ export class LogReading {
     const [widened] = fromLog.find(([, table]) => table.hasOtherColumns) ?? [];
     if (widened && toldColumns && !areSameColumns(toldColumns, this.#planner.columns)) throw otherColumns(widened);
     const gaps = fromLog.flatMap(([, table]) => table.gaps);
-    let notices = open.notices;
+    // The notices of an unstored topic stand where those of its table would.
+    const asTables = new Map(open.tableNotices);
+    for (const table of this.#unstored) asTables.set(table.inMemory.name, table);
+    const ofLog = fromLog.flatMap(([name, table]) => (asTables.has(name) ? [] : table.notices));
+    let notices = noticesOf(this.#parts.tables.flatMap((name) => asTables.get(name) ?? []));
     for (const { name } of open.tables) {
       const coverage = this.#coverages.get(name);
       const needed = plan?.get(name)?.range ?? allTime;
@@ -319,7 +326,7 @@ export class LogReading {
         this.fromLog.has(table.name) ? this.#lacking.get(table.name)!.asStored : table,
       ),
       positions: { ...open.positions, ...Object.fromEntries(fromLog.map(([name, { ends }]) => [name, ends])) },
-      notices: firstNotices([...fromLog.flatMap(([, table]) => table.notices), ...notices], noticesMax),
+      notices: firstNotices([...ofLog, ...notices], noticesMax),
       outdatedBytes: () => fromLog.reduce((sum, [, table]) => sum + table.bytes, open.outdatedBytes()),
       close: async (isClean) => {
         await open.close(isClean);

@@ -7,6 +7,7 @@ import { absentName, type CopiedTable } from '../copy/shape.ts';
 import { StoredRows } from '../copy/stored-rows.ts';
 import { aboutUndecoded, undecodedNotice } from '../copy/undecoded.ts';
 import { sqlErrorOf } from '../dialect/errors.ts';
+import { isFault } from '../dialect/json.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { LogAsk, LogReply } from './answers.ts';
 import { allTime, overlapOf, type TimeRange } from './coverage.ts';
@@ -37,6 +38,7 @@ export class LogTable {
   ends: readonly number[];
   /** The reasons why the last read has missed records. */
   gaps: readonly string[] = [];
+  unfilledFields: readonly string[];
   readonly #options: LogTableOptions;
   #stored: StoredRows | undefined;
   /** The signature by which the stored rows were chosen. It is undefined while there are no valid rows. */
@@ -49,6 +51,7 @@ export class LogTable {
   constructor(options: LogTableOptions) {
     this.#options = options;
     this.ends = options.fork.positions;
+    this.unfilledFields = options.fork.unfilledFields;
   }
 
   /** The table with only the columns of the records in memory. */
@@ -57,16 +60,21 @@ export class LogTable {
   }
 
   get table(): CopiedTable {
-    const { reader, table, unfilledFields } = this.#options.fork;
+    const { reader, table } = this.#options.fork;
     const storedNames = reader.columns.map(({ storedName }) => storedName);
-    return { ...reader.shapeOf(table.name, unfilledFields), storedNames, relation: this.#stored?.relation ?? 'unread' };
+    return {
+      ...reader.shapeOf(table.name, this.unfilledFields),
+      storedNames,
+      relation: this.#stored?.relation ?? 'unread',
+    };
   }
 
   /** The table as DuckDB has it after a read. */
   get asStored(): CopiedTable {
     const { table } = this;
     const storedNames = table.storedNames.map((name) => (this.#skipped.has(name) ? absentName : name));
-    return { ...table, storedNames, paths: this.#options.fork.reader.storedPaths };
+    const paths = this.#options.fork.reader.storedPaths.filter(({ storedName }) => !this.#skipped.has(storedName));
+    return { ...table, storedNames, paths };
   }
 
   /** Whether records of the log have added a column, or widened a type. */
@@ -80,17 +88,26 @@ export class LogTable {
   }
 
   get notices(): string[] {
-    const { reader, table } = this.#options.fork;
+    return [...this.gapNotices, ...this.columnNotices];
+  }
+
+  get columnNotices(): string[] {
+    return this.#options.fork.reader.noticesFor(this.inMemory.name);
+  }
+
+  get gapNotices(): string[] {
+    const { table } = this.#options.fork;
     const { count, example } = this.#undecoded;
     const undecoded = count > 0 ? [undecodedNotice(table.name, true, count, example)] : [];
     // This is no gap, because the holes may be older than the pin.
     const compacted = this.#isOvertaken ? [overtakenNotice(table.name)] : [];
-    return [...this.gaps, ...compacted, ...undecoded, ...reader.noticesFor(table.name)];
+    return [...this.gaps, ...compacted, ...undecoded];
   }
 
   serves({ signature, storedNames, paths }: Wanted): boolean {
     const { pathColumns } = this.#options.fork.reader;
     if (!paths.every((path) => pathColumns.some(({ storedName }) => storedName === path.storedName))) return false;
+    if (paths.some(({ storedName, onlyChooses }) => !onlyChooses && this.#skipped.has(storedName))) return false;
     return signature === this.#signature && ![...storedNames].some((name) => this.#skipped.has(name));
   }
 
@@ -252,11 +269,16 @@ export class LogTable {
   }
 
   /** Hands the buffered rows to DuckDB, which keeps those that are wanted. */
-  async #flush({ storedNames, filter, page }: Wanted, waits: boolean): Promise<void> {
+  async #flush({ storedNames, paths, filter, page }: Wanted, waits: boolean): Promise<void> {
     const stored = this.#stored!;
     const { reader } = this.#options.fork;
     const columns = [...reader.columns.filter(({ storedName }) => storedNames.has(storedName)), ...reader.pathColumns];
-    const choice = `where ${filter}${page ? limitOf(page) : ''}`;
+    const choosing = paths.flatMap(({ storedName, onlyChooses }) => (onlyChooses ? storedName : []));
+    for (const name of choosing) this.#skipped.add(name);
+    // The marks of errors stay, because a page does not count their rows.
+    const emptied = choosing.map((name) => `case when ${isFault(name)} then ${name} end as ${name}`);
+    const kept = emptied.length > 0 ? `select * replace (${emptied}) ` : '';
+    const choice = `${kept}where ${filter}${page ? limitOf(page) : ''}`;
     try {
       await stored.flush(columns, /^where \(*true\)*$/.test(choice) ? undefined : choice);
       this.#clearCells();

@@ -56,13 +56,11 @@ export class UnstoredTable extends LogTable {
     return this.#survey !== undefined;
   }
 
-  override get notices(): string[] {
+  override get gapNotices(): string[] {
     const { completeSinceMs, isCutByAge } = this.#coverage;
-    const own = this.#survey?.notices ?? super.notices;
+    const own = this.#survey?.gapNotices ?? super.gapNotices;
     if (!isCutByAge) return own;
-    const { name } = this.inMemory;
-    const place = own.length - this.#options.fork.reader.noticesFor(name).length;
-    return own.toSpliced(place, 0, windowNotice(name, new Date(completeSinceMs).toISOString(), true));
+    return [...own, windowNotice(this.inMemory.name, new Date(completeSinceMs).toISOString(), true)];
   }
 
   /** Reads the wanted rows, or else first the types of all records. The caller reads again until the table `serves`. */

@@ -21,7 +21,8 @@ import { allTime, overlapOf, type TimeRange } from './coverage.ts';
 /** The rows and columns of one table that give a statement the same result as the whole table. */
 export interface Wanted {
   readonly storedNames: ReadonlySet<string>;
-  readonly paths: readonly StoredPath[];
+  /** The cells of a path that `onlyChooses` rows are not kept, because the statement has the whole value. */
+  readonly paths: readonly (StoredPath & { readonly onlyChooses: boolean })[];
   /** No wanted row has a timestamp outside this range. */
   readonly range: TimeRange;
   /** The JSON of a filter on partition and offset that all wanted rows pass. */
@@ -115,7 +116,9 @@ class Chooser {
     const isWhole = ({ column }: StoredPath): boolean => whole.some((i) => this.#table.columns[i]!.name === column);
     return {
       storedNames: new Set(whole.map((i) => this.#table.storedNames[i]!)),
-      paths: this.#paths.filter((path) => this.#tested.has(path) || !isWhole(path)),
+      paths: this.#paths
+        .filter((path) => this.#tested.has(path) || !isWhole(path))
+        .map((path) => ({ ...path, onlyChooses: isWhole(path) })),
       range: filter.range,
       places: filter.places,
       filter: filter.sql,

@@ -1,4 +1,5 @@
 import type { TableFormat } from '../../formats/format.ts';
+import type { RecordSlices } from '../../kafka/log.ts';
 import type { ReadLog } from '../../kafka/read/patience.ts';
 import type { View } from '../view.ts';
 
@@ -17,6 +18,12 @@ export interface LogSource {
   readonly doubts?: readonly string[];
   /** Throws `access_denied` if the client's rights are no longer those from which `view` was made. */
   checkRights?(): void;
+  /** Gets the records that exist for the query, by their indexes, before the format decodes them. */
+  observe?(
+    slices: RecordSlices,
+    rows: Uint16Array,
+    contentTypeAt: (slices: RecordSlices, i: number) => string | undefined,
+  ): void;
 }
 
 /** A table or a topic that a query names. If it cannot be opened or read, the query says so, and reads the others. */

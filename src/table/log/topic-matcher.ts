@@ -16,7 +16,7 @@ import { BlockDecoder } from './block-decoder.ts';
 import { type BlockWishes, rowsWithin, stepEnd } from './blocks/block.ts';
 import type { BlockTopic } from './blocks/block-reader.ts';
 import { MarkSieve } from './blocks/mark-sieve.ts';
-import type { MarkedSlices } from './blocks/marked-slices.ts';
+import { contentTypeAt, type MarkedSlices } from './blocks/marked-slices.ts';
 import type { LogLimits } from './limits.ts';
 import { LogMatch } from './match.ts';
 import type { LogSource } from './source.ts';
@@ -198,6 +198,7 @@ export class TopicMatcher implements BlockTopic {
         for (let i = 0; i < slices.count; ) {
           const end = stepEnd(slices, i);
           const existing = this.#existing(slices, i, end, range);
+          this.source.observe?.(slices, existing, contentTypeAt);
           this.#count(slices, existing);
           const chosen = this.#sieve.passing(slices, existing);
           await this.#step(slices.valueStarts[end - 1]! - slices.keyStarts[i]!);

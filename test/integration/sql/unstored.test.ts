@@ -6,6 +6,7 @@ import { readOptions } from '../../../src/runtime/options/read-options.ts';
 import { type LocalSql, startLocalSql, type Wishes } from '../../../src/server/explore/local-sql.ts';
 import { unstoredMin } from '../../../src/server/explore/unstored-topics.ts';
 import { LogLimits } from '../../../src/table/log/log-query.ts';
+import { registered, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, keepsOldRecords, produceRaw } from '../../support/kafka/topics.ts';
 import { runCli } from '../../support/nodes/cli-process.ts';
@@ -17,6 +18,10 @@ const at = (i: number): string => new Date(msAt(i)).toISOString();
 const wishes: Readonly<Record<string, Wishes>> = {
   later: { since: { text: '', timeMs: msAt(500) } },
   recent: { since: { text: '', ms: Date.now() - msAt(500) } },
+  unfilled: { newestSchema: false },
+  avro_unfilled: { newestSchema: false },
+  changes: { rows: 'records', valueFormat: 'debezium' },
+  number_keys: { keyFormat: 'json' },
   earlier: { until: { text: '', timeMs: msAt(500) } },
 };
 
@@ -36,6 +41,38 @@ function recordOf(i: number) {
   const json = i === 2_400 ? '{"broken' : JSON.stringify(value);
   return { key: `k${i}`, value: json, partition: 0, timestamp: String(msAt(i)) };
 }
+
+/** Returns a value of Connect's converter. Its schema gains the field `tier` with the version 2. */
+function connectValue(version: number, isEvent = false): string {
+  const fields = [
+    { field: 'id', type: 'int32' },
+    { field: 'tier', type: 'string', default: 'old' },
+  ].slice(0, version);
+  const schema = { type: 'struct', name: 'Row', version, fields };
+  const payload = { id: 1, tier: version === 2 ? 'new' : undefined };
+  if (!isEvent) return JSON.stringify({ schema, payload });
+  const parts = [
+    { ...schema, field: 'after' },
+    { field: 'source', type: 'struct', fields: [] },
+    { field: 'op', type: 'string' },
+  ];
+  return JSON.stringify({
+    schema: { type: 'struct', name: 'db.Envelope', fields: parts },
+    payload: { after: payload, source: {}, op: 'c' },
+  });
+}
+
+const avroValue = (i: number) => ({ value: i === 2_000 ? '\0\0\0\0\x01\x02' : '\0\0\0\0\x02\x02\x06new' });
+const oddTopics = {
+  nul_key: (i: number) => ({ key: i === 400 ? 'a\0' : 'a' }),
+  late_key: (i: number) => ({ key: i === 2_500 ? 'a\0' : 'a' }),
+  number_keys: (i: number) => ({ key: i === 2_000 ? '1'.repeat(50) : `${i}` }),
+  filled: (i: number) => ({ value: connectValue(i < 1_000 ? 1 : 2) }),
+  unfilled: (i: number) => ({ value: connectValue(i === 2_000 ? 1 : 2) }),
+  changes: (i: number) => ({ value: connectValue(i < 1_000 ? 1 : 2, true) }),
+  rolled_back: (i: number) => ({ value: connectValue(i === 1_000 ? 2 : 1) }),
+  avro_unfilled: avroValue,
+};
 
 /** Returns the columns, positions, notices and rows of a statement, or its error. */
 async function outcomeOf(sql: LocalSql, text: string): Promise<string> {
@@ -62,7 +99,8 @@ describe('the only statement of "sql --broker-list"', function () {
 
   async function start(runsOnce: boolean, ...flags: string[]): Promise<LocalSql> {
     const { values } = readOptions(readerOptions, ['--broker-list', kafka.brokerList, ...flags], {});
-    const setUp = readerSetUp(values, { environment: {} } as CliContext, noteLogger('error', console.error));
+    const environment: CliContext['environment'] = { SCHEMA_REGISTRY_URL: values.schemaRegistryUrl };
+    const setUp = readerSetUp(values, { environment } as CliContext, noteLogger('error', console.error));
     const sql = await startLocalSql({ ...setUp, runsOnce, wishesFor: (topic) => wishes[topic] ?? {} });
     started.push(sql);
     return sql;
@@ -74,16 +112,22 @@ describe('the only statement of "sql --broker-list"', function () {
     expect(await outcomeOf(sql, text)).to.equal(expected);
   }
 
+  async function fill(topic: string, partsOf: (i: number) => { key?: string; value?: string } = () => ({})) {
+    await createTopic(kafka, topic, { partitions: 2, config: keepsOldRecords });
+    for (let first = 0; first < count; first += batchRecords) {
+      const records = Array.from({ length: batchRecords }, (_, i) => ({
+        ...recordOf(first + i),
+        ...partsOf(first + i),
+      }));
+      await produceRaw(kafka, topic, records);
+    }
+  }
+
   before(async function () {
     kafka = await ownKafka(this);
     unstoredMin.bytes = 1;
-    for (const topic of ['events', 'later', 'recent', 'earlier', 'misfit']) {
-      await createTopic(kafka, topic, { partitions: 2, config: keepsOldRecords });
-      for (let first = 0; first < count; first += batchRecords) {
-        const records = Array.from({ length: batchRecords }, (_, i) => recordOf(first + i));
-        await produceRaw(kafka, topic, records);
-      }
-    }
+    for (const topic of ['events', 'later', 'recent', 'earlier', 'misfit']) await fill(topic);
+    for (const [topic, partsOf] of Object.entries(oddTopics)) await fill(topic, partsOf);
     await createTopic(kafka, 'customers', { config: { 'cleanup.policy': 'compact' } });
     await produceRaw(kafka, 'customers', [{ key: 'c1', value: '{"name":"Ana"}', partition: 0 }]);
     [once, storing] = await Promise.all([start(true), start(false)]);
@@ -121,6 +165,13 @@ describe('the only statement of "sql --broker-list"', function () {
     ["select n from events where _key = '0:3'"],
     ['select max(id), max(n) from earlier', '499'],
     [`select count(*) from later where _timestamp > '${at(600)}'`],
+    ['select count(*) from nul_key', 'character NUL'],
+    ['select id from nul_key limit 1', 'character NUL'],
+    ['select count(*) from number_keys', 'no type of number'],
+    ['select tier, count(*) from filled group by 1 order by 1', '["old",1000]'],
+    ['select tier, count(*) from changes group by 1 order by 1', '["old",1000]'],
+    ['select count(tier) from unfilled', 'older schema'],
+    ["select *, data->'user'->>'plan' from events where data->'user'->>'plan' = 'pro' limit 2"],
     ['select levle from events', '42703'],
     ['select 1 / id from events', '22012'],
   ]) {
@@ -133,6 +184,33 @@ describe('the only statement of "sql --broker-list"', function () {
   it('joins two topics of records', async () => {
     const outcome = await outcomeOf(once, 'select count(*) from events join later using (id)');
     expect(JSON.parse(outcome).rows).to.deep.equal([[2_499]]);
+  });
+
+  it('puts the notices of two topics in the order of tables', async () => {
+    const text = 'select count(*) from number_keys join nul_key using (id)';
+    const [found, expected] = [await outcomeOf(once, text), await outcomeOf(storing, text)];
+    expect(JSON.parse(found)).to.deep.equal(JSON.parse(expected));
+  });
+
+  it('tells of a late key that widens its column', () =>
+    expectAsStored('select count(*) from late_key', 'character NUL'));
+
+  it('fills a table if the newest records lack the newest schema', async () => {
+    await expectAsStored('select count(tier) from rolled_back', '[3000]');
+    expect(storedIn(once)).to.include('rolled_back');
+  });
+
+  it("tells of the fields that a registry's older schemas lack, and fills no table", async () => {
+    const fields = [
+      { name: 'id', type: 'int' },
+      { name: 'tier', type: 'string', default: 'old' },
+    ];
+    const schemaOf = (id: number) => registered({ type: 'record', name: 'R', fields: fields.slice(0, id) });
+    const registry = await scriptedRegistry({ 'schemas/ids/1': schemaOf(1), 'schemas/ids/2': schemaOf(2) });
+    const sql = await start(true, '--schema-registry-url', registry.url);
+    const outcome = await outcomeOf(sql, 'select count(tier) from avro_unfilled').finally(registry.stop);
+    expect(outcome).to.include('[2999]').and.to.include('Records of an older schema lack');
+    expect(storedIn(sql)).to.deep.equal([]);
   });
 
   it('fails as with a table if a late type does not fit', () =>

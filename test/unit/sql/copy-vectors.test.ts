@@ -13,6 +13,7 @@ import type { LogAsk } from '../../../src/sql/log/answers.ts';
 import { allTime } from '../../../src/sql/log/coverage.ts';
 import { LogTable } from '../../../src/sql/log/log-table.ts';
 import type { Wanted } from '../../../src/sql/log/wanted.ts';
+import { storedNameOf } from '../../../src/sql/paths/path.ts';
 import { LogFeed } from '../../../src/table/api/log-feed.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { View } from '../../../src/table/view.ts';
@@ -75,7 +76,13 @@ describe('rows that reach SQL as vectors', () => {
   }
 
   /** Reads the values from a log in both ways, and compares the results. Memory has only the first value. */
-  async function compareLog(values: readonly Bytes[], options: TopicOptions, names?: ReadonlySet<string>, view?: View) {
+  async function compareLog(
+    values: readonly Bytes[],
+    options: TopicOptions,
+    names?: ReadonlySet<string>,
+    view?: View,
+    more?: Partial<Wanted>,
+  ) {
     const topic = await ScriptedTopic.start('t', 1);
     const connection = await rig.instance.connect();
     const format = recordsFormat({ topic: 't', key: 'auto', value: 'auto', registry: undefined, ...options });
@@ -97,10 +104,21 @@ describe('rows that reach SQL as vectors', () => {
         const wanted = fork.reader.columns.filter(({ name }) => names?.has(name) ?? true);
         const storedNames = new Set(wanted.map(({ storedName }) => storedName));
         const filter = names ? 'true' : '_offset % 7 > 0';
-        return { storedNames, paths: [], range: allTime, places: undefined, filter, page: undefined, signature: '' };
+        return {
+          storedNames,
+          paths: [],
+          range: allTime,
+          places: undefined,
+          filter,
+          page: undefined,
+          signature: '',
+          ...more,
+        };
       };
       while (!table.serves(want())) await table.read(want);
-      return contentsOf(table.asStored, connection, table.notices);
+      const size = await connection.runAndReadAll(`select sum(strlen(t::text)) from ${table.asStored.relation} t`);
+      const contents = await contentsOf(table.asStored, connection, table.notices);
+      return { ...contents, paths: table.asStored.paths, textBytes: Number(size.getRows()[0]![0]) };
     };
     try {
       await rig.add(values.slice(0, 1), { ...options, table: { ...options.table, records } });
@@ -180,7 +198,7 @@ describe('rows that reach SQL as vectors', () => {
     const codecs = [avroCodec(avro, []), protobufCodec(proto, [])];
     server.answers['schemas/ids/1'] = registered(avro);
     server.answers['schemas/ids/2'] = registered(proto, { schemaType: 'PROTOBUF' });
-    const values = Array.from({ length: 1_200 }, (_, i) => {
+    const values = Array.from({ length: 2_400 }, (_, i) => {
       const id = i > 410 && random.below(2) === 0 ? 2 : 1;
       const members = fields.map(([name, , usual, rare]) => [name, i > 300 && random.below(100) === 0 ? rare : usual]);
       const row =
@@ -189,12 +207,12 @@ describe('rows that reach SQL as vectors', () => {
     });
     try {
       await compareLog(values, { registry: registries[0], table: { strictColumns: true } });
-      expect(vectorRows).to.be.above(200);
+      expect(vectorRows).to.be.above(1_000);
       for (const part of [{ columns: new Set(['s']) }, {}]) {
         vectorRows = 0;
         await rig.add(values, { registry: registries[1] });
         await comparing(part)();
-        expect(vectorRows).to.be.above(200);
+        expect(vectorRows).to.be.above(1_000);
       }
     } finally {
       await Promise.all([...registries, server].map((part) => part.stop()));
@@ -216,6 +234,40 @@ describe('rows that reach SQL as vectors', () => {
   it('take their types from the rows that a condition rejects', async () => {
     const contents = await compareLog(numbered(600, { 490: '{"a":1.50}' }), {});
     expect([typesOf(contents), contents.rows.length]).to.deep.equal(['a numeric(5,2), b integer', 514]);
+  });
+
+  // Only one row of each field needs the field's type, and that row differs from the others in a single measure.
+  const measures = [
+    ['whole', '1.5', '123.5', 'numeric(4,1)'],
+    ['scale', '1.50', '1.500', 'numeric(4,3)'],
+    ['needed', `1.5${'0'.repeat(39)}`, `0.${'0'.repeat(38)}10`, 'double precision'],
+    ['bits', '2147483647', '2147483648', 'bigint'],
+    ['inexact', '0.30000000000000004', '0.30000000000000005', 'numeric(17,17)'],
+    ['zeros', '1.0000000001', '1.50', 'numeric(11,10)'],
+  ];
+  for (const oddRow of [300, 4_500, 8_999]) {
+    it(`take each measure of digits from row ${oddRow}, whichever block and batch has it`, async () => {
+      const rows = Array.from(
+        { length: 9_000 },
+        (_, i) => `{${measures.map(([name, usual, odd]) => `"${name}":${i === oddRow ? odd : usual}`)}}`,
+      );
+      const types = measures.map(([name, , , type]) => `${name} ${type}`).join(', ');
+      const columns = new Set(['whole']);
+      expect(typesOf(await compareLog(rows, {}, columns))).to.equal(types);
+      await rig.add(rows);
+      expect(typesOf(await seen({ columns }))).to.equal(types);
+      expect(vectorRows).to.be.above(2 * 8_800);
+    });
+  }
+
+  it('do not keep a path that only chooses them beside its whole value', async () => {
+    const rows = Array.from({ length: 400 }, (_, i) => `{"data":{"text":"${String(i % 2).repeat(1_000)}"}}`);
+    const path = { column: 'data', hops: ['text'], isText: true, onlyChooses: true };
+    const storedName = storedNameOf('f3', path);
+    const more = { paths: [{ ...path, storedName }], filter: `${storedName} > '1'` };
+    const contents = await compareLog(rows, {}, new Set(['data']), undefined, more);
+    expect(contents.textBytes).to.be.below(200 * 1_200);
+    expect([contents.rows.length, contents.paths]).to.deep.equal([200, []]);
   });
 
   it('take nothing from hidden rows', async () => {

@@ -1,5 +1,9 @@
 import { expect } from 'chai';
 import { loadModule } from 'libpg-query';
+import { avroCodec } from '../../../src/formats/avro/codec.ts';
+import { protobufCodec } from '../../../src/formats/protobuf/codec.ts';
+import { SchemaRegistry } from '../../../src/formats/registry.ts';
+import { systemClock } from '../../../src/runtime/clock.ts';
 import { Catalogue } from '../../../src/sql/catalogue/catalogue.ts';
 import { Postgres } from '../../../src/sql/catalogue/postgres.ts';
 import { absentName } from '../../../src/sql/copy/shape.ts';
@@ -8,9 +12,11 @@ import { cellsOf } from '../../../src/sql/encoded-rows.ts';
 import { limitOf, wantedOf } from '../../../src/sql/log/wanted.ts';
 import { pathsMax } from '../../../src/sql/paths/path.ts';
 import { routeOf } from '../../../src/sql/routing/route.ts';
+import { registered, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { testSeed } from '../../support/generators/seeds.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { CopyRig } from '../../support/rigs/copy-rig.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { pathStatements } from '../../support/sql/paths.ts';
 
 describe('the columns of paths into JSON', function () {
@@ -89,12 +95,56 @@ describe('the columns of paths into JSON', function () {
     expect(outcome).to.equal('unsupported Unicode escape sequence');
   });
 
+  describe('under a schema', () => {
+    const record = (name: string, fields: object[]) => ({ type: 'record', name, fields });
+    const data = record(
+      'D',
+      ['a', 'b'].map((name) => ({ name, type: 'string' })),
+    );
+    const avro = JSON.stringify(record('R', [{ name: 'data', type: data }]));
+    const proto = 'syntax = "proto3"; message R { D data = 1; } message D { string a = 1; string b = 2; }';
+    const fields = ['a', 'b'].map((field) => ({ field, type: 'string' }));
+    const struct = JSON.stringify({ type: 'struct', fields: [{ field: 'data', type: 'struct', fields }] });
+    const [ofAvro, ofProto] = [avroCodec(avro, []), protobufCodec(proto, [])];
+    const framed = (id: number, body: Buffer) => Buffer.concat([Buffer.of(0, 0, 0, 0, id), body]);
+    for (const [name, value, odd, write] of [
+      ['Avro', 'registry', '\0', (json: string) => framed(1, ofAvro.write(json))],
+      ['Protobuf', 'registry', '\0', (json: string) => framed(2, ofProto.write(json))],
+      ['JSON Schema', 'registry', '\ud800', (json: string) => framed(3, Buffer.from(json))],
+      ['Connect', 'connect', '\ud800', (json: string) => `{"schema":${struct},"payload":${json}}`],
+      ['Debezium', 'debezium', '\0', (json: string) => `{"after":${json},"source":{},"op":"c"}`],
+    ] as const) {
+      it(`fail on an odd text in a sibling, in ${name}`, async () => {
+        const server = await scriptedRegistry({
+          'schemas/ids/1': registered(avro),
+          'schemas/ids/2': registered(proto, { schemaType: 'PROTOBUF' }),
+          'schemas/ids/3': registered({ type: 'object' }, { schemaType: 'JSON' }),
+        });
+        const registry = new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: silentLogger });
+        try {
+          const rows = Array.from({ length: 1_000 }, (_, i) => ({ data: { a: 'x', b: i === 999 ? odd : 'y' } }));
+          await rig.add(
+            rows.map((row) => write(JSON.stringify(row))),
+            { value, registry },
+          );
+          expect((await run(`select count(data->>'a') from t where _key < 'k999'`)).rows).to.deep.equal(['999']);
+          const outcome = await run(`select count(data->>'a') from t`).catch((error: Error) => error.message);
+          expect(outcome).to.match(/unsupported Unicode escape|invalid input syntax for type json/);
+        } finally {
+          await Promise.all([registry.stop(), server.stop()]);
+        }
+      });
+    }
+  });
+
   it('are not stored beside the whole value, unless they choose rows of the log', async () => {
     for (const whole of ['*', 'data']) {
       await rig.add(['{"data":{"a":1,"b":2}}']);
       const text = `select ${whole}, data->'a' from t where data->>'b' = '2'`;
       expect(await run(text)).to.include({ hasWhole: true, pathCount: 0 });
-      expect((await wantedOfLog(text)).paths.map(({ hops }) => hops)).to.deep.equal([['b']]);
+      expect((await wantedOfLog(text)).paths.map(({ hops, onlyChooses }) => [hops, onlyChooses])).to.deep.equal([
+        [['b'], true],
+      ]);
     }
   });
 
