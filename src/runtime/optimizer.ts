@@ -1,9 +1,16 @@
 import { setFlagsFromString } from 'node:v8';
 
+/** With these, V8 lets a function run about six times as long before it optimizes it, and makes smaller code. */
+const thriftyFlags = [
+  '--interrupt-budget=400000',
+  '--max-inlined-bytecode-size-cumulative=300',
+  '--no-turbo-loop-peeling',
+];
+
 /**
- * Lets a function run about six times as long before V8 optimizes it. Code that runs once for each block of records
- * takes longer to optimize than to run. Later versions of Node.js have a cheaper optimizer for it, and lack the flag.
+ * Code that runs once for each block of records takes longer to optimize than to run. Later versions of Node.js have a
+ * cheaper optimizer for it, and other flags.
  */
 export function optimizeOnlyHotCode(): void {
-  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=400000');
+  if (process.versions.node.startsWith('20.')) setFlagsFromString(thriftyFlags.join(' '));
 }

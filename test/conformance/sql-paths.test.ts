@@ -174,6 +174,24 @@ describe('paths into JSON, compared with PostgreSQL', function () {
     expect(await ours(newest)).to.deep.equal([['599', '{"a":"y"}']]);
   });
 
+  it('drops no row early that a comparison with a text lets pass', async () => {
+    const is = (text: string): string => `_headers->>'h' = '${text}'`;
+    const conditions = [is('1'), is(''), is('11'), `${is('1')} or id < 6`, `${is('1')} and id < 6`, `not ${is('1')}`];
+    const outcomes = await compare('plain', '_headers', [
+      ...conditions.map((condition) => `select count(*) from t where ${condition}`),
+      `select (select count(*) from t where ${is('1')}) + (select count(*) from t where ${is('2')})`,
+    ]);
+    expect(outcomes.flat()).to.deep.equal([200, 0, 0, 204, 2, 400, 400].map((count) => `["${count}"]`));
+  });
+
+  it('rounds and refuses texts that do not fit a numeric as they are', async () => {
+    const texts = ['', '.5', '.005', '99.994', '99.995', '000'].map(
+      (end) => `select ('-9' || left(_headers->>'h', 0) || '${end}')::numeric(5,2) from t where id = 1`,
+    );
+    const fitting = ['-9.00', '-9.50', '-9.01', '-999.99'].map((text) => `["${text}"]`);
+    expect((await compare('plain', '_headers', texts)).flat()).to.deep.equal([...fitting, '22003', '22003']);
+  });
+
   it('takes no constant for a column that was not stored', async () => {
     const text = `select 'uncopied_column' || id from t where id = 1`;
     expect(await compare('plain', 'data', [text])).to.deep.equal([['["uncopied_column1"]']]);

@@ -238,17 +238,23 @@ function writeTexts({ forms, starts, ends, bytes }: CellValues, rows: Int32Array
   const all = bytes.subarray(first, last);
   if (!(last <= bytes.length && isUtf8(all))) throw new Error('the texts of a column are not UTF-8');
   const [low, high] = all.length > inlineBytesMax ? addressOfCopy(all, vector) : [0, 0];
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const lastWordAt = bytes.length - 4;
+  const items = words;
   for (let i = 0; i < rows.length; i += 1) {
     const row = rows[i]!;
     if (forms[row] === 0) continue;
     const start = starts[row]!;
     const length = Math.max(0, ends[row]! - start);
-    const inline = length > inlineBytesMax ? 4 : length;
-    words[4 * i] = length;
-    for (let at = 0; at < inline; at += 1) data[16 * i + 4 + at] = bytes[start + at]!;
+    const end = start + (length > inlineBytesMax ? 4 : length);
+    items[4 * i] = length;
+    for (let at = start, to = 4 * i + 1; at < end; at += 4, to += 1) {
+      const next = at <= lastWordAt ? view.getInt32(at, true) : bytes.readUIntLE(at, end - at);
+      items[to] = next & (-1 >>> (32 - 8 * Math.min(4, end - at)));
+    }
     if (length <= inlineBytesMax) continue;
-    words[4 * i + 2] = low + start - first;
-    words[4 * i + 3] = high + Number(low + start - first >= word);
+    items[4 * i + 2] = low + start - first;
+    items[4 * i + 3] = high + Number(low + start - first >= word);
   }
   return 16;
 }

@@ -9,6 +9,8 @@ import { Cells } from './cells.ts';
 /** Returns the text that a `json` column has for a value, to which `depth` names lead from the top of the row. */
 type Rewrite = (value: Document, depth: number) => Document;
 
+const shortBytesMax = 64;
+
 /** Buffers the cells of one path into a field. It is a column in DuckDB, but never part of a table's shape. */
 export class PathColumn {
   readonly name = '';
@@ -38,13 +40,18 @@ export class PathColumn {
     const { isText } = this.path;
     const { kinds, depths, numbers, offsets } = vector;
     const value = valuesIn(vector, source.isTyped);
+    // Short values are copied at once, even if some give no cell. Large ones may lie on the way to the path's end.
+    const isCopied = cells.isWanted && offsets[to]! - offsets[from]! <= shortBytesMax * (to - from);
+    const shift = isCopied ? cells.addBytes(value.bytes, offsets[from]!, offsets[to]!) : 0;
     for (let i = from, row = place; i < to; i += 1, row += 1) {
       if (kinds[i] === valueKinds.missing) continue;
       const kind = depths[i] === this.#endDepth ? kinds[i] : undefined;
       const start = offsets[i]!;
       const end = offsets[i + 1]!;
-      if (isText && kind === valueKinds.text) cells.put(row, value.bytes, start + 1, end - 1);
-      else if (kind === valueKinds.number && !Number.isNaN(numbers[i])) cells.put(row, value.bytes, start, end);
+      const quotes = isText && kind === valueKinds.text ? 1 : 0;
+      const isVerbatim = quotes === 1 || (kind === valueKinds.number && !Number.isNaN(numbers[i]));
+      if (isVerbatim && isCopied) cells.setText(row, start + quotes + shift, end - quotes + shift);
+      else if (isVerbatim) cells.put(row, value.bytes, start + quotes, end - quotes);
       else if (isText && kind === valueKinds.escapedText && !mayBeginWithMark(value.bytes, start)) {
         cells.putJsonText(row, value.bytes, start, end);
       } else {

@@ -4,6 +4,7 @@ import { blobValue } from '../duckdb.ts';
 import { isExact } from '../types/column-type.ts';
 import { Cells } from './cells.ts';
 import { ChunkWriter, type TakenColumn } from './chunk-writer.ts';
+import { type RequiredText, rowsWithText } from './required-text.ts';
 import type { ReadColumn } from './row-reader.ts';
 import { type ColumnType, storedType } from './shape.ts';
 import type { Snapshots } from './snapshots.ts';
@@ -17,6 +18,13 @@ const deletedBytesSlack = 8 * 1024 * 1024;
 export const waitingBytesMax = 8 * 1024 * 1024;
 
 let databaseCount = 0;
+
+/** Chooses among new rows. */
+interface Choice {
+  /** The SQL that follows FROM. */
+  readonly sql?: string | undefined;
+  readonly texts?: readonly RequiredText[] | undefined;
+}
 
 /** A statement that changes a table's columns or its database, or a function that changes its rows. */
 type Write = string | ((connection: DuckDBConnection) => Promise<void>);
@@ -134,10 +142,9 @@ export class StoredRows {
   }
 
   /**
-   * Waits for the previous write, and then starts writing all pending changes. `choice` may have SQL from WHERE on,
-   * which chooses among the new rows.
+   * Waits for the previous write, and then starts writing all pending changes.
    */
-  async flush(columns: readonly ReadColumn[], choice?: string): Promise<void> {
+  async flush(columns: readonly ReadColumn[], choice: Choice = {}): Promise<void> {
     await this.written();
     const writes = this.#statements(columns, choice);
     if (writes.length === 0) return;
@@ -220,8 +227,8 @@ export class StoredRows {
     };
   }
 
-  /** Takes the waiting rows out of the columns. With a `choice`, they pass through a table of their own. */
-  #inserting(columns: readonly ReadColumn[], choice: string | undefined): Write {
+  /** Takes the waiting rows out of the columns. For a choice in SQL, they pass through a table of their own. */
+  #inserting(columns: readonly ReadColumn[], { sql: choice, texts = [] }: Choice): Write {
     const { relation, nextRow: count } = this;
     const ids = this.#ids;
     const live = new Int32Array(count);
@@ -232,13 +239,15 @@ export class StoredRows {
       ids.putNumber(row, this.#addedIds[row]!);
       live[liveCount++] = row;
     }
+    let rows: Int32Array = live.subarray(0, liveCount);
     const byName = new Map(columns.map((column) => [column.storedName, column]));
     const taken: TakenColumn[] = this.#hasIds ? [{ type: 'integer', values: ids.take(count) }] : [];
     for (const [name, type] of this.#types!) {
       const { cells = new Cells(), cellType = type } = byName.get(name) ?? {};
-      taken.push({ type: cellType, values: cells.take(count) });
+      const values = cells.take(count);
+      for (const { storedName, text } of texts) if (storedName === name) rows = rowsWithText(rows, values, text);
+      taken.push({ type: cellType, values });
     }
-    const rows = live.subarray(0, liveCount);
     const added = `${this.#database}.added`;
     return async (connection) => {
       if (choice === undefined) {
@@ -254,7 +263,7 @@ export class StoredRows {
     };
   }
 
-  #statements(columns: readonly ReadColumn[], choice: string | undefined): Write[] {
+  #statements(columns: readonly ReadColumn[], choice: Choice): Write[] {
     const removed = this.#removedIds;
     const hasChanges = this.nextRow + removed.length + this.#changed(columns).length > 0;
     // A pinned table must stay as it is, so the changes go to a copy of it.

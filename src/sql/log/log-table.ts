@@ -269,7 +269,7 @@ export class LogTable {
   }
 
   /** Hands the buffered rows to DuckDB, which keeps those that are wanted. */
-  async #flush({ storedNames, paths, filter, page }: Wanted, waits: boolean): Promise<void> {
+  async #flush({ storedNames, paths, filter, texts, hasOnlyTexts, page }: Wanted, waits: boolean): Promise<void> {
     const stored = this.#stored!;
     const { reader } = this.#options.fork;
     const columns = [...reader.columns.filter(({ storedName }) => storedNames.has(storedName)), ...reader.pathColumns];
@@ -278,9 +278,9 @@ export class LogTable {
     // The marks of errors stay, because a page does not count their rows.
     const emptied = choosing.map((name) => `case when ${isFault(name)} then ${name} end as ${name}`);
     const kept = emptied.length > 0 ? `select * replace (${emptied}) ` : '';
-    const choice = `${kept}where ${filter}${page ? limitOf(page) : ''}`;
+    const choice = `${kept}where ${hasOnlyTexts && !page ? 'true' : filter}${page ? limitOf(page) : ''}`;
     try {
-      await stored.flush(columns, /^where \(*true\)*$/.test(choice) ? undefined : choice);
+      await stored.flush(columns, { sql: /^where \(*true\)*$/.test(choice) ? undefined : choice, texts });
       this.#clearCells();
       if (waits) await stored.written();
     } catch (error) {

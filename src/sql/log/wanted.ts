@@ -1,6 +1,7 @@
 // Turns what a statement needs of a table into DuckDB's SQL, which chooses the rows of the log as they are stored.
 
 import type { Postgres } from '../catalogue/postgres.ts';
+import type { RequiredText } from '../copy/required-text.ts';
 import { absentName, type CopiedTable } from '../copy/shape.ts';
 import { cast } from '../dialect/calls.ts';
 import type { Foreseen } from '../dialect/dialect.ts';
@@ -29,6 +30,9 @@ export interface Wanted {
   readonly places: string | undefined;
   /** The condition on the rows, in DuckDB's SQL. */
   readonly filter: string;
+  /** Lists conditions that follow from the filter. With `hasOnlyTexts`, they drop nearly all rows that it drops. */
+  readonly texts?: readonly RequiredText[] | undefined;
+  readonly hasOnlyTexts?: boolean | undefined;
   /** Set if the first `count` rows that pass the filter are enough. */
   readonly page: Page | undefined;
   /** Two values with the same signature choose the same rows, although a column may have grown wider in between. */
@@ -44,7 +48,7 @@ export interface Page {
   readonly counted: string | undefined;
 }
 
-interface Filter {
+interface Filter extends Pick<Wanted, 'texts' | 'hasOnlyTexts'> {
   readonly sql: string;
   readonly range: TimeRange;
   readonly places?: string | undefined;
@@ -122,6 +126,8 @@ class Chooser {
       range: filter.range,
       places: filter.places,
       filter: filter.sql,
+      texts: filter.texts,
+      hasOnlyTexts: filter.hasOnlyTexts,
       page,
       signature: JSON.stringify([filter.signature, page && [page.count, sorted]]),
     };
@@ -147,10 +153,13 @@ class Chooser {
       const ranges = parts.map(({ range }) => range);
       const places = parts.flatMap((part) => part.places ?? []);
       const narrows = places.length > 0 && (kind === 'and' || places.length === parts.length);
+      const needsAll = kind === 'and' || parts.length === 1;
       return {
         sql: `(${parts.map(({ sql }) => sql).join(` ${kind} `) || kind === 'and'})`,
         range: kind === 'and' ? overlapOf(ranges) : ranges.reduce(hullOf, never),
         places: narrows ? `{"$${kind}":[${places}]}` : undefined,
+        texts: needsAll ? parts.flatMap(({ texts = [] }) => texts) : [],
+        hasOnlyTexts: needsAll && parts.every((part) => part.hasOnlyTexts || part === unknown),
         signature: [kind, parts.map(({ signature }) => signature)],
         isExact: parts.every((part) => part.isExact),
       };
@@ -169,8 +178,9 @@ class Chooser {
     if (test.sql === 'false') return test;
     if (test === unknown) return unknown;
     this.#tested.set(path, cell);
+    const texts = test.texts?.map(({ text }) => ({ storedName: cell, text }));
     // A row on which the path fails is kept, because only the statement knows whether it evaluates the path there.
-    return { ...test, sql: `(case when ${isFault(cell)} then true else ${test.sql} end)` };
+    return { ...test, texts, sql: `(case when ${isFault(cell)} then true else ${test.sql} end)` };
   }
 
   /** A copy has no column for a path if it has the whole value. */
@@ -203,7 +213,16 @@ class Chooser {
     if (key === undefined) return unknown;
     const range = column.sql === '_timestamp' && kind !== 'any' ? this.#range(kind, operand.type, text!) : allTime;
     const places = placesOf(column, kind, items);
-    return { ...exact, places, sql: `(${key} ${kind === 'any' ? 'in' : kind} (${others.join(', ')}))`, range };
+    const hasOnlyTexts = kind === '=' && column.type === 'text' && operand.type === 'text';
+    const texts = hasOnlyTexts ? [{ storedName: column.sql, text: text! }] : [];
+    return {
+      ...exact,
+      places,
+      texts,
+      hasOnlyTexts,
+      sql: `(${key} ${kind === 'any' ? 'in' : kind} (${others.join(', ')}))`,
+      range,
+    };
   }
 
   /** Returns the SQL by which the statement itself compares the column with the items. */
