@@ -1,3 +1,4 @@
+import type { ServerResponse } from 'node:http';
 import { mock } from 'node:test';
 import { expect } from 'chai';
 import type { CliContext } from '../../../src/cli/command.ts';
@@ -20,6 +21,7 @@ const wishes: Readonly<Record<string, Wishes>> = {
   recent: { since: { text: '', ms: Date.now() - msAt(500) } },
   unfilled: { newestSchema: false },
   avro_unfilled: { newestSchema: false },
+  forbidden: { newestSchema: true },
   changes: { rows: 'records', valueFormat: 'debezium' },
   number_keys: { keyFormat: 'json' },
   earlier: { until: { text: '', timeMs: msAt(500) } },
@@ -72,6 +74,7 @@ const oddTopics = {
   changes: (i: number) => ({ value: connectValue(i < 1_000 ? 1 : 2, true) }),
   rolled_back: (i: number) => ({ value: connectValue(i === 1_000 ? 2 : 1) }),
   avro_unfilled: avroValue,
+  forbidden: avroValue,
 };
 
 /** Returns the columns, positions, notices and rows of a statement, or its error. */
@@ -208,8 +211,16 @@ describe('the only statement of "sql --broker-list"', function () {
     const schemaOf = (id: number) => registered({ type: 'record', name: 'R', fields: fields.slice(0, id) });
     const registry = await scriptedRegistry({ 'schemas/ids/1': schemaOf(1), 'schemas/ids/2': schemaOf(2) });
     const sql = await start(true, '--schema-registry-url', registry.url);
-    const outcome = await outcomeOf(sql, 'select count(tier) from avro_unfilled').finally(registry.stop);
-    expect(outcome).to.include('[2999]').and.to.include('Records of an older schema lack');
+    registry.answers['subjects/forbidden-value/versions/latest'] = (response: ServerResponse) =>
+      response.writeHead(403).end('{}');
+    try {
+      for (const topic of ['forbidden', 'avro_unfilled']) {
+        const outcome = await outcomeOf(sql, `select count(tier) from ${topic}`);
+        expect(outcome, topic).to.include('[2999]').and.to.include('Records of an older schema lack');
+      }
+    } finally {
+      await registry.stop();
+    }
     expect(storedIn(sql)).to.deep.equal([]);
   });
 
