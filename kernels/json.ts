@@ -1,7 +1,17 @@
 // Checks many JSON objects, notes where their wanted values lie, and summarizes their members. The wanted paths form a
 // tree of numbered nodes, whose root is 0. src/formats/vectors/json-kernel.ts is the host, and keeps within the limits.
 
-import { arrayKind, falseKind, nullKind, numberKind, objectKind, trueKind } from './json/kinds';
+import {
+  arrayKind,
+  doubleMark,
+  falseKind,
+  kindMark,
+  membersMark,
+  nullKind,
+  numberKind,
+  objectKind,
+  trueKind,
+} from './json/kinds';
 import { cells, chain, depths, input, kinds, memoryEnd, numbers, offsets, sources, spans, texts } from './json/layout';
 import { afterExpectedName, cachedRoleOf, expectedRole } from './json/names';
 import { double, kindOfNumber, measureInteger, readNumber } from './json/numbers';
@@ -18,9 +28,12 @@ import {
   kindOfTexts,
   oddEscapeCount,
 } from './json/syntax';
+import { endsEvent, holdsPlaceholder, rowOfEvent } from './programs/events';
 
 export * from './json/layout';
 export { fieldCount, firstRowCount } from './json/summary';
+export { printDouble } from './programs/print';
+export { run } from './programs/run';
 
 // These are the parts of a role, which `PathTree.roleOf` in src/formats/vectors/path-tree.ts describes.
 const nodeMask = 0xffff;
@@ -33,25 +46,32 @@ const kindMask = 0x1f;
 const hasMembers = 0x80;
 const lengthShift = 8;
 
-// These are the marks of src/formats/vectors/tape.ts.
-const doubleMark = 1;
-const membersMark = 2;
-const kindMark = 3;
-
 let plan = 0;
 let row = 0;
+let declinesPlaceholders = false;
 let rowCells: usize = 0;
 
 // This sets the memory's first size. Growing it would detach a buffer, after which V8 drops its optimized code, and
 // checks each access to any typed array of the thread.
 memory.data(i32(memoryEnd));
 
-/** Reads the rows of one source. The source 1 has stored JSON, and must be read first. The others have tapes. */
-export function read(planId: i32, nodeCount: i32, rowCount: i32, source: u32): i32 {
+/**
+ * Reads the rows of one source. The source 1 has stored JSON, and must be read first. The others have tapes, or change
+ * events in JSON. With `hasPlaceholders`, a row that has one of Debezium's is declined.
+ */
+export function read(
+  planId: i32,
+  nodeCount: i32,
+  rowCount: i32,
+  source: u32,
+  hasEvents: bool,
+  hasPlaceholders: bool,
+): i32 {
   let taken = 0;
   plan = planId;
   if (source === 1) memory.fill(cells, 0, 16 * nodeCount * rowCount);
-  allowMarks(source > 1);
+  allowMarks(source > 1 && !hasEvents);
+  declinesPlaceholders = hasPlaceholders;
   beginSummary();
   for (row = 0; row < rowCount; row += 1) {
     if (byteAt(sources + row) !== source) continue;
@@ -60,7 +80,9 @@ export function read(planId: i32, nodeCount: i32, rowCount: i32, source: u32): i
     const following = byteAt(end);
     store<u8>(end, 0);
     rowCells = cells + 16 * nodeCount * row;
-    if (source === 1 ? readRow(afterSpace(start), end) : readTape(start, end)) countMembers(row);
+    const isRead =
+      source === 1 ? readRow(afterSpace(start), end) : hasEvents ? readEvent(start, end) : readTape(start, end);
+    if (isRead) countMembers(row);
     else {
       dropMembers();
       store<u8>(sources + row, 0);
@@ -74,6 +96,12 @@ export function read(planId: i32, nodeCount: i32, rowCount: i32, source: u32): i
 function readRow(start: usize, end: usize): bool {
   const after = byteAt(start) === 0x7b ? readObject(0, start, 1) : 0;
   return after !== 0 && afterSpace(after) === end;
+}
+
+function readEvent(start: usize, end: usize): bool {
+  const rowStart = rowOfEvent(afterSpace(start));
+  const rowEnd: usize = rowStart === 0 ? 0 : readObject(0, rowStart, 2);
+  return rowEnd !== 0 && endsEvent(rowEnd, end);
 }
 
 function readTape(start: usize, end: usize): bool {
@@ -160,6 +188,8 @@ function readMember(role: i32, start: usize, level: i32): usize {
     end = afterWord(start);
     kind = first === 0x6e ? nullKind : first === 0x74 ? trueKind : falseKind;
   }
+  if (role === 0) return end;
+  if (declinesPlaceholders && holdsPlaceholder(start, end)) return 0;
   if (node !== 0) putCell(node, kind, start, end);
   return field < 0 || inline.always(noteMember(field, kind, row)) ? end : 0;
 }

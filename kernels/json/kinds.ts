@@ -10,3 +10,8 @@ export const oddTextKind = 8;
 export const objectKind = 9;
 export const arrayKind = 10;
 export const timeKind = 11;
+
+// These are the marks of src/formats/vectors/tape.ts.
+export const doubleMark = 1;
+export const membersMark = 2;
+export const kindMark = 3;

@@ -8,6 +8,7 @@ export const namesMax = 4_096;
 export const nameBytes = 128;
 export const fieldBytes = 128;
 export const memberBytes = 32;
+const programBytesMax = 256 << 10;
 /** A load or a store of 16 bytes may begin at the end of a region. */
 const padding = 64;
 
@@ -30,7 +31,9 @@ export const fields: usize = members + fieldsMax * memberBytes;
 export const fieldOrder: usize = fields + fieldsMax * fieldBytes;
 /** Each row has a cell for each node: the value's address, its length and flags, and its double. */
 export const cells: usize = fieldOrder + 4 * fieldsMax;
-export const input: usize = cells + 16 * cellsMax;
+/** The program that `run` follows. */
+export const program: usize = cells + 16 * cellsMax;
+export const input: usize = program + programBytesMax + padding;
 export const texts: usize = input + inputBytesMax + padding;
 /** An entry has four bytes. Each stands for a member, which takes at least five bytes of the input. */
 export const firstRows: usize = texts + inputBytesMax + padding;

@@ -19,7 +19,7 @@ export let double: f64 = 0;
 /** Six lanes have the members of `Digits` in src/formats/vectors/summary.ts, in their order. */
 export let digits = i16x8.splat(0);
 
-function tenTo(power: i32): f64 {
+export function tenTo(power: i32): f64 {
   return load<f64>(powersOfTen + (usize(power) << 3));
 }
 

@@ -30,6 +30,7 @@ import { firstMessage, UnframedKeys } from './unframed-keys.ts';
 import { UsedSchemas } from './used-schemas.ts';
 import { alwaysVerbatim, anySchemaMayMakeUp, verbatimWithoutEscapes } from './verbatim.ts';
 import { Fill } from './versions/fill.ts';
+import { filledReader } from './versions/filled-fields.ts';
 import { isUnknown, NewestTypes, type Unknown, type Version, versionAmong } from './versions/newest-types.ts';
 import type { RowType } from './versions/shape.ts';
 
@@ -108,9 +109,9 @@ export class RegistryFormat implements Format {
     fieldReader: (root) => {
       const readerOf = (field: Field, isForRows = false): FieldReader =>
         this.#framedReader((example, fill) =>
-          fill?.changes(field) || (isForRows && isOfEvents(example))
+          isForRows && isOfEvents(example)
             ? undefined
-            : example.codec.fieldReader?.(field, example.candidate.data),
+            : filledReader(fill, field, (each) => example.codec.fieldReader?.(each, example.candidate.data)),
         );
       return this.#options.dialect === 'debezium' ? rowReader(root, readerOf) : readerOf(root);
     },

@@ -1,9 +1,16 @@
 import { Worker } from 'node:worker_threads';
 import { expect } from 'chai';
+import { avroCodec } from '../../src/formats/avro/codec.ts';
 import { fieldReading } from '../../src/formats/fields/row-fields.ts';
+import { recordsFormat } from '../../src/formats/records/record-format.ts';
+import { SchemaRegistry } from '../../src/formats/registry.ts';
+import { framingOf, schemaHeader } from '../../src/formats/schema-id.ts';
+import { systemClock } from '../../src/runtime/clock.ts';
 import { newLogWorker, ThreadPool } from '../../src/runtime/thread-pool.ts';
 import { Allowance } from '../../src/table/memory/allowance.ts';
 import { View } from '../../src/table/view.ts';
+import { registered, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
+import { silentLogger } from '../support/rigs/kafka-log.ts';
 import { askLog, logLimits, recordOf, ScriptedTopic, startMs, withoutBlocks } from '../support/rigs/log-rig.ts';
 import { until } from '../support/until.ts';
 
@@ -84,6 +91,54 @@ describe('the threads of a query over the log', () => {
     const before = fieldReading.taken;
     const { report } = await askLog([topic], { group }, { limits: limitsWith() });
     expect(fieldReading.taken - before).to.be.within(1, 0.8 * report.examined);
+  });
+
+  it('decode Avro, with schemas that come late or stand in headers, and with sieves', async () => {
+    const fields = [
+      { name: 'n', type: 'int' },
+      { name: 'kind', type: { type: 'enum', name: 'Kind', symbols: ['even', 'odd'] } },
+      { name: 'city', type: 'string' },
+      { name: 'padding', type: 'string' },
+    ];
+    const schemas = [fields, fields.toReversed()].map((each) => ({ type: 'record', name: 'Row', fields: each }));
+    const codecs = schemas.map((schema) => avroCodec(JSON.stringify(schema), []));
+    const server = await scriptedRegistry({
+      'schemas/ids/1': registered(schemas[0]),
+      'schemas/ids/2': registered(schemas[1]),
+    });
+    const registry = new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: silentLogger });
+    const avro = await ScriptedTopic.start('avro', 1);
+    try {
+      for (let batch = 0, n = 0; batch < 100; batch += 1) {
+        const records = Array.from({ length: 100 }, () => {
+          n += 1;
+          const id = 1 + Number(batch > 40 && batch < 60 && n % 5 === 0);
+          const row = { n, kind: n % 2 ? 'odd' : 'even', city: n % 3 ? 'Lyon' : 'Graz', padding: 'x'.repeat(5_000) };
+          const data = codecs[id - 1]!.write(JSON.stringify(row)).subarray(0, n % 1_001 === 0 ? 50 : undefined);
+          const named =
+            n % 7 === 0
+              ? { value: data, headers: [[schemaHeader, framingOf({ id })] as const] }
+              : { value: Buffer.concat([framingOf({ id }), data]) };
+          return { ...recordOf({}, startMs + n), ...named };
+        });
+        await avro.append(0, { records });
+      }
+      avro.source = { format: recordsFormat({ topic: 'avro', key: 'string', value: 'auto', registry }) };
+      for (const where of [{}, { city: 'Lyon' }, { kind: 'odd' }]) {
+        const before = fieldReading.taken;
+        const found = await askLog([avro], { group, where }, { limits: limitsWith() });
+        const between = fieldReading.taken;
+        const { groups, report } = await askLog([withoutBlocks(avro)], { group, where });
+        expect(report.matches).to.be.above(4_900);
+        expect([found.groups, found.report.matches]).to.deep.equal([groups, report.matches]);
+        expect(between - before, JSON.stringify(where)).to.be.within(
+          1,
+          0.85 * ('city' in where ? report.matches : report.examined),
+        );
+      }
+    } finally {
+      await Promise.all([avro.stop(), registry.stop(), server.stop()]);
+    }
   });
 
   it('show a client only its own records', async () => {

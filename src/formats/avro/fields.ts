@@ -22,7 +22,9 @@ import { viewOf } from '../fields/json-fields.ts';
 import { scratch } from '../fields/scratch.ts';
 import { addTime, putTimeText } from '../fields/times.ts';
 import { shortFloat } from '../numbers.ts';
+import { type Instruction, withRecipe } from '../programs/recipe.ts';
 import type { NumberedTime } from '../times/numbered.ts';
+import { timeForms } from '../times/time.ts';
 import { valueKinds } from '../vectors/vectors.ts';
 import { valuesMaxOf, Walk } from './bounds.ts';
 import { primitives } from './scalars.ts';
@@ -135,12 +137,38 @@ const variableScaleMax = 50;
  */
 export function avroReader(type: Type, root: Field): FieldReader {
   const steps = [stepOf(type, root)];
-  return (bytes, start, end) => {
+  const reader: FieldReader = (bytes, start, end) => {
     if (steps[0]!.kind === 'union') scratch.branch = bytes[start]!;
     left.values = valuesMaxOf(end - start);
     left.jsonLength = jsonLengthMaxOf(end - start) - jsonPerByteMax * (end - start);
     return run(steps, 1, bytes, start, end, 0) === end;
   };
+  return withRecipe(reader, () => {
+    // Each branch of a union gets its own program, because it declares its own fields.
+    const branch = steps[0]!.kind === 'union' ? steps[0]!.inner![scratch.branch >> 1] : undefined;
+    return { language: 'avro', headLength: branch ? 1 : 0, root: instructionOf(branch ?? steps[0]!) };
+  });
+}
+
+/** Tells the kernel to do what the step does. */
+function instructionOf(step: Step): Instruction {
+  const { kind, field, size, scale, time, constants } = step;
+  const common = { field, size, scale, jsonLength: step.jsonLength + 2 * jsonPerValueMax };
+  if (kind === 'null') return { ...common, op: 'constant', text: constants[0] };
+  // SQL must see the whole of a value with an odd text in a name or a symbol.
+  const mayBeOdd = `${JSON.stringify(step.type.layout?.names)}${constants}`.includes('\\u');
+  if (kind === 'unknown' || mayBeOdd) return { op: 'decline' };
+  if (kind === 'boolean' || kind === 'enum') {
+    const list = (): Instruction[] => constants.map((text) => ({ op: 'constant', text }));
+    return { ...common, op: kind === 'enum' ? 'symbol' : kind, inner: { key: step.type, list } };
+  }
+  if (kind === 'int' || kind === 'long') {
+    const integer: Instruction = { ...common, op: 'integer', size: kind === 'int' ? 4 : 8 };
+    if (time === undefined || field === undefined) return integer;
+    const op = time.form === 'clock' || time.form === 'zonedClock' ? undefined : 'time';
+    return { ...integer, op, scale: time.digits, encoding: timeForms.indexOf(time.form) + 1 };
+  }
+  return { ...common, op: kind, inner: { key: step, list: () => (step.inner ?? innerOf(step)).map(instructionOf) } };
 }
 
 /**

@@ -19,6 +19,7 @@ import {
 import { compact, isJson, oneInteger } from '../json/text.ts';
 import { jsonSpelling } from '../json-spelling.ts';
 import { jsonColumnsOf } from '../kept/json-columns.ts';
+import { recipeOf, withRecipe } from '../programs/recipe.ts';
 import { decodedBytesMax, type RegistryFormat } from '../registry-format.ts';
 import { schemaIdIn } from '../schema-id.ts';
 import type { Spellings } from '../spelling.ts';
@@ -282,12 +283,14 @@ export function isFramed(first: number | undefined, contentType: string | undefi
 function byFraming(readFramed: FieldReader | undefined, readUnframed: FieldReader | undefined): FieldReader {
   let lastType: string | undefined;
   let namesSchema = false;
-  return (bytes, start, end, contentType) => {
+  let read: FieldReader | undefined;
+  const reader: FieldReader = (bytes, start, end, contentType) => {
     if (contentType !== lastType) {
       lastType = contentType;
       namesSchema = schemaIdIn(contentType) !== undefined;
     }
-    const read = namesSchema || bytes[start]! < 2 ? readFramed : readUnframed;
+    read = namesSchema || bytes[start]! < 2 ? readFramed : readUnframed;
     return start < end && end - start <= decodedBytesMax && (read?.(bytes, start, end, contentType) ?? false);
   };
+  return withRecipe(reader, () => recipeOf(read));
 }

@@ -1,14 +1,19 @@
 import { Field, type FieldReader, holds } from '../fields/field.ts';
 import { jsonReader } from '../fields/json-fields.ts';
 import { scratch } from '../fields/scratch.ts';
+import { type Recipe, withRecipe } from '../programs/recipe.ts';
+import { filledReader } from '../versions/filled-fields.ts';
 import type { SeenSchemas } from '../versions/seen-schemas.ts';
 import type { Envelope, Envelopes } from './envelopes.ts';
-import { conversionOf, isNoText } from './typed-fields.ts';
+import { conversionOf, isNoText, type JsonType } from './typed-fields.ts';
+
+/** The head is long enough to tell most events from values that begin with a schema. */
+const bareEvents: Recipe = { language: 'jsonEvent', headLength: 4, root: { op: 'record' } };
 
 /**
  * Returns a field reader for the output of Connect's `JsonConverter`. A row whose schema is not cached is left to the
- * slower plain decoder, which caches the schema for later rows. So is a row whose wanted fields `newest` would fill.
- * With `isForRows`, so is a value whose schema is that of change events.
+ * slower plain decoder, which caches the schema for later rows. With `isForRows`, so is a value whose schema is that
+ * of change events.
  */
 export function converterReader(
   root: Field,
@@ -16,22 +21,30 @@ export function converterReader(
   newest?: SeenSchemas,
   isForRows = false,
 ): FieldReader {
-  const readPayload = jsonReader(root);
   const readBare = bareReader(root);
-  const conversions = new WeakMap<Envelope, (() => boolean) | undefined>();
-  return (bytes, start, end, contentType) => {
-    const envelope = envelopes.recognize(bytes, start, end);
+  const readers = new WeakMap<Envelope, FieldReader | undefined>();
+  let envelope: Envelope | undefined;
+  const reader: FieldReader = (bytes, start, end, contentType) => {
+    envelope = envelopes.recognize(bytes, start, end);
     if (envelope === undefined) return readBare(bytes, start, end, contentType);
-    if (!conversions.has(envelope)) {
-      const declines = newest?.fillOf(envelope)?.changes(root) || (isForRows && envelope.isOfEvents);
-      conversions.set(envelope, declines ? undefined : conversionOf(root, envelope.type));
+    if (!readers.has(envelope)) {
+      const { type, isOfEvents } = envelope;
+      const readerOf = (field: Field): FieldReader => payloadReader(field, type);
+      readers.set(
+        envelope,
+        isForRows && isOfEvents ? undefined : filledReader(newest?.fillOf(envelope), root, readerOf),
+      );
     }
     scratch.framing = envelope;
-    const convert = conversions.get(envelope);
-    return (
-      convert !== undefined && readPayload(bytes, start + envelope.opening.length, end - 1, contentType) && convert()
-    );
+    return readers.get(envelope)?.(bytes, start + envelope.opening.length, end - 1, contentType) ?? false;
   };
+  return withRecipe(reader, () => (envelope === undefined ? bareEvents : undefined));
+}
+
+function payloadReader(root: Field, type: JsonType): FieldReader {
+  const read = jsonReader(root);
+  const convert = conversionOf(root, type);
+  return (bytes, start, end, contentType) => read(bytes, start, end, contentType) && convert();
 }
 
 /**

@@ -1,6 +1,7 @@
 import { holdsPlaceholder, placeholderText } from '../documents/placeholders.ts';
 import { Field, type FieldReader, holds } from '../fields/field.ts';
 import { openBrace, quote } from '../json/bytes.ts';
+import { recipeWith, withRecipe } from '../programs/recipe.ts';
 import { kindOfOp, signNames } from './change-events.ts';
 
 /**
@@ -28,7 +29,7 @@ export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefi
   }
   let first = eventReader(root, readerOf);
   let second = unwrappedReader(root, readerOf);
-  return (bytes, start, end, contentType) => {
+  const reader: FieldReader = (bytes, start, end, contentType) => {
     if (!first?.(bytes, start, end, contentType)) {
       root.clear();
       if (!second?.(bytes, start, end, contentType)) return false;
@@ -41,6 +42,7 @@ export function rowReader(root: Field, readerOf: ReaderOf): FieldReader | undefi
     }
     return true;
   };
+  return withRecipe(reader, () => recipeWith(first, { hasPlaceholders: true }));
 }
 
 function eventReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
@@ -49,7 +51,7 @@ function eventReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
   const source = new Field('source', []);
   const read = readerOf(root.alias([after, source, op]));
   if (read === undefined) return undefined;
-  return (bytes, start, end, contentType) => {
+  const reader: FieldReader = (bytes, start, end, contentType) => {
     after.holds = op.holds = source.holds = holds.nothing;
     const isRead = read(bytes, start, end, contentType);
     const letter = isRead && isObject(source) && after.holds !== holds.nothing ? letterIn(op) : undefined;
@@ -59,6 +61,7 @@ function eventReader(root: Field, readerOf: ReaderOf): FieldReader | undefined {
     setNull(root);
     return true;
   };
+  return withRecipe(reader, () => recipeWith(read, { signs: [after, source, op] }));
 }
 
 /** Reads values that are the row itself, as `ExtractNewRecordState` writes them. */
@@ -84,7 +87,7 @@ function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefin
       sign.name === '__deleted' && sign.holds === holds.json && bytes[start + Number(bytes[start] === quote)] === 0x66
     );
   };
-  return (bytes, start, end, contentType) => {
+  const reader: FieldReader = (bytes, start, end, contentType) => {
     row.clear();
     if (!read(bytes, start, end, contentType) || row.holds !== holds.members) return false;
     for (let i = 0; i < signs.length; i += 1) {
@@ -92,6 +95,7 @@ function unwrappedReader(root: Field, readerOf: ReaderOf): FieldReader | undefin
     }
     return true;
   };
+  return withRecipe(reader, () => recipeWith(read, { suspects: signs }));
 }
 
 function letterIn({ holds: held, json: { bytes, start, end } }: Field): string | undefined {

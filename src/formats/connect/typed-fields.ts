@@ -1,10 +1,10 @@
 import { attempt, type JsonForm } from '../codec.ts';
 import { base64Integer } from '../decimals.ts';
-import { powersOfTen, putDecimal } from '../fields/binary.ts';
+import { close, powersOfTen, putDecimal, putJson, written } from '../fields/binary.ts';
 import { type Field, holds } from '../fields/field.ts';
 import { scratch } from '../fields/scratch.ts';
 import { addTime, putTimeText } from '../fields/times.ts';
-import { backslash, openBrace, openBracket, quote } from '../json/bytes.ts';
+import { backslash, openBrace, openBracket, quote, skipSpace, skipValue } from '../json/bytes.ts';
 import type { NumberedTime } from '../times/numbered.ts';
 
 /** Converts the JSON of a value according to its type in a schema, for example from a number of days to a date. */
@@ -24,7 +24,21 @@ export interface JsonType {
    * be converted whole.
    */
   readonly member?: ((name: string) => JsonType | undefined) | undefined;
+  /** Is set if `show` converts the items or members of a value one by one, and removes the space between them. */
+  readonly parts?: Parts | undefined;
 }
+
+interface Parts {
+  /** The first byte of such a value. */
+  readonly opening: number;
+  /** The type of each item of an array, or of each value of a map. */
+  readonly type?: JsonType;
+  /** The members of a struct in their usual order, with their names as JSON. */
+  readonly members?: readonly { readonly quoted: Buffer; readonly type: JsonType }[];
+}
+
+/** A nested value is converted within `scratch` if that has room for this many times its size. */
+const growthGuess = 3;
 
 /**
  * The `JsonType.convert` function for types whose stored values are already what queries see. It returns false for an
@@ -56,13 +70,66 @@ export function conversionOf(root: Field, rootType: JsonType | undefined): () =>
       const { field, type } = steps[i]!;
       if (field.holds === holds.members && type.member === undefined && type.convert !== unchanged) return false;
       if (field.holds === holds.members || field.holds === holds.nothing) continue;
-      const { bytes, start } = field.json;
-      // Every type leaves null as it is.
-      if (bytes[start] === 0x6e || type.convert?.(field)) continue;
-      if (!convertPlainly(field, type)) return false;
+      if (!convertValue(field, type)) return false;
     }
     return true;
   };
+}
+
+function convertValue(field: Field, type: JsonType): boolean {
+  const first = field.json.bytes[field.json.start];
+  // Every type leaves null as it is.
+  if (first === 0x6e || type.convert?.(field)) return true;
+  const fits =
+    field === written || scratch.end + growthGuess * (field.json.end - field.json.start) < scratch.bytes.length;
+  return first === type.parts?.opening && fits ? convertParts(field, type) : convertPlainly(field, type);
+}
+
+/** Writes an array or an object to `scratch` as `type.show` would, and sets the field to that JSON. */
+function convertParts(field: Field, { parts, member }: JsonType): boolean {
+  const { bytes, start, end } = field.json;
+  const { opening, members } = parts!;
+  const first = scratch.end;
+  scratch.addByte(opening);
+  for (let at = skipSpace(bytes, start + 1, end), i = 0; at < end - 1; i += 1) {
+    let { type } = parts!;
+    if (opening === openBrace) {
+      const nameEnd = skipValue(bytes, at, end);
+      const usual = members?.[i];
+      if (members ? usual && afterBytes(usual.quoted, bytes, at, end) > 0 : !hasEscape(bytes, at, nameEnd)) {
+        type ??= usual!.type;
+        scratch.addBytes(bytes, at, nameEnd);
+      } else {
+        const name: string = JSON.parse(bytes.toString('utf8', at, nameEnd));
+        type ??= member!(name);
+        putJson(written, JSON.stringify(name));
+      }
+      scratch.addByte(0x3a);
+      at = skipSpace(bytes, skipSpace(bytes, nameEnd, end) + 1, end);
+    }
+    const valueEnd = skipValue(bytes, at, end);
+    if (!addConverted(type, bytes, at, valueEnd)) return false;
+    scratch.addByte(0x2c);
+    at = skipSpace(bytes, skipSpace(bytes, valueEnd, end) + 1, end);
+  }
+  close(opening === openBrace ? '}' : ']');
+  field.setWritten(first);
+  return true;
+}
+
+function addConverted(type: JsonType | undefined, bytes: Buffer, start: number, end: number): boolean {
+  const first = scratch.end;
+  written.setJson(bytes, start, end);
+  const isConverted = type === undefined || convertValue(written, type);
+  // A conversion has either added its result to `scratch`, or left it in the field.
+  if (scratch.end === first) scratch.addBytes(written.json.bytes, written.json.start, written.json.end);
+  written.setWritten(first);
+  return isConverted && !scratch.hasOverflowed;
+}
+
+function hasEscape(bytes: Buffer, start: number, end: number): boolean {
+  for (let at = start; at < end; at += 1) if (bytes[at] === backslash) return true;
+  return false;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { integerOf, isUnsafeInteger, type KeyManner, MismatchError, parseJson } from '../codec.ts';
 import { base64DecimalText, decimalText, scaledBytes } from '../decimals.ts';
+import { openBrace, openBracket } from '../json/bytes.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { fitsFloat, queriedFloat } from '../numbers.ts';
 import { connectTimes, isTimeText, type NumberedTime } from '../times/numbered.ts';
@@ -62,6 +63,7 @@ export function connectType(given: unknown): ConnectType {
     shownAs: type.shownAs,
     convert: type.convert,
     member: type.member,
+    parts: type.parts,
     show: (json, view) => (json === 'null' ? json : type.show(json, view)),
     isNumeric: (json) => (json === 'null' ? undefined : type.isNumeric?.(json)),
     store: (json, path, as) => {
@@ -237,6 +239,10 @@ function struct(fields: readonly Schema[]): ConnectType {
     shownAs: 'struct',
     convert: [...types.values()].every(({ convert }) => convert === unchanged) ? unchanged : undefined,
     member: (name) => types.get(name),
+    parts: {
+      opening: openBrace,
+      members: [...types].map(([name, type]) => ({ quoted: Buffer.from(JSON.stringify(name)), type })),
+    },
     show: (json, view) => {
       if (!json.startsWith('{')) return json;
       const only = oneInteger.exec(json);
@@ -265,6 +271,7 @@ function struct(fields: readonly Schema[]): ConnectType {
 
 function array(item: ConnectType): ConnectType {
   return {
+    parts: { opening: openBracket, type: item },
     convert: item.convert === unchanged ? unchanged : undefined,
     show: (json, view) => (json.startsWith('[') ? `[${itemsOf(json).map((each) => item.show(each, view))}]` : json),
     isNumeric: (json) => firstAnswer(json.startsWith('[') ? itemsOf(json) : [], (each) => item.isNumeric?.(each)),
@@ -291,6 +298,7 @@ function map(keys: ConnectType, values: ConnectType): ConnectType {
     return `[${pairs.map(([key, value]) => `[${convert(keys, key!)},${convert(values, value!)}]`)}]`;
   };
   return {
+    parts: { opening: openBrace, type: values },
     member: () => values,
     show: (json, view) => converted(json, (type, each) => type.show(each, view)) ?? json,
     isNumeric: (json) => {

@@ -1,3 +1,4 @@
+import { recipeWith, withRecipe } from '../programs/recipe.ts';
 import type { FieldReader } from './field.ts';
 import { scratch } from './scratch.ts';
 
@@ -7,7 +8,7 @@ import { scratch } from './scratch.ts';
  */
 export interface Framing {
   /** The bytes before the data, which name its schema and its type. */
-  readonly head: Buffer;
+  readonly head: Uint8Array;
   /** The lowest first byte that a value with this framing may have. A lower byte may begin another framing. */
   readonly firstByteMin: number;
   /** The reader for the data, or undefined if only the plain decoder reads this schema. */
@@ -31,26 +32,35 @@ export function framedReader(
   const framings: Framing[] = [];
   const contentTypes: (string | undefined)[] = [];
   let last = 0;
-  return (bytes, start, end, contentType) => {
+  const reader: FieldReader = (bytes, start, end, contentType) => {
     if (end - start > bytesMax) return false;
     for (let tries = framings.length; tries > 0; tries -= 1) {
       const framing = framings[last]!;
-      if (fits(framing, bytes, start, end) && contentTypes[last] === contentType) {
+      if (hasFraming(framing, bytes, start, end) && contentTypes[last] === contentType) {
         scratch.framing = framing;
         return framing.read?.(bytes, start + framing.head.length, end, contentType) ?? false;
       }
       last = (last + 1) % framings.length;
     }
     const framing = framings.length < framingsMax ? framingOf(bytes.subarray(start, end), contentType) : undefined;
-    if (framing === undefined || !fits(framing, bytes, start, end)) return false;
+    if (framing === undefined || !hasFraming(framing, bytes, start, end)) return false;
     last = framings.push(framing) - 1;
     contentTypes.push(contentType);
     scratch.framing = framing;
     return framing.read?.(bytes, start + framing.head.length, end, contentType) ?? false;
   };
+  return withRecipe(reader, () => {
+    const { read, head, firstByteMin } = framings[last]!;
+    return recipeWith(read, { headLength: head.length, firstByteMin });
+  });
 }
 
-function fits({ head, firstByteMin }: Framing, bytes: Buffer, start: number, end: number): boolean {
+export function hasFraming(
+  { head, firstByteMin }: Omit<Framing, 'read'>,
+  bytes: Buffer,
+  start: number,
+  end: number,
+): boolean {
   if (start === end || end - start < head.length || bytes[start]! < firstByteMin) return false;
   for (let i = head.length - 1; i >= 0; i -= 1) if (bytes[start + i] !== head[i]) return false;
   return true;

@@ -5,10 +5,10 @@ import { releaseView } from './json-fields.ts';
 import { scratch } from './scratch.ts';
 
 /**
- * A switch and counters for tests. Tests turn the field readers off to compare them with the plain decoders, and count
- * the accepted and declined rows.
+ * Switches and counters for tests. Tests turn the field readers or their programs off to compare them with the plain
+ * decoders, and count the accepted and declined rows.
  */
-export const fieldReading = { isOn: true, taken: 0, declined: 0 };
+export const fieldReading = { isOn: true, hasPrograms: true, taken: 0, declined: 0 };
 
 /** Makes the JSON of whole rows with a field reader. It must be replaced when a schema of the format changes. */
 export class RowFields {

@@ -148,7 +148,7 @@ export function planOf(type: Protobuf.Type, field: Field | undefined, options: P
 function formOf({ fullName, fieldsArray }: Protobuf.Type, isConnect: boolean): Form {
   const names = fieldsArray.map(nameOf);
   const isOdd = (field: Protobuf.Field): boolean =>
-    field.declaringField !== null || field.name in {} || /^\[|[.\p{Surrogate}]/u.test(nameOf(field));
+    field.declaringField !== null || field.name in {} || /^\[|[.\0\p{Surrogate}]/u.test(nameOf(field));
   if (new Set(names).size < names.length || fieldsArray.some(isOdd)) return 'unknown';
   const shape = fieldsArray.map(({ type, name, repeated, map }) => (repeated || map ? '' : `${type} ${name}`)).join();
   if (isConnect && isConnectType(fullName)) {

@@ -22,8 +22,10 @@ import { scratch } from '../fields/scratch.ts';
 import { addTime } from '../fields/times.ts';
 import { membersOf } from '../json/text.ts';
 import { shortFloat } from '../numbers.ts';
+import { withRecipe } from '../programs/recipe.ts';
 import { valueKinds } from '../vectors/vectors.ts';
 import { type Plan, type PlanOptions, planOf, Step, wires } from './field-plans.ts';
+import { messageInstruction } from './instructions.ts';
 import type { Protobuf } from './library.ts';
 
 /** The steps that skip a field which the schema lacks, indexed by wire type. */
@@ -48,11 +50,16 @@ const left = { jsonLength: 0 };
 export function protobufReader(type: Protobuf.Type, root: Field, options: PlanOptions): FieldReader | undefined {
   const plan = planOf(type, root, options);
   if (plan.form !== 'members') return undefined;
-  return (bytes, start, end) => {
+  const reader: FieldReader = (bytes, start, end) => {
     left.jsonLength = jsonLengthMaxOf(end - start) - jsonPerByteMax * (end - start);
     root.holds = holds.members;
     return end - start <= rowBytesMax && readMessage(plan, bytes, start, end, 0) && left.jsonLength >= 0;
   };
+  return withRecipe(reader, () => ({
+    language: 'protobuf',
+    headLength: 0,
+    root: messageInstruction(plan, root),
+  }));
 }
 
 function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, level: number): boolean {

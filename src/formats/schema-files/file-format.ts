@@ -4,6 +4,7 @@ import { attempt, jsonLengthMaxOf, type Part } from '../codec.ts';
 import { editWith } from '../edit.ts';
 import { foreignFraming } from '../foreign-framing.ts';
 import { type Bytes, type Form, type Format, jsonMember, type Likeness, type Misfit } from '../format.ts';
+import { recipeOf, withRecipe } from '../programs/recipe.ts';
 import { decodedBytesMax } from '../registry-format.ts';
 import { written } from '../registry-writer.ts';
 import { framed } from '../schema-id.ts';
@@ -111,7 +112,13 @@ export function fileFormat(part: Part, type: FileType, misfit: Misfit): Format {
       comparable: (latin1) => attempt(() => readAs(type, bytesIn(latin1), 'queried')),
       fieldReader: (root) => {
         const read = codec.fieldReader?.(root, Buffer.alloc(0));
-        return read && ((bytes, start, end) => end - start <= decodedBytesMax && read(bytes, start, end, undefined));
+        return (
+          read &&
+          withRecipe(
+            (bytes, start, end) => end - start <= decodedBytesMax && read(bytes, start, end, undefined),
+            () => recipeOf(read),
+          )
+        );
       },
       verbatimTest: ({ text }) =>
         anySchemaMayMakeUp(text) || codec.mayMakeUp?.(text, Buffer.alloc(0)) !== false ? undefined : alwaysVerbatim,

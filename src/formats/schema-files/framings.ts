@@ -1,6 +1,8 @@
 import { MalformedError } from '../avro/bounds.ts';
 import { attempt, type Codec, MismatchError } from '../codec.ts';
 import { afterVarint, varintValue } from '../fields/binary.ts';
+import type { FieldReader } from '../fields/field.ts';
+import { recipeWith, withRecipe } from '../programs/recipe.ts';
 import { protobuf } from '../protobuf/library.ts';
 import { framingBytesMax } from '../schema-id.ts';
 
@@ -74,10 +76,14 @@ export function framedCodec(codec: Codec, name: FramingName, isProtobuf: boolean
     fieldReader: (root, example) => {
       const read = codec.fieldReader?.(root, example);
       if (read === undefined) return undefined;
-      return (bytes, start, end, contentType) => {
+      let headLength = 0;
+      const reader: FieldReader = (bytes, start, end, contentType) => {
         const at = dataAt(bytes, start, end, isProtobuf);
+        headLength = at - start;
         return at >= 0 && read(bytes, at, end, contentType);
       };
+      // A program needs values that begin alike, which those with their length in front do not.
+      return name === 'confluent' ? withRecipe(reader, () => recipeWith(read, { headLength })) : reader;
     },
     write(json, { like, ...as } = {}) {
       if (before === undefined) {

@@ -1,5 +1,6 @@
 import { fieldReading } from '../fields/row-fields.ts';
 import type { Format } from '../format.ts';
+import { type Program, programFor } from '../programs/program.ts';
 import { JsonKernel } from './json-kernel.ts';
 import { PathTree } from './path-tree.ts';
 import type { Spans } from './spans.ts';
@@ -11,6 +12,19 @@ const usualBytesMax = 1024 * 1024;
 const textBytesMax = 16 * 1024 * 1024;
 /** A batch ends once its rows have this many schemas. */
 const shapesMax = 200;
+/** If programs decline a larger share of a batch, the field readers read it, which know more of the rare values. */
+const missedShareMax = 1 / 8;
+/** The programs then rest for this many rows for each declined one but the first. */
+const restingRowsPerMiss = 16;
+
+/** Lets a decoder in another thread read the schemas that one with the same plan has met. It is plain data. */
+export interface SharedPrograms {
+  /** Tells the decoders of one thread apart. A decoder's list of programs only grows. */
+  readonly decoderId: number;
+  readonly programs: readonly Program[];
+  /** The programs refer to the fields of a summary by their places in this list. */
+  readonly fieldNames: readonly string[];
+}
 
 /**
  * Decodes many rows into vectors, in one pass over each. It knows no store, clock or client, and one call does not
@@ -21,13 +35,29 @@ export class VectorDecoder {
   readonly plan: VectorPlan;
   readonly #format: Format | undefined;
   readonly #tree: PathTree;
+  readonly #programs: Program[];
   #typed: TypedRows | undefined;
+  #restingRows = 0;
 
-  /** Without a format, all rows are read as JSON. For records, the format is `Format.recordValues`. */
-  constructor(plan: VectorPlan, format?: Format) {
+  /**
+   * For records, the format is `Format.recordValues`. Without a format, a row is read as JSON unless one of the shared
+   * programs applies to it.
+   */
+  constructor(plan: VectorPlan, format?: Format, shared?: SharedPrograms) {
     this.plan = plan;
     this.#format = format;
     this.#tree = new PathTree(plan);
+    this.#programs = [...(shared?.programs ?? [])];
+    for (const name of shared?.fieldNames ?? []) this.#tree.roleOf(0, name);
+  }
+
+  get id(): number {
+    return this.#tree.id;
+  }
+
+  get shared(): SharedPrograms | undefined {
+    if (this.#programs.length === 0) return undefined;
+    return { decoderId: this.id, programs: [...this.#programs], fieldNames: [...this.#tree.fieldNames] };
   }
 
   /**
@@ -53,14 +83,22 @@ export class VectorDecoder {
 
   /** Decodes as `decode` does, but allocates no vectors, which takes longer than decoding a few rows. */
   lend(spans: Spans, from: number, bytesMax: number): LentVectors {
+    return this.#read(spans, from, bytesMax, fieldReading.hasPrograms && this.#restingRows === 0);
+  }
+
+  #read(spans: Spans, from: number, bytesMax: number, usesPrograms: boolean): LentVectors {
     const { buffer, buffers, valueStarts, valueLengths, contentTypes } = spans;
     const { kernel } = JsonKernel.shared();
     const documents = this.#format?.documents;
     const rowsMax = fieldReading.isOn ? kernel?.begin(this.#tree) : 0;
     if (kernel === undefined || !rowsMax) return this.#declined(Math.min(spans.count - from, 256));
+    const programs = usesPrograms ? this.#programs : [];
     const shapes: Shape[] = [];
+    let last: Shape | undefined;
+    let source = 0;
     let count = 0;
     let offered = 0;
+    let missed = 0;
     let work = 0;
     for (let i = from; i < spans.count && count < rowsMax && kernel.size + work < bytesMax; i += 1, count += 1) {
       if (valueLengths[i]! < 0) continue;
@@ -69,27 +107,49 @@ export class VectorDecoder {
       const start = valueStarts[i]! | 0;
       const end = start + valueLengths[i]!;
       const contentType = contentTypes?.[i];
-      if (documents?.isAsStored(start < end ? bytes[start]! : -1, contentType) ?? true) {
-        kernel.add(count, bytes, start, end);
-        continue;
+      const isStored = documents?.isAsStored(start < end ? bytes[start]! : -1, contentType);
+      let program = isStored ? undefined : programFor(programs, bytes, start, end, contentType);
+      let shape: Shape | undefined = program;
+      if (isStored ?? program === undefined) kernel.add(count, 1, bytes, start, end);
+      else if (program === undefined && documents!.fieldReader !== undefined) {
+        this.#typed ??= new TypedRows(this.plan, this.#tree, this.#format!);
+        shape = this.#typed.write(kernel.beginTape(), bytes, start, end, contentType);
+        if (shape && usesPrograms) program = this.#typed.compile(shape, bytes, start, end, contentType);
+        if (program !== undefined) programs.push(program);
+        shape = program ?? shape;
+        work += this.#typed.takeWork();
       }
-      if (documents!.fieldReader === undefined) continue;
-      this.#typed ??= new TypedRows(this.plan, this.#tree, this.#format!);
-      const shape = this.#typed.write(kernel.beginTape(), bytes, start, end, contentType);
-      if (shape !== undefined) kernel.addTape(count, 1 + (shapes.indexOf(shape) + 1 || shapes.push(shape)));
-      work = shapes.length < shapesMax ? this.#typed.work : bytesMax;
+      if (shape === undefined) continue;
+      if (shape !== last) source = 1 + (shapes.indexOf(shape) + 1 || shapes.push(shape));
+      last = shape;
+      if (shapes.length === shapesMax) work = bytesMax;
+      if (program === undefined) kernel.addTape(count, source);
+      else {
+        kernel.add(count, source, bytes, start + program.skippedBytes, end);
+        work += program.rowWork;
+        missed += 1;
+      }
     }
     this.#typed?.end();
     const { summarizes, hasRecords = false } = this.plan;
     let taken = 0;
     const sources = [undefined, ...shapes].map((shape, i) => {
-      taken += kernel.read(count, i + 1);
+      const program = programs.find((each) => each === shape);
+      const rows = kernel.read(count, i + 1, program);
+      taken += rows;
+      if (program !== undefined) missed -= rows;
       return {
         isTyped: hasRecords || i > 0,
+        needsFormat: i > 0 && program === undefined,
         schema: shape?.schema,
         summary: summarizes ? kernel.summary() : undefined,
       };
     });
+    if (missed > missedShareMax * offered && documents !== undefined) {
+      this.#restingRows = restingRowsPerMiss * (missed - 1);
+      return this.#read(spans, from, bytesMax, false);
+    }
+    this.#restingRows = Math.max(0, this.#restingRows - offered);
     fieldReading.taken += taken;
     fieldReading.declined += offered - taken;
     return { count, sourceNumbers: kernel.sources, sources, vectorOf: kernel.vectorOf };

@@ -1,17 +1,38 @@
 import { type KernelMemory, startKernel } from '../../runtime/kernels.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { isSameNumber } from '../numbers.ts';
+import { programHost } from '../programs/host.ts';
+import type { Program } from '../programs/program.ts';
 import type { PathTree } from './path-tree.ts';
 import type { FieldSummary, Summary } from './summary.ts';
-import { Tape } from './tape.ts';
+import { type PrintDouble, Tape } from './tape.ts';
 import { type Vector, valueKinds } from './vectors.ts';
 
 // kernels/json/layout.ts describes these limits and addresses.
 type Limit = 'rowsMax' | 'cellsMax' | 'inputBytesMax' | 'fieldBytes';
-type Region = 'spans' | 'sources' | 'chain' | 'cells' | 'input' | 'fields' | 'fieldOrder' | 'firstRows' | keyof Vector;
+type Region =
+  | 'spans'
+  | 'sources'
+  | 'chain'
+  | 'cells'
+  | 'program'
+  | 'input'
+  | 'fields'
+  | 'fieldOrder'
+  | 'firstRows'
+  | keyof Vector;
 
 interface Exports extends KernelMemory, Record<Limit | Region | 'fieldCount' | 'firstRowCount', { value: number }> {
-  read(plan: number, nodeCount: number, rowCount: number, source: number): number;
+  read(
+    plan: number,
+    nodeCount: number,
+    rowCount: number,
+    source: number,
+    hasEvents: boolean,
+    hasPlaceholders: boolean,
+  ): number;
+  run(isAvro: boolean, hasSigns: boolean, rowCount: number, source: number, size: number): number;
+  readonly printDouble: PrintDouble;
   gather(pathLength: number, nodeCount: number, rowCount: number): number;
 }
 
@@ -30,6 +51,7 @@ export class JsonKernel {
   /** Returns the thread's kernel, or undefined if it cannot run. */
   static readonly shared = onDemand((): { readonly kernel: JsonKernel | undefined } => {
     const exports = startKernel<Exports>('json', {
+      ...programHost(() => kernel!.#bytes),
       roleOf: (node: number, start: number, end: number): number => kernel!.#roleOf(node, start, end),
       doubleOf: (start: number, end: number): number => doubleOf(kernel!.#bytes.toString('latin1', start, end)),
     });
@@ -62,7 +84,7 @@ export class JsonKernel {
     // The copy has fast properties, which the result of `fromEntries` lacks.
     this.#at = { ...Object.fromEntries(values) };
     this.#bytes = Buffer.from(buffer);
-    this.#tape = new Tape(this.#bytes, this.#at.input + this.#at.inputBytesMax);
+    this.#tape = new Tape(this.#bytes, this.#at.input + this.#at.inputBytesMax, exports.printDouble);
     this.#words = new Uint32Array(buffer);
     this.sources = new Uint8Array(buffer, this.#at.sources, this.#at.rowsMax);
     this.#vector = {
@@ -85,8 +107,8 @@ export class JsonKernel {
     return tree.nodes.length > 0xffff ? 0 : Math.min(rowsMax, Math.floor(cellsMax / tree.nodes.length));
   }
 
-  /** Offers a row's JSON, which must stay in its place until `read`. A row that finds no room is declined. */
-  add(row: number, bytes: Buffer, start: number, end: number): void {
+  /** Offers a row's bytes, which must stay in their place until `read`. A row that finds no room is declined. */
+  add(row: number, source: number, bytes: Buffer, start: number, end: number): void {
     if (this.size + gapBytesMax + end - start > this.#at.inputBytesMax) return;
     if (bytes !== this.#run || start < this.#runEnd || start > this.#runEnd + gapBytesMax) {
       this.#copyRun();
@@ -95,7 +117,7 @@ export class JsonKernel {
     }
     this.size += end - this.#runEnd;
     this.#runEnd = end;
-    this.#place(row, 1, this.size - (end - start));
+    this.#place(row, source, this.size - (end - start));
   }
 
   /** Returns the tape, ready for a row. */
@@ -119,11 +141,23 @@ export class JsonKernel {
     this.sources[row] = source;
   }
 
-  /** Returns how many rows of the source the kernel has taken. */
-  read(count: number, source: number): number {
+  /** Returns how many rows of the source the kernel has taken. A program first turns them into tapes. */
+  read(count: number, source: number, program?: Program): number {
     this.#copyRun();
+    const hasEvents = program?.language === 'jsonEvent';
+    if (program !== undefined && !hasEvents) {
+      this.#bytes.set(program.code, this.#at.program);
+      this.size = this.#exports.run(program.language === 'avro', program.hasSigns, count, source, this.size);
+    }
     this.#count = count;
-    return this.#exports.read(this.#tree.id, this.#tree.nodes.length, count, source);
+    return this.#exports.read(
+      this.#tree.id,
+      this.#tree.nodes.length,
+      count,
+      source,
+      hasEvents,
+      program?.hasPlaceholders ?? false,
+    );
   }
 
   /** Returns the vector of one path, as views of the kernel's memory. */

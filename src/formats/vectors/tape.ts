@@ -1,10 +1,12 @@
-import { numberJson, powersOfTen } from '../fields/binary.ts';
 import type { Document } from '../json/bytes.ts';
 
 /** These bytes stand in the place of a value's JSON. kernels/json.ts reads them. */
 const marks = { double: 1, members: 2, kind: 3 } as const;
 /** An entry takes at most this many bytes beside its JSON. */
 const entryBytesMax = 40;
+
+/** See kernels/programs/print.ts. */
+export type PrintDouble = (to: number, number: number, scaleMin: number) => number;
 
 /**
  * Writes the values that a field reader has found into the kernel's input, so that the kernel gives them kinds, digits
@@ -16,8 +18,10 @@ export class Tape {
   readonly #bytes: Buffer;
   readonly #view: DataView;
   readonly #end: number;
+  readonly #printDouble: PrintDouble;
 
-  constructor(bytes: Buffer, end: number) {
+  constructor(bytes: Buffer, end: number, printDouble: PrintDouble) {
+    this.#printDouble = printDouble;
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer);
     this.#end = end;
@@ -65,30 +69,7 @@ export class Tape {
 
   /** Adds a number as its shortest text, with at least `scaleMin` digits after the point. */
   addNumeral(number: number, scaleMin: number): void {
-    const size = Math.abs(number);
-    // JavaScript prints smaller numbers with an exponent.
-    for (let scale = scaleMin; scale <= Math.max(6, scaleMin); scale += 1) {
-      const unscaled = Math.round(size * powersOfTen[scale]!);
-      if (unscaled >= 1e15 || unscaled / powersOfTen[scale]! !== size) continue;
-      if (1 / number < 0) this.#bytes[this.at++] = 0x2d;
-      this.#addDecimal(unscaled, scale);
-      return;
-    }
-    this.#finish(this.at + this.#bytes.write(numberJson(number), this.at, 'latin1'));
-  }
-
-  #addDecimal(unscaled: number, scale: number): void {
-    const bytes = this.#bytes;
-    let digits = scale + 1;
-    while (digits < 15 && unscaled >= powersOfTen[digits]!) digits += 1;
-    const end = this.at + digits + (scale > 0 ? 1 : 0);
-    for (let place = 0, at = end, rest = unscaled; place < digits; place += 1) {
-      const higher = rest < 2 ** 31 ? ((rest | 0) / 10) | 0 : Math.floor(rest / 10);
-      if (place === scale && scale > 0) bytes[--at] = 0x2e;
-      bytes[--at] = 0x30 + (rest - 10 * higher);
-      rest = higher;
-    }
-    this.#finish(end);
+    this.#finish(this.#printDouble(this.at, number, scaleMin));
   }
 
   #finish(end: number): void {

@@ -5,6 +5,8 @@ import { releaseView } from '../fields/json-fields.ts';
 import { scratch } from '../fields/scratch.ts';
 import type { Format } from '../format.ts';
 import { documentOf, MemberPlaces, openBrace } from '../json/bytes.ts';
+import { type Destination, type Program, programOf, targets, valueBytesMax } from '../programs/program.ts';
+import { recipeOf } from '../programs/recipe.ts';
 import { type PathTree, rootRole } from './path-tree.ts';
 import type { Tape } from './tape.ts';
 import { type VectorPlan, valueKinds } from './vectors.ts';
@@ -14,6 +16,13 @@ interface Member {
   readonly field: Field;
   readonly role: number;
   readonly members: Member[];
+}
+
+/** A reader, and the fields that it fills. */
+interface Reading {
+  readonly root: Field;
+  readonly members: Member[];
+  readonly reader: FieldReader | undefined;
 }
 
 /** Rows that have one schema. */
@@ -26,11 +35,10 @@ const noShape: Shape = { schema: undefined };
 const namesMax = 1_500;
 /** The plain decoder is asked for the members of this many rows of a batch. */
 const lessonsMax = 8;
+const programsMax = 32;
 
 /** Reads the rows that are not stored as JSON with their format's field reader, and writes their values to a tape. */
 export class TypedRows {
-  /** The work in this batch, as the bytes of stored JSON that take as long. */
-  work = 0;
   readonly #plan: VectorPlan;
   readonly #tree: PathTree;
   readonly #format: Format;
@@ -38,10 +46,12 @@ export class TypedRows {
   /** Holds the shapes by `scratch.framing` and `scratch.branch`. */
   readonly #shapes = new WeakMap<object, Shape[]>();
   #last: { readonly framing: object | undefined; readonly shapes: Shape[] } | undefined;
-  #root!: Field;
-  #members!: Member[];
-  #reader: FieldReader | undefined;
+  #reading!: Reading;
   #lessons = 0;
+  #work = 0;
+  #programCount = 0;
+  /** Holds each `scratch.framing` whose rows get no program. */
+  readonly #uncompiled = new WeakSet<object>();
 
   constructor(plan: VectorPlan, tree: PathTree, format: Format) {
     this.#plan = plan;
@@ -55,32 +65,78 @@ export class TypedRows {
 
   /** Drops the references to the rows' buffers, and prepares for the next batch. */
   end(): void {
-    this.#root.release();
+    this.#reading.root.release();
     releaseView();
     scratch.framing = undefined;
-    this.work = 0;
     this.#lessons = 0;
   }
 
   /** Returns undefined to decline the row. The tape may then have a part of it. */
   write(tape: Tape, bytes: Buffer, start: number, end: number, contentType: string | undefined): Shape | undefined {
-    const root = this.#root;
+    const { root, members, reader } = this.#reading;
     const { summarizes } = this.#plan;
     root.clear();
     scratch.end = scratch.plainBytes = scratch.branch = 0;
     scratch.framing = this;
-    const isRead = this.#reader?.(bytes, start, end, contentType) && !scratch.hasOverflowed;
+    const isRead = reader?.(bytes, start, end, contentType) && !scratch.hasOverflowed;
     const isWhole = root.holds === holds.json || root.holds === holds.number;
-    this.work += 3 * (end - start + scratch.end) + 24 * scratch.plainBytes + 8 * this.#members.length;
+    this.#work += 3 * (end - start + scratch.end) + 24 * scratch.plainBytes + 8 * members.length;
     const shape = isRead ? (summarizes ? this.#shapeOf(bytes, start, end, contentType) : noShape) : undefined;
     if (summarizes && (shape === undefined || isWhole) && this.#lessons < lessonsMax) {
       this.#learn(bytes.subarray(start, end), contentType);
       return this.write(tape, bytes, start, end, contentType);
     }
     if (shape === undefined) return undefined;
-    if (summarizes && shape.schema === undefined) putInOrder(this.#members);
-    const isWritten = isWhole ? this.#writeValue(tape, root, rootRole) : this.#writeAll(tape, this.#members, shape);
+    if (summarizes && shape.schema === undefined) putInOrder(members);
+    const isWritten = isWhole ? this.#writeValue(tape, root, rootRole) : this.#writeAll(tape, members, shape);
     return isWritten ? shape : undefined;
+  }
+
+  /** Returns the work since the last call, as the bytes of stored JSON that take as long. */
+  takeWork(): number {
+    const work = this.#work;
+    this.#work = 0;
+    return work;
+  }
+
+  /** Returns a program for the row that `write` has just taken and for those like it, if there can be one. */
+  compile(
+    { schema }: Shape,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    contentType: string | undefined,
+  ): Program | undefined {
+    const framing = scratch.framing!;
+    if (this.#uncompiled.has(framing) || this.#programCount === programsMax) return undefined;
+    // An unusual row, such as a deletion, says nothing about the others.
+    if (start === end || end - start > valueBytesMax || this.#reading.root.holds === holds.json) return undefined;
+    // A program declines each row with an odd text, so it follows whole paths even for a summary.
+    const { paths } = this.#tree;
+    const isDeeper = this.#plan.summarizes && paths.some(({ length }) => length > 1);
+    const { root, members, reader } = isDeeper ? this.#readingOf(paths) : this.#reading;
+    scratch.end = 0;
+    const recipe = !isDeeper || reader?.(bytes, start, end, contentType) ? recipeOf(reader) : undefined;
+    root.release();
+    const example = { value: bytes.subarray(start, end), contentType, schema };
+    const program = recipe && programOf(recipe, new Map(this.#destinations(members, schema)), example);
+    if (program === undefined) this.#uncompiled.add(framing);
+    else this.#programCount += 1;
+    this.#work += 16 * (program?.code.length ?? 0);
+    return program;
+  }
+
+  *#destinations(all: readonly Member[], schema: Shape['schema']): Generator<[Field, Destination]> {
+    for (const { field, role, members } of all) {
+      const ofKind = schema?.get(field.name) === 'double' ? targets.kindOfFloat : targets.kind;
+      const ofValue = this.#needsNumeral(role) ? targets.json : targets.double;
+      if (role >= 0) yield [field, [field.needsOnlyKind ? ofKind : ofValue, role]];
+      yield* this.#destinations(members, undefined);
+    }
+  }
+
+  #needsNumeral(role: number): boolean {
+    return this.#plan.summarizes || (role & rootRole) !== 0;
   }
 
   #writeAll(tape: Tape, all: readonly Member[], { schema }: Shape): boolean {
@@ -112,7 +168,7 @@ export class TypedRows {
     if (!tape.begin(role, field.holds === holds.json ? json.end - json.start : 0)) return false;
     if (field.holds === holds.json) tape.addJson(json);
     else if (field.holds === holds.members) tape.addMembers();
-    else if (this.#plan.summarizes || (role & rootRole) !== 0) tape.addNumeral(field.number, field.scale);
+    else if (this.#needsNumeral(role)) tape.addNumeral(field.number, field.scale);
     else tape.addDouble(field.number);
     return true;
   }
@@ -124,7 +180,7 @@ export class TypedRows {
     const { shapes } = this.#last!;
     if (shapes[branch] === undefined) {
       const schema = this.#format.fieldsOf?.(bytes.subarray(start, end), contentType);
-      if (!this.#root.lacksAny([...(schema?.keys() ?? [])])) shapes[branch] = { schema };
+      if (!this.#reading.root.lacksAny([...(schema?.keys() ?? [])])) shapes[branch] = { schema };
     }
     return shapes[branch];
   }
@@ -142,7 +198,7 @@ export class TypedRows {
     }
     const fresh = new Set(names.filter((name) => !this.#names.has(name) && this.#tree.roleOf(0, name) >= 0));
     const isUseful = fresh.size > 0 && this.#names.size + fresh.size <= namesMax;
-    this.work += 24 * end;
+    this.#work += 24 * end;
     this.#lessons += isUseful ? 1 : lessonsMax;
     if (!isUseful) return;
     for (const name of fresh) this.#names.add(name);
@@ -150,17 +206,21 @@ export class TypedRows {
   }
 
   #build(): void {
-    const { summarizes = false } = this.#plan;
+    const { paths } = this.#tree;
     // SQL must learn of an odd text anywhere in a field, so the kernel gets the whole field and follows the path.
-    const wanted = fieldTree(this.#tree.paths.map((parts) => (summarizes ? parts.slice(0, 1) : parts)));
+    this.#reading = this.#readingOf(this.#plan.summarizes ? paths.map((parts) => parts.slice(0, 1)) : paths);
+  }
+
+  #readingOf(paths: VectorPlan['paths']): Reading {
+    const { summarizes = false } = this.#plan;
+    const wanted = fieldTree(paths);
     const children = [...this.#names].map(
       (name) => wanted.child(name) ?? Object.assign(new Field(name), { needsOnlyKind: true }),
     );
     for (const child of children) child.isSummarized = summarizes;
-    this.#root = new Field('', wanted.children && children);
-    this.#members = this.#membersOf(this.#root, 0);
-    this.#reader = this.#format.documents!.fieldReader?.(this.#root);
-    this.work += 1_024 * children.length;
+    const root = new Field('', wanted.children && children);
+    this.#work += 1_024 * children.length;
+    return { root, members: this.#membersOf(root, 0), reader: this.#format.documents!.fieldReader?.(root) };
   }
 
   #membersOf({ children = [] }: Field, node: number): Member[] {

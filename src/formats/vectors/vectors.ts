@@ -59,6 +59,8 @@ export interface Vector {
 export interface RowSource {
   /** See `Document.isTyped`. */
   readonly isTyped: boolean;
+  /** Whether a field reader has read the rows, which a thread without the format cannot do. */
+  readonly needsFormat?: boolean;
   /** These two are set only if the plan summarizes. */
   readonly schema: DeclaredFields | undefined;
   readonly summary: Summary | undefined;

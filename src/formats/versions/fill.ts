@@ -3,7 +3,6 @@ import { onDemand } from '../../runtime/on-demand.ts';
 import { attempt, jsonLengthMaxOf } from '../codec.ts';
 import type { DeclaredFields } from '../declared.ts';
 import { folded } from '../documents/fold.ts';
-import type { Field } from '../fields/field.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import type { Fallback, RecordShape, RowType, Shape } from './shape.ts';
 
@@ -20,14 +19,14 @@ interface Added {
 }
 
 /** Says what one record of an older schema gets. */
-interface Plan {
+export interface Plan {
   readonly added: Added[];
   /** The fields whose nested records get something, by their newest names. */
   readonly inner: Map<string, Place>;
 }
 
 /** Has the plans for the values of one field. */
-interface Place {
+export interface Place {
   /** The plan for the field's only record has the key "". In a union of records, the key is the names of the fields. */
   readonly plans: ReadonlyMap<string, Plan>;
   readonly items: Place | undefined;
@@ -48,9 +47,10 @@ const known = new WeakMap<RowType, WeakMap<RowType, Fill | undefined>>();
  * no field. See docs/adr/0054-the-newest-schema.md.
  */
 export class Fill {
+  /** The plans of all records that gain something, the outermost first. */
+  readonly plans: readonly Plan[];
   readonly #older: RowType;
   readonly #newest: RowType;
-  readonly #plans: readonly Plan[];
   readonly #rowFields = [false, true].map((hasEvents) => onDemand(() => this.#declare(hasEvents)));
 
   /** Returns the fill from one version of a type to another, or undefined if rows would gain nothing. */
@@ -66,29 +66,20 @@ export class Fill {
   private constructor(older: RowType, newest: RowType, plans: readonly Plan[]) {
     this.#older = older;
     this.#newest = newest;
-    this.#plans = plans;
+    this.plans = plans;
   }
 
   /** Fills the JSON of a value. A value that would grow beyond the limit on decoded JSON stays as it is. */
   apply(json: string, view: View): string {
     const room = { length: jsonLengthMaxOf(json.length) };
-    const filled = filledRecord(this.#plans[0]!, json.trim(), view, room);
+    const filled = filledRecord(this.plans[0]!, json.trim(), view, room);
     return room.length < 0 ? json : filled;
-  }
-
-  /**
-   * Whether the fill may change a value under `root`. If so, a field reader must leave the row to the plain decoder.
-   */
-  changes(root: Field): boolean {
-    return changes(this.#plans[0]!, root);
   }
 
   /** Whether a default may contain the folded text, which the stored bytes then need not have. */
   mayMakeUp(text: string): boolean {
     const has = (json = ''): boolean => json.includes('\\') || folded(json).includes(text);
-    return this.#plans.some(({ added }) =>
-      added.some(({ fallback }) => has(fallback?.shown) || has(fallback?.queried)),
-    );
+    return this.plans.some(({ added }) => added.some(({ fallback }) => has(fallback?.shown) || has(fallback?.queried)));
   }
 
   /** Returns the types of a filled row's fields. With `hasEvents`, a change event yields the fields of its row. */
@@ -134,7 +125,7 @@ export class Fill {
   #rowPlan(hasEvents: boolean): Plan | undefined {
     const namesOf = (ofRow: boolean): string => [...(this.#older.declared(ofRow)?.keys() ?? [])].join();
     const isEvent = hasEvents && namesOf(true) !== namesOf(false);
-    return isEvent ? this.#plans[0]!.inner.get('after')?.plans.get('') : this.#plans[0];
+    return isEvent ? this.plans[0]!.inner.get('after')?.plans.get('') : this.plans[0];
   }
 }
 
@@ -204,17 +195,6 @@ function withoutIdle(plans: readonly Plan[]): Plan[] {
   return plans.filter((plan) => busy.has(plan));
 }
 
-function changes({ added, inner }: Plan, { children }: Field): boolean {
-  // A path such as `a.b` also finds a field that has this whole name.
-  if (children === undefined || [...added.map(({ name }) => name), ...inner.keys()].join().includes('.')) return true;
-  return children.some((child) => {
-    if (added.some(({ name }) => name === child.name)) return true;
-    const place = inner.get(child.name);
-    const only = place?.items === undefined ? place?.plans.get('') : undefined;
-    return only === undefined ? place !== undefined : changes(only, child);
-  });
-}
-
 function filledRecord({ added, inner }: Plan, json: string, view: View, room: Room): string {
   if (!json.startsWith('{') || room.length < 0) return json;
   // Most fills only append defaults, so the row need not be taken apart. But JSON may have members that its schema
@@ -240,7 +220,7 @@ function filledRecord({ added, inner }: Plan, json: string, view: View, room: Ro
   return `{${text}}`;
 }
 
-function filledValue(place: Place | undefined, json: string, view: View, room: Room): string {
+export function filledValue(place: Place | undefined, json: string, view: View, room: Room): string {
   if (place === undefined) return json;
   const { plans, items, values } = place;
   if (json.startsWith('[')) {

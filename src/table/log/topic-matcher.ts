@@ -169,11 +169,10 @@ export class TopicMatcher implements BlockTopic {
   }
 
   get wishes(): BlockWishes {
-    const plan = this.#vectorSink?.plan;
     return {
       sieves: this.#sieve.patterns,
       typeNames: typeHeaderPrefixes,
-      plan: plan && this.query.view.hasAllRows && this.#decoder.paysAhead(plan) ? plan : undefined,
+      ...this.#decoder.wishesFor(this.query.view.hasAllRows ? this.#vectorSink?.plan : undefined),
       sinceMs: this.#sinceMs,
       untilMs: this.#untilMs,
     };

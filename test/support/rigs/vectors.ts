@@ -2,13 +2,13 @@ import { deepStrictEqual } from 'node:assert/strict';
 import { doubleAt } from '../../../src/formats/documents/constant.ts';
 import { DocumentReader, isJson } from '../../../src/formats/documents/documents.ts';
 import { Path, type Reached } from '../../../src/formats/documents/path.ts';
-import { RowFields } from '../../../src/formats/fields/row-fields.ts';
+import { fieldReading, RowFields } from '../../../src/formats/fields/row-fields.ts';
 import type { Format } from '../../../src/formats/format.ts';
 import { documentOf, missing, skipValue } from '../../../src/formats/json/bytes.ts';
 import { VectorDecoder } from '../../../src/formats/vectors/decoder.ts';
 import type { Spans } from '../../../src/formats/vectors/spans.ts';
 import { noDigits } from '../../../src/formats/vectors/summary.ts';
-import { type RowSource, type Vector, valueKinds } from '../../../src/formats/vectors/vectors.ts';
+import { type RowSource, type Vector, type Vectors, valueKinds } from '../../../src/formats/vectors/vectors.ts';
 import { withNumber } from '../../../src/sql/types/numbers.ts';
 
 const summarizer = new VectorDecoder({ paths: [], summarizes: true });
@@ -53,8 +53,7 @@ export function comparing(format: Format, names: readonly string[], summaryMayDe
       const json = decoded.bytes.toString('utf8', decoded.start, decoded.end);
       same(json, format.documents!.comparable(row.toString('latin1'), contentType));
     }
-    const [isTaken, isSummarized] = decoders.map((decoder) => {
-      const { sourceNumbers, sources, vectors } = decoder.decode(spans, 1);
+    const isTakenIn = ({ sourceNumbers, sources, vectors }: Vectors): boolean => {
       const source = sources[sourceNumbers[0]! - 1];
       if (source === undefined) return false;
       if (typeof plain === 'string' || !isJson(plain)) throw new Error(`it has taken ${row.toString('hex')}`);
@@ -71,9 +70,24 @@ export function comparing(format: Format, names: readonly string[], summaryMayDe
       const expected = plainSourceOf(plain);
       if (expected.summary!.fields.length > 0) same(outlineOf(source, source), outlineOf(expected, source));
       return true;
+    };
+    const [isTaken, isSummarized] = decoders.map((decoder) => {
+      const decoded = decoder.decode(spans, 1);
+      // A row that a program has taken also tests the field reader.
+      if (decoded.sources[1]?.needsFormat === false) isTakenIn(withoutPrograms(() => decoder.decode(spans, 1)));
+      return isTakenIn(decoded);
     });
     return isTaken! && (isSummarized! || summaryMayDecline);
   };
+}
+
+export function withoutPrograms<T>(run: () => T): T {
+  fieldReading.hasPrograms = false;
+  try {
+    return run();
+  } finally {
+    fieldReading.hasPrograms = true;
+  }
 }
 
 /** With a summary, a number must also keep its spelling, because its digits decide its type in SQL. */

@@ -133,9 +133,32 @@ describe("the field reader for Connect's JSON", () => {
   });
 
   it('counts the bytes that the plain decoder converts, for which a turn is charged in full', () => {
-    const fields = [{ type: 'array', items: { type: 'int32', name: 'io.debezium.time.Date' }, field: 'days' }];
+    const fields = [{ type: 'array', items: { type: 'int32', name: 'io.debezium.time.Time' }, field: 'days' }];
     expect(declined(formatOf('connect'), ['days'], [wrapped(fields, `{"days":[${Array(100).fill(1)}]}`)])).to.be.empty;
-    expect(scratch.plainBytes).to.be.above(100 * '"1970-01-02"'.length);
+    expect(scratch.plainBytes).to.be.above(100 * '"00:00:00.001"'.length);
+  });
+
+  it('converts nested values with spaces and escapes without the plain decoder', () => {
+    const price = { type: 'bytes', name: 'org.apache.kafka.connect.data.Decimal', parameters: { scale: '2' } };
+    const inner = [
+      { field: 'text', type: 'string' },
+      { field: 'days', type: 'array', items: { type: 'int32', name: 'io.debezium.time.Date' } },
+      { field: 'prices', type: 'map', keys: { type: 'string' }, values: price },
+      { field: 'rates', type: 'array', items: { type: 'array', items: { type: 'double' } } },
+    ];
+    const rowOf = (json: string): string => wrapped([{ field: 'a', type: 'struct', fields: inner }], `{"a":${json}}`);
+    const usual = String.raw`{ "text" : "\u00e9 \"x\"", "days": [ 1, null ], "prices": {"é": "BOI=" }, "rates": [[ ], [1.50]] }`;
+    for (const name of ['connect', 'debezium'] as const) {
+      const takes = comparing(formatOf(name), ['a']);
+      expect([takes(rowOf(usual)), scratch.plainBytes]).to.deep.equal([true, 0]);
+      expect(
+        takes(rowOf(String.raw`{"x": [ 1 ], "d\u0061ys": { }, "prices": {"\u00e9": 1e3}, "text": [ 1 ]}`)),
+      ).to.equal(true);
+      expect(takes(rowOf(`{ "text": "${'x'.repeat(70_000)}" }`))).to.equal(true);
+      for (let at = 0; at < usual.length; at += 1) {
+        for (const text of ['', ' ', '1', '\\']) takes(rowOf(usual.slice(0, at) + text + usual.slice(at + 1)));
+      }
+    }
   });
 
   it('takes rows whose schemas alternate, each with its own types', () => {

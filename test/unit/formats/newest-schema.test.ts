@@ -60,7 +60,7 @@ describe('the newest schema in a registry', () => {
       shown: format.documents!.shown(latin1, undefined),
       queried: format.documents!.comparable(latin1, undefined),
       declared: Object.fromEntries(format.fieldsOf!(bytes, undefined) ?? []),
-      readsFast: (path: string) => comparing(format, [path], true)(bytes),
+      readsFast: (path: string) => comparing(format, [path])(bytes),
     };
   }
 
@@ -86,7 +86,7 @@ describe('the newest schema in a registry', () => {
       since: 'date',
       memo: 'text',
     });
-    expect(['id', 'customer', 'fee'].map(row.readsFast)).to.deep.equal([true, false, false]);
+    expect(['id', 'customer', 'fee'].map(row.readsFast)).to.deep.equal([true, true, true]);
   });
 
   it('fills records in arrays, maps, unions and themselves, where the JSON tells their type', async () => {
@@ -106,7 +106,7 @@ describe('the newest schema in a registry', () => {
     const next = { next: null, list: [filled], map: {}, clear: { b: 1 }, unclear: null };
     expect(JSON.parse(row.shown!)).to.deep.equal({ next, list: [], map: { k: filled }, clear: filled, unclear: a });
     const paths = ['next.list', 'list.0.cancelled', 'map.k.cancelled', 'clear.cancelled'];
-    expect(paths.filter(row.readsFast)).to.deep.equal([]);
+    expect(paths.filter(row.readsFast)).to.deep.equal(paths.slice(0, 3));
   });
 
   it('leaves a row as it is if defaults would multiply its size', async () => {
@@ -172,7 +172,7 @@ describe('the newest schema in a registry', () => {
       '{"id":1,"cancelled":false}',
       { id: 'int', cancelled: 'boolean' },
     ]);
-    expect(['id', 'cancelled'].map(row.readsFast)).to.deep.equal([true, false]);
+    expect(['id', 'cancelled'].map(row.readsFast)).to.deep.equal([true, true]);
   });
 
   it('takes an event without op for one, whatever the newest schema adds to the event', async () => {

@@ -1,4 +1,5 @@
 import type { Patterns } from '../../../formats/records/record-marks.ts';
+import type { SharedPrograms } from '../../../formats/vectors/decoder.ts';
 import type { VectorPlan, Vectors } from '../../../formats/vectors/vectors.ts';
 import { type RecordSlices, wholeBatch } from '../../../kafka/log.ts';
 import type { OffsetRange } from '../../../kafka/read/partition-reader.ts';
@@ -8,8 +9,11 @@ export interface BlockWishes {
   readonly sieves: readonly Patterns[];
   /** The beginnings of the names of the headers from which a content type is made. */
   readonly typeNames: readonly string[];
-  /** With a plan, the records between the two times are decoded as JSON, unless a sieve seems to rule them out. */
+  /** With a plan, the records between the two times are decoded, unless a sieve seems to rule them out. */
   readonly plan: VectorPlan | undefined;
+  readonly programs?: SharedPrograms | undefined;
+  /** With programs, this has the marks of the sieves that do not seem to rule out the records of their schemas. */
+  readonly idleMarks?: number;
   readonly sinceMs: number;
   readonly untilMs: number;
 }
@@ -42,6 +46,8 @@ export interface BlockColumns
 export interface DecodedStep {
   readonly chosen: Uint16Array;
   readonly parts: readonly Vectors[];
+  /** Names the programs that the job had. */
+  readonly decoderId: number | undefined;
 }
 
 /**

@@ -34,7 +34,7 @@ export function slicesOf(block: Block, partition: number, plan: VectorPlan | und
 }
 
 /** Parses headers only when they are asked for. Records with the same headers in a row get the same object. */
-class BlockHeaders {
+export class BlockHeaders {
   readonly #columns: BlockColumns;
   #last: { start: number; end: number; headers?: RecordHeaders | undefined } = { start: 0, end: 0 };
   #lastType: { row: number; text?: string | undefined } = { row: -1 };
