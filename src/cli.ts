@@ -1,8 +1,5 @@
 #!/usr/bin/env node
-import { dataCommands } from './cli/data/key-commands.ts';
 import { dispatch, withDefault } from './cli/dispatch.ts';
-import { brokerCommand } from './cli/operate/broker-command.ts';
-import { startCommand } from './cli/operate/start-command.ts';
 import { Output } from './cli/print/output.ts';
 import { FatalError } from './runtime/errors.ts';
 import { collectSeldom } from './runtime/garbage.ts';
@@ -30,12 +27,12 @@ function interrupted(): AbortSignal {
  * because loading kafkajs takes longer than a whole `bitacora get`.
  */
 async function commandsFor(word: string | undefined) {
-  const lightCommands = [startCommand, brokerCommand, ...dataCommands];
-  if (lightCommands.some(({ path }) => path[0] === word)) return lightCommands;
   if (word === 'demo') return [(await import('./cli/demo/demo-command.ts')).demoCommand];
   if (word === 'search') return asReader((await import('./cli/data/search/search-command.ts')).searchCommand);
   if (word === 'query') return asReader((await import('./cli/data/query/query-command.ts')).queryCommand);
   if (word === 'sql') return asReader((await import('./cli/data/sql/sql-command.ts')).sqlCommand);
+  const { lightCommands } = await import('./cli/light-commands.ts');
+  if (lightCommands.some(({ path }) => path[0] === word)) return lightCommands;
   return (await import('./cli/commands.ts')).commands;
 }
 

@@ -58,7 +58,7 @@ export type { KeyRange, Memory, ScanPage, StoredValue, ValueView } from '../stor
 export type { Consistency } from './consistency.ts';
 export type { QueryResult } from './execute/result.ts';
 export type { IndexList } from './index/field-indexes.ts';
-export { keyBytesMax, takesEmptyKey } from './key-limits.ts';
+export { keyBytesMax } from './key-limits.ts';
 export type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './protocol/operation.ts';
 export { type Scan, scanLimitMax } from './read/scan.ts';

@@ -24,13 +24,16 @@ const spellings = [
   // Sun Mar  1 10:00:00 UTC 2026 of C, Java's Date and the command date
   `${weekday}${monthName}  ?${day} ${clock}${zone} ${year}`,
 ].map((pattern) => new RegExp(`^${pattern}$`, 'i'));
+/** Each spelling matches this. It spares most other texts the long patterns, which are slow to compile. */
+const hasYear = /^\d{4}[-/]|^\d{8}T|[-/ ]\d{4}(?!\d)/i;
 
 /**
  * Returns the time in ISO 8601, cut to nanoseconds, or undefined if the text has none of these spellings. The caller
  * must still check that the day and the hour exist.
  */
 export function isoSpelling(text: string): string | undefined {
-  for (const pattern of text.length > 100 ? [] : spellings) {
+  if (text.length > 100 || !hasYear.test(text)) return undefined;
+  for (const pattern of spellings) {
     const { year, month = '', day = '', clock, half, offset = '', utc } = pattern.exec(text)?.groups ?? {};
     if (year === undefined) continue;
     const number = String(months.indexOf(month.toLowerCase()) + 1 || month);

@@ -23,9 +23,9 @@ import { keylessAdvice } from '../../query/hints/keyless.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
+import { takesEmptyKey } from '../../table/key-limits.ts';
 import { isReserved } from '../../table/protocol/old-records.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
-import { takesEmptyKey } from '../../table/table.ts';
 import { previewOf } from './preview.ts';
 
 export interface GuessedSettings {

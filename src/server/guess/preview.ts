@@ -5,9 +5,9 @@ import { headBytes, rowKeyBytes, writeHead, writeRowKey } from '../../formats/re
 import type { SampledRecord } from '../../kafka/read/newest-records.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
+import { takesEmptyKey } from '../../table/key-limits.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import { headersJson } from '../../table/records/record-row.ts';
-import { takesEmptyKey } from '../../table/table.ts';
 
 const entriesMax = 50;
 const charactersMax = 1024 * 1024;

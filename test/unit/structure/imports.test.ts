@@ -129,6 +129,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'feed/vector-batch.ts',
     'log/log-query.ts',
     'log/plan.ts',
+    'key-limits.ts',
     'memory/memory-budget.ts',
     'records/record-row.ts',
     'write/side-topic.ts',
