@@ -6,8 +6,9 @@ import { type Document, quote, skipValue } from '../../formats/json/bytes.ts';
 import { parseDuration } from '../../formats/times/duration.ts';
 import { dependsOnCountry } from '../../formats/times/spellings.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
+import { valuesIn } from '../../formats/vectors/values.ts';
 import { addToCount, getOrAdd } from '../../runtime/maps.ts';
-import { sampleWeightOf } from '../../table/feed/vector-batch.ts';
+import { isSampled, type Run, sampleStep, type VectorBatch } from '../../table/feed/vector-batch.ts';
 
 /**
  * The type that a field's values seem to have. `localSpelling` stands for dates such as `03/01/2026`, which no type
@@ -40,8 +41,6 @@ export class Looks {
   readonly #fields = new Map<string, Seen>();
   /** Counts all rows, whether they are sampled or not. */
   rowCount = 0;
-  /** Whether the rows come from the log. See `sampleWeightOf`. */
-  thinsSample = false;
 
   get typing() {
     return { objectKey: this.objectKey, fields: this.#fields, rowCount: this.rowCount };
@@ -61,12 +60,27 @@ export class Looks {
   /** Counts a row, and returns whether it belongs to the sample. The caller must then pass it to `add`. */
   wantsNext(): boolean {
     this.rowCount += 1;
-    return sampleWeightOf(this.rowCount, this.thinsSample) > 0;
+    return isSampled(this.rowCount);
   }
 
   add(key: string, row: Document): void {
     this.objectKey = key.startsWith('{"') ? key : undefined;
     visitLeaves(row, (field, document, at) => this.#see(field, document, at), depthMax);
+  }
+
+  /** Counts the rows of a run, and adds what the vectors have of the sampled ones. */
+  addRun({ vectors }: VectorBatch, { from, to, source }: Run): void {
+    for (let i = from + sampleStep - 1 - (this.rowCount % sampleStep); i < to; i += sampleStep) {
+      for (const [key, vector] of vectors) {
+        const value = valuesIn(vector, source.isTyped);
+        value.start = vector.offsets[i]!;
+        value.end = vector.offsets[i + 1]!;
+        if (value.start === value.end) continue;
+        const path = (JSON.parse(key) as string[]).slice(0, vector.depths[i]);
+        visitLeaves(value, (field, document, at) => this.#see(field, document, at), depthMax, path);
+      }
+    }
+    this.rowCount += to - from;
   }
 
   #see(field: string, document: Document, at: number): void {
@@ -80,7 +94,7 @@ export class Looks {
     seen.example = text;
     const form = timeForms[timeMarkAt(document, at) - 1];
     const look = form === undefined ? lookOf(text) : form === 'duration' ? form : isClock(form) ? undefined : 'time';
-    addToCount(seen.counts, look, sampleWeightOf(this.rowCount, this.thinsSample));
+    addToCount(seen.counts, look, 1);
     const layout = /^\d{4}[-/]\d\d[-/]\d\d/.test(text) ? text.replace(/(?<![T ].*[-+].*)\d/g, '0') : '';
     if (look === 'time') seen.layout = layout === (seen.layout ?? layout) ? layout : '';
   }

@@ -207,7 +207,6 @@ export class RowReader implements ColumnListener {
     fork.#schema = this.#schema;
     fork.#columnCount = this.#columnCount;
     fork.#rowSerial = this.#rowSerial;
-    fork.#looks.thinsSample = true;
     return fork;
   }
 
@@ -402,7 +401,7 @@ export class RowReader implements ColumnListener {
     if (source.schema !== undefined && source.schema !== this.#schema) this.declare(source.schema);
     this.mayHaveEscapes = true;
     this.#rowSerial += to - from;
-    this.#looks.rowCount += to - from;
+    this.#looks.addRun(batch, run);
     for (const [column, vector, path] of this.#mergeFields(batch)) {
       if (path === undefined) column.takeRun(vector, run, row, true);
       else column.takePathRun(path, vector, run, row);

@@ -141,9 +141,7 @@ export class StoredRows {
     }
   }
 
-  /**
-   * Waits for the previous write, and then starts writing all pending changes.
-   */
+  /** Waits for the previous write, and then starts writing all pending changes. */
   async flush(columns: readonly ReadColumn[], choice: Choice = {}): Promise<void> {
     await this.written();
     const writes = this.#statements(columns, choice);

@@ -99,7 +99,9 @@ export class LogFeed {
     this.#signal = AbortSignal.any([signal, this.#closing.signal]);
     this.#selection = selection;
     this.#clock = limits.options.clock;
-    const needs = selection.needs && { ...selection.needs, thinsSample: true };
+    // A read without paths may gather the sample for a later one.
+    const thinsSample = !selection.needsRecord && Boolean(selection.needs?.paths.length);
+    const needs = selection.needs && { ...selection.needs, thinsSample };
     this.#vectors = VectorWriter.of(source.format, needs, selection.needsRecord);
     this.#writer = this.#newWriter();
     this.#running = this.#read(limits, name, selection).then(

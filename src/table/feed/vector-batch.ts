@@ -18,7 +18,7 @@ export interface FeedNeeds {
   readonly knowsTypes?: boolean;
   /** The number of rows that the reader has read so far. It decides which rows are sampled. */
   readonly rowCount?: number;
-  /** See `sampleWeightOf`. */
+  /** See `isSampledWhole`. */
   readonly thinsSample?: boolean;
 }
 
@@ -67,19 +67,21 @@ export interface VectorBatch {
 }
 
 const sampledFirst = 64;
-const sampleStep = 509;
-/** A read of the log takes one in this many of its samples, once it has passed `thinnedAfter` rows. */
+export const sampleStep = 509;
+const thinnedAfter = 20_000;
 const thinning = 17;
-const thinnedAfter = 100_000;
+
+/** Whether the reader samples the row with this number, which counts from 1. */
+export function isSampled(rowNumber: number): boolean {
+  return rowNumber <= sampledFirst || rowNumber % sampleStep === 0;
+}
 
 /**
- * Returns for how many samples the row with this number stands, or 0 if the reader does not sample it. Numbers count
- * from 1. A sampled row travels whole. A copy does not thin its sample, because it has to notice later changes.
+ * Whether a row travels whole for the sample. If the rows serve only one statement, most of the later ones need not:
+ * the reader samples their vectors, and other fields matter only for suggesting names.
  */
-export function sampleWeightOf(rowNumber: number, thins = false): number {
-  if (rowNumber > sampledFirst && rowNumber % sampleStep !== 0) return 0;
-  if (!thins || rowNumber <= thinnedAfter) return 1;
-  return rowNumber % thinning === 0 ? thinning : 0;
+export function isSampledWhole(rowNumber: number, thins = false): boolean {
+  return isSampled(rowNumber) && (!thins || rowNumber <= thinnedAfter || rowNumber % thinning === 0);
 }
 
 export function pathKey(path: readonly string[]): string {

@@ -6,7 +6,7 @@ import { withRoomFor } from '../../runtime/with-room.ts';
 import { type AddMember, RecordMembers, type StoredRecord } from './record-members.ts';
 import { type BatchWriter, shownKey } from './row-batch.ts';
 import { RowSorter, type SortedBlock } from './row-sorter.ts';
-import { type FeedNeeds, type FieldTotals, type Run, sampleWeightOf, type VectorBatch } from './vector-batch.ts';
+import { type FeedNeeds, type FieldTotals, isSampledWhole, type Run, type VectorBatch } from './vector-batch.ts';
 import { VectorBuilder } from './vector-builder.ts';
 
 /** A vector takes this many bytes for each row, besides its texts. */
@@ -114,7 +114,7 @@ export class VectorWriter {
   /** Whether the block's row may travel as vectors, if it is the next one. */
   isUsual(row: number): boolean {
     const { sourceNumbers, sent } = this.#block!;
-    const isSampled = !this.#needs.knowsTypes && sampleWeightOf(this.#readCount + 1, this.#needs.thinsSample) > 0;
+    const isSampled = !this.#needs.knowsTypes && isSampledWhole(this.#readCount + 1, this.#needs.thinsSample);
     return sourceNumbers[row] !== 0 && !isSampled && this.#draft.count * sent.size < itemsMax;
   }
 

@@ -171,6 +171,14 @@ describe('rows that reach SQL as vectors', () => {
     });
   }
 
+  it('give a long read of the log the same sample of the fields that it wants', async () => {
+    const rows = Array.from({ length: 23_000 }, (_, i) =>
+      JSON.stringify({ a: i < 21_000 ? `${i}` : 'NA', ...(i % 3 > 0 && { b: { c: [`${i} ms`] } }) }),
+    );
+    await compareLog(rows, {}, new Set(['a', 'b']));
+    expect(vectorRows).to.be.above(22_000);
+  });
+
   it('have the types of Avro and Protobuf, although a schema is missing in the middle of a batch', async () => {
     const server = await scriptedRegistry();
     const registries = [0, 1].map(

@@ -17,12 +17,13 @@ const nameLengthMax = 200;
 
 /**
  * Visits the scalar values of a valid document in their order, each with its path. It skips some values of a large or
- * deeply nested document.
+ * deeply nested document. `path` leads to the document, if that is a part of a row.
  */
 export function visitLeaves(
   row: Document,
   visit: (field: string, document: Document, at: number) => void,
   depthMax = 6,
+  path: readonly string[] = [],
 ): void {
   let left = valuesMax;
   const enter = (field: string, document: Document, at: number, depth: number): void => {
@@ -35,7 +36,7 @@ export function visitLeaves(
       return;
     }
     const isObject = bytes[at] === openBrace;
-    if (depth === depthMax || (!isObject && field === '')) return;
+    if (depth >= depthMax || (!isObject && field === '')) return;
     let item = firstItem(bytes, at, end);
     for (let i = 0; item !== missing && left > 0 && (isObject || i < itemsMax); i += 1) {
       let name = field;
@@ -50,5 +51,5 @@ export function visitLeaves(
       item = nextItem(bytes, item, end);
     }
   };
-  enter('', row, row.start, 0);
+  enter(path.join('.'), row, row.start, path.length);
 }
