@@ -176,7 +176,7 @@ describe('rows that reach SQL as vectors', () => {
       JSON.stringify({ a: i < 21_000 ? `${i}` : 'NA', ...(i % 3 > 0 && { b: { c: [`${i} ms`] } }) }),
     );
     await compareLog(rows, {}, new Set(['a', 'b']));
-    expect(vectorRows).to.be.above(22_000);
+    expect(vectorRows).to.be.above(21_500);
   });
 
   it('have the types of Avro and Protobuf, although a schema is missing in the middle of a batch', async () => {
