@@ -12,7 +12,6 @@ import {
   putJson,
   putNumber,
   putText,
-  skipVarint,
   unscaledAt,
   varintValue,
   written,
@@ -208,9 +207,6 @@ function run(steps: readonly Step[], times: number, bytes: Buffer, start: number
         if (!putText(field, bytes, view, at - length, at)) return -1;
       } else if (!isText(bytes, view, at - length, at)) return -1;
       else if (field !== undefined && !putTimeText(field, bytes, at - length, at)) putPlain(step, bytes, first, at);
-    } else if (kind === 'long' && field === undefined) {
-      at = skipVarint(bytes, at, end);
-      if (at < 0) return -1;
     } else if (kind === 'int' || kind === 'long') {
       at = afterVarint(bytes, at, end, true);
       const number = varintValue();

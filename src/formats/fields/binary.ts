@@ -46,12 +46,6 @@ export function afterVarint(bytes: Buffer, start: number, end: number, isZigzag:
   return at;
 }
 
-/** Skips a varint of up to 64 bits, and returns the position after it. */
-export function skipVarint(bytes: Buffer, start: number, end: number): number {
-  for (let at = start; at < end && at < start + 9; ) if (bytes[at++]! < 0x80) return at;
-  return afterVarint(bytes, start, end, false);
-}
-
 /** Returns the number that `afterVarint` has read last, as a signed number. It is rounded beyond 2^53. */
 export function varintValue(): number {
   const { low, high } = varint;

@@ -20,8 +20,9 @@ export interface Program {
   readonly hasPlaceholders: boolean;
   /** The steps, and then their texts. */
   readonly code: Uint8Array;
-  /** The work for a row beside its bytes, as the bytes of stored JSON that take as long. */
+  /** The further work for a row and for each of its bytes, as the bytes of stored JSON that take as long. */
   readonly rowWork: number;
+  readonly byteWork: number;
   /** See `RowSource.schema`. */
   readonly schema: DeclaredFields | undefined;
 }
@@ -66,24 +67,29 @@ export function programOf(
 ): Program | undefined {
   const { language, headLength, firstByteMin = 0, hasPlaceholders = false } = recipe;
   if (language === 'jsonEvent' && recipe.signs === undefined) return undefined;
-  const code = recipe.root.op === 'record' ? codeOf(recipe, fields) : undefined;
-  return (
-    code && {
-      head: Uint8Array.from(value.subarray(0, headLength)),
-      firstByteMin,
-      contentType,
-      skippedBytes: language === 'jsonEvent' ? 0 : headLength,
-      language,
-      hasSigns: recipe.signs !== undefined,
-      hasPlaceholders,
-      code,
-      rowWork: 8 * fields.size,
-      schema,
-    }
-  );
+  const compiled = recipe.root.op === 'record' ? codeOf(recipe, fields) : undefined;
+  if (compiled === undefined) return undefined;
+  const isBinary = language !== 'jsonEvent';
+  const printed = [...fields.values()].filter(([target]) => target === targets.json);
+  return {
+    head: Uint8Array.from(value.subarray(0, headLength)),
+    firstByteMin,
+    contentType,
+    skippedBytes: isBinary ? headLength : 0,
+    language,
+    hasSigns: recipe.signs !== undefined,
+    hasPlaceholders,
+    code: compiled.code,
+    rowWork: isBinary ? 8 * fields.size + 32 * printed.length : 0,
+    byteWork: compiled.printsNested ? 12 : Number(isBinary),
+    schema,
+  };
 }
 
-function codeOf(recipe: Recipe, fields: ReadonlyMap<Field, Destination>): Uint8Array | undefined {
+function codeOf(
+  recipe: Recipe,
+  fields: ReadonlyMap<Field, Destination>,
+): { readonly code: Uint8Array; readonly printsNested: boolean } | undefined {
   const { root, constants = [] } = recipe;
   const steps: Instruction[] = [
     { ...root, field: undefined },
@@ -118,7 +124,7 @@ function codeOf(recipe: Recipe, fields: ReadonlyMap<Field, Destination>): Uint8A
     }
     textAt += text?.copy(code, textAt) ?? 0;
   }
-  return code;
+  return { code, printsNested: steps.some(({ field }) => field === written) };
 }
 
 function destinationOf(

@@ -60,13 +60,6 @@ export class Step {
    * would replace or extend the first.
    */
   bit = 0;
-  /**
-   * The field's wire tag if the field reader can skip the field on a fast path, and otherwise -1. The fast path is for
-   * strings and varints that the query does not need, unless they must be checked against a minimum and a maximum.
-   */
-  skippedTag = -1;
-  /** The wire tag of a single string that is wanted, which has a fast path too. */
-  textTag = -1;
   field: Field | undefined = undefined;
   /** The plan for a nested message. It is made only when a row needs it, since a message may contain itself. */
   inner: Plan | undefined = undefined;
@@ -190,12 +183,9 @@ function enumOf({ valuesById, valuesOptions = {} }: Protobuf.Enum): Symbols {
 function stepOf(declared: Protobuf.Field, field: Field | undefined, { form, type, options }: Plan): Step {
   const { resolvedType, repeated, map } = declared;
   const step = new Step(resolvedType === null ? declared.type : resolvedType instanceof protobuf().Enum ? 'bool' : '');
-  const [range, min = step.min, max = step.max] = ranges.find(([name]) => name.test(declared.fullName)) ?? [];
+  const [, min = step.min, max = step.max] = ranges.find(([name]) => name.test(declared.fullName)) ?? [];
   const jsonLength = JSON.stringify(nameOf(declared)).length;
   Object.assign(step, { min, max, jsonLength, isRepeated: repeated, field: map ? undefined : field });
-  const isSimple = step.kind === 'string' || (step.kind === 'integer' && step.wire === wires.varint);
-  if (isSimple && field === undefined && range === undefined && !map) step.skippedTag = 8 * declared.id + step.wire;
-  if (step.kind === 'string' && step.field !== undefined && !repeated) step.textTag = 8 * declared.id + step.wire;
   if (form === 'decimal' && declared.name === 'value') step.kind = 'unscaled';
   if (resolvedType instanceof protobuf().Enum) {
     const { symbols, longest, hasOwnJson } = getOrAdd(knownEnums, resolvedType, () => enumOf(resolvedType));

@@ -11,7 +11,6 @@ import {
   putJson,
   putNumber,
   putText,
-  skipVarint,
   unscaledAt,
   varintValue,
   written,
@@ -71,9 +70,7 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
     else if (field.needsOnlyKind && json[1] === 0x22) field.setKind(valueKinds.text);
     else putConstant(field, json);
   }
-  const view = viewOf(bytes);
   let bits = 0;
-  let jsonLength = 0;
   // If a row has bytes but all its known fields have default values, it may have been written with another schema. This
   // reader declines such a row, so that the plain decoder can check it. `shownId` is the number of a field with a
   // non-default value, or 0 until one is found. It is -1 for nested and empty messages, which need no check.
@@ -91,15 +88,7 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
     const step = known ?? unknownSteps[tag & 7]!;
     const from = at;
     const isVarint = (tag & 7) === wires.varint;
-    if (tag === step.skippedTag && at < end && (isVarint || bytes[at]! < 0x80)) {
-      at = isVarint ? skipVarint(bytes, at, end) : at + 1 + bytes[at]!;
-      if (at > end || !(isVarint || isText(bytes, view, from + 1, at))) return false;
-      jsonLength += step.jsonLength;
-    } else if (tag === step.textTag && at < end && bytes[at]! < 0x80) {
-      at += 1 + bytes[at]!;
-      if (at > end || !putText(step.field!, bytes, view, from + 1, at)) return false;
-      jsonLength += step.jsonLength;
-    } else if (step.isRepeated) at = readItems(step, plan, bytes, first, end, level);
+    if (step.isRepeated) at = readItems(step, plan, bytes, first, end, level);
     else at = (tag & 7) === step.wire ? readValue(step, step.field, bytes, at, end, level) : -1;
     if (at < 0 || (bits & step.bit) !== 0) return false;
     bits |= step.bit;
@@ -107,7 +96,6 @@ function readMessage(plan: Plan, bytes: Buffer, start: number, end: number, leve
       shownId = isZero(bytes, from, isVarint ? Math.min(at, from + 4) : at) ? 0 : id;
     }
   }
-  left.jsonLength -= jsonLength;
   return shownId !== 0 && (bits & plan.requiredBits) === plan.requiredBits;
 }
 

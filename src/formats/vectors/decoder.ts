@@ -126,7 +126,7 @@ export class VectorDecoder {
       if (program === undefined) kernel.addTape(count, source);
       else {
         kernel.add(count, source, bytes, start + program.skippedBytes, end);
-        work += program.rowWork;
+        work += program.rowWork + program.byteWork * (end - start);
         missed += 1;
       }
     }

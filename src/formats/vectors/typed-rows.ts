@@ -35,7 +35,8 @@ const noShape: Shape = { schema: undefined };
 const namesMax = 1_500;
 /** The plain decoder is asked for the members of this many rows of a batch. */
 const lessonsMax = 8;
-const programsMax = 32;
+/** Limits the programs of a decoder, which travel with each job of a thread. A small one counts as `bytesMin`. */
+const programLimits = { bytesMax: 512 * 1024, bytesMin: 16 * 1024 } as const;
 
 /** Reads the rows that are not stored as JSON with their format's field reader, and writes their values to a tape. */
 export class TypedRows {
@@ -49,7 +50,7 @@ export class TypedRows {
   #reading!: Reading;
   #lessons = 0;
   #work = 0;
-  #programCount = 0;
+  #programBytes = 0;
   /** Holds each `scratch.framing` whose rows get no program. */
   readonly #uncompiled = new WeakSet<object>();
 
@@ -108,7 +109,7 @@ export class TypedRows {
     contentType: string | undefined,
   ): Program | undefined {
     const framing = scratch.framing!;
-    if (this.#uncompiled.has(framing) || this.#programCount === programsMax) return undefined;
+    if (this.#uncompiled.has(framing) || this.#programBytes >= programLimits.bytesMax) return undefined;
     // An unusual row, such as a deletion, says nothing about the others.
     if (start === end || end - start > valueBytesMax || this.#reading.root.holds === holds.json) return undefined;
     // A program declines each row with an odd text, so it follows whole paths even for a summary.
@@ -121,7 +122,7 @@ export class TypedRows {
     const example = { value: bytes.subarray(start, end), contentType, schema };
     const program = recipe && programOf(recipe, new Map(this.#destinations(members, schema)), example);
     if (program === undefined) this.#uncompiled.add(framing);
-    else this.#programCount += 1;
+    else this.#programBytes += Math.max(programLimits.bytesMin, program.code.length);
     this.#work += 16 * (program?.code.length ?? 0);
     return program;
   }

@@ -89,6 +89,24 @@ describe('the newest schema in a registry', () => {
     expect(['id', 'customer', 'fee'].map(row.readsFast)).to.deep.equal([true, true, true]);
   });
 
+  it('fills nested records without the plain decoder, unless a row might grow too much', async () => {
+    const inner = (...fields: object[]) => record('Row', { name: 'a', type: ['null', record('A', ...fields)] });
+    const renamed = inner({ name: 'n', type: 'int', aliases: ['id'] }, cancelled);
+    for (const newest of [renamed, inner(id, cancelled)]) {
+      for (const a of [null, { id: 7 }]) {
+        const row = await read(inner(id), newest, { a });
+        const paths = ['a', 'a.id', 'a.n', 'a.cancelled'];
+        expect(paths.filter(row.readsFast)).to.deep.equal(paths);
+      }
+    }
+    const list = (...fields: object[]) => ({ name: 'a', type: { type: 'array', items: record('A', ...fields) } });
+    const long = { name: 'text', type: 'string', default: 'x'.repeat(1_000) };
+    const row = await read(record('Row', list()), record('Row', list(long, { ...long, name: 'more' }), cancelled), {
+      a: Array(50).fill({}),
+    });
+    expect([row.queried!.includes('cancelled'), row.readsFast('cancelled')]).to.deep.equal([false, false]);
+  });
+
   it('fills records in arrays, maps, unions and themselves, where the JSON tells their type', async () => {
     const schemaOf = (...more: object[]) =>
       record(
@@ -291,7 +309,7 @@ describe("the newest of Connect's embedded schemas", () => {
     for (const [bytes, timestampMs] of records) {
       seen.note(bytes, 0, bytes.length, undefined, { timestampMs, partition: 0, offset: timestampMs });
     }
-    return { seen, read: (bytes: Buffer) => value.documents!.shown(bytes.toString('latin1'), undefined) };
+    return { seen, value, read: (bytes: Buffer) => value.documents!.shown(bytes.toString('latin1'), undefined) };
   }
   const filled = '{"id":1,"dropped":1,"since":"1970-01-02","memo":null}';
 
@@ -303,6 +321,11 @@ describe("the newest of Connect's embedded schemas", () => {
         expect([each(first), each(second)], order).to.deep.equal([filled, '{"id":1,"since":"1970-01-02","memo":1}']);
       }
     }
+  });
+
+  it('fills older rows without the plain decoder', () => {
+    const { value } = having([first, second].map((each, i) => [each, i]));
+    expect(comparing(value, ['id', 'since', 'memo'])(first)).to.equal(true);
   });
 
   it('is the one with the highest version, among those of one name', () => {

@@ -234,6 +234,15 @@ describe('the programs of the vector decoder', () => {
     expect(outcomes).to.deep.equal([true, true, false]);
   });
 
+  it('end a batch early if they print nested values, which takes long', async () => {
+    const { format, rowOf } = await register(record('A', { a: { type: 'array', items: 'double' }, b: 'int' }));
+    const row = rowOf({ a: Array(100).fill(1 / 3), b: 1 });
+    const [printed, skipped] = ['a', 'b'].map(
+      (name) => threadDecoder(format, [name], false, row).decode(spansOf(Array(1_000).fill(row))).count,
+    );
+    expect(printed).to.be.below(skipped! / 4);
+  });
+
   it('decline the rows whose values do not fit the memory', async () => {
     const symbol = 'X'.repeat(200);
     const items = { type: 'enum', name: 'E', symbols: [symbol] };
