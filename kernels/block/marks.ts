@@ -6,4 +6,5 @@ export const hasBinaryKey = 1 << 18;
 export const hasValueBytes = 1 << 19;
 export const hasKey = 1 << 20;
 export const hasKeyBytes = 1 << 21;
-export const lacksShift = 22;
+export const hasShortPlainKey = 1 << 22;
+export const lacksShift = 23;

@@ -1,3 +1,4 @@
+import { repeated, topBitsOf } from '../shared/vectors';
 import {
   headerLengths,
   keyLengths,
@@ -14,7 +15,7 @@ import {
   valueLengths,
   valueStarts,
 } from './layout';
-import { hasKey, hasKeyBytes, hasValueBytes, isBraced, keyByteShift } from './marks';
+import { hasKey, hasKeyBytes, hasShortPlainKey, hasValueBytes, isBraced, keyByteShift } from './marks';
 
 /** The plain code reads a record with larger headers, because it paces their parsing. */
 const headerBytesMax: usize = 64 << 10;
@@ -82,9 +83,17 @@ export function split(
     const braced = valueLength > 1 && first === 0x7b && load<u8>(headers - 1) === 0x7d ? isBraced : 0;
     const ofKey =
       keyLength > 0 ? hasKey | hasKeyBytes | (i32(load<u8>(key)) << keyByteShift) : keyLength === 0 ? hasKey : 0;
-    store<i32>(marks + 4 * row, ofKey | (valueLength > 0 ? hasValueBytes | first | braced : 0));
+    const plain = keyLength <= inline.always(plainBytesAt(key)) ? hasShortPlainKey : 0;
+    store<i32>(marks + 4 * row, plain | ofKey | (valueLength > 0 ? hasValueBytes | first | braced : 0));
   }
   return end === batchEnd;
+}
+
+/** Counts the bytes before the first one below 2, up to 48. */
+function plainBytesAt(at: usize): i64 {
+  const one = repeated(1);
+  const low = topBitsOf(i8x16.le_u(v128.load(at), one), i8x16.le_u(v128.load(at, 16), one));
+  return ctz(i64(low) | (i64(i8x16.bitmask(i8x16.le_u(v128.load(at, 32), one)) | 0x10000) << 32));
 }
 
 /** Returns whether a record's headers are sound, and fills its item of `typeRows`. */

@@ -12,8 +12,10 @@ export const hasBinaryKey = 1 << 18;
 const hasValueBytes = 1 << 19;
 export const hasKey = 1 << 20;
 const hasKeyBytes = 1 << 21;
+/** The key has at most 48 bytes, and none below 2. */
+export const hasShortPlainKey = 1 << 22;
 /** From this bit on, each sieve has one that says that the record's bytes lack its text. */
-export const lacksShift = 22;
+export const lacksShift = 23;
 export const sievesMax = 4;
 
 /** Says where the keys and values of records lie. A length of -1 stands for null. */

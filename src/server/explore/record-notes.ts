@@ -1,7 +1,9 @@
 import type { TableFormat } from '../../formats/format.ts';
-import type { RecordSlices } from '../../kafka/log.ts';
+import { hasShortPlainKey } from '../../formats/records/record-marks.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { LogSource } from '../../table/log/log-query.ts';
+
+type Observer = NonNullable<LogSource['observe']>;
 
 /** In these formats, a key without a byte below 2 is a text that SQL can hold. Those bytes also begin a schema's id. */
 const textFormats: readonly string[] = ['auto', 'string'];
@@ -23,7 +25,7 @@ export class RecordNotes {
     });
   }
 
-  readonly observe: NonNullable<LogSource['observe']> = (slices, rows, contentTypeAt) => {
+  readonly observe: Observer = (slices, rows, contentTypeAt) => {
     const { names, versions } = this.#format;
     this.needsKeys ||= names.key !== 'bytes' && mayWidenKeys(slices, rows, names.key);
     if (versions === undefined) return;
@@ -45,11 +47,14 @@ export class RecordNotes {
   }
 }
 
-function mayWidenKeys({ buffer, keyStarts, keyLengths }: RecordSlices, rows: Uint16Array, format: string): boolean {
+function mayWidenKeys(slices: Parameters<Observer>[0], rows: Uint16Array, format: string): boolean {
+  const { buffer, keyStarts, keyLengths, marks } = slices;
   const isText = textFormats.includes(format);
   const isJson = format === 'json';
   const usualLength = integerBytes[format] ?? -1;
   for (let done = 0; done < rows.length; done += 1) {
+    // The bytes are in the cache of another processor, so the mark is much cheaper to read.
+    if (isText && marks !== undefined && marks[rows[done]!]! & hasShortPlainKey) continue;
     const start = keyStarts[rows[done]!]! | 0;
     const length = keyLengths[rows[done]!]! | 0;
     if (length < 0 || length === usualLength) continue;

@@ -1,7 +1,7 @@
 import type { TableFormat } from '../../formats/format.ts';
-import type { RecordSlices } from '../../kafka/log.ts';
 import type { ReadLog } from '../../kafka/read/patience.ts';
 import type { View } from '../view.ts';
+import type { MarkedSlices } from './blocks/marked-slices.ts';
 
 /** A topic as a query over the log reads it. Each record is a row, as in a table of records. */
 export interface LogSource {
@@ -20,9 +20,9 @@ export interface LogSource {
   checkRights?(): void;
   /** Gets the records that exist for the query, by their indexes, before the format decodes them. */
   observe?(
-    slices: RecordSlices,
+    slices: MarkedSlices,
     rows: Uint16Array,
-    contentTypeAt: (slices: RecordSlices, i: number) => string | undefined,
+    contentTypeAt: (slices: MarkedSlices, i: number) => string | undefined,
   ): void;
 }
 
