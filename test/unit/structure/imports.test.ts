@@ -178,7 +178,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'data/search/search-command.ts',
     'data/sql/sql-command.ts',
     'operate/start-command.ts',
-    'operate/broker-command.ts',
+    'light-commands.ts',
     'print/output.ts',
   ],
 };
