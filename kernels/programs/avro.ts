@@ -3,7 +3,7 @@
 import { arrayKind, objectKind } from '../json/kinds';
 import { tenTo } from '../json/numbers';
 import { byteAt } from '../json/syntax';
-import { afterVarint, declined, fromZigzag, integer, levelsMax, readUnscaled } from './binary';
+import { afterVarint, declined, fromZigzag, integer, isAscii, levelsMax, readUnscaled, varintBytesAt } from './binary';
 import { innerOf, Op, Step, Target } from './step';
 import {
   begin,
@@ -53,6 +53,13 @@ function afterInner(outer: Step, start: usize, end: usize, level: i32): usize {
       valuesLeft -= 1;
     }
     jsonLength += step.jsonLength;
+    if (step.target === Target.none) {
+      const after = inline.always(afterUsualValue(step, at, end));
+      if (after <= end) {
+        at = after;
+        continue;
+      }
+    }
     if (step.op === Op.text) {
       const from = inline.always(afterVarint(at));
       if (from > end || u64(fromZigzag(integer)) > u64(end - from)) return declined;
@@ -68,6 +75,16 @@ function afterInner(outer: Step, start: usize, end: usize, level: i32): usize {
   valuesLeft -= outer.innerCount;
   jsonLeft -= jsonLength;
   return valuesLeft < 0 || jsonLeft < 0 ? declined : at;
+}
+
+/** Passes over a short text in ASCII, or an integer that is surely in range. Declines any other value. */
+function afterUsualValue(step: Step, start: usize, end: usize): usize {
+  if (step.op === Op.text) {
+    const at = start + 1 + (byteAt(start) >> 1);
+    return (byteAt(start) & 0x81) === 0 && at <= end && inline.always(isAscii(start + 1, at)) ? at : declined;
+  }
+  const bytes = varintBytesAt(start);
+  return step.op === Op.integer && i32(bytes) <= step.size ? start + bytes : declined;
 }
 
 function putInteger(step: Step, value: i64): bool {

@@ -3,7 +3,7 @@
 
 import { byteAt } from '../json/syntax';
 import { isUtf8 } from '../json/utf8';
-import { repeated } from '../shared/vectors';
+import { repeated, topBitsOf } from '../shared/vectors';
 
 /** This is `levelsMax` of src/formats/fields/binary.ts. */
 export const levelsMax = 30;
@@ -26,6 +26,11 @@ export function afterVarint(start: usize): usize {
   return at + 1;
 }
 
+/** Returns the bytes of a varint, or 9 if it has more than 8. */
+export function varintBytesAt(start: usize): usize {
+  return usize(ctz(~load<u64>(start) & ((u64(0x80808080) << 32) | 0x80808080)) >> 3) + 1;
+}
+
 export function fromZigzag(value: i64): i64 {
   return (value >>> 1) ^ -(value & 1);
 }
@@ -42,11 +47,18 @@ export function readUnscaled(start: usize, end: usize): bool {
 
 /** Whether the bytes are UTF-8 without NUL. In SQL, a NUL anywhere in a field decides the values of all its paths. */
 export function isUsualText(start: usize, end: usize): bool {
-  for (let at = start; at < end; at += 16) {
-    const stops = i8x16.bitmask(i8x16.lt_s(v128.load(at), repeated(1)));
-    if (stops !== 0) return at + ctz(stops) >= end || (isUtf8(at, end) && !hasNul(at, end));
-  }
-  return true;
+  return inline.always(isAscii(start, end)) || (isUtf8(start, end) && !hasNul(start, end));
+}
+
+/** Whether the bytes are ASCII other than NUL. */
+export function isAscii(start: usize, end: usize): bool {
+  let at = start;
+  let stops: u32 = 0;
+  do {
+    stops = topBitsOf(i8x16.lt_s(v128.load(at), repeated(1)), i8x16.lt_s(v128.load(at, 16), repeated(1)));
+    at += 32;
+  } while (at < end && stops === 0);
+  return at - 32 + ctz(stops) >= end;
 }
 
 function hasNul(start: usize, end: usize): bool {

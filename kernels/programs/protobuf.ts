@@ -1,10 +1,10 @@
 // Runs a program over a row of Protobuf. It takes no row that src/formats/protobuf/fields.ts would find invalid or too
 // large, and none in which a wanted field comes twice.
 
-import { arrayKind, objectKind } from '../json/kinds';
+import { arrayKind, objectKind, textKind } from '../json/kinds';
 import { byteAt } from '../json/syntax';
-import { afterVarint, declined, fromZigzag, integer, levelsMax, readUnscaled } from './binary';
-import { indexOfId, innerOf, Op, Step, Target } from './step';
+import { afterVarint, declined, fromZigzag, integer, isAscii, levelsMax, readUnscaled, varintBytesAt } from './binary';
+import { indexOfId, innerOf, Op, Step, stepBytes, Target } from './step';
 import {
   begin,
   close,
@@ -53,6 +53,25 @@ function readMessage(message: Step, start: usize, end: usize, level: i32): bool 
   // A row that has bytes must have a field that differs from its default, or it may be of another schema.
   let shownId = level === 0 && start < end ? 0 : -1;
   for (let at = start, index = -1; at < end; ) {
+    // This loop passes over usual fields that come in their order. It is fast because it calls nothing.
+    for (let next = innerOf(message, index + 1); u32(index + 1) < message.innerCount && next.quickTag !== 0; ) {
+      const value = inline.always(afterQuickTag(next, at));
+      const after = value < end ? inline.always(afterQuickValue(next, value, end)) : declined;
+      if (after > end) break;
+      if (next.target !== Target.none) {
+        if (next.seenIn === number || !inline.always(putKind(next, textKind, 0))) return false;
+        next.seenIn = number;
+        defaultsLeft -= i32(next.textLength > 0);
+      }
+      if (shownId === 0 || shownId === next.id)
+        shownId = inline.always(isZero(value, min(after, value + 4))) ? 0 : next.id;
+      jsonLeft -= next.jsonLength;
+      at = after;
+      if (next.op === Op.array && inline.always(afterQuickTag(next, at)) < end) continue;
+      next = changetype<Step>(changetype<usize>(next) + stepBytes);
+      index += 1;
+    }
+    if (at === end) break;
     const from = inline.always(afterSize(at));
     const tag = u32(integer);
     const id = i32(tag >> 3);
@@ -84,6 +103,20 @@ function readMessage(message: Step, start: usize, end: usize, level: i32): bool 
     defaultsLeft -= 1;
   }
   return shownId !== 0 && (bits & message.requiredBits) === message.requiredBits;
+}
+
+function afterQuickTag(step: Step, at: usize): usize {
+  if (step.quickTag < 0x80) return byteAt(at) === step.quickTag ? at + 1 : declined;
+  return u32(load<u16>(at)) === step.quickTag ? at + 2 : declined;
+}
+
+function afterQuickValue(step: Step, start: usize, end: usize): usize {
+  if ((step.quickTag & 7) === varintWire) {
+    const bytes = varintBytesAt(start);
+    return i32(bytes) <= step.size ? start + bytes : declined;
+  }
+  const at = start + 1 + byteAt(start);
+  return byteAt(start) < 0x80 && at <= end && inline.always(isAscii(start + 1, at)) ? at : declined;
 }
 
 function afterUnknown(wire: u32, start: usize): usize {

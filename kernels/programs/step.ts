@@ -36,7 +36,7 @@ export enum Target {
   part,
 }
 
-export const stepBytes: u32 = 80;
+export const stepBytes: u32 = 88;
 
 @unmanaged
 export class Step {
@@ -57,6 +57,7 @@ export class Step {
   bit: i32;
   requiredBits: i32;
   encoding: i32;
+  quickTag: u32;
   /** The number of the last message that had this field. Only the kernel sets it. */
   seenIn: i32;
 }

@@ -35,7 +35,7 @@ export const targets = { none: 0, kind: 1, kindOfFloat: 2, double: 3, json: 4, w
 export type Destination = readonly [target: number, role: number];
 
 /** These two are `stepBytes` of kernels/programs/step.ts and `programBytesMax` of kernels/json/layout.ts. */
-const stepBytes = 80;
+const stepBytes = 88;
 const codeBytesMax = 256 * 1024;
 /** A value of up to this size stays within the plain decoders' limits on bytes, and on the fields of Protobuf. */
 export const valueBytesMax = 200_000;
@@ -115,7 +115,7 @@ function codeOf(
     if (op === undefined || destination === undefined) return undefined;
     if (op === 'whole' && recipe.filled?.includes(field as Field)) return undefined;
     const places = [...(inner ? lists.get(inner.key)! : [0, 0]), textAt, text?.length];
-    const details = [jsonLength, size, scale, id, wire, bit, requiredBits, encoding];
+    const details = [jsonLength, size, scale, id, wire, bit, requiredBits, encoding, step.quickTag];
     let at = code.writeDoubleLE(step.min ?? 0, stepBytes * i);
     at = code.writeDoubleLE(step.max ?? 0, at);
     for (const word of [operations.indexOf(op), ...destination, ...places, ...details]) {

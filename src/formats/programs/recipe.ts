@@ -47,6 +47,11 @@ export interface Instruction {
   readonly scale?: number;
   /** A time has the mark of its form. An integer of Protobuf has 1 if it is in zigzag, and 2 if it is unsigned. */
   readonly encoding?: number;
+  /**
+   * The one or two bytes of a tag in Protobuf, if a short way can pass over the field: as text, or as a varint of up to
+   * `size` bytes, which is surely in range.
+   */
+  readonly quickTag?: number;
   /** The number of a field or a symbol in Protobuf. `Step` and `Plan` of that format describe the other members. */
   readonly id?: number;
   readonly wire?: number;

@@ -19,7 +19,15 @@ export function messageInstruction(plan: Plan, field: Field | undefined): Instru
     const texts = new Map<Field | undefined, Buffer>(defaults.map((each) => [each.field, each.json]));
     // The numbers of the fields may have large gaps.
     return Object.entries(steps).flatMap(([id, step]) =>
-      step ? { ...fieldInstruction(step, plan), id: Number(id), bit: step.bit, text: texts.get(step.field) } : [],
+      step
+        ? {
+            ...fieldInstruction(step, plan),
+            ...quickWay(step, Number(id)),
+            id: Number(id),
+            bit: step.bit,
+            text: texts.get(step.field),
+          }
+        : [],
     );
   };
   return {
@@ -29,6 +37,15 @@ export function messageInstruction(plan: Plan, field: Field | undefined): Instru
     requiredBits,
     inner: { key: plan, list },
   };
+}
+
+function quickWay({ kind, field, wire, bit, max, isRepeated, jsonLength }: Step, id: number): Partial<Instruction> {
+  const tag = 8 * id + wire;
+  const isText = kind === 'string' && (field === undefined || (field.needsOnlyKind && !isRepeated));
+  const isVarint = kind === 'integer' && wire === wires.varint && field === undefined && max >= 2 ** 31 - 1;
+  if (!(isText || isVarint) || bit !== 0 || tag >= 2 ** 14) return {};
+  const quickTag = tag < 0x80 ? tag : 0x80 | (tag & 0x7f) | ((tag >> 7) << 8);
+  return { quickTag, jsonLength, size: max === Number.POSITIVE_INFINITY ? 8 : 4 };
 }
 
 function fieldInstruction(step: Step, { parts }: Plan): Instruction {
