@@ -111,10 +111,21 @@ function cellsOf({ sourceNumbers, vectors }: Vectors, row: number): unknown[] {
   return [sourceNumbers[row], ...vectors.map((each) => [each.kinds[row], each.numbers[row], jsonIn(each, row)])];
 }
 
+/** Mostly changes one byte behind the framing, because coarser damage fails at the first check. */
+function damaged(row: Buffer, random: Random): Buffer {
+  if (random.below(4) === 0) return mutated(row, random);
+  const at = 5 + random.below(row.length - 5);
+  return Buffer.from(row).fill(
+    random.pick([0, 0xff, random.below(256), row[at]! ^ (1 << random.below(8))]),
+    at,
+    at + 1,
+  );
+}
+
 /** A program must take the rows. Damaged copies must agree with the plain decoder, and not affect their neighbors. */
 function expectTaken(format: Format, names: readonly string[], rows: readonly Buffer[], random: Random): void {
   const takes = comparing(format, names);
-  const all = rows.flatMap((row) => [row, ...Array.from({ length: 9 }, () => mutated(row, random))]);
+  const all = rows.flatMap((row) => [row, ...Array.from({ length: 9 }, () => damaged(row, random))]);
   for (const row of all) takes(row);
   for (const summarizes of [false, true]) {
     const decoder = threadDecoder(format, names, summarizes, rows[0]!);
@@ -173,7 +184,9 @@ describe('the programs of the vector decoder', () => {
       for (let run = 0; run < testCount(100); run += 1) {
         const value = random.pick(['auto', 'auto', 'connect', 'debezium'] as const);
         const isEvent = value === 'debezium' && random.below(3) > 0;
-        const samples = [...usual, ...(value === 'debezium' ? [] : nested)].filter(() => random.below(3) === 0);
+        const samples = [...usual, ...(value === 'debezium' ? [] : nested)].filter(
+          (_, i) => i === 0 || random.below(3) === 0,
+        );
         const older = samples.slice(0, random.pick([undefined, undefined, -2]));
         const newest = older.length < samples.length ? schemaOf(samples, isEvent) : undefined;
         const { format, rowOf } = await register(schemaOf(older, isEvent), value, newest);
