@@ -10,11 +10,27 @@ import {
   nullKind,
   numberKind,
   objectKind,
+  textKind,
   trueKind,
 } from './json/kinds';
-import { cells, chain, depths, input, kinds, memoryEnd, numbers, offsets, sources, spans, texts } from './json/layout';
+import {
+  cells,
+  chain,
+  depths,
+  input,
+  kinds,
+  memoryEnd,
+  numbers,
+  offsets,
+  pattern,
+  patternStepBytes,
+  sources,
+  spans,
+  texts,
+} from './json/layout';
 import { afterExpectedName, cachedRoleOf, expectedRole } from './json/names';
 import { double, kindOfNumber, measureInteger, readNumber } from './json/numbers';
+import { afterStep, forgetPattern, learnPattern, levelAfter, noValue, roleAfter, stepsEnd } from './json/pattern';
 import { beginSummary, countMembers, dropMembers, noteMember } from './json/summary';
 import {
   afterNested,
@@ -28,6 +44,7 @@ import {
   kindOfTexts,
   oddEscapeCount,
 } from './json/syntax';
+import { afterPlainCharacters } from './json/texts';
 import { endsEvent, holdsPlaceholder, rowOfEvent } from './programs/events';
 
 export * from './json/layout';
@@ -46,10 +63,17 @@ const kindMask = 0x1f;
 const hasMembers = 0x80;
 const lengthShift = 8;
 
+/** A row that misses the pattern loses as much time as this many rows gain by it. */
+const missCost = 8;
+
 let plan = 0;
 let row = 0;
 let declinesPlaceholders = false;
 let rowCells: usize = 0;
+let rowCellBytes: usize = 0;
+/** Patterns are used in a batch while this is positive. */
+let patternCredit = 0;
+let hasMissed = false;
 
 // This sets the memory's first size. Growing it would detach a buffer, after which V8 drops its optimized code, and
 // checks each access to any typed array of the thread.
@@ -73,13 +97,17 @@ export function read(
   allowMarks(source > 1 && !hasEvents);
   declinesPlaceholders = hasPlaceholders;
   beginSummary();
+  forgetPattern();
+  rowCellBytes = 16 * nodeCount;
+  patternCredit = min(rowCount - missCost, 4 * missCost);
+  hasMissed = false;
   for (row = 0; row < rowCount; row += 1) {
     if (byteAt(sources + row) !== source) continue;
     const start = input + load<usize>(spans + 8 * row);
     const end = input + load<usize>(spans + 8 * row, 4);
     const following = byteAt(end);
     store<u8>(end, 0);
-    rowCells = cells + 16 * nodeCount * row;
+    rowCells = cells + rowCellBytes * row;
     const isRead =
       source === 1 ? readRow(afterSpace(start), end) : hasEvents ? readEvent(start, end) : readTape(start, end);
     if (isRead) countMembers(row);
@@ -94,13 +122,13 @@ export function read(
 }
 
 function readRow(start: usize, end: usize): bool {
-  const after = byteAt(start) === 0x7b ? readObject(0, start, 1) : 0;
+  const after = byteAt(start) === 0x7b ? readRoot(start, 1) : 0;
   return after !== 0 && afterSpace(after) === end;
 }
 
 function readEvent(start: usize, end: usize): bool {
   const rowStart = rowOfEvent(afterSpace(start));
-  const rowEnd: usize = rowStart === 0 ? 0 : readObject(0, rowStart, 2);
+  const rowEnd: usize = rowStart === 0 ? 0 : readRoot(rowStart, 2);
   return rowEnd !== 0 && endsEvent(rowEnd, end);
 }
 
@@ -130,6 +158,53 @@ function readTape(start: usize, end: usize): bool {
     if (at === 0 || byteAt(at) !== 0) return false;
   }
   return true;
+}
+
+/** Reads a row's object as `readObject` does, but first tries the pattern of an earlier row. */
+function readRoot(start: usize, level: i32): usize {
+  if (stepsEnd !== pattern) {
+    const end = readByPattern(start);
+    patternCredit += 1;
+    if (end !== 0) return end;
+    memory.fill(rowCells, 0, rowCellBytes);
+    dropMembers();
+    forgetPattern();
+    hasMissed = true;
+  }
+  const end = readObject(0, start, level);
+  if (end === 0 || patternCredit <= 0 || (load<u32>(rowCells, 4) & hasMembers) === 0) return end;
+  patternCredit -= missCost;
+  // Rows differ most often in the lengths of their arrays, so only the first pattern goes into nested values.
+  learnPattern(plan, start, end, level, !hasMissed);
+  return end;
+}
+
+function readByPattern(start: usize): usize {
+  let at = start;
+  for (let step = pattern, last = stepsEnd; step < last; step += patternStepBytes) {
+    const role = roleAfter(step);
+    at = inline.always(afterStep(step, at));
+    if (at === 0) return 0;
+    if (role === noValue) continue;
+    // Plain texts and numbers are read here, because a call takes as long as they do.
+    const from = at;
+    let kind = textKind;
+    if (byteAt(at) === 0x22) {
+      at = inline.always(afterPlainCharacters(at + 1));
+      if (byteAt(at++) !== 0x22) at = 0;
+    } else {
+      at = role === 0 ? inline.always(afterNumber(at)) : readNumber(at);
+      kind = kindOfNumber;
+    }
+    if (at !== 0 && role === 0) continue;
+    at =
+      at === 0
+        ? readMember(role, from, levelAfter(step))
+        : inline.always(takeValue(role & nodeMask, role, kind, from, at));
+    if (at === 0) return 0;
+  }
+  putCell(0, objectKind | hasMembers, start, at);
+  return at;
 }
 
 /** Fills the cells of a node and its descendants. Returns the address after the object, or 0 to decline the row. */
@@ -164,7 +239,6 @@ function readObject(node: i32, start: usize, level: i32): usize {
 
 function readMember(role: i32, start: usize, level: i32): usize {
   let node = role & nodeMask;
-  const field = (role >> fieldShift) - 1;
   const first = byteAt(start);
   let kind: i32;
   let end: usize;
@@ -188,9 +262,14 @@ function readMember(role: i32, start: usize, level: i32): usize {
     end = afterWord(start);
     kind = first === 0x6e ? nullKind : first === 0x74 ? trueKind : falseKind;
   }
-  if (role === 0) return end;
+  return role === 0 ? end : inline.always(takeValue(node, role, kind, start, end));
+}
+
+/** Puts a member's value into the node's cell, if any, and the summary. Returns `end`, or 0 to decline the row. */
+function takeValue(node: i32, role: i32, kind: i32, start: usize, end: usize): usize {
+  const field = (role >> fieldShift) - 1;
   if (declinesPlaceholders && holdsPlaceholder(start, end)) return 0;
-  if (node !== 0) putCell(node, kind, start, end);
+  if (node !== 0) inline.always(putCell(node, kind, start, end));
   return field < 0 || inline.always(noteMember(field, kind, row)) ? end : 0;
 }
 

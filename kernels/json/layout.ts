@@ -7,6 +7,7 @@ export const inputBytesMax = 8 << 20;
 export const namesMax = 4_096;
 export const nameBytes = 128;
 export const fieldBytes = 128;
+export const patternStepBytes = 48;
 export const memberBytes = 32;
 const programBytesMax = 256 << 10;
 /** A load or a store of 16 bytes may begin at the end of a region. */
@@ -23,7 +24,10 @@ export const numbers: usize = chain + 1_024;
 export const offsets: usize = numbers + 8 * rowsMax;
 export const kinds: usize = offsets + 4 * rowsMax + padding;
 export const depths: usize = kinds + rowsMax;
-export const names: usize = depths + rowsMax;
+/** The steps of kernels/json/pattern.ts. */
+export const pattern: usize = depths + rowsMax;
+export const patternEnd: usize = pattern + 512 * patternStepBytes;
+export const names: usize = patternEnd;
 /** The summarized members of the current row. */
 export const members: usize = names + namesMax * nameBytes;
 export const fields: usize = members + fieldsMax * memberBytes;

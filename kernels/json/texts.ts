@@ -39,14 +39,19 @@ function stopsAt(at: usize): i32 {
   return i8x16.bitmask(v128.or(low, i8x16.eq(bytes, repeated(0x5c))));
 }
 
-export function afterText(start: usize): usize {
-  let at = start + 1;
+/** Returns the address of the next byte that `stopsAt` finds. */
+export function afterPlainCharacters(start: usize): usize {
+  let at = start;
   let stops = inline.always(stopsAt(at));
   while (stops === 0) {
     at += 16;
     stops = inline.always(stopsAt(at));
   }
-  at += ctz(stops);
+  return at + ctz(stops);
+}
+
+export function afterText(start: usize): usize {
+  const at = inline.always(afterPlainCharacters(start + 1));
   return load<u8>(at) === 0x22 ? at + 1 : afterUntidyText(at);
 }
 

@@ -37,6 +37,8 @@ const probesMax = 16;
 const copied = new Uint8Array(valueBytesMax);
 const copiedView = new DataView(copied.buffer);
 
+let lastId = 0;
+
 /** Whether many cells may have this code, and all of them the same value, so that a result can be cached under it. */
 export function isShared(code: number): boolean {
   return code >= firstCode ? code < sharedCodesMax : code === codes.missing;
@@ -54,6 +56,7 @@ export interface Chunk {
  * Entries are never removed.
  */
 export class Dictionary {
+  readonly id = ++lastId;
   readonly chunks: Chunk[] = [];
   chunksMax = 4_096;
   /** Whether a value has found no room. */

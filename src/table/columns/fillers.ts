@@ -11,6 +11,7 @@ import { type Vector, type VectorPlan, type Vectors, valueKinds } from '../../fo
 import { isValueField } from '../../query/undecoded.ts';
 import { type Cells, type Column, noCodes } from './column.ts';
 import { codes } from './dictionary.ts';
+import { cachedCodeAt } from './short-codes.ts';
 
 export type PlaceMember = 'time' | 'partition' | 'offset';
 
@@ -136,6 +137,9 @@ class VectorFiller implements Filler {
     const { sourceNumbers } = batch.decoded;
     const { kinds, depths, offsets, texts } = this.#vector;
     const { depth } = this.#reached;
+    const view = this.#view;
+    const cellCodes = cells.codes;
+    const cellOffsets = batch.offsets;
     const source = sourceNumbers[rows[first]!];
     for (let i = first; i < count; i += 1) {
       const row = rows[i]!;
@@ -143,9 +147,9 @@ class VectorFiller implements Filler {
       const start = offsets[row]! | 0;
       const end = offsets[row + 1]! | 0;
       const mayBeTime = end - start > 8 && texts[start + 5] === 0x2d && texts[start + 8] === 0x2d;
-      const code = mayBeTime ? codes.unfit : dictionary.codeAt(this.#view, start, end, depth, isTyped);
+      const code = mayBeTime ? codes.unfit : cachedCodeAt(dictionary, view, start, end, depth, isTyped);
       if (code === codes.unfit) return i;
-      cells.codes[batch.offsets[row]!] = code;
+      cellCodes[cellOffsets[row]!] = code;
       if (end - start > cells.longest) cells.longest = end - start;
     }
     return count;

@@ -214,17 +214,19 @@ export class RowPages {
       page.expiresAtMs = Math.min(page.expiresAtMs, batch.prepare(known, format, rowBytesMax));
       let end = decoder.decode(batch, all, block.page, known);
       let hasAll = true;
+      let decoded = 0;
       for (let row = 0; row < end; row += 1) {
         const offset = offsets[row]!;
         if (declined[row] === 0) {
           states[offset] = plain;
-          this.decoded += 1;
+          decoded += 1;
         } else {
           states[offset] = this.#decodeRow(ids[row]!, known, all, nowMs);
           if (decoder.isSpent) end = row + 1;
         }
         hasAll &&= states[offset] === plain && (known[offset]! & needed) === needed;
       }
+      this.decoded += decoded;
       if (end < count) block.end = ids[end]!;
       if (end < count || end === this.#batchRowsMax) this.#batchRowsMax = end + (end >> 4) + 1;
       return hasAll && end === count;

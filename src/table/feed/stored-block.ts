@@ -7,7 +7,7 @@ import type { VectorWriter } from './vector-writer.ts';
 
 /** A block ends at the first of these limits. */
 export const blockIdsMax = 2_048;
-const bytesMax = 256 * 1024;
+const bytesMax = 512 * 1024;
 
 /** Finds the rows that a feed's reader may get. */
 export interface FeedRows {
@@ -42,7 +42,7 @@ export class StoredBlock {
     spans.ids.set(ids.subarray(0, spans.count));
     this.#rows.locate(spans, bytesMax);
     if (hasRecords) narrowToRecordValues(spans);
-    const decoded = this.#decoder.decode(spans, 0, 4 * bytesMax);
+    const decoded = this.#decoder.decode(spans, 0, 2 * bytesMax);
     spans.release();
     this.writer.begin(decoded);
     return decoded.count;

@@ -222,6 +222,14 @@ describe('rows that reach SQL as vectors', () => {
         await comparing(part)();
         expect(vectorRows).to.be.above(400);
       }
+      const named = { columns: new Set([...fields.map(([name]) => name), 's']) };
+      await rig.add(values, { registry: registries[1] });
+      const atOnce = await seen(named);
+      await rig.add(values, { registry: registries[1] });
+      await seen({ columns: new Set(['s']) });
+      vectorRows = 0;
+      await seen({ columns: new Set(['l', 'u', 'at']) });
+      expect([(await seen(named)).rows, vectorRows]).to.deep.equal([atOnce.rows, 0]);
     } finally {
       await Promise.all([...registries, server].map((part) => part.stop()));
     }
