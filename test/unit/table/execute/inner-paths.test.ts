@@ -6,6 +6,7 @@ import { View } from '../../../../src/table/view.ts';
 import { testCount } from '../../../support/generators/counts.ts';
 import { fc } from '../../../support/generators/fast-check.ts';
 import { QueryBench } from '../../../support/rigs/query-bench.ts';
+import { watchReads } from '../../../support/rigs/row-reads.ts';
 import { until } from '../../../support/until.ts';
 
 const J = JSON.stringify;
@@ -49,12 +50,10 @@ describe('a path inside a field of a view', () => {
     const bench = await benchOf(rows);
     const count = async () => (await bench.run({ ...parseQuery({ where, count: true }), view }, {})).count;
     await count();
-    const read = bench.parts.rows.valueOf.bind(bench.parts.rows);
     let reads = 0;
-    bench.parts.rows.valueOf = (id) => {
+    watchReads(bench.parts.rows, () => {
       reads += 1;
-      return read(id);
-    };
+    });
     expect([await count(), reads]).to.deep.equal([3, 0]);
     bench.write('{"id":3000}', '{"address.city":7}');
     expect([await count(), (await bench.ask({ where, count: true })).count]).to.deep.equal([3, 4]);

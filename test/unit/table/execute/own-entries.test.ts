@@ -6,6 +6,7 @@ import type { QueryResult } from '../../../../src/table/execute/result.ts';
 import { View } from '../../../../src/table/view.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { QueryBench } from '../../../support/rigs/query-bench.ts';
+import { watchReads } from '../../../support/rigs/row-reads.ts';
 import { until } from '../../../support/until.ts';
 
 const J = JSON.stringify;
@@ -57,12 +58,10 @@ describe('a query with prefixes and an index', () => {
     const alone = await filled(ownIds);
     const crowded = await filled(allIds);
     const { rows } = crowded.parts;
-    const read = rows.valueOf.bind(rows);
     let reads = 0;
-    rows.valueOf = (id) => {
+    watchReads(rows, () => {
       reads += 1;
-      return read(id);
-    };
+    });
     for (const msPerLook of [0, 3]) {
       crowded.msPerLook = msPerLook;
       for (const texts of queries) {

@@ -4,6 +4,7 @@ import { nextTurn } from '../../../../src/runtime/turns.ts';
 import type { QueryResult } from '../../../../src/table/execute/result.ts';
 import { View } from '../../../../src/table/view.ts';
 import { QueryBench } from '../../../support/rigs/query-bench.ts';
+import { watchReads } from '../../../support/rigs/row-reads.ts';
 import { until } from '../../../support/until.ts';
 
 const J = JSON.stringify;
@@ -34,12 +35,10 @@ function filled(own: number, others: number, indexes: string[][] = []): Promise<
 
 async function readsOf(bench: QueryBench, work: () => Promise<unknown>): Promise<number> {
   const { rows } = bench.parts;
-  const read = rows.valueOf.bind(rows);
   let reads = 0;
-  rows.valueOf = (id) => {
+  watchReads(rows, () => {
     reads += 1;
-    return read(id);
-  };
+  });
   await work();
   return reads;
 }

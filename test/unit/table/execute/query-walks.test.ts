@@ -5,6 +5,7 @@ import type { QueryResult } from '../../../../src/table/execute/result.ts';
 import { View } from '../../../../src/table/view.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { QueryBench } from '../../../support/rigs/query-bench.ts';
+import { watchReads } from '../../../support/rigs/row-reads.ts';
 import { until } from '../../../support/until.ts';
 
 const rowCount = 24_000;
@@ -31,12 +32,10 @@ describe('the walks of a query', () => {
 
   async function readsOf(query: Query): Promise<number> {
     const { rows } = bench.parts;
-    const read = rows.valueOf.bind(rows);
     let reads = 0;
-    rows.valueOf = (id) => {
+    watchReads(rows, () => {
       reads += 1;
-      return read(id);
-    };
+    });
     await bench.run(query, {});
     return reads;
   }
