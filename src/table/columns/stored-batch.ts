@@ -28,8 +28,8 @@ export class StoredBatch implements Batch {
   readonly #recordStarts = new Int32Array(pageRows);
 
   /**
-   * Prepares the located spans for `decode`, and returns their earliest expiry. It declines the ids that have no row, or
-   * a large one. `known` has the bit masks of the page's rows.
+   * Prepares the located spans for `decode`, and returns their earliest expiry. It declines the ids that have no row,
+   * or a large one. `known` has the bit masks of the page's rows.
    */
   prepare(known: Int32Array, format: Format, rowBytesMax: number): number {
     const { spans, offsets, declined } = this;
