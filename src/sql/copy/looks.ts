@@ -7,8 +7,9 @@ import { parseDuration } from '../../formats/times/duration.ts';
 import { dependsOnCountry } from '../../formats/times/spellings.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
 import { valuesIn } from '../../formats/vectors/values.ts';
+import type { Vector } from '../../formats/vectors/vectors.ts';
 import { addToCount, getOrAdd } from '../../runtime/maps.ts';
-import { isSampled, type Run, sampleStep, type VectorBatch } from '../../table/feed/vector-batch.ts';
+import { isSampled, pathKey, type Run, sampleStep, type VectorBatch } from '../../table/feed/vector-batch.ts';
 
 /**
  * The type that a field's values seem to have. `localSpelling` stands for dates such as `03/01/2026`, which no type
@@ -71,12 +72,10 @@ export class Looks {
   /** Counts the rows of a run, and adds what the vectors have of the sampled ones. */
   addRun({ vectors }: VectorBatch, { from, to, source }: Run): void {
     for (let i = from + sampleStep - 1 - (this.rowCount % sampleStep); i < to; i += sampleStep) {
-      for (const [key, vector] of vectors) {
+      for (const { path, vector } of outermostAt(vectors, i)) {
         const value = valuesIn(vector, source.isTyped);
         value.start = vector.offsets[i]!;
         value.end = vector.offsets[i + 1]!;
-        if (value.start === value.end) continue;
-        const path = (JSON.parse(key) as string[]).slice(0, vector.depths[i]);
         visitLeaves(value, (field, document, at) => this.#see(field, document, at), depthMax, path);
       }
     }
@@ -117,6 +116,17 @@ export class Looks {
   sortsAsText(path: string): boolean {
     return Boolean(this.#fields.get(path)?.layout);
   }
+}
+
+/** Lists the values that the vectors have for a row. Paths may stop at the same value, or within that of another. */
+function outermostAt(vectors: VectorBatch['vectors'], row: number) {
+  const values = new Map<string, { path: string[]; vector: Vector }>();
+  for (const [key, vector] of vectors) {
+    if (vector.offsets[row] === vector.offsets[row + 1]) continue;
+    const path = (JSON.parse(key) as string[]).slice(0, vector.depths[row]);
+    values.set(pathKey(path), { path, vector });
+  }
+  return [...values.values()].filter(({ path }) => !path.some((_, depth) => values.has(pathKey(path.slice(0, depth)))));
 }
 
 function textAt(document: Document, at: number): string {

@@ -173,9 +173,13 @@ describe('rows that reach SQL as vectors', () => {
 
   it('give a long read of the log the same sample of the fields that it wants', async () => {
     const rows = Array.from({ length: 23_000 }, (_, i) =>
-      JSON.stringify({ a: i < 21_000 ? `${i}` : 'NA', ...(i % 3 > 0 && { b: { c: [`${i} ms`] } }) }),
+      JSON.stringify({ a: i < 21_000 ? `${i}` : 'NA', ...(i % 3 < 2 && { b: { c: [`${i} ms`] } }) }),
     );
-    await compareLog(rows, {}, new Set(['a', 'b']));
+    // Both paths stop at the array, which the vector of `b` has too.
+    const paths = ['x', 'y']
+      .map((name) => ({ column: 'b', hops: ['c', name], isText: true, onlyChooses: false }))
+      .map((path) => ({ ...path, storedName: storedNameOf('f4', path) }));
+    await compareLog(rows, {}, new Set(['a', 'b']), undefined, { paths });
     expect(vectorRows).to.be.above(21_500);
   });
 

@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { expect } from 'chai';
 import { folded } from '../../../../src/formats/documents/fold.ts';
 import { Sought } from '../../../../src/formats/documents/sought.ts';
+import { recordsFormat } from '../../../../src/formats/records/record-format.ts';
 import { hasBinaryValue, lacksShift, patternsOf } from '../../../../src/formats/records/record-marks.ts';
 import {
   batchHeaderBytes,
@@ -13,6 +14,7 @@ import {
 } from '../../../../src/kafka/protocol/record-batch.ts';
 import { BatchColumns } from '../../../../src/kafka/read/batch-columns.ts';
 import { crc32c } from '../../../../src/runtime/crc32c.ts';
+import { RecordNotes } from '../../../../src/server/explore/record-notes.ts';
 import type { BlockJob } from '../../../../src/table/log/blocks/block.ts';
 import { contentTypeAt, type MarkedSlices, slicesOf } from '../../../../src/table/log/blocks/marked-slices.ts';
 import { readBlock } from '../../../../src/table/log/blocks/read-block.ts';
@@ -110,6 +112,22 @@ async function plainLinesOf(batch: Buffer): Promise<string[]> {
 }
 
 describe('a block of the log', () => {
+  it('fails a read of an unstored topic without keys, wherever a key has NUL', async () => {
+    const format = recordsFormat({ topic: 't', key: 'auto', value: 'auto', registry: undefined });
+    for (let length = 0; length < 66; length += 1) {
+      const keys = ['k', '\0'].map((last) => Buffer.from('k'.repeat(length) + last));
+      const [slices] = (await read([
+        writeBatch({ records: keys.map((key) => ({ key, value: key, timestampMs: 0 })) }),
+      ]))!;
+      const notes = new RecordNotes(format);
+      notes.observe(slices!, Uint16Array.of(0), contentTypeAt);
+      expect(() => notes.checkRead(false)).not.to.throw();
+      notes.observe(slices!, Uint16Array.of(1), contentTypeAt);
+      expect(() => notes.checkRead(true)).not.to.throw();
+      expect(() => notes.checkRead(false), `after ${length} bytes`).to.throw('A later record');
+    }
+  });
+
   for (const seed of some(runCount(2), (run) => testSeed + run)) {
     const replay = `(TEST_SEED=${seed} TEST_RUNS=1)`;
 
