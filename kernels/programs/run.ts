@@ -12,14 +12,7 @@ import { beginRow, putConstant, signs, tapeEnd } from './tape';
  * Runs the loaded program over the rows of a source, and gives each the span of its tape or declines it. The program's
  * first step reads a row, and its second has the constants of all rows. Returns the new size of the input.
  */
-export function run(
-  isAvro: bool,
-  hasSigns: bool,
-
-  rowCount: i32,
-  source: u32,
-  size: usize,
-): usize {
+export function run(isAvro: bool, hasSigns: bool, rowCount: i32, source: u32, size: usize): usize {
   let free = input + size;
   for (let row = 0; row < rowCount; row += 1) {
     if (byteAt(sources + row) !== source) continue;

@@ -46,6 +46,11 @@ export interface Codec {
    * head. Throws a `MalformedError`.
    */
   headLength?(bytes: Buffer): number;
+  /**
+   * Returns the number of bytes after the head that choose a branch, if the whole schema is a union. A field reader
+   * reads them as data. Throws a `MalformedError`.
+   */
+  branchLength?(bytes: Buffer): number;
   /** Encodes a value that is given as JSON text. Throws a `MismatchError` if the value does not fit the schema. */
   write(json: string, as?: WriteAs): Buffer;
   /**

@@ -326,8 +326,12 @@ export class RegistryFormat implements Format {
       const isBare = path === this.#latest;
       if (headLength < 0 || (isBare && headLength > 0)) return undefined;
       const firstByteMin = !isBare ? 0 : schema.type === 'PROTOBUF' ? protobufTagMin : unframedByteMin;
+      // Each branch of a union has its own fill, and may or may not be a change event.
+      const { fills, dialect } = this.#options;
+      const branchLength = fills || dialect === 'debezium' ? (codec.branchLength?.(data) ?? 0) : 0;
       return {
-        head: Buffer.from(value.subarray(0, headLength)),
+        head: Buffer.from(value.subarray(0, headLength + branchLength)),
+        dataAt: headLength,
         firstByteMin,
         read: readerFor({ schema, codec, candidate }, fill),
       };

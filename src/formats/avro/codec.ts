@@ -82,6 +82,11 @@ export function avroCodec(schema: string, references: readonly string[], isConne
     },
     mayMakeUp: (text) => avroMayMakeUp(type, text),
     names: [Array.isArray(parsed) ? 'union' : typeNameOf(parsed, '')],
+    branchLength: (bytes) => {
+      const walk = new Walk(bytes, 0);
+      if (Array.isArray(parsed)) walk.long();
+      return walk.at;
+    },
     typeOf: (bytes) => typeNames[branchOf(bytes)],
     fieldsOf: (bytes, hasEvents) => declared[branchOf(bytes)]?.(hasEvents),
     rowTypes: onDemand(rowTypes),

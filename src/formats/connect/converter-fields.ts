@@ -22,21 +22,21 @@ export function converterReader(
   isForRows = false,
 ): FieldReader {
   const readBare = bareReader(root);
-  const readers = new WeakMap<Envelope, FieldReader | undefined>();
+  const readers = new WeakMap<object, FieldReader | undefined>();
   let envelope: Envelope | undefined;
   const reader: FieldReader = (bytes, start, end, contentType) => {
     envelope = envelopes.recognize(bytes, start, end);
     if (envelope === undefined) return readBare(bytes, start, end, contentType);
-    if (!readers.has(envelope)) {
+    // An envelope gets another fill when another schema becomes the newest.
+    const fill = newest?.fillOf(envelope);
+    const version = fill ?? envelope;
+    if (!readers.has(version)) {
       const { type, isOfEvents } = envelope;
       const readerOf = (field: Field): FieldReader => payloadReader(field, type);
-      readers.set(
-        envelope,
-        isForRows && isOfEvents ? undefined : filledReader(newest?.fillOf(envelope), root, readerOf),
-      );
+      readers.set(version, isForRows && isOfEvents ? undefined : filledReader(fill, root, readerOf));
     }
-    scratch.framing = envelope;
-    return readers.get(envelope)?.(bytes, start + envelope.opening.length, end - 1, contentType) ?? false;
+    scratch.framing = version;
+    return readers.get(version)?.(bytes, start + envelope.opening.length, end - 1, contentType) ?? false;
   };
   return withRecipe(reader, () => (envelope === undefined ? bareEvents : undefined));
 }

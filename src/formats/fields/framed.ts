@@ -7,8 +7,10 @@ import { scratch } from './scratch.ts';
  * It applies to all values that have the same content type and begin with `head`.
  */
 export interface Framing {
-  /** The bytes before the data, which name its schema and its type. */
+  /** The first bytes of a value, which name its schema and its type. */
   readonly head: Uint8Array;
+  /** Where the data begins. The branch of a union may belong to both the head and the data. */
+  readonly dataAt: number;
   /** The lowest first byte that a value with this framing may have. A lower byte may begin another framing. */
   readonly firstByteMin: number;
   /** The reader for the data, or undefined if only the plain decoder reads this schema. */
@@ -38,7 +40,7 @@ export function framedReader(
       const framing = framings[last]!;
       if (hasFraming(framing, bytes, start, end) && contentTypes[last] === contentType) {
         scratch.framing = framing;
-        return framing.read?.(bytes, start + framing.head.length, end, contentType) ?? false;
+        return framing.read?.(bytes, start + framing.dataAt, end, contentType) ?? false;
       }
       last = (last + 1) % framings.length;
     }
@@ -47,16 +49,16 @@ export function framedReader(
     last = framings.push(framing) - 1;
     contentTypes.push(contentType);
     scratch.framing = framing;
-    return framing.read?.(bytes, start + framing.head.length, end, contentType) ?? false;
+    return framing.read?.(bytes, start + framing.dataAt, end, contentType) ?? false;
   };
   return withRecipe(reader, () => {
-    const { read, head, firstByteMin } = framings[last]!;
-    return recipeWith(read, { headLength: head.length, firstByteMin });
+    const { read, dataAt, firstByteMin } = framings[last]!;
+    return recipeWith(read, { headLength: dataAt, firstByteMin });
   });
 }
 
 export function hasFraming(
-  { head, firstByteMin }: Omit<Framing, 'read'>,
+  { head, firstByteMin }: Pick<Framing, 'head' | 'firstByteMin'>,
   bytes: Buffer,
   start: number,
   end: number,

@@ -38,7 +38,7 @@ export function filledReader(fill: Fill | undefined, root: Field, readerOf: Read
   const reader: FieldReader = (bytes, start, end, contentType) => {
     formers?.clear();
     if (formers && !(readFormers?.(bytes, start, end, contentType) && formers.holds === holds.members)) return false;
-    return read(bytes, start, end, contentType) && root.holds === holds.members && apply(changes);
+    return read(bytes, start, end, contentType) && root.holds === holds.members && (!changesValues || apply(changes));
   };
   return withRecipe(reader, () => {
     const nested = all.filter(({ place }) => place !== undefined);

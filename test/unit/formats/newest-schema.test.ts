@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { awaitSchema } from '../../../src/formats/documents/documents.ts';
+import { Sought } from '../../../src/formats/documents/sought.ts';
 import { type FormatName, tableFormat } from '../../../src/formats/formats.ts';
 import { codecOf } from '../../../src/formats/registry/bundle.ts';
 import { SchemaRegistry } from '../../../src/formats/registry.ts';
@@ -87,6 +88,20 @@ describe('the newest schema in a registry', () => {
       memo: 'text',
     });
     expect(['id', 'customer', 'fee'].map(row.readsFast)).to.deep.equal([true, true, true]);
+  });
+
+  it('gives each branch of a union its own defaults, whichever a reader meets first', async () => {
+    const city = { name: 'city', type: 'string', default: 'Graz' };
+    const older = [record('A', id), record('B', id), record('C', id)];
+    const newest = [record('A', id), record('B', id, city), record('C', id, { ...city, default: 'Lyon' })];
+    const { format } = await read(older, newest, { id: 1 });
+    const rows = [0, 2, 4].map((branch) => Buffer.concat([framingOf({ id: 1 }), Buffer.from([branch, 2])]));
+    for (const order of [rows.toReversed(), rows]) {
+      const takes = comparing(format, ['id', 'city']);
+      expect(order.map((row) => takes(row))).to.deep.equal([true, true, true]);
+    }
+    const isVerbatim = format.documents!.verbatimTest!(new Sought('graz'))!;
+    expect(rows.map((row) => isVerbatim(row, 0, row.length, undefined))).to.deep.equal([true, false, true]);
   });
 
   it('fills nested records without the plain decoder, unless a row might grow too much', async () => {
@@ -323,9 +338,13 @@ describe("the newest of Connect's embedded schemas", () => {
     }
   });
 
-  it('fills older rows without the plain decoder', () => {
-    const { value } = having([first, second].map((each, i) => [each, i]));
-    expect(comparing(value, ['id', 'since', 'memo'])(first)).to.equal(true);
+  it('fills older rows without the plain decoder, also if it changes during a read', () => {
+    const { seen, value } = having([first, second].map((each, i) => [each, i]));
+    const takes = comparing(value, ['id', 'since', 'memo']);
+    expect(takes(first)).to.equal(true);
+    const third = enveloped([column('id'), column('memo', { default: 7 }), column('more', { default: 8 })]);
+    seen.note(third, 0, third.length, undefined, { timestampMs: 2, partition: 0, offset: 2 });
+    expect([takes(first), takes(second)]).to.deep.equal([true, true]);
   });
 
   it('is the one with the highest version, among those of one name', () => {
