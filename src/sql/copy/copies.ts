@@ -51,7 +51,10 @@ type Use<T> = (versions: Version[]) => Promise<T>;
 const noticesMax = 20;
 /** A preview with more rows or columns than these comes from a copy, which its repetitions can use again. */
 const previewMax = { rows: 2_000, columns: 200 };
-/** A copy takes columns that no statement has named only if it then fits into this share of DuckDB's memory. */
+/**
+ * A copy takes columns that no statement has named only if it then fits into this share of DuckDB's memory. Columns
+ * join its stored rows only while no more than this share is in use.
+ */
 const wholeShare = 1 / 2;
 
 /**

@@ -239,6 +239,8 @@ export class Copy {
       (await ask({ kind: 'repeat', table: this.name, feed: this.#opened!.feed, ids, wanted })).repeated;
     await this.flush(true);
     try {
+      // DuckDB holds the rows twice for a while, which must not take the memory of other statements.
+      if ((await this.#stored.instanceBytes()) > this.#wholeBytesMax) return;
       if (!(await this.#stored.addColumns(added, (move) => joinColumns(move, fork, fetch)))) return;
     } catch (error) {
       // A new copy needs less memory, because the former one is dropped first.

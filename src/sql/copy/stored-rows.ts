@@ -180,6 +180,13 @@ export class StoredRows {
     }
   }
 
+  /** Returns the memory that DuckDB uses for all of its tables and statements. */
+  async instanceBytes(): Promise<number> {
+    const connection = await this.#connection;
+    const result = await connection.runAndReadAll('select sum(memory_usage_bytes) from duckdb_memory()');
+    return Number(result.getRows()[0]![0]);
+  }
+
   /** Counts the written rows for which a condition holds. */
   async count(condition: string): Promise<number> {
     const connection = await this.#connection;

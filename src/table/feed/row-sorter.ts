@@ -74,7 +74,8 @@ export class RowSorter {
     this.#plan = {
       paths: [],
       summarizes: true,
-      mayOmitOthers: needs.knowsTypes === true,
+      // Only the summary shows which rows have a needed field for which the plan has no room.
+      mayOmitOthers: needs.knowsTypes === true && needs.paths.length <= pathsMax,
       hasRecords,
       joinsDots: this.#innerPaths.length > 0,
     };

@@ -105,6 +105,14 @@ describe('columns that are added to a copy', () => {
     ]);
   });
 
+  it('have their values if they are more than a plan of vectors holds', async () => {
+    const names = listOf(520, (i) => `c${i}`);
+    await rig.add([...numbered, ...names.map((name) => `{"${name}":7}`)]);
+    await seen(naming('a'));
+    const { rows } = await seen(naming(...names));
+    expect(rows.slice(numbered.length).filter((row) => `${row}`.includes('7'))).to.have.length(names.length);
+  });
+
   it('take no type from a value that is gone before the next pass', async () => {
     const topic = await rig.add(numbered);
     await seen(naming('a'));
@@ -133,6 +141,14 @@ describe('columns that are added to a copy', () => {
     await seen(naming('a'));
     beforeRepeat = () => rig.add(['{"a":1,"b":2}']);
     expect((await seen(naming('a', 'b'))).rows).to.deep.equal(['1 2']);
+  });
+
+  it('leave memory to other statements if DuckDB holds more than half of its limit', async () => {
+    await rig.add(listOf(2_000, (i) => `{"a":"${'x'.repeat(3_000)}","b":${i}}`));
+    const copies = new Copies(rig.instance, 10_000_000);
+    await seen(naming('a'), copies);
+    beforeRepeat = () => expect.fail('DuckDB would hold the rows twice.');
+    expect([(await seen(naming('b'), copies)).rows.length, copyCount]).to.deep.equal([2_000, 1]);
   });
 
   it('give way to a new copy if memory holds the rows only once', async () => {
