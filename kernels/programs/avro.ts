@@ -4,6 +4,7 @@ import { arrayKind, objectKind } from '../json/kinds';
 import { tenTo } from '../json/numbers';
 import { byteAt } from '../json/syntax';
 import { afterVarint, declined, fromZigzag, integer, isAscii, levelsMax, readUnscaled, varintBytesAt } from './binary';
+// biome-ignore lint/style/useImportType: AssemblyScript has no imports of types.
 import { innerOf, Op, Step, Target } from './step';
 import {
   begin,

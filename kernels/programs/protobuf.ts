@@ -4,6 +4,7 @@
 import { arrayKind, objectKind, textKind } from '../json/kinds';
 import { byteAt } from '../json/syntax';
 import { afterVarint, declined, fromZigzag, integer, isAscii, levelsMax, readUnscaled, varintBytesAt } from './binary';
+// biome-ignore lint/style/useImportType: AssemblyScript has no imports of types.
 import { indexOfId, innerOf, Op, Step, stepBytes, Target } from './step';
 import {
   begin,

@@ -3,6 +3,7 @@
 
 import { program } from '../json/layout';
 
+// biome-ignore lint/style/noEnum: AssemblyScript has no constant objects.
 export enum Op {
   decline,
   constant,
@@ -25,6 +26,7 @@ export enum Op {
   wrapper,
 }
 
+// biome-ignore lint/style/noEnum: AssemblyScript has no constant objects.
 export enum Target {
   none,
   kind,

@@ -9,6 +9,7 @@ import { isUsualText } from './binary';
 import { isOpOfRow, opSign } from './events';
 import { printBase64, printTime, printTimeText, shortFloat } from './host';
 import { printDecimal, printDouble, printText } from './print';
+// biome-ignore lint/style/useImportType: AssemblyScript has no imports of types.
 import { Step, Target } from './step';
 
 /** An entry writes at most this many bytes, apart from those for which it asks. */

@@ -1,11 +1,7 @@
 import { setFlagsFromString } from 'node:v8';
 
 /** With these, V8 lets a function run about six times as long before it optimizes it, and makes smaller code. */
-const thriftyFlags = [
-  '--interrupt-budget=400000',
-  '--max-inlined-bytecode-size-cumulative=300',
-  '--no-turbo-loop-peeling',
-];
+const thriftyFlags = ['--interrupt-budget=400000', '--no-turbo-loop-peeling'];
 
 /**
  * Code that runs once for each block of records takes longer to optimize than to run. Later versions of Node.js have a

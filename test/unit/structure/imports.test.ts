@@ -172,12 +172,10 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
   cli: [
     'dispatch.ts',
     'commands.ts',
-    'data/key-commands.ts',
     'demo/demo-command.ts',
     'data/query/query-command.ts',
     'data/search/search-command.ts',
     'data/sql/sql-command.ts',
-    'operate/start-command.ts',
     'light-commands.ts',
     'print/output.ts',
   ],
