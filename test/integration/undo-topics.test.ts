@@ -130,6 +130,23 @@ describe('the topic under an undo', function () {
     expect(await undo).to.include('may have overwritten a change');
   });
 
+  it("hides no record that is the row's first in another partition, and arrives after the undo", async () => {
+    await createTopic(kafka, topic, { partitions: 2, config });
+    const key = [...'abcdef'].find((each) => partitioners.murmur2(Buffer.from(each), 2) === 0)!;
+    const timestamp = Date.now() - 10_000;
+    const recordOf = (value: string, partition = 0) => ({ key, value, partition, timestamp: String(timestamp) });
+    await produceRaw(kafka, topic, [recordOf('{"n":1}'), recordOf('{"n":2}')]);
+    const node = await start();
+    const at = `--node http://127.0.0.1:${node.port}`;
+    const read = async () => (await node.fetch(`/rpc?key=${key}&consistency=linearizable`)).text();
+    await cli(`undo ${at} --since 0:1,1:0 --yes --fields n`);
+    expect(await read()).to.include('{"n":1}');
+    await produceRaw(kafka, topic, [recordOf('{"n":2,"sold":1}', 1)]);
+    expect(await read()).to.include('"sold":1');
+    const [, written] = /0-2 was written at (\S+),/.exec(await cli(`history ${key} ${at}`))!;
+    expect(Date.parse(written!)).to.be.at.least(timestamp + 10_000);
+  });
+
   it('does not confirm a field whose producer writes to another partition, however late its record may be', async () => {
     await createTopic(kafka, topic, { partitions: 2, config });
     const key = [...'abcdef'].find((each) => partitioners.murmur2(Buffer.from(each), 2) === 1)!;

@@ -19,6 +19,7 @@ interface VersionJson {
   readonly partition: number;
   readonly offset: number;
   readonly time: string | null;
+  readonly writtenAt?: number;
   readonly deleted?: true;
   readonly author?: string;
   readonly current?: true;
@@ -61,6 +62,9 @@ export const historyCommand = command({
         else await output.write(lineOf(name, version, item, output.isTerminal ? 'terminal' : 'pipe'));
         const headers = headersOf(version);
         if (!flags.json && headers !== '') note(`${name} has the headers ${headers}`);
+        if (!flags.json && version.writtenAt !== undefined) {
+          note(`${name} was written at ${new Date(version.writtenAt).toJSON()}, and counts for an earlier time.`);
+        }
         if (!flags.json && version.lost !== undefined) note(printable(`${name} has lost. ${version.lost}`));
       }
       if (page.after !== undefined) progress(`${withCommas(page.searched.offsetsLeft)} offsets are left to search.`);

@@ -441,6 +441,7 @@ export const schemas = {
         ...origin,
         'author?': string,
         time: { description: 'The timestamp in ISO 8601, or null if it is no date.' },
+        'writtenAt?': { ...long, description: 'When it was written, if it counts for an earlier timestamp.' },
         'current?': { type: 'boolean' },
         'lost?': { ...string, description: 'Why a record in another partition or spelling counts in its place.' },
         'spelling?': { ...string, description: 'The bytes of its key in base64, if the row has others now.' },

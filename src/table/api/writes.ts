@@ -12,7 +12,7 @@ import { errorAsAnswer } from '../slices.ts';
 import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
-import { type Reversion, revertOperation } from '../write/revert.ts';
+import type { Reversion } from '../write/revert.ts';
 import { isFrom, type Revival, writtenSince } from '../write/revive.ts';
 import { checkHash, checkSchema, checkValueSize, checkWrittenKey, outsidePrefixes } from '../write/write-checks.ts';
 import { ApiGroup } from './api-group.ts';
@@ -192,10 +192,10 @@ export class WriteApi extends ApiGroup {
 
   /** Sets fields that have the expected values. Rejects with `condition_failed` otherwise. */
   async revert(reversion: Omit<Reversion, 'format' | 'beatsMs'>, wait: Wait): Promise<Written> {
-    const { keys, format } = this.table;
+    const { keys, format, writes } = this.table;
     const make = async ([plan]: readonly WritePlan[], rows?: RowTerms): Promise<Written> => {
       const args = { ...reversion, key: plan!.key, beatsMs: plan!.beatsMs, format: valueReading(format) };
-      const executed = await this.#execute(revertOperation(format), args, wait, rows);
+      const executed = await this.#execute(writes.reversion, args, wait, rows);
       return writtenOf(executed.records[0]!, executed);
     };
     const check = ([row]: readonly Row[]): void => this.rights.check('history', row!.key);

@@ -113,6 +113,11 @@ export interface KeyWrite {
    * field.
    */
   readonly restoredAsOfMs?: number | undefined;
+  /**
+   * The record that this write amends. In the same partition, the new record takes over its time, and so hides no record
+   * of another partition that this one would not hide. Only an operation that runs at the owner sets this field.
+   */
+  readonly amends?: Pick<KeyCopy, 'partition' | 'timestampMs'> | undefined;
 }
 
 /**

@@ -107,6 +107,12 @@ export function endingRecord(record: HomeRecord, write: KeyWrite, ending: Ending
   return { ...record, headers: [...(headersOf(write, asOfMs) ?? []), header], asOfMs };
 }
 
+/** Gives a record the time of the one that it amends. */
+export function amendingRecord(record: HomeRecord, write: KeyWrite): HomeRecord {
+  const asOfMs = Math.max(0, rankMs(write.amends!.timestampMs));
+  return { ...record, headers: headersOf(write, asOfMs), asOfMs };
+}
+
 /**
  * Returns the time that a record must carry to win over other copies and spellings, or undefined if its own timestamp
  * is enough. The time goes into a header, because Kafka may replace a record's timestamp, and rejects one that is far
@@ -176,6 +182,8 @@ export interface KeyRecord {
    * else its timestamp.
    */
   readonly timestampMs: number;
+  /** The record's own timestamp. It is set only if the record counts for an earlier time. */
+  readonly writtenAtMs?: number;
   readonly key: Buffer;
   readonly value: Buffer | null;
   readonly contentType: string | undefined;
@@ -189,10 +197,13 @@ export function recordAt(slices: RecordSlices, i: number): KeyRecord {
   const copy = (start: number, length: number): Buffer =>
     Buffer.from(slices.buffer.subarray(start, start + Math.max(0, length)));
   const headers = slices.headers?.get(i);
+  const writtenAtMs = slices.timestampsMs[i]!;
+  const timestampMs = (headers && readTime(headers, 'asOf')) ?? writtenAtMs;
   return {
     partition: slices.partition,
     offset: slices.offsets[i]!,
-    timestampMs: (headers && readTime(headers, 'asOf')) ?? slices.timestampsMs[i]!,
+    timestampMs,
+    ...(timestampMs < writtenAtMs && { writtenAtMs }),
     key: copy(slices.keyStarts[i]!, slices.keyLengths[i]!),
     value: slices.valueLengths[i]! < 0 ? null : copy(slices.valueStarts[i]!, slices.valueLengths[i]!),
     contentType: headers && contentTypeOf(headers),

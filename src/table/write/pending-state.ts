@@ -4,7 +4,14 @@ import { beats } from '../../store/copies.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
 import type { KeyPlace, KeyWrite, OwnedWrite, Streak, Transaction } from '../protocol/operation.ts';
-import { endingRecord, type HomeRecord, homeRecord, keptHeaders, noCopies } from '../protocol/records.ts';
+import {
+  amendingRecord,
+  endingRecord,
+  type HomeRecord,
+  homeRecord,
+  keptHeaders,
+  noCopies,
+} from '../protocol/records.ts';
 import { beginsWith } from '../view.ts';
 import type { Job } from './call.ts';
 import { type Latest, PendingRows } from './pending-rows.ts';
@@ -176,6 +183,7 @@ export class PendingState implements Transaction {
     const isAsGiven = beatsMs === write.beatsMs && author === write.author;
     const complete = isAsGiven ? write : { ...write, beatsMs, author };
     let record = homeRecord(complete, partition, copies, this.nowMs);
+    if (partitions > 1 && write.amends?.partition === partition) record = amendingRecord(record, complete);
     if (write.ends !== undefined) {
       const { topic, producerId } = this.#tenure;
       const ending = {

@@ -3,11 +3,12 @@ import { depthMax } from '../../formats/json/depth.ts';
 import { isSameJson } from '../../formats/json/same-json.ts';
 import { isJson } from '../../formats/json/text.ts';
 import { type FieldSetting, ObjectFields, shownObject, withFields } from '../../formats/set-fields.ts';
+import type { HeaderList } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { type Copy, rankMs } from '../../store/copies.ts';
-import type { Operation, Streak } from '../protocol/operation.ts';
+import { type Operation, type Streak, versionOf } from '../protocol/operation.ts';
 import { writtenSince } from './revive.ts';
-import { checkHash } from './write-checks.ts';
+import { checkHash, checkWrite, isHeaderList, type WriteRules } from './write-checks.ts';
 
 /** The most fields that a diff or an undo may name. */
 export const namedFieldsMax = 100;
@@ -22,25 +23,27 @@ export interface Reversion {
   readonly fields: readonly FieldReversion[];
   /** The row's latest record that the sender has read. The owner must have that one, or a later one. */
   readonly seen: Omit<Copy, 'isTombstone'>;
+  /** The headers to keep of that record. With them, the owner must have just that record, and fetches nothing. */
+  readonly headers?: HeaderList | undefined;
   /** The sender's `valueReading`. */
   readonly format: string;
   readonly beatsMs?: number | undefined;
 }
 
 /**
- * Returns the operation that sets fields on the condition of their values. It serves a row whose other fields change
- * so often that a condition on its version never holds. A field may have been changed and changed back since the sender
- * has read the row. So the first try only begins a streak, and a later one succeeds if the sender has read up to that.
+ * Returns the operation that sets fields on the condition of their values. A field may have been changed and changed
+ * back since the sender has read the row. So if the row has a newer record, the first try only begins a streak, and a
+ * later one succeeds if the sender has read up to that.
  */
-export function revertOperation(table: TableFormat): Operation<Reversion, undefined> {
+export function revertOperation(rules: WriteRules, table: TableFormat): Operation<Reversion, undefined> {
   const { value: format } = table;
   return {
     name: 'revert',
     keys: ({ key }) => ({ reads: [key], writes: [key] }),
-    keepsHeaders: () => true,
+    keepsHeaders: ({ headers }) => headers === undefined,
     accepts: isReversion,
     ...(format.prepare && { prepare: ({ latin1, contentType }) => format.prepare!(latin1, contentType) }),
-    run(transaction, { key, fields, seen, format: reading }) {
+    run(transaction, { key, fields, seen, headers, format: reading }) {
       if (reading !== valueReading(table)) {
         const detail = "The partition's owner has another VALUE_FORMAT or schema file. Give all nodes the same.";
         throw new BitacoraError('value_mismatch', detail);
@@ -48,10 +51,17 @@ export function revertOperation(table: TableFormat): Operation<Reversion, undefi
       const found = transaction.get(key);
       if (found === undefined || isBefore(found, seen)) throw writtenSince();
       if (!hasExpected(format, fields, found)) throw writtenSince();
-      const fresh = streakOf(format, fields, found);
-      if (isBefore(seen, (transaction.joinStreak?.(key, fresh) ?? fresh).since)) throw writtenSince();
+      const keepsHeaders = headers === undefined;
+      if (keepsHeaders) {
+        const fresh = streakOf(format, fields, found);
+        if (isBefore(seen, (transaction.joinStreak?.(key, fresh) ?? fresh).since)) throw writtenSince();
+      } else if (versionOf(found) !== versionOf(seen)) {
+        throw writtenSince();
+      }
       const { contentType, expiresAtMs } = found;
-      const write = { key, value: withFields(format, found, fields), contentType, expiresAtMs, keepsHeaders: true };
+      const value = withFields(format, found, fields);
+      const write = { key, value, contentType, expiresAtMs, headers, keepsHeaders, amends: found };
+      checkWrite(write, rules);
       checkHash(write);
       transaction.write(write);
     },
@@ -87,13 +97,14 @@ export function isBefore(a: Reversion['seen'], b: Reversion['seen']): boolean {
 }
 
 function isReversion(args: unknown): boolean {
-  const { key, fields, seen, format } = (args ?? {}) as Partial<Reversion>;
+  const { key, fields, seen, headers = [], format } = (args ?? {}) as Partial<Reversion>;
   const isValue = (json: unknown): boolean => json === undefined || (typeof json === 'string' && isJson(json));
   const isPath = (path: unknown): boolean =>
     Array.isArray(path) && path.length > 0 && path.length <= depthMax && path.every((name) => typeof name === 'string');
   return (
     Buffer.isBuffer(key) &&
     typeof format === 'string' &&
+    isHeaderList(headers) &&
     [seen?.partition, seen?.offset, seen?.timestampMs].every(Number.isFinite) &&
     Array.isArray(fields) &&
     fields.length <= namedFieldsMax &&

@@ -115,6 +115,7 @@ export class Writes {
   readonly #operations: ReadonlyMap<string, Operation>;
   readonly admission: Admission;
   readonly revival: ReturnType<typeof reviveOperation>;
+  readonly reversion: ReturnType<typeof revertOperation>;
   readonly viewChange: ReturnType<typeof viewChangeOperation>;
   readonly viewInsert: ReturnType<typeof viewInsertOperation>;
   readonly #side: SideTopic;
@@ -140,13 +141,14 @@ export class Writes {
     this.admission = new Admission(options);
     this.revival = reviveOperation(options);
     const { format = plain } = options;
+    this.reversion = revertOperation(options, format);
     this.viewChange = viewChangeOperation(format);
     this.viewInsert = viewInsertOperation(options);
     const own = [
       writeOperation,
       expireOperation,
       patchOperation(format),
-      revertOperation(format),
+      this.reversion,
       this.revival,
       this.viewChange,
       this.viewInsert,

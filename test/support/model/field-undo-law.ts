@@ -15,9 +15,10 @@ export type Version = ReadRecord & { readonly product?: Product; readonly schema
 export const authorHeader = 'bitacora-author';
 const asOfHeader = 'bitacora-as-of';
 
+const timeOf = ({ headers, timestampMs }: ReadRecord): number => Number(headers[asOfHeader] ?? timestampMs);
+
 /** Decodes the records of one row, and orders them: by offset in one partition, and otherwise by time. */
 export function versionsOf(codec: Codec, records: readonly ReadRecord[]): Version[] {
-  const timeOf = ({ headers, timestampMs }: ReadRecord): number => Number(headers[asOfHeader] ?? timestampMs);
   const partitions = [...new Set(records.map(({ partition }) => partition))].sort();
   const queues = partitions.map((partition) => records.filter((record) => record.partition === partition));
   return records.map(() => {
@@ -76,6 +77,7 @@ export class RowLaw {
     const written = this.versions[index]!;
     const expected = due.reduce((product, name) => this.#restored(product, name)!, present.product!);
     if (!isDeepStrictEqual(written.product, expected)) return `should have got ${JSON.stringify(expected)}`;
+    if (written.partition === present.partition && timeOf(written) !== timeOf(present)) return 'has lost its time';
     const restOf = ({ key, schema, headers }: Version) => [
       key,
       schema,

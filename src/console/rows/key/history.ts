@@ -10,6 +10,7 @@ import { oldRecordsWarning } from '../about.ts';
 
 interface Version extends Entry {
   deleted?: true;
+  writtenAt?: number;
   author?: string;
   current?: true;
   lost?: string;
@@ -150,13 +151,14 @@ export function historyView(own: KeyHistory) {
 }
 
 function heading(version: Version, zone: Zone) {
-  const { timestamp, author, current, lost, spelling, expiresAt, headers } = version;
+  const { timestamp, writtenAt, author, current, lost, spelling, expiresAt, headers } = version;
   return [
     h(
       'div.version',
-      h('strong', zone.text(timestamp)),
+      h('strong', zone.text(writtenAt ?? timestamp)),
       author !== undefined && h('span', `by ${author}`),
       h('span.muted', `version ${versionOf(version)}`, spelling && ', another spelling'),
+      writtenAt !== undefined && h('span.muted', `counts as of ${zone.text(timestamp)}`),
       expiresAt !== undefined && h('span.muted', `expiry ${zone.text(expiresAt)}`),
       current && h('span.tag', 'current'),
       lost && h('span.tag', { class: 'tag lost' }, 'lost'),

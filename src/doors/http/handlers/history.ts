@@ -57,6 +57,7 @@ function versionJson(format: TableFormat, version: KeyVersion, counting: Buffer,
   const facts = membersOf({
     contentType: value && shownType(contentType),
     expiresAt: version.expiresAtMs,
+    writtenAt: version.writtenAtMs,
     author,
     current: version.isCurrent || undefined,
     lost,

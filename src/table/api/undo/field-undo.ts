@@ -14,14 +14,14 @@ import { liveAt, winnerOf } from '../../past/states.ts';
 import type { Rights } from '../../rights.ts';
 import { errorAsAnswer } from '../../slices.ts';
 import type { Written } from '../../write/after-append.ts';
-import type { FieldReversion } from '../../write/revert.ts';
+import type { FieldReversion, Reversion } from '../../write/revert.ts';
 import type { WriteApi } from '../writes.ts';
 import { bytesOf, chunkOf, endsUndo, type FieldStep, failedStep, recordsOutside, type Step, Undo } from './undo.ts';
 
 /** A step, and the write that it needs, if any. */
 interface Judgment {
   readonly step: Step;
-  readonly edit?: { readonly present: PastRecord; readonly value: Buffer; readonly fields: readonly FieldReversion[] };
+  readonly edit?: Pick<Reversion, 'key' | 'fields' | 'seen' | 'headers'>;
 }
 
 interface Attempt {
@@ -85,13 +85,8 @@ export class FieldUndo extends Undo {
       const error = new BitacoraError('condition_failed', 'The row kept changing. Run the undo again.');
       return { step: failedStep(step, error), refusals };
     }
-    const { present, value, fields } = edit;
-    const { partition, offset, timestampMs } = present;
-    const outcome = await errorAsAnswer(() =>
-      refusals < versionTriesMax
-        ? api.one({ ...this.writeLike(present, value), onlyIf: { partition, offset } }, 'applied')
-        : api.revert({ key: bytesOf(present.key), fields, seen: { partition, offset, timestampMs } }, 'applied'),
-    );
+    const reversion = refusals < versionTriesMax ? edit : { ...edit, headers: undefined };
+    const outcome = await errorAsAnswer(() => api.revert(reversion, 'applied'));
     if (hasCode(outcome, 'condition_failed') || hasCode(outcome, 'key_not_found')) {
       return { step, refusals: refusals + 1, isOpen: true };
     }
@@ -151,8 +146,10 @@ export class FieldUndo extends Undo {
   ): Promise<{ edit?: Judgment['edit']; error?: BitacoraError }> {
     const editOf = (fields: readonly FieldReversion[]) =>
       orError(() => {
-        const { value } = this.writeLike(present, withFields(this.rights.table.format.value, present, fields));
-        return { present, value, fields };
+        const value = withFields(this.rights.table.format.value, present, fields);
+        const { key, headers = [] } = this.writeLike(present, value);
+        const { partition, offset, timestampMs } = present;
+        return { key, fields, seen: { partition, offset, timestampMs }, headers };
       });
     const whole = all.length === 0 ? undefined : editOf(all);
     if (!(whole instanceof BitacoraError)) return { edit: whole };
