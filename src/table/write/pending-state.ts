@@ -183,7 +183,7 @@ export class PendingState implements Transaction {
     const isAsGiven = beatsMs === write.beatsMs && author === write.author;
     const complete = isAsGiven ? write : { ...write, beatsMs, author };
     let record = homeRecord(complete, partition, copies, this.nowMs);
-    if (partitions > 1 && write.amends?.partition === partition) record = amendingRecord(record, complete);
+    if (partitions > 1 && takesOverTime(write, partition)) record = amendingRecord(record, complete);
     if (write.ends !== undefined) {
       const { topic, producerId } = this.#tenure;
       const ending = {
@@ -310,6 +310,15 @@ export class PendingState implements Transaction {
     const end = call.rows?.endedAt?.find(({ key }) => key.equals(call.keys[at]!));
     return end === undefined ? all : all.map((copy) => endedIfBefore(copy, end));
   }
+}
+
+/**
+ * Whether a write needs a header to keep the time of the record that it amends. The records of one batch share their
+ * timestamp anyway, and with `LogAppendTime` only Kafka knows it.
+ */
+function takesOverTime({ amends }: KeyWrite, partition: number): boolean {
+  if (amends instanceof PendingValue) return amends.record.asOfMs !== undefined;
+  return amends?.partition === partition;
 }
 
 function endedIfBefore(copy: KeyCopy, { partition, offset }: KeyPlace): KeyCopy {
