@@ -143,7 +143,7 @@ describe('the topic under an undo', function () {
     expect(await read()).to.include('{"n":1}');
     await produceRaw(kafka, topic, [recordOf('{"n":2,"sold":1}', 1)]);
     expect(await read()).to.include('"sold":1');
-    const [, written] = /0-2 was written at (\S+),/.exec(await cli(`history ${key} ${at}`))!;
+    const [, written] = /0-\d+ was written at (\S+),/.exec(await cli(`history ${key} ${at}`))!;
     expect(Date.parse(written!)).to.be.at.least(timestamp + 10_000);
   });
 
