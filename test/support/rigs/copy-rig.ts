@@ -116,7 +116,8 @@ export class CopyRig {
 
   /** Opens a table, in place of any with this name. The values get the keys `k0`, `k1` and so on. */
   async add(values: readonly Bytes[] = [], options: TopicOptions = {}, name = 't'): Promise<CopiedTopic> {
-    const topic = new CopiedTopic(name, options);
+    // A writable table would write tombstones for expired rows, and so move the positions that tests compare.
+    const topic = new CopiedTopic(name, { ...options, table: { readOnly: true, ...options.table } });
     this.#started.push(topic);
     await topic.table.run();
     await until(() => topic.table.isReadyHere);
