@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { idle, until, type WaitOptions } from '../until.ts';
 import type { Crowd } from './crowd.ts';
-import { countOfRed, firstByLabel, groupsByColor } from './crowd-questions.ts';
+import { columnInSql, countOfRed, firstByLabel, groupsByColor } from './crowd-questions.ts';
 import { tablesAt } from './readers.ts';
 import { type Strain, strainedNodes } from './strain.ts';
 import { colors, type World } from './world.ts';
@@ -80,6 +80,19 @@ async function changeKeySchema(world: World, crowd: Crowd): Promise<void> {
 }
 
 /**
+ * Each statement after the first adds a column to SQL's copy, while rows go and change. The model's own table has too
+ * few rows for that, and is copied anew.
+ */
+async function addColumns({ random }: World, crowd: Crowd): Promise<void> {
+  const number = strainedNodes.at(-1)!;
+  for (const field of ['item', 'n', 'label'] as const) {
+    await crowd.produce([random.pick(crowd.members).item]);
+    const changed = crowd.newMember(random.pick(crowd.members).item);
+    await Promise.all([crowd.ask(number, columnInSql(field)), crowd.produce([changed])]);
+  }
+}
+
+/**
  * Writes a file in which the relation and the only index of `crowd` are on `field`, and reads includes until each node
  * has switched.
  */
@@ -99,7 +112,7 @@ async function changeRelation(world: World, table: object, field: string, lists:
   await Promise.all(strainedNodes.map(follow));
 }
 
-/** The schema of keys changes, and then a relation, while queries and includes run. */
+/** The schema of keys changes, then SQL's copy, and then a relation, while queries and includes run. */
 export const changesUnderQueries: Strain = async (world) => {
   const { keys, shard } = world.scenario;
   const crowd = await world.addCrowd(keys === 'connect' || keys === 'registry' ? keys : 'json');
@@ -119,6 +132,8 @@ export const changesUnderQueries: Strain = async (world) => {
     await changeKeySchema(world, crowd);
     world.report('while the schema of keys changes');
     if (shard) return;
+    await addColumns(world, crowd);
+    world.report('while SQL adds columns');
     const list = latestOf(world, crowd.members);
     // The index is built in a few turns, so includes must follow each other closely.
     await changeRelation(world, crowd.settings({}), 'shade', [list], { pause: idle });

@@ -38,3 +38,12 @@ export function groupsByLabel(sort: 'label' | '-sum'): Question {
         .map(({ label, item, n }) => ({ label, item, rows: 1, sum: n, first: label, last: label })),
   };
 }
+
+export function columnInSql(field: keyof Member): Question {
+  const sql = `SELECT ${field} FROM crowd ORDER BY item`;
+  return {
+    name: sql,
+    body: { sql },
+    answer: (members) => members.toSorted((a, b) => a.item - b.item).map((member) => [member[field]]),
+  };
+}

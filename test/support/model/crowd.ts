@@ -23,7 +23,7 @@ export interface Member {
 /** Producers write a key in the usual way, with other bytes, or with its fields in another order. */
 export type Style = 'usual' | 'respelled' | 'reordered';
 
-/** A query, and its result for a state of the table. */
+/** A query or a SQL statement, and its result for a state of the table. */
 export interface Question {
   readonly name: string;
   readonly body: object;
@@ -150,12 +150,13 @@ export class Crowd {
     const { cluster, model } = this.#world;
     const first = since ?? this.#acknowledged;
     const consistency = since === undefined ? 'linearizable' : 'local';
-    const request = { query: { table: 'crowd', consistency }, body: question.body };
-    const { status, text } = await cluster.doors(number).http('POST', '/rpc/query', request);
+    const [path, target] = 'sql' in question.body ? ['/rpc/sql', {}] : ['/rpc/query', { table: 'crowd' }];
+    const request = { query: { ...target, consistency }, body: question.body };
+    const { status, text } = await cluster.doors(number).http('POST', path, request);
     const complain = (complaint: string): void => model.disagree(question.name, `query at ${number}`, complaint);
     if (status !== 200) return complain(`${status} ${text}`);
-    const { count, groups, entries } = JSON.parse(text);
-    const found = count ?? groups ?? entries.map(({ value }: { value: unknown }) => value);
+    const { count, groups, rows, entries } = JSON.parse(text);
+    const found = count ?? groups ?? rows ?? entries.map(({ value }: { value: unknown }) => value);
     const answerIn = ({ members, answers }: State): unknown =>
       answers.get(question) ?? answers.set(question, question.answer(members)).get(question);
     if (this.#states.slice(first).some((state) => isDeepStrictEqual(found, answerIn(state)))) return;

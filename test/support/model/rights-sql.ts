@@ -69,6 +69,8 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
       ),
     ),
     withRows(ownVisits, 'SELECT _key, n FROM visits ORDER BY n'),
+    // This statement adds a column to the copy that the last one has made.
+    withRows(ownVisits, 'SELECT m FROM visits WHERE m = -n ORDER BY n'),
     withRows(2, 'SELECT FROM people LIMIT 2'),
     onPort(`SET bitacora.records = 'complete'; EXPLAIN ${all}; EXPLAIN SELECT bonus FROM people`, /^E ERROR 42703/),
     onPort('COPY people (bonus) TO STDOUT', /^E ERROR 42703/),

@@ -131,8 +131,8 @@ export const ownVisits = 600;
 
 /** In the second table, a foreign row with more digits and a further field follows each of the token's. */
 export function visitsOfTwins(): [Message[], Message[]] {
-  const own = Array.from({ length: ownVisits }, (_, n) => ({ key: `${ownLinks}${n}`, value: `{"n":${n}}` }));
-  return [own, own.flatMap((record, n) => [record, { key: `a/${n}`, value: '{"n":1.50,"secret":1}' }])];
+  const own = Array.from({ length: ownVisits }, (_, n) => ({ key: `${ownLinks}${n}`, value: `{"n":${n},"m":${-n}}` }));
+  return [own, own.flatMap((record, n) => [record, { key: `a/${n}`, value: '{"n":1.50,"m":2.50,"secret":1}' }])];
 }
 
 /** One of the two tables, with its nodes and their tables `links` and `visits`. */
