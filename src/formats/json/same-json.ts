@@ -1,7 +1,8 @@
 import { isSameNumber } from '../numbers.ts';
-import { compact, itemsOf, membersOf, nestsTooDeep } from './text.ts';
+import { compact, JsonReader, membersOf, nestsTooDeep } from './text.ts';
 
 const number = /^[-\d]/;
+const hasItem = ({ first }: JsonReader): boolean => first !== ']' && first !== '';
 
 /**
  * Whether two valid JSON texts have equal values, whatever their order of members and their spelling of texts and
@@ -18,9 +19,11 @@ function isSame(a: string, b: string | undefined): boolean {
   if (number.test(a) && number.test(b)) return isSameNumber(a, b);
   if (a[0] !== b[0]) return false;
   if (a[0] === '[') {
-    const items = itemsOf(a);
-    const others = itemsOf(b);
-    return items.length === others.length && items.every((item, i) => isSame(item, others[i]));
+    // Long arrays mostly differ early, so their items are not listed first.
+    const items = new JsonReader(a.slice(1));
+    const others = new JsonReader(b.slice(1));
+    while (hasItem(items) && hasItem(others)) if (!isSame(items.value(), others.value())) return false;
+    return hasItem(items) === hasItem(others);
   }
   if (a[0] !== '{') return compact(a) === compact(b);
   const members = new Map(membersOf(a));

@@ -12,6 +12,8 @@ import { checkHash, checkWrite, isHeaderList, type WriteRules } from './write-ch
 
 /** The most fields that a diff or an undo may name. */
 export const namedFieldsMax = 100;
+/** A request to an owner has a limit on its JSON values too. To stay below it, each text counts this much more. */
+const partBytes = 48;
 
 export interface FieldReversion extends FieldSetting {
   /** The JSON that the field must have now. Without it, the field must be missing. */
@@ -23,8 +25,8 @@ export interface Reversion {
   readonly fields: readonly FieldReversion[];
   /** The row's latest record that the sender has read. The owner must have that one, or a later one. */
   readonly seen: Omit<Copy, 'isTombstone'>;
-  /** The headers to keep of that record. With them, the owner must have just that record, and fetches nothing. */
-  readonly headers?: HeaderList | undefined;
+  /** The sender's own edit of that record, in place of `fields`. The owner must then have just that record. */
+  readonly edited?: { readonly value: Buffer; readonly headers: HeaderList } | undefined;
   /** The sender's `valueReading`. */
   readonly format: string;
   readonly beatsMs?: number | undefined;
@@ -40,32 +42,42 @@ export function revertOperation(rules: WriteRules, table: TableFormat): Operatio
   return {
     name: 'revert',
     keys: ({ key }) => ({ reads: [key], writes: [key] }),
-    keepsHeaders: ({ headers }) => headers === undefined,
+    keepsHeaders: ({ edited }) => edited === undefined,
+    bytesOf,
     accepts: isReversion,
     ...(format.prepare && { prepare: ({ latin1, contentType }) => format.prepare!(latin1, contentType) }),
-    run(transaction, { key, fields, seen, headers, format: reading }) {
+    run(transaction, { key, fields, seen, edited, format: reading }) {
       if (reading !== valueReading(table)) {
         const detail = "The partition's owner has another VALUE_FORMAT or schema file. Give all nodes the same.";
         throw new BitacoraError('value_mismatch', detail);
       }
       const found = transaction.get(key);
       if (found === undefined || isBefore(found, seen)) throw writtenSince();
-      if (!hasExpected(format, fields, found)) throw writtenSince();
-      const keepsHeaders = headers === undefined;
+      const keepsHeaders = edited === undefined;
       if (keepsHeaders) {
+        if (!hasExpected(format, fields, found)) throw writtenSince();
         const fresh = streakOf(format, fields, found);
         if (isBefore(seen, (transaction.joinStreak?.(key, fresh) ?? fresh).since)) throw writtenSince();
       } else if (versionOf(found) !== versionOf(seen)) {
         throw writtenSince();
       }
       const { contentType, expiresAtMs } = found;
-      const value = withFields(format, found, fields);
-      const write = { key, value, contentType, expiresAtMs, headers, keepsHeaders, amends: found };
+      const value = edited?.value ?? withFields(format, found, fields);
+      const write = { key, value, contentType, expiresAtMs, headers: edited?.headers, keepsHeaders, amends: found };
       checkWrite(write, rules);
       checkHash(write);
       transaction.write(write);
     },
   };
+}
+
+function bytesOf({ key, fields, edited }: Reversion): number {
+  const parts = [
+    key,
+    ...fields.flatMap(({ path, json, expected }) => [...path, json, expected]),
+    ...(edited === undefined ? [] : [edited.value, ...edited.headers.flat()]),
+  ];
+  return parts.reduce((sum, part) => sum + partBytes + (part?.length ?? 0), 0);
 }
 
 function hasExpected(format: TableFormat['value'], fields: readonly FieldReversion[], value: Bytes): boolean {
@@ -97,14 +109,14 @@ export function isBefore(a: Reversion['seen'], b: Reversion['seen']): boolean {
 }
 
 function isReversion(args: unknown): boolean {
-  const { key, fields, seen, headers = [], format } = (args ?? {}) as Partial<Reversion>;
+  const { key, fields, seen, edited, format } = (args ?? {}) as Partial<Reversion>;
   const isValue = (json: unknown): boolean => json === undefined || (typeof json === 'string' && isJson(json));
   const isPath = (path: unknown): boolean =>
     Array.isArray(path) && path.length > 0 && path.length <= depthMax && path.every((name) => typeof name === 'string');
   return (
     Buffer.isBuffer(key) &&
     typeof format === 'string' &&
-    isHeaderList(headers) &&
+    (edited === undefined || (Buffer.isBuffer(edited?.value) && isHeaderList(edited.headers))) &&
     [seen?.partition, seen?.offset, seen?.timestampMs].every(Number.isFinite) &&
     Array.isArray(fields) &&
     fields.length <= namedFieldsMax &&

@@ -21,7 +21,7 @@ import { bytesOf, chunkOf, endsUndo, type FieldStep, failedStep, recordsOutside,
 /** A step, and the write that it needs, if any. */
 interface Judgment {
   readonly step: Step;
-  readonly edit?: Pick<Reversion, 'key' | 'fields' | 'seen' | 'headers'>;
+  readonly edit?: Pick<Reversion, 'key' | 'fields' | 'seen' | 'edited'>;
 }
 
 interface Attempt {
@@ -85,7 +85,7 @@ export class FieldUndo extends Undo {
       const error = new BitacoraError('condition_failed', 'The row kept changing. Run the undo again.');
       return { step: failedStep(step, error), refusals };
     }
-    const reversion = refusals < versionTriesMax ? edit : { ...edit, headers: undefined };
+    const reversion = refusals < versionTriesMax ? { ...edit, fields: [] } : { ...edit, edited: undefined };
     const outcome = await errorAsAnswer(() => api.revert(reversion, 'applied'));
     if (hasCode(outcome, 'condition_failed') || hasCode(outcome, 'key_not_found')) {
       return { step, refusals: refusals + 1, isOpen: true };
@@ -109,7 +109,7 @@ export class FieldUndo extends Undo {
     }
     if (!this.withMove(step).isSpread) return step;
     const detail =
-      'The fields were written, but that would hide a record which is still on its way to another partition.';
+      'The fields were written, but that may hide a record which is still on its way to another partition.';
     const details = [detail, ...(step.error === undefined ? [] : [step.error.detail])].join(' ');
     return { ...step, action: 'unconfirmed', error: new BitacoraError('condition_unconfirmed', details) };
   }
@@ -149,7 +149,7 @@ export class FieldUndo extends Undo {
         const value = withFields(this.rights.table.format.value, present, fields);
         const { key, headers = [] } = this.writeLike(present, value);
         const { partition, offset, timestampMs } = present;
-        return { key, fields, seen: { partition, offset, timestampMs }, headers };
+        return { key, fields, seen: { partition, offset, timestampMs }, edited: { value, headers } };
       });
     const whole = all.length === 0 ? undefined : editOf(all);
     if (!(whole instanceof BitacoraError)) return { edit: whole };
