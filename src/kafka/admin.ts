@@ -142,10 +142,11 @@ export class TopicAdmin {
         this.#offsets(partitions, latest),
         this.#offsets(partitions, latest, readUncommitted),
       ]);
-      return partitions.map(({ partition }) => {
+      return partitions.map(({ partition, leaderEpoch }) => {
         const end = ends.get(partition)!;
         const highWatermark = highWatermarks.get(partition)!;
-        return { partition, earliest: starts.get(partition)!, end, ...(highWatermark > end && { highWatermark }) };
+        const open = highWatermark > end && { highWatermark };
+        return { partition, earliest: starts.get(partition)!, end, ...open, leaderEpoch };
       });
     };
     return this.#retry('find the ends of', () => this.#withPartitions(ask));

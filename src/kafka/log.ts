@@ -318,6 +318,8 @@ export interface PartitionEnds {
    * `end`.
    */
   readonly highWatermark?: number;
+  /** The epoch of the leader that has answered, or -1 if it has none. Within one epoch, the log is never truncated. */
+  readonly leaderEpoch?: number;
 }
 
 export interface TransactionHolder {
