@@ -28,7 +28,13 @@ import {
   readUncommitted,
 } from './read/list-offsets.ts';
 import { type OffsetRange, readStretch } from './read/partition-reader.ts';
-import { fingerprintAt, hasFinishedWrites, headersAt, type IsolationLevel } from './read/single-fetch.ts';
+import {
+  checkReadable,
+  fingerprintAt,
+  hasFinishedWrites,
+  headersAt,
+  type IsolationLevel,
+} from './read/single-fetch.ts';
 import { fetchStretch } from './read/stretch.ts';
 import { topicConfigs } from './topic-configs.ts';
 import { transactionHolders } from './transactions.ts';
@@ -225,6 +231,17 @@ export class TopicAdmin {
   fetchStretch(request: StretchRequest, isolation?: IsolationLevel): Promise<Stretch | undefined> {
     const { brokers, topic } = this.#options;
     return this.#retry('read', () => fetchStretch(brokers, topic, request, isolation));
+  }
+
+  checkReadable(): Promise<void> {
+    const { brokers, topic } = this.#options;
+    let known = brokers.known(topic)?.partitions;
+    return this.#retry('read', async () => {
+      const partitions = known ?? (await this.#partitions());
+      // A retry fetches new metadata, because the leader may have changed.
+      known = undefined;
+      await checkReadable(brokers, topic, partitions);
+    });
   }
 
   leaderOf(partition: number): number | undefined {

@@ -320,6 +320,10 @@ class KafkaTopic implements Log {
     });
   }
 
+  checkReadable(): Promise<void> {
+    return this.#admin.checkReadable();
+  }
+
   leaderOf(partition: number): number | undefined {
     return this.#admin.leaderOf(partition);
   }

@@ -125,6 +125,12 @@ export interface Log extends Service {
    */
   fetchStretch(request: StretchRequest): Promise<Stretch | undefined>;
 
+  /**
+   * Rejects with `log_rejected` unless Kafka lets this client read the topic now. It takes one round trip, and fetches
+   * no records. A log without rights lacks this method.
+   */
+  checkReadable?(): Promise<void>;
+
   /** Returns the id of the broker that was last known to lead the partition. It sends no request. */
   leaderOf?(partition: number): number | undefined;
 

@@ -5,7 +5,10 @@ import type { Log } from '../log.ts';
 import { isRetriable, KafkaError } from '../protocol/errors.ts';
 
 /** The part of a `Log` that a read without a consumer group needs. */
-export type ReadLog = Pick<Log, 'describe' | 'ends' | 'firstOffsetsSince' | 'fetchStretch' | 'quotaError' | 'leaderOf'>;
+export type ReadLog = Pick<
+  Log,
+  'describe' | 'ends' | 'firstOffsetsSince' | 'fetchStretch' | 'checkReadable' | 'quotaError' | 'leaderOf'
+>;
 
 export interface PatienceOptions {
   readonly clock: Clock;
@@ -46,6 +49,7 @@ export class Patience {
       ends: () => this.ask(() => log.ends()),
       firstOffsetsSince: (timesMs) => this.ask(() => log.firstOffsetsSince(timesMs)),
       fetchStretch: (request) => this.ask(() => log.fetchStretch(request)),
+      checkReadable: () => this.ask(async () => log.checkReadable?.()),
       quotaError: () => log.quotaError?.(),
       leaderOf: (partition) => log.leaderOf?.(partition),
     };

@@ -106,6 +106,25 @@ export async function batchesAt(
   }
 }
 
+/**
+ * Implements `Log.checkReadable` with a Fetch beyond the end, because Kafka checks the right before the offset. The
+ * metadata would prove nothing, since not every broker reports rights there.
+ */
+export async function checkReadable(
+  brokers: Brokers,
+  topic: string,
+  partitions: readonly PartitionMetadata[],
+): Promise<void> {
+  const led = partitions.find(({ leader }) => leader >= 0);
+  if (led === undefined) throw new KafkaError('LEADER_NOT_AVAILABLE', 'no partition has a leader');
+  const question = { topic, led, offset: Number.MAX_SAFE_INTEGER, bytesMax: 1, isolationLevel: 0, waitMs: 0 };
+  const asked = fetcherOf(brokers).fetch({ ...question, purpose: 'fetch old records' }, true);
+  const { part } = await brokers.fromLeader(asked, { topic, partitions: [led.partition], leader: led.leader });
+  const { errorCode = kafkaErrors.UNKNOWN_SERVER_ERROR.code } = part ?? {};
+  if (errorCode === 0 || errorCode === kafkaErrors.OFFSET_OUT_OF_RANGE.code) return;
+  throw kafkaErrorOf(errorCode, `partition ${led.partition} of ${topic}`);
+}
+
 /** Returns the function by which `isGap` fetches from the partition of `place`. */
 export function batchProbe(brokers: Brokers, place: Place): GapOptions['nextBatchOffset'] {
   return async (offset, waitMs) => {
