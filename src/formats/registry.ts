@@ -93,6 +93,8 @@ export class SchemaRegistry {
   /** The kind of id that an 8-byte framing holds. It is undefined if the registry is not Apicurio. */
   readonly apicurioId: ApicurioId | undefined;
   readonly clock: Clock;
+  /** Counts how often a cached answer has been replaced by one that decodes differently. */
+  changes = 0;
   readonly #options: RegistryOptions;
   readonly #listeners = new Set<(path: string) => void>();
   readonly #servers: RegistryServers;
@@ -256,6 +258,8 @@ export class SchemaRegistry {
 
   #remember(path: string, answer: Answer, forMs: number): Answer {
     if (this.#known.size >= knownMax + this.#used.size && !this.#known.has(path)) this.#forgetOldest();
+    const gistOf = (each: Answer): string => ('codec' in each ? each.digest : `${each.isFinal} ${each.isForbidden}`);
+    if (gistOf(this.#known.get(path)?.answer ?? answer) !== gistOf(answer)) this.changes += 1;
     this.#known.set(path, { answer, askAgainAtMs: this.#options.clock.monotonicMs() + forMs });
     this.#unconfirmed.delete(path);
     for (const listener of this.#listeners) listener(path);

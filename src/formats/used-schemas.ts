@@ -55,6 +55,16 @@ export class UsedSchemas {
     return [...this.#unanswered].some((path) => fingerprintOf(path, this.#registry.known(path)) === undefined);
   }
 
+  /** Lists the URL paths of the latest schemas among the used ones. */
+  get subjects(): string[] {
+    return [...this.#uses.keys()].filter((path) => subjectOfLatest(path) !== undefined);
+  }
+
+  /** Asks the registry again for the schemas at these URL paths. Never rejects. */
+  async refresh(paths: readonly string[]): Promise<void> {
+    await Promise.all(paths.map((path) => this.#registry.refresh(path)));
+  }
+
   /**
    * Returns the cached answer for a URL path of the registry, without sending a request, and records that the table
    * uses this schema.

@@ -8,7 +8,7 @@ import type { TableSettings } from '../node/table-settings.ts';
 import type { Tables } from '../node/tables.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { logThreads, spareProcessors } from '../runtime/thread-pool.ts';
-import { LogLimits, type TableLog } from '../table/log/log-query.ts';
+import { Excerpts, LogLimits, type TableLog } from '../table/log/log-query.ts';
 import type { MemoryBudget } from '../table/memory/memory-budget.ts';
 import type { Config } from './config/config.ts';
 
@@ -34,7 +34,11 @@ export function topicLogOf(
   const value = showsEvents ? 'connect' : valueFormat;
   const types = showsEvents ? undefined : settings.types;
   const format = recordsFormat({ topic, key, value, registry, schemaFiles, types, newestSchema, seen });
-  return { log: kafka.topic(topic), format };
+  const reading = (): string => {
+    const embedded = newestSchema && format.versions?.seen.newestTexts;
+    return JSON.stringify([key, value, types ?? {}, newestSchema ?? false, registry?.changes, embedded || []]);
+  };
+  return { log: kafka.topic(topic), topic, format, reading };
 }
 
 /** Returns the limits for queries over the log, and sizes the threads of the process. */
@@ -43,7 +47,7 @@ export function logLimitsOf(
   tables: Tables,
   memory: MemoryBudget,
   clock: Clock,
-  { usesMainThread = false } = {},
+  { usesMainThread = false, asksOnce = false } = {},
 ): LogLimits {
   logThreads.size = config.logThreads ?? (usesMainThread ? spareProcessors() : undefined);
   return new LogLimits({
@@ -52,6 +56,7 @@ export function logLimitsOf(
     allowance: memory.working.log,
     isLagging: () => isLagging(tables),
     usesMainThread,
+    excerpts: asksOnce ? undefined : new Excerpts(memory),
     clock,
   });
 }

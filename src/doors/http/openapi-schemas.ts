@@ -240,6 +240,7 @@ const queryMembers = {
 const logProgress = {
   offsetsDone: long,
   offsetsTotal: long,
+  'offsetsKept?': long,
   examined: long,
   matches: long,
   ...optional({ bytes: long, bytesEstimate: long, paused: string }),

@@ -78,6 +78,11 @@ export class SeenSchemas {
     return [...(this.#embedded?.values() ?? [])].flatMap(({ envelope }) => this.fillOf(envelope) ?? []);
   }
 
+  /** Lists the newest embedded schema of each name. */
+  get newestTexts(): string[] {
+    return [...this.#newest.values()].map(({ envelope }) => envelope.text);
+  }
+
   /** Whether the values have more embedded schemas than the limits allow. None of them is the newest then. */
   get isOverrun(): boolean {
     return this.#embedded === undefined;
@@ -136,8 +141,7 @@ export class SeenSchemas {
 
   /** Whether a default of a newest embedded schema may contain the folded text. */
   mayMakeUp(text: string): boolean {
-    const texts = [...this.#newest.values()].map(({ envelope }) => envelope.text);
-    return texts.some((schema) => schema.includes('\\') || folded(schema).includes(text));
+    return this.newestTexts.some((schema) => schema.includes('\\') || folded(schema).includes(text));
   }
 
   /**

@@ -161,17 +161,17 @@ function writeNullable(buffer: Buffer, value: Buffer | null, start: number): num
  * Returns the zigzag encoding of a value. It is exact below 2^52, which even the largest input, a difference of
  * timestamps, never reaches.
  */
-function zigzag(value: number): number {
+export function zigzag(value: number): number {
   return value >= 0 ? value * 2 : -value * 2 - 1;
 }
 
-function uvarintBytes(value: number): number {
+export function uvarintBytes(value: number): number {
   let bytes = 1;
   for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 128)) bytes += 1;
   return bytes;
 }
 
-function writeUvarint(buffer: Buffer, value: number, start: number): number {
+export function writeUvarint(buffer: Buffer, value: number, start: number): number {
   let at = start;
   let rest = value;
   while (rest >= 0x80) {

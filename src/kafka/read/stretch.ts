@@ -2,7 +2,7 @@ import type { Brokers } from '../connection/brokers.ts';
 import { DamagedBatchError, type RecordSlices, type Stretch, type StretchBatch, type StretchRequest } from '../log.ts';
 import { CodecError } from '../protocol/codecs.ts';
 import { KafkaError } from '../protocol/errors.ts';
-import { type BatchHeader, hasSoundCrc, recordBytes } from '../protocol/record-batch.ts';
+import { type BatchHeader, hasSoundCrc, readHeader, recordBytes } from '../protocol/record-batch.ts';
 import { freeUnpacked } from '../protocol/unpack.ts';
 import { WireError } from '../protocol/wire.ts';
 import { BatchColumns } from './batch-columns.ts';
@@ -53,6 +53,11 @@ export async function fetchStretch(
     if (stretch.next >= to) break;
   }
   return stretch;
+}
+
+/** Returns the one batch that a buffer has. Freeing the batch leaves the buffer as it is. */
+export function batchIn(bytes: Buffer, topic: string, partition: number): StretchBatch {
+  return new PackedBatch({ topic, partition, bytes, users: 0, release: () => {} }, 0, readHeader(bytes));
 }
 
 class PackedBatch implements StretchBatch {

@@ -26,7 +26,7 @@ const timeRows = 16;
  * loads nothing of SQL. Methods reject as `queryLog` does.
  */
 export function localLog(options: PartsOptions, names: readonly string[]) {
-  const { kafka, open, topicNames, stop } = topicParts(options, () => () => {
+  const { kafka, open, topicNames, stop } = topicParts({ ...options, asksOnce: true }, () => () => {
     throw new Error('a query over the log opens no table');
   });
   const { tables } = open;

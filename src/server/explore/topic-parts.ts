@@ -26,6 +26,8 @@ export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
   readonly logger: Logger;
   /** Whether a SQL statement fails if it cannot see all records that it needs. */
   readonly isComplete?: boolean | undefined;
+  /** Whether the process ends after one question, so that nothing is worth keeping in memory. */
+  readonly asksOnce?: boolean;
 }
 
 /**
@@ -39,7 +41,7 @@ const shareOfNode = 1 / 3;
  * is read-only. The caller supplies the opener of tables, so that a command without tables need not load it.
  */
 export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<typeof tableOpener>[0]) => Opener) {
-  const { connection, logger, wishesFor } = options;
+  const { connection, logger, wishesFor, asksOnce } = options;
   const clock = systemClock;
   const [first] = options.config.tables;
   const config: Config = { ...options.config, snapshotIntervalMs: 0, tables: [{ ...first, readOnly: true }] };
@@ -62,7 +64,7 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   open.tables.unopened = unopenedTopics({ ...parts, topics, open, wishesFor, isComplete: options.isComplete });
   open.tables.memory = memory.working.account;
-  open.tables.logLimits = logLimitsOf(config, open.tables, memory, clock, { usesMainThread: true });
+  open.tables.logLimits = logLimitsOf(config, open.tables, memory, clock, { usesMainThread: true, asksOnce });
   /**
    * Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the message ends with `usage`, an
    * example of how to name a broker.

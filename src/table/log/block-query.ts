@@ -109,7 +109,7 @@ export class BlockQuery {
     this.#batch = batchOf(block, declined);
     for (let from = 0; from < rows.length; ) {
       const { end, count, work } = this.#listStep(block, from);
-      matches += this.#step(count);
+      matches += this.#step(count, block);
       from = end;
       if (!pacer.goesOn(work)) await pacer.yield();
     }
@@ -143,12 +143,13 @@ export class BlockQuery {
   }
 
   /** Handles the rows in `stepRows`, and returns how many matches it has taken. It declines the other matches. */
-  #step(listed: number): number {
+  #step(listed: number, { onMatch }: LogBlock): number {
     const declined = this.#declined;
     this.#fill(listed, true);
     let count = 0;
     for (let i = 0; i < listed; i += 1) if (declined[stepRows[i]!] === 0) stepRows[count++] = stepRows[i]!;
     if (count > 0) count = this.#selector.select(0, stepRows, count);
+    if (onMatch !== undefined) for (let i = 0; i < count; i += 1) onMatch(stepRows[i]!);
     if (count === 0 || this.query.isCount) return count;
     this.#fill(count, false);
     const added = this.#groupCells?.add({ page: 0, offsets: stepRows, count }) ?? 0;

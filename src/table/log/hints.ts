@@ -33,7 +33,8 @@ export async function sampleHints(
 }
 
 /** Returns undefined if the topic's sample has no row that can be read. */
-async function hintsOf({ source, sample, examined }: TopicMatcher, checks: Check[]): Promise<Hint[] | undefined> {
+async function hintsOf(topic: TopicMatcher, checks: Check[]): Promise<Hint[] | undefined> {
+  const { source, sample, examined, excerpts } = topic;
   const pace = paced();
   const reader = new DocumentReader(source.format.value);
   const names = new FieldNames();
@@ -49,7 +50,8 @@ async function hintsOf({ source, sample, examined }: TopicMatcher, checks: Check
     }
   }
   if (values === 0) return undefined;
-  return checks.flatMap((check) => check.hint({ values, isAll: values === examined, names }) ?? []);
+  const isAll = values === examined && !excerpts?.hasLeftOut;
+  return checks.flatMap((check) => check.hint({ values, isAll, names }) ?? []);
 }
 
 /**

@@ -7,6 +7,7 @@ import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import type { ThreadPool } from '../../runtime/thread-pool.ts';
 import type { Holding, User } from '../../runtime/working-memory.ts';
 import type { Allowance, Reservation } from '../memory/allowance.ts';
+import type { Excerpts } from './excerpts/excerpts.ts';
 
 export interface LogLimitsOptions {
   /** One query ends early once it has fetched this many bytes. */
@@ -18,6 +19,8 @@ export interface LogLimitsOptions {
   readonly isLagging?: (() => boolean) | undefined;
   /** Whether the main thread shares the work of the other threads in a large read, because no look-ups wait for it. */
   readonly usesMainThread?: boolean;
+  /** Keeps matches for later queries. A command that asks one question has none. */
+  readonly excerpts?: Excerpts | undefined;
   /** By default, queries use the threads of the process. */
   readonly threads?: ThreadPool;
   readonly clock: Clock;

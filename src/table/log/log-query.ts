@@ -1,3 +1,4 @@
+import type { OffsetRange } from '../../kafka/read/partition-reader.ts';
 import type { Hint } from '../../query/hints/field-check.ts';
 import { passedOverHints } from '../../query/hints/passed-over.ts';
 import { type Clock, pause, unlessAborted, withDeadline } from '../../runtime/clock.ts';
@@ -8,6 +9,8 @@ import { rangeWithin, runsOf, widenedTo } from './blocks/batch-run.ts';
 import { type BlockOrder, BlockReader } from './blocks/block-reader.ts';
 import { type Collected, type Collector, collectorOf } from './collectors.ts';
 import { badLogCursor, formatLogCursor } from './cursor.ts';
+import type { ScanPiece } from './excerpts/excerpt-reader.ts';
+import type { Excerpts } from './excerpts/excerpts.ts';
 import { olderSchemaHints, sampleHints } from './hints.ts';
 import { type LogClient, type LogLimits, Meter } from './limits.ts';
 import type { LogMatch } from './match.ts';
@@ -19,6 +22,7 @@ import { Examined } from './topic-matcher.ts';
 import { TopicScan, type TopicScanParts } from './topic-scan.ts';
 import type { SinkTopic, VectorSink } from './vector-sink.ts';
 
+export { Excerpts } from './excerpts/excerpts.ts';
 export { LogLimits } from './limits.ts';
 export type { LogMatch } from './match.ts';
 export { planTopic } from './plan.ts';
@@ -64,6 +68,8 @@ interface Lane {
 }
 
 const progressEveryMs = 250;
+/** Taking a cutting from an excerpt costs as much as reading this many bytes. */
+const cuttingWork = 1_024;
 const lookForRoomEveryMs = 20;
 /** The most topics that are opened at a time. Their requests to Kafka are shared. */
 const opensMax = 1_000;
@@ -104,6 +110,7 @@ class LogRun {
   readonly #blocks: BlockReader;
   readonly #row: Examined;
   readonly #collector: Collector;
+  readonly #excerpts: Excerpts | undefined;
   #topics: readonly TopicScan[] = [];
   #lanes: readonly Lane[] = [];
   /** The matches of a stream in the block that is being examined. */
@@ -122,6 +129,8 @@ class LogRun {
     this.#signal = signal;
     this.#clock = clock;
     this.#memory = memory;
+    // A listener that takes records itself, as SQL does, also needs those that do not match.
+    this.#excerpts = (listener.takes ?? listener.vectorsFor) ? undefined : limits.options.excerpts;
     this.#meter = new Meter(limits, signal);
     this.#blocks = new BlockReader(limits);
     this.#row = new Examined(limits.options, listener.keepsHeaders ?? false);
@@ -134,14 +143,14 @@ class LogRun {
 
   async run(sources: readonly NamedSource[]): Promise<LogResult> {
     await this.#waitForRoom();
-    await this.#open(sources);
     try {
+      await this.#open(sources);
       await this.#read();
       if (this.#request.readsOn) await this.#readOn();
     } finally {
       this.#blocks.close();
+      for (const topic of this.#topics) topic.close();
     }
-    for (const { scan } of this.#lanes) scan.forgetAhead();
     const isCut = !this.#isPageFull && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
     const isCancelled = this.#signal.aborted;
     await this.#forEach(isCancelled ? [] : this.#topics.filter(({ error }) => error === undefined), (topic) =>
@@ -161,7 +170,9 @@ class LogRun {
   async #open(sources: readonly NamedSource[]): Promise<void> {
     const request = this.#request;
     const plans = request.cursor && new Map(request.cursor.topics.map((plan) => [plan.name, plan]));
-    const topics = sources.filter(({ name }) => plans?.has(name) ?? true).map((source) => new TopicScan(source));
+    const topics = sources
+      .filter(({ name }) => plans?.has(name) ?? true)
+      .map((source) => new TopicScan(source, this.#excerpts));
     if (plans !== undefined && topics.length < plans.size) throw badLogCursor();
     const collector = this.#collector;
     const sink: TopicScanParts['sink'] = {
@@ -183,6 +194,7 @@ class LogRun {
       clock: this.#clock,
       nowMs: this.#clock.nowMs(),
       signal: this.#signal,
+      user: this.#listener.user,
       row: this.#row,
       sink,
     };
@@ -317,7 +329,7 @@ class LogRun {
 
   async #readPiece(lane: Lane, mayOrderNext: boolean): Promise<void> {
     const { topic, scan } = lane;
-    const piece = await this.#waitFor(scan.ahead!.take());
+    const piece: ScanPiece | undefined = await this.#waitFor(scan.ahead!.take());
     if (piece === undefined) return;
     const matcher = topic.matcher!;
     matcher.source.checkRights?.();
@@ -333,13 +345,19 @@ class LogRun {
     const { roomBytes } = this.#meter;
     // Matches that may go on waiting must not keep the pieces of other partitions small.
     const keptBytes = Math.min(this.#waitingBytes, this.#excessBytesMax);
+    const { excerpts } = matcher;
+    const isFetched = piece.cuttings === undefined && !piece.isLost;
+    if (isFetched && orders.length === 0)
+      excerpts?.keep(scan.partition, piece, [], excerpts.notesFor(scan.partition, piece));
     let done = 0;
     let isWhole = true;
     const upcoming = (): Iterable<BlockOrder> => this.#upcoming(orders.slice(done), lane);
     try {
       while (done < orders.length) {
         const order = orders[done]!;
-        const found = await this.#examine(lane, order, upcoming);
+        // The offsets of markers and aborted records are kept with the nearest block.
+        const keptRange = isFetched ? scan.through(done === orders.length - 1 ? piece : order.run.range) : undefined;
+        const found = await this.#examine(lane, order, upcoming, keptRange);
         this.#blocks.drop(order.run);
         if (found === undefined) {
           const runs = runsOf({ ...piece, batches: order.run.batches }, scan.partition, 0, piece);
@@ -364,30 +382,37 @@ class LogRun {
       .slice(0, done)
       .flatMap(({ run }) => (scan.isBackward ? run.batches.toReversed() : run.batches));
     scan.end(piece, examined, { isWhole, hasRoom: this.#waitingBytes - keptBytes < roomBytes / 8 });
+    const passed = scan.isBackward ? { from: scan.to, to: piece.to } : { from: piece.from, to: scan.from };
+    excerpts?.countLeftOut(piece.cuttings ?? [], passed);
+    excerpts?.own.tellStep();
+    if (!this.#row.goesOn(cuttingWork * (piece.cuttings?.length ?? 0))) await this.#row.yield();
     if (!this.#request.isStream) await this.#waitFor(this.#memory.hold(roomBytes + this.#collector.bytes));
   }
 
   /**
    * Examines one block, and returns the matches of a stream in it. Returns undefined if its batches have to be examined
-   * one by one, because a schema is missing and the page may end before the batch that needs it.
+   * one by one, because a schema is missing and the page may end before the batch that needs it. With `keptRange`, the
+   * matches go into an excerpt for those offsets.
    */
   async #examine(
     { topic, scan }: Lane,
     order: BlockOrder,
     upcoming: () => Iterable<BlockOrder>,
+    keptRange: OffsetRange | undefined,
   ): Promise<BatchMatches | undefined> {
     const { range, batches } = order.run;
     const matcher = topic.matcher!;
     const found = new BatchMatches(range, scan.isBackward, this.#placesLeft);
     const isNew = scan.isNew(range);
     const steps = await this.#blocks.read(order, upcoming);
-    const { examined } = matcher;
+    const { examined, excerpts } = matcher;
+    const notes = steps && keptRange && excerpts?.notesFor(scan.partition, keptRange);
     // Matches that a listener or a collector has taken cannot be taken back.
     const maySplit =
       batches.length > 1 && this.#request.isStream && !this.#listener.takes && !this.#listener.vectorsFor;
     this.#found = found;
     try {
-      if (steps !== undefined) await matcher.examine(steps, range, isNew);
+      if (steps !== undefined) await matcher.examine(steps, range, isNew, notes);
       for (const batch of steps === undefined ? batches : []) {
         await matcher.examine(batch.open({ freesBytes: !maySplit }), rangeWithin(range, batch), isNew);
       }
@@ -398,6 +423,7 @@ class LogRun {
       return undefined;
     }
     this.#found = undefined;
+    if (keptRange !== undefined) excerpts?.keep(scan.partition, keptRange, batches, notes);
     if (steps !== undefined || maySplit) for (const { stored } of batches) stored!.free();
     if (isNew) scan.markSeen(range);
     matcher.endBlock(found.isFull ? widenedTo(batches, found.range) : undefined);
@@ -419,8 +445,7 @@ class LogRun {
     } catch (error) {
       if (this.#signal.aborted) return;
       if (!(error instanceof BitacoraError) || fatalCodes.has(error.code)) throw error;
-      topic.error = error;
-      for (const scan of topic.partitions) scan.forgetAhead();
+      topic.giveUp(error);
     }
   }
 
@@ -464,6 +489,7 @@ class LogRun {
     const topics = this.#topics;
     const sum = (pick: (topic: TopicScan) => number): number => topics.reduce((total, topic) => total + pick(topic), 0);
     const offsetsTotal = sum((topic) => topic.offsetsTotal);
+    const offsetsKept = sum((topic) => topic.offsetsKept);
     const unexamined = sum(({ partitions }) => partitions.reduce((total, { from, to }) => total + to - from, 0));
     const isOpen = topics.every(({ matcher, error }) => matcher ?? error);
     // The bytes of a read tell how large the records are that the client may not see.
@@ -471,7 +497,8 @@ class LogRun {
     return {
       offsetsDone: offsetsTotal - unexamined,
       offsetsTotal,
-      examined: sum(({ matcher }) => matcher?.examined ?? 0),
+      ...(showsBytes && offsetsKept > 0 && { offsetsKept }),
+      examined: sum(({ matcher }) => (matcher?.examined ?? 0) + (matcher?.excerpts?.leftOut ?? 0)),
       matches: this.#request.isStream ? this.#sent : this.#matches,
       bytes: showsBytes ? this.#meter.bytes : undefined,
       bytesEstimate: showsBytes && this.#hasEstimate ? Math.round(sum((topic) => topic.bytesEstimate)) : undefined,

@@ -4,6 +4,7 @@ import type { Ahead, ReadAhead } from '../../kafka/read/read-ahead.ts';
 import { firstWhere } from '../../runtime/first-where.ts';
 import { runsOf } from './blocks/batch-run.ts';
 import type { BlockOrder, BlockReader, BlockTopic } from './blocks/block-reader.ts';
+import type { ScanPiece } from './excerpts/excerpt-reader.ts';
 import type { LogMatch } from './match.ts';
 
 /** The first piece of a partition is small, because a page often needs no more. Later pieces are larger. */
@@ -20,7 +21,7 @@ interface ScanParts {
   readonly isBackward: boolean;
   readonly futureMs: number;
   readonly blocks: BlockReader;
-  readonly topic: BlockTopic;
+  readonly topic: BlockTopic & { readonly ofExcerpts: BlockTopic };
 }
 
 /** The progress of a query in one partition, which it reads from one end. */
@@ -42,7 +43,7 @@ export class PartitionScan {
   /** Whether the matches of the last piece have left room for those of a larger one. */
   #mayGrow = true;
   readonly #blocks: BlockReader;
-  readonly #topic: BlockTopic;
+  readonly #topic: ScanParts['topic'];
   /** The piece of `ahead` once it has arrived, and its blocks once they have been asked for. */
   #arrived: { readonly piece: Piece; orders?: readonly BlockOrder[] } | undefined;
   /** For each batch of the piece that is being examined, its end and the latest timestamp of the batches before it. */
@@ -126,6 +127,11 @@ export class PartitionScan {
     this.#unseen = { from: this.#unseen.from, to };
   }
 
+  /** Returns the unexamined offsets up to the far end of a range. */
+  through({ from, to }: OffsetRange): OffsetRange {
+    return this.isBackward ? { from, to: this.to } : { from: this.from, to };
+  }
+
   /** Returns whether a block's range is examined for the first time. */
   isNew(range: OffsetRange): boolean {
     return range.from < this.#unseen.to && range.to > this.#unseen.from;
@@ -155,14 +161,15 @@ export class PartitionScan {
   }
 
   /** Takes the piece that was ordered, and returns its blocks in the order of reading. */
-  begin(piece: Piece): readonly BlockOrder[] {
+  begin(piece: ScanPiece): readonly BlockOrder[] {
     const orders = this.#arrived?.orders ?? this.#blocksOf(piece);
     this.ahead = undefined;
     this.#arrived = undefined;
     this.hasHoles ||= piece.hasHoles;
     if (!this.isBackward) return orders;
     let latestMs = Number.NEGATIVE_INFINITY;
-    this.#earlier = piece.batches.map(({ nextOffset, maxTimestampMs }) => {
+    const marks = piece.cuttings?.flatMap((cutting) => cutting.marks) ?? piece.batches;
+    this.#earlier = marks.map(({ nextOffset, maxTimestampMs }) => {
       const ms = latestMs;
       latestMs = Math.max(latestMs, this.#plausible(maxTimestampMs));
       return { nextOffset, ms };
@@ -246,8 +253,8 @@ export class PartitionScan {
     this.#arrived = undefined;
   }
 
-  #blocksOf(piece: Piece): BlockOrder[] {
-    const topic = this.#topic;
+  #blocksOf(piece: ScanPiece): BlockOrder[] {
+    const topic = piece.cuttings === undefined ? this.#topic : this.#topic.ofExcerpts;
     const runs = runsOf(piece, this.partition, this.#blocks.blockBytes / topic.growth, this.#unseen);
     return (this.isBackward ? runs.reverse() : runs).map((run) => ({ run, topic }));
   }

@@ -26,8 +26,9 @@ const lookAgainMs = 100;
 
 export interface PlanOptions {
   readonly log: LogSource['log'];
-  /** The topic's description, if the caller has it. */
+  /** The topic's description and ends, if the caller has them. */
   readonly topic?: TopicDescription;
+  readonly ends?: readonly PartitionEnds[];
   readonly ahead: ReadAhead;
   /** No earlier record can match. */
   readonly sinceMs: number | undefined;
@@ -52,7 +53,7 @@ export async function planTopic(options: PlanOptions): Promise<FreshPlan> {
   const topic = options.topic ?? (await describeTopic(log));
   const { topicId = '' } = topic;
   const looksBack = endsMax !== undefined && isCompacted(topic);
-  const whole = await log.ends();
+  const whole = options.ends ?? (await log.ends());
   const ends = whole.map((each) => (options.narrowing ? within(each, options.narrowing(each.partition)) : each));
   const beyondMs = untilMs !== undefined && untilMs + slackMs < nowMs ? untilMs + slackMs : undefined;
   const [starts, firstBeyond] = await Promise.all([

@@ -6,6 +6,8 @@ import { slackMs } from './plan.ts';
 export interface LogProgress {
   readonly offsetsDone: number;
   readonly offsetsTotal: number;
+  /** About this many of those need no fetch, because earlier queries have kept their matches. It is absent if 0. */
+  readonly offsetsKept?: number | undefined;
   /** The number of records that exist for the query, among those that it has read. */
   readonly examined: number;
   readonly matches: number;

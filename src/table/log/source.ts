@@ -8,6 +8,9 @@ export interface LogSource {
   readonly log: ReadLog;
   /** The format that `recordsFormat` has made. */
   readonly format: TableFormat;
+  readonly topic?: string;
+  /** Returns a text that changes whenever records would decode differently. Without it, no matches are kept. */
+  readonly reading?: () => string;
   /** The records that exist for the client, from `View.ofRecords`. By default, all do. */
   readonly view?: View;
   /** The table's own setting `since`. Older records do not exist for the query. */
@@ -33,4 +36,4 @@ export interface NamedSource {
 }
 
 /** The members of a source that are the same for all clients of a table. */
-export type TableLog = Pick<LogSource, 'log' | 'format' | 'ageMsMax' | 'isWrittenByNodes'>;
+export type TableLog = Pick<LogSource, 'log' | 'format' | 'topic' | 'reading' | 'ageMsMax' | 'isWrittenByNodes'>;

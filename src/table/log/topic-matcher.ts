@@ -1,5 +1,6 @@
 import { awaitSchema } from '../../formats/documents/documents.ts';
 import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
+import type { VectorPlan, Vectors } from '../../formats/vectors/vectors.ts';
 import { copyOfHeaderList, DamagedBatchError, excessiveHeaders, type RecordSlices } from '../../kafka/log.ts';
 import type { OffsetRange } from '../../kafka/read/partition-reader.ts';
 import { type Query, typedQuery } from '../../query/query.ts';
@@ -17,10 +18,12 @@ import { type BlockWishes, rowsWithin, stepEnd } from './blocks/block.ts';
 import type { BlockTopic } from './blocks/block-reader.ts';
 import { MarkSieve } from './blocks/mark-sieve.ts';
 import { contentTypeAt, type MarkedSlices } from './blocks/marked-slices.ts';
+import type { BlockNotes } from './excerpts/block-notes.ts';
+import type { TopicExcerpts } from './excerpts/topic-excerpts.ts';
 import type { LogLimits } from './limits.ts';
 import { LogMatch } from './match.ts';
 import type { LogSource } from './source.ts';
-import type { SinkTopic, VectorSink } from './vector-sink.ts';
+import type { LogBlock, SinkTopic, VectorSink } from './vector-sink.ts';
 
 /**
  * A query runs for `sliceMs` before it yields to the event loop, and decodes about `decodedBytes` without a pause. It
@@ -115,8 +118,8 @@ export interface TopicMatcherOptions {
   readonly name: string;
   readonly source: LogSource;
   readonly query: Query;
-  readonly sinceMs: number | undefined;
-  readonly untilMs: number | undefined;
+  readonly sinceMs: number;
+  readonly untilMs: number;
   readonly row: Examined;
   /** Gets each match while `row` still is that record. */
   readonly sink: Pick<Sink<unknown>, 'add' | 'paths'> & {
@@ -133,6 +136,9 @@ export class TopicMatcher implements BlockTopic {
   readonly query: ViewedQuery;
   readonly sample: StoredValue[] = [];
   growth = 6;
+  excerpts: TopicExcerpts | undefined;
+  /** Stands for the topic in blocks from excerpts, which are unpacked already, and need no times to be read. */
+  readonly ofExcerpts: BlockTopic;
   examined = 0;
   /** The number of records in batches that could not be read. */
   damaged = 0;
@@ -151,16 +157,24 @@ export class TopicMatcher implements BlockTopic {
   /** Lists the damaged and undecoded records of the current block, so that `endBlock` can take them back. */
   readonly #flaws: { readonly kind: 'damaged' | 'undecoded'; readonly offset: number; readonly count: number }[] = [];
   #isNew = true;
+  #notes: BlockNotes | undefined;
+  /** The number of matches among the records that were examined one by one. */
+  #added = 0;
 
   constructor({ name, source, query, sinceMs, untilMs, row, sink }: TopicMatcherOptions) {
     const { format, view = View.all } = source;
     this.name = name;
     this.source = source;
     this.query = view.ask(typedQuery(query, format.value.types));
-    this.#sinceMs = sinceMs ?? Number.NEGATIVE_INFINITY;
-    this.#untilMs = untilMs ?? Number.POSITIVE_INFINITY;
+    this.#sinceMs = sinceMs;
+    this.#untilMs = untilMs;
     this.#row = row;
-    this.#matcher = new RowMatcher(this.query, format, format.value, sink, 'log');
+    const add: Sink<unknown>['add'] = (id, document, keyed) => {
+      this.#added += 1;
+      return sink.add(id, document, keyed);
+    };
+    this.#matcher = new RowMatcher(this.query, format, format.value, { paths: sink.paths, add }, 'log');
+    this.ofExcerpts = { growth: 1.5, wishes: () => this.#wishesOf(undefined) };
     this.#hidesHeader = source.isWrittenByNodes ? (header) => isOwnHeader(header, {}) : undefined;
     this.#sieve = new MarkSieve(this.#matcher.textSieve?.ofRecords ?? []);
     this.#decoder = new BlockDecoder(format.value);
@@ -168,11 +182,17 @@ export class TopicMatcher implements BlockTopic {
     this.#vectorSink = sink.vectorsFor(this);
   }
 
-  get wishes(): BlockWishes {
+  wishes(): BlockWishes {
+    return this.#wishesOf(this.excerpts?.timeReader);
+  }
+
+  /** Threads decode the times, if those are wanted, because the query's own fields may concern only a few records. */
+  #wishesOf(timeReader: TopicExcerpts['timeReader']): BlockWishes {
+    const decoding = timeReader?.wishes ?? this.#decoder.wishesFor(this.#vectorSink?.plan);
     return {
       sieves: this.#sieve.patterns,
       typeNames: typeHeaderPrefixes,
-      ...this.#decoder.wishesFor(this.query.view.hasAllRows ? this.#vectorSink?.plan : undefined),
+      ...(this.query.view.hasAllRows ? decoding : { plan: undefined }),
       sinceMs: this.#sinceMs,
       untilMs: this.#untilMs,
     };
@@ -186,12 +206,14 @@ export class TopicMatcher implements BlockTopic {
     opened: MarkedSlices[] | Promise<Iterable<RecordSlices>>,
     range: OffsetRange,
     isNew: boolean,
+    notes?: BlockNotes,
   ): Promise<void> {
     const row = this.#row;
     const { examined } = this;
     let reached = range.from;
     row.topic = this;
     this.#isNew = isNew;
+    this.#notes = notes;
     try {
       for (const slices of await opened) {
         for (let i = 0; i < slices.count; ) {
@@ -199,7 +221,10 @@ export class TopicMatcher implements BlockTopic {
           const existing = this.#existing(slices, i, end, range);
           this.source.observe?.(slices, existing, contentTypeAt);
           this.#count(slices, existing);
+          notes?.addStep(slices, i, end, existing.length);
+          if (notes?.timing?.isOfAll) await this.#readTimes(slices, existing.slice(), notes);
           const chosen = this.#sieve.passing(slices, existing);
+          if (notes?.timing?.isOfAll === false) await this.#readTimes(slices, chosen.slice(), notes);
           await this.#step(slices.valueStarts[end - 1]! - slices.keyStarts[i]!);
           if (chosen.length > 0) await this.#examineChosen(slices, chosen);
           i = end;
@@ -211,6 +236,7 @@ export class TopicMatcher implements BlockTopic {
       this.#noteFlaw('damaged', range.from, Math.max(1, range.to - reached));
     } finally {
       if (!isNew) this.examined = examined;
+      this.#notes = undefined;
       row.release();
     }
     // Unpacking a batch may have taken long, even if it has few records.
@@ -252,7 +278,7 @@ export class TopicMatcher implements BlockTopic {
 
   #count(slices: RecordSlices, rows: Uint16Array): void {
     const sampled = rows.subarray(0, Math.max(0, sampleMax.rows - this.examined));
-    for (const i of sampled) this.#keepInSample(this.#load(slices, i));
+    for (const i of sampled) if (this.#keepInSample(this.#load(slices, i))) this.#notes?.matches.add(slices, i);
     this.examined += rows.length;
   }
 
@@ -263,25 +289,59 @@ export class TopicMatcher implements BlockTopic {
     for (let rest = chosen; rest.length > 0; ) {
       const plan = sink?.plan;
       if (plan === undefined || !this.#decoder.canDecode(plan)) return this.#examineEach(slices, 0, rest);
-      const first = rest[0]!;
-      if (plan !== slices.decoded?.plan) ahead.length = 0;
-      const decoded = ahead.shift() ?? this.#decoder.decode(plan, slices, rest, this.#row.pace.decodedBytes);
-      let count = 0;
-      for (; count < rest.length && rest[count]! < first + decoded.count; count += 1) rest[count]! -= first;
-      const load = (row: number): Examined => this.#load(slices, first + row);
-      const { matches, left } = await sink!.take({ slices, first, decoded, rows: rest.subarray(0, count), load }, plan);
+      const block = this.#nextBlock(this.#decoder, plan, slices, rest, ahead);
+      const { matches, left } = await sink!.take(block, plan);
       this.#countMatches(matches);
       await this.#step(bytesPerClockCheck);
-      await this.#examineEach(slices, first, left);
-      rest = rest.subarray(count);
+      await this.#examineEach(slices, block.first, left);
+      rest = rest.subarray(block.rows.length);
     }
+  }
+
+  async #readTimes(slices: MarkedSlices, rows: Uint16Array, notes: BlockNotes): Promise<void> {
+    const { reader } = notes.timing!;
+    if (reader === undefined) return notes.addTimestamps(slices, rows);
+    const { decoder, plan } = reader;
+    const ahead = [...decoder.partsAhead(slices, rows)];
+    for (let rest = rows; rest.length > 0; ) {
+      const block = this.#nextBlock(decoder, plan, slices, rest, ahead);
+      for (const row of reader.read(block, notes.times)) notes.untimed.add(slices, block.first + row);
+      await this.#step(bytesPerClockCheck);
+      rest = rest.subarray(block.rows.length);
+    }
+  }
+
+  /** Decodes the first of the records in `rest`, whose indexes it overwrites, or takes a thread's vectors for them. */
+  #nextBlock(
+    decoder: BlockDecoder,
+    plan: VectorPlan,
+    slices: MarkedSlices,
+    rest: Uint16Array,
+    ahead: Vectors[],
+  ): LogBlock {
+    const first = rest[0]!;
+    if (plan !== slices.decoded?.plan) ahead.length = 0;
+    const decoded = ahead.shift() ?? decoder.decode(plan, slices, rest, this.#row.pace.decodedBytes);
+    let count = 0;
+    for (; count < rest.length && rest[count]! < first + decoded.count; count += 1) rest[count]! -= first;
+    const matches = this.#notes?.matches;
+    return {
+      slices,
+      first,
+      decoded,
+      rows: rest.subarray(0, count),
+      load: (row) => this.#load(slices, first + row),
+      onMatch: matches && ((row) => matches.add(slices, first + row)),
+    };
   }
 
   /** Examines records one by one. `rows` has their indexes, counted from `first`. */
   async #examineEach(slices: RecordSlices, first: number, rows: ArrayLike<number>): Promise<void> {
     const matcher = this.#matcher;
     for (let done = 0; done < rows.length; ) {
-      const row = this.#load(slices, first + rows[done]!);
+      const i = first + rows[done]!;
+      const row = this.#load(slices, i);
+      const added = this.#added;
       const { undecoded } = matcher;
       const lacking = matcher.match(0, row);
       if (lacking !== undefined) {
@@ -292,6 +352,7 @@ export class TopicMatcher implements BlockTopic {
       if (matcher.hasLargeRow) await matcher.matchLarge(this.#step);
       else if (!row.goesOn(row.valueEnd * matcher.passes)) await row.yield();
       if (matcher.undecoded > undecoded) this.#noteFlaw('undecoded', row.offset, 1);
+      if (matcher.undecoded > undecoded || this.#added > added) this.#notes?.matches.add(slices, i);
     }
   }
 
@@ -304,10 +365,11 @@ export class TopicMatcher implements BlockTopic {
     return row;
   }
 
-  #keepInSample(row: Examined): void {
-    if (this.#sampleBytes + row.bytes > sampleMax.bytes) return;
+  #keepInSample(row: Examined): boolean {
+    if (this.#sampleBytes + row.bytes > sampleMax.bytes) return false;
     this.#sampleBytes += row.bytes;
     this.sample.push(row.copy());
+    return true;
   }
 }
 

@@ -1,10 +1,15 @@
 import { isCompacted } from '../../kafka/follow/retention.ts';
-import type { TopicDescription } from '../../kafka/log.ts';
-import { PartitionReader, type Piece } from '../../kafka/read/partition-reader.ts';
+import type { PartitionEnds, TopicDescription } from '../../kafka/log.ts';
+import { PartitionReader } from '../../kafka/read/partition-reader.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import type { User } from '../../runtime/working-memory.ts';
 import type { BlockReader } from './blocks/block-reader.ts';
 import type { TopicPlan } from './cursor.ts';
+import { ExcerptReader, type ScanPiece } from './excerpts/excerpt-reader.ts';
+import type { Excerpts, Shelf } from './excerpts/excerpts.ts';
+import { Leader } from './excerpts/leader.ts';
+import { TopicExcerpts } from './excerpts/topic-excerpts.ts';
 import type { Meter } from './limits.ts';
 import { type Narrowing, narrowingOf } from './narrowing.ts';
 import { PartitionScan } from './partition-scan.ts';
@@ -21,7 +26,11 @@ export interface TopicScanParts extends Pick<TopicMatcherOptions, 'row' | 'sink'
   readonly clock: Clock;
   readonly nowMs: number;
   readonly signal: AbortSignal;
+  readonly user: User;
 }
+
+/** These errors say that the topic is gone, or that the login may not read it. */
+const erasingCodes: readonly ErrorCode[] = ['table_unknown', 'position_gone', 'log_rejected', 'topic_unreadable'];
 
 /** The progress of a query in one topic. */
 export class TopicScan {
@@ -31,7 +40,12 @@ export class TopicScan {
   partitions: readonly PartitionScan[] = [];
   /** Says why the query has given up the topic. */
   error: BitacoraError | undefined;
+  /** Estimates the planned offsets that excerpts had when the query began. */
+  offsetsKept = 0;
   readonly #named: NamedSource;
+  readonly #excerpts: Excerpts | undefined;
+  #topic: string | undefined;
+  #leave: (() => void) | undefined;
   #narrowing: Narrowing | undefined;
   #plan: FreshPlan | undefined;
   /** The bound of the table's own setting `since`, if it is later than that of the query. */
@@ -41,10 +55,12 @@ export class TopicScan {
   /** The ends beyond which the query may not read, even for the successors of removed records. */
   #pinnedEnds: readonly number[] | undefined;
   #isOvertaken = false;
-  /** The bytes and the offsets of all pieces so far. */
+  #hasUsedExcerpts = false;
+  /** The bytes and the offsets of all fetched pieces so far. */
   readonly #seen = { bytes: 0, offsets: 0 };
 
-  constructor(named: NamedSource) {
+  constructor(named: NamedSource, excerpts: Excerpts | undefined) {
+    this.#excerpts = excerpts;
     this.name = named.name;
     this.#named = named;
   }
@@ -53,19 +69,21 @@ export class TopicScan {
     return this.partitions.reduce((sum, { planned }) => sum + planned.to - planned.from, 0);
   }
 
-  /** Estimates the bytes of all planned offsets. It is NaN until a piece has arrived. */
+  /** Estimates the bytes of all offsets to fetch. It is NaN until a piece has arrived. */
   get bytesEstimate(): number {
-    const offsets = this.error === undefined ? this.offsetsTotal : 0;
+    const offsets = this.error === undefined ? this.offsetsTotal - this.offsetsKept : 0;
+    if (this.#hasUsedExcerpts && this.#seen.offsets === 0) return 0;
     return offsets === 0 ? 0 : (this.#seen.bytes / this.#seen.offsets) * offsets;
   }
 
   /** Opens the topic, and finds the offsets to read, unless `continued` has them from an earlier page. */
   async open(
-    { request, meter, blocks, clock, nowMs, signal, row, sink }: TopicScanParts,
+    { request, meter, blocks, clock, nowMs, signal, row, sink, user }: TopicScanParts,
     continued?: TopicPlan,
   ): Promise<void> {
     const opened = await this.#named.open(signal);
     const source = { ...opened, log: meter.limited(opened.log) };
+    this.#topic = source.topic;
     const { query, untilMs } = request;
     const askedMs = Math.max(
       request.sinceMs ?? Number.NEGATIVE_INFINITY,
@@ -74,17 +92,28 @@ export class TopicScan {
     const ownMs = nowMs - (source.ageMsMax ?? Number.POSITIVE_INFINITY);
     if (ownMs > askedMs) this.#ownSinceMs = ownMs;
     const sinceMs = this.#ownSinceMs ?? request.sinceMs;
-    const topic = await (continued === undefined ? describeTopic(source.log) : checkTopic(source, continued));
+    const checked = continued && (await checkTopic(source, continued));
+    const topic = checked?.topic ?? (await describeTopic(source.log));
     this.#isCompacted = isCompacted(topic);
     const hidesNoEarlier = request.readsOn && !request.ends && (await awaitTransactions(source.log, clock, signal));
     this.#pinnedEnds = request.readsOn ? undefined : request.ends;
     const places = request.places ?? query.filter;
     this.#narrowing = await narrowingOf(places, source.format, topic.partitions, request.partitioner);
-    const plan =
+    const ends = checked?.ends ?? (await source.log.ends());
+    signal.throwIfAborted();
+    // A count that the limit on bytes cuts should cover the recent past.
+    const isBackward = request.isStream ? !request.isOldestFirst : query.isCount || query.grouping !== undefined;
+    const own = new Leader(user, query.filter.json, isBackward, clock);
+    const shelf = source.reading && this.#excerpts?.enter(topic, ends, own);
+    this.#leave = shelf && (() => this.#excerpts!.leave(shelf, own));
+    // An error of another topic may end the query while this one is being opened.
+    if (this.#leave !== undefined) signal.addEventListener('abort', this.#leave, { once: true });
+    const planning =
       continued ??
-      (await planTopic({
+      planTopic({
         log: source.log,
         topic,
+        ends,
         ahead: meter.ahead,
         sinceMs: Math.max(askedMs, ownMs),
         untilMs: request.readsToEnd ? undefined : untilMs,
@@ -92,21 +121,46 @@ export class TopicScan {
         narrowing: this.#narrowing,
         nowMs,
         isSpent: () => meter.isSpent,
-      }));
+      });
+    const [plan] = await Promise.all([planning, shelf && checkShelf(source, shelf)]);
     signal.throwIfAborted();
-    // A count that the limit on bytes cuts should cover the recent past.
-    const isBackward = request.isStream ? !request.isOldestFirst : query.isCount || query.grouping !== undefined;
-    this.matcher = new TopicMatcher({ name: this.name, source, query, sinceMs, untilMs, row, sink });
+    const bounds = { sinceMs: sinceMs ?? Number.NEGATIVE_INFINITY, untilMs: untilMs ?? Number.POSITIVE_INFINITY };
+    const futureMs = nowMs + slackMs;
+    const matcher = new TopicMatcher({ name: this.name, source, query, ...bounds, row, sink });
+    const excerpts =
+      shelf && new TopicExcerpts({ all: this.#excerpts!, shelf, own, source, query: matcher.query, bounds, futureMs });
+    matcher.excerpts = excerpts;
+    this.matcher = matcher;
     const isByKey = continued ? continued.isByKey : request.partitioner !== undefined && topic.partitions > 1;
     this.#plan = { ...plan, hidden: hidesNoEarlier ? 0 : plan.hidden, isByKey };
-    const parts = { isBackward, futureMs: nowMs + slackMs, blocks, topic: this.matcher };
-    this.partitions = plan.ranges.map(
-      ([partition, from, to]) => new PartitionScan(new PartitionReader(source.log, partition), { from, to }, parts),
-    );
+    this.partitions = plan.ranges.map(([partition, from, to]) => {
+      const range = { from, to };
+      const reader = excerpts
+        ? new ExcerptReader(source.log, partition, range, excerpts)
+        : new PartitionReader(source.log, partition);
+      const scan = new PartitionScan(reader, range, { isBackward, futureMs, blocks, topic: matcher });
+      own.unread.set(partition, scan);
+      this.offsetsKept += excerpts?.offsetsIn(partition, range) ?? 0;
+      return scan;
+    });
   }
 
-  arrived({ from, to, bytes, isLost }: Piece): void {
+  /** Ends the reading. It may be called again. */
+  close(): void {
+    for (const scan of this.partitions) scan.forgetAhead();
+    this.#leave?.();
+  }
+
+  giveUp(error: BitacoraError): void {
+    this.error = error;
+    this.close();
+    if (erasingCodes.includes(error.code)) this.#excerpts?.forget(this.#topic ?? this.name);
+  }
+
+  arrived({ from, to, bytes, isLost, cuttings }: ScanPiece): void {
     if (isLost) this.#lost += to - from;
+    this.#hasUsedExcerpts ||= cuttings !== undefined;
+    if (cuttings !== undefined) return;
     this.#seen.bytes += bytes;
     this.#seen.offsets += to - from;
   }
@@ -129,7 +183,7 @@ export class TopicScan {
    * each. It also finds out whether compaction may have changed what lies before pinned ends.
    */
   async checkSame(): Promise<void> {
-    if (this.matcher !== undefined && this.#seen.offsets > 0) await checkTopic(this.matcher.source, this.#plan!);
+    if (this.#hasUsedExcerpts || this.#seen.offsets > 0) await checkTopic(this.matcher!.source, this.#plan!);
     if (this.#pinnedEnds === undefined || !this.mayLackSuccessors) return;
     const ends = await this.matcher!.source.log.ends();
     this.#isOvertaken = this.partitions.some(({ partition, hasHoles, to }) => hasHoles && ends[partition]!.end > to);
@@ -172,13 +226,22 @@ export class TopicScan {
   }
 }
 
-async function checkTopic({ log }: LogSource, { topicId, ranges }: TopicPlan): Promise<TopicDescription> {
+/** Asks what a read from Kafka would find out on its way: whether it is allowed, and whether there are newer schemas. */
+async function checkShelf({ log, format }: LogSource, { excerpts, subjects }: Shelf): Promise<void> {
+  if (excerpts.size === 0) return;
+  await Promise.all([log.checkReadable?.(), (format.value.schemas ?? format.key.schemas)?.refresh([...subjects])]);
+}
+
+async function checkTopic(
+  { log }: LogSource,
+  { topicId, ranges }: TopicPlan,
+): Promise<{ topic: TopicDescription; ends: readonly PartitionEnds[] }> {
   const asked = log.ends();
   // The ends of a topic that is gone are never awaited.
   asked.catch(() => {});
   const topic = await describeTopic(log);
   const isSame = (topic.topicId ?? '') === topicId;
   const ends = await asked;
-  if (isSame && ranges.every(([partition, , to]) => to <= (ends[partition]?.end ?? 0))) return topic;
+  if (isSame && ranges.every(([partition, , to]) => to <= (ends[partition]?.end ?? 0))) return { topic, ends };
   throw new BitacoraError('position_gone', 'The topic was replaced or truncated during the query. Begin again.');
 }

@@ -23,6 +23,8 @@ export interface LogBlock {
   readonly rows: Uint16Array;
   /** Returns a row as a table of records would store it. The result is valid until the next call. */
   load(row: number): Candidate & { readonly contentType: string | undefined };
+  /** Gets the matches that a query's own sink takes. */
+  readonly onMatch?: ((row: number) => void) | undefined;
 }
 
 export interface Taken {

@@ -174,7 +174,7 @@ export class MemoryBudget {
     gauge('bitacora_memory_used_bytes', 'Memory that keys, values and indexes take.', () => this.usedBytes);
     gauge(
       'bitacora_columns_bytes',
-      'Memory that columns and the kept states of live results take. They go when keys and values need it.',
+      'Memory that columns, kept matches of the log and the kept states of live results take. They go when keys and values need it.',
       () => this.#cachedBytes,
     );
     gauge('bitacora_memory_max_bytes', 'MEMORY_MAX. New values are refused from 90% on.', () => this.bytesMax);
@@ -259,6 +259,11 @@ export class MemoryBudget {
     let bytes = 0;
     for (const cache of this.caches) bytes += cache.bytes;
     return bytes;
+  }
+
+  /** The room that neither stores nor caches use. */
+  get spareBytes(): number {
+    return this.roomBytes - this.#cachedBytes - this.runBytes;
   }
 
   /** Drops what was used least recently from the caches, until they fit. */

@@ -76,6 +76,11 @@ export class ScriptedTopic implements NamedSource {
     partition.batches.push({ bytes: codec === undefined ? bytes : await compressedBatch(bytes, codec), lastOffset });
   }
 
+  /** Call this after a partition has been truncated. */
+  forgetTimesFrom(number: number, end: number): void {
+    this.#times[number] = this.#times[number]!.filter(([offset]) => offset < end);
+  }
+
   /** Appends records to a partition in batches of 20. */
   async fill(partition: number, count: number, make: (i: number) => NewRecord): Promise<void> {
     for (let first = 0; first < count; first += 20) {
@@ -143,10 +148,14 @@ export interface LogEntry {
 export async function askLog(
   sources: readonly NamedSource[],
   { where, group, ...texts }: Omit<LogTexts, 'where' | 'group'> & { where?: object | string; group?: object | string },
-  { limits = logLimits(), ...listener }: Partial<LogListener> & { limits?: LogLimits } = {},
+  {
+    limits = logLimits(),
+    nowMs = Date.now(),
+    ...listener
+  }: Partial<LogListener> & { limits?: LogLimits; nowMs?: number } = {},
 ) {
   const json = (given: object | string | undefined) => (typeof given === 'object' ? JSON.stringify(given) : given);
-  const request = parseLogRequest({ ...texts, where: json(where), group: json(group) }, Date.now());
+  const request = parseLogRequest({ ...texts, where: json(where), group: json(group) }, nowMs);
   const lines: string[] = [];
   const result = await runLogQuery(limits, sources, request, {
     signal: new AbortController().signal,

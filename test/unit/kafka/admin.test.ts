@@ -118,9 +118,9 @@ describe('what the client asks about a topic', () => {
       partition.put('a');
     }
     expect(await log.ends()).to.deep.equal([
-      { partition: 0, earliest: 0, end: 1 },
-      { partition: 1, earliest: 1, end: 2 },
-      { partition: 2, earliest: 2, end: 3 },
+      { partition: 0, earliest: 0, end: 1, leaderEpoch: 5 },
+      { partition: 1, earliest: 1, end: 2, leaderEpoch: 6 },
+      { partition: 2, earliest: 2, end: 3, leaderEpoch: 7 },
     ]);
     const [request] = cluster.brokers[1]!.asked(apis.listOffsets);
     expect(request).to.include({ isolationLevel: 1, replicaId: -1 });

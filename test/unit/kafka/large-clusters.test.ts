@@ -81,7 +81,12 @@ describe('a large Kafka', () => {
       const log = client.topic(cluster.topic);
       const limits = { sinceMs: 3_600_000, bytesMax: undefined, memory: undefined };
       const window = new RecordWindow({ ...limits, log, store: {} as Store, clock: systemClock });
-      const ends = cluster.partitions.map(({ endOffset: end }, partition) => ({ partition, earliest: 0, end }));
+      const ends = cluster.partitions.map(({ endOffset: end, leaderEpoch }, partition) => ({
+        partition,
+        earliest: 0,
+        end,
+        leaderEpoch,
+      }));
       expect((await window.narrow(ends)).map(({ earliest }) => earliest)).to.deep.equal(ends.map(() => 1));
       expect(cluster.brokers.map((broker) => broker.asked(apis.listOffsets).length)).to.deep.equal([2, 2, 2]);
     });

@@ -14,7 +14,7 @@ export interface BlockOrder {
 }
 
 export interface BlockTopic {
-  readonly wishes: BlockWishes;
+  wishes(): BlockWishes;
   /** How many times larger than its batches the last block was. The reader keeps it up to date. */
   growth: number;
 }
@@ -169,7 +169,7 @@ export class BlockReader {
     const buffer = this.#bufferOf(Math.min(blockBytesMax, bufferBytesFor(order)));
     const usualBytesMax = Math.max(briefBytesMax, inThread || this.#usesMainThread ? buffer.byteLength : 0);
     const bytesMax = givenBytesMax ?? usualBytesMax;
-    const job = { ...topic.wishes, packed: packedPartsOf(run), range: run.range, bytesMax, buffer };
+    const job = { ...topic.wishes(), packed: packedPartsOf(run), range: run.range, bytesMax, buffer };
     const started: Started = { plan: job.plan, running: undefined, block: undefined, bytes: 0 };
     this.#started.set(run, started);
     this.#resize(started, buffer.byteLength);

@@ -8,6 +8,7 @@ import { type Block, type BlockColumns, columnsOf, type DecodedStep, stepsOf } f
 /** Records, together with what is known of them if they come from a block. */
 export interface MarkedSlices extends RecordSlices {
   readonly marks?: Int32Array;
+  readonly headerLengths?: Int32Array;
   readonly decoded?: (DecodedStep & { readonly plan: VectorPlan }) | undefined;
   readonly typeAt?: (i: number) => string | undefined;
 }
