@@ -1,8 +1,13 @@
 import { pause } from '../runtime/clock.ts';
 import type { Service } from '../runtime/lifecycle.ts';
+import { getOrAdd } from '../runtime/maps.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
 import { defaultMaxMessageBytes, TopicAdmin } from './admin.ts';
+import { CachedReader } from './cache/cached-reader.ts';
+import { CachedTopic } from './cache/cached-topic.ts';
+import { type CacheOptions, DiskCache } from './cache/disk-cache.ts';
+import { type OnCacheable, UncachedTopic } from './cache/uncached-topic.ts';
 import type { LastValue } from './cluster-state.ts';
 import { Brokers, type BrokersOptions } from './connection/brokers.ts';
 import type { Throttled } from './connection/throttles.ts';
@@ -28,6 +33,7 @@ import {
 } from './log.ts';
 import { Sampler, type TopicSample } from './read/newest-records.ts';
 import { OwnBatches } from './read/own-batches.ts';
+import type { OffsetRange } from './read/partition-reader.ts';
 import { Patience } from './read/patience.ts';
 import { ReaderStats, TopicReader, type TopicReaderOptions } from './read/reader.ts';
 import { registerReaderMetrics } from './read/reader-metrics.ts';
@@ -43,7 +49,13 @@ import { PartitionWriter, type PartitionWriterOptions } from './write/writer.ts'
 
 export type { ListedTopic };
 
-export interface KafkaClientOptions extends BrokersOptions {
+/** A client that only reads may keep batches on disk, or else learn what that would save. */
+export interface Caching {
+  readonly cache?: CacheOptions;
+  readonly onCacheable?: OnCacheable;
+}
+
+export interface KafkaClientOptions extends BrokersOptions, Caching {
   /**
    * The suffix of a consumer group's name. If it is set, the process commits its positions to the group
    * `TOPIC-groupSuffix`, so that Kafka's tools show its lag.
@@ -84,16 +96,23 @@ export class KafkaClient implements Service {
   readonly #options: KafkaClientOptions;
   readonly #brokers: Brokers;
   readonly #sampler: Sampler;
+  readonly #cache: DiskCache | undefined;
+  readonly #admins = new Map<string, TopicAdmin>();
 
   constructor(options: KafkaClientOptions) {
     this.#options = options;
     this.#brokers = new Brokers(options);
-    this.#sampler = new Sampler(this.#brokers);
+    this.#sampler = new Sampler(this.#brokers, (topic) => this.#adminOf(topic));
+    this.#cache = options.cache && new DiskCache(options.cache, this.#brokers);
   }
 
-  async run(): Promise<void> {}
+  /** Rejects with a `FatalError` if the cache's folder cannot be used. */
+  async run(): Promise<void> {
+    await this.#cache?.folder.prepare();
+  }
 
   async stop(): Promise<void> {
+    if (this.#cache !== undefined) await this.#cache.stop();
     this.#brokers.close();
   }
 
@@ -104,8 +123,9 @@ export class KafkaClient implements Service {
 
   /** The names of all topics that this client may see. */
   async topicNames(): Promise<string[]> {
-    const { topics } = await this.#brokers.allTopics();
-    return topics.flatMap(({ name }) => name ?? []);
+    const listed = await this.#brokers.allTopics();
+    await this.#cache?.forgetUnlisted(listed);
+    return listed.topics.flatMap(({ name }) => name ?? []);
   }
 
   /**
@@ -168,9 +188,19 @@ export class KafkaClient implements Service {
 
   /** Creates the `Log` that reads and writes a topic. Call this only once for each topic. */
   topic(name: string, { metrics, readsFromLeaders }: TopicOptions = {}): Log {
-    const topic = new KafkaTopic(name, readsFromLeaders ? withoutRack(this.#options) : this.#options, this.#brokers);
+    const options = readsFromLeaders ? withoutRack(this.#options) : this.#options;
+    const topic = new KafkaTopic(name, options, this.#brokers, this.#adminOf(name));
     if (metrics !== undefined) topic.register(metrics);
     return topic;
+  }
+
+  #adminOf(topic: string): TopicAdmin {
+    const { clock, onCacheable } = this.#options;
+    const options = { brokers: this.#brokers, topic, clock };
+    const cache = this.#cache;
+    if (cache !== undefined) return getOrAdd(this.#admins, topic, () => new CachedTopic(options, cache));
+    if (onCacheable !== undefined) return getOrAdd(this.#admins, topic, () => new UncachedTopic(options, onCacheable));
+    return new TopicAdmin(options);
   }
 }
 
@@ -196,12 +226,12 @@ class KafkaTopic implements Log {
   /** Passes this process's acknowledged batches to the handler of the latest reader. */
   #ownBatches: OwnBatches | undefined;
 
-  constructor(topic: string, options: KafkaClientOptions, brokers: Brokers) {
+  constructor(topic: string, options: KafkaClientOptions, brokers: Brokers, admin?: TopicAdmin) {
     this.name = `topic "${topic}"`;
     this.#topic = topic;
     this.#options = options;
     this.#brokers = brokers;
-    this.#admin = new TopicAdmin({ brokers, topic, clock: options.clock });
+    this.#admin = admin ?? new TopicAdmin({ brokers, topic, clock: options.clock });
   }
 
   async run(): Promise<void> {}
@@ -324,6 +354,10 @@ class KafkaTopic implements Log {
     return this.#admin.checkReadable();
   }
 
+  async offsetsOnDisk(partition: number, range: OffsetRange): Promise<number> {
+    return this.#admin instanceof CachedTopic ? this.#admin.offsetsOnDisk(partition, range) : 0;
+  }
+
   leaderOf(partition: number): number | undefined {
     return this.#admin.leaderOf(partition);
   }
@@ -358,15 +392,21 @@ class KafkaTopic implements Log {
       topicId: this.#topicId,
       rack: this.#options.connection.rack,
       groupId: groupSuffix === undefined ? undefined : `${this.#topic}-${groupSuffix}`,
-      from,
       handler,
       damageOf,
       isolation: 'read_committed',
       clock,
       logger,
     } as const;
-    this.#ownBatches = new OwnBatches(handler);
-    return new TopicReader({ ...options, ownBatches: this.#ownBatches }, this.#readerStats);
+    const ownBatches = new OwnBatches(handler);
+    this.#ownBatches = ownBatches;
+    const follow = (positions: typeof from): LogReader =>
+      new TopicReader({ ...options, from: positions, ownBatches }, this.#readerStats);
+    if (!(this.#admin instanceof CachedTopic)) return follow(from);
+    const onFetched = (bytes: number): void => {
+      this.#readerStats.fetchedBytes += bytes;
+    };
+    return new CachedReader(from, { topic: this.#admin, handler, follow, onFetched });
   }
 
   #writer(partition: number): GroupCommit {

@@ -131,6 +131,9 @@ export interface Log extends Service {
    */
   checkReadable?(): Promise<void>;
 
+  /** Returns how many offsets of a range need no fetch, because a cache had them at the last call of `ends`. */
+  offsetsOnDisk?(partition: number, range: { readonly from: number; readonly to: number }): Promise<number>;
+
   /** Returns the id of the broker that was last known to lead the partition. It sends no request. */
   leaderOf?(partition: number): number | undefined;
 
@@ -204,10 +207,17 @@ export interface Stretch {
   readonly batches: readonly StretchBatch[];
   /** The size of all batches from `first` up to `next`, as Kafka stores them. */
   readonly bytes: number;
-  /** The size of the response, which may go on beyond `next`. */
+  /** The size of the response, which may go on beyond `next`. It is 0 for a stretch from the cache. */
   readonly fetchedBytes: number;
   /** Whether some offsets from `first` up to `next` have no record any more, which shows that compaction has run. */
   readonly hasHoles: boolean;
+  readonly witness?: Witness | undefined;
+}
+
+/** No truncation has changed a stretch for as long as this leader epoch reaches at least to the offset `end`. */
+export interface Witness {
+  readonly leaderEpoch: number;
+  readonly end: number;
 }
 
 /** A fetched batch, which is checked and unpacked only when it is opened. */
@@ -221,9 +231,10 @@ export interface StretchBatch {
   /**
    * Returns the batch's records. Their arrays are used again, so they are valid only until the next step. The
    * promise and the iterator throw a `DamagedBatchError` if the batch cannot be read. With `freesBytes`, the
-   * records' buffer may be overwritten after the iteration, and the batch cannot be opened again.
+   * records' buffer may be overwritten after the iteration, and the batch cannot be opened again. Records before the
+   * offset `from` are left out.
    */
-  open(options?: { readonly freesBytes?: boolean }): Promise<Iterable<RecordSlices>>;
+  open(options?: { readonly freesBytes?: boolean; readonly from?: number }): Promise<Iterable<RecordSlices>>;
 }
 
 /** A fetched batch has a wrong checksum, or its records cannot be unpacked or parsed. */

@@ -13,7 +13,7 @@ export interface EpochFindings {
  * The first version of OffsetForLeaderEpoch that consumers may send. If the broker supports only older versions,
  * truncation goes undetected.
  */
-const versionMin = 3;
+export const epochVersionMin = 3;
 const consumerReplicaId = -1;
 
 /**
@@ -29,7 +29,7 @@ export async function checkEpochs(
   const asked = cursors
     .filter(({ readEpoch }) => readEpoch >= 0)
     .map((cursor) => ({ cursor, epoch: cursor.leaderEpoch }));
-  const isServed = (connection.version(apis.offsetForLeaderEpoch) ?? 0) >= versionMin;
+  const isServed = (connection.version(apis.offsetForLeaderEpoch) ?? 0) >= epochVersionMin;
   if (!isServed) for (const { cursor } of asked) cursor.isUnchecked = false;
   if (!isServed || asked.length === 0) return { lostBecause: undefined, failed: [] };
   const partitions = asked.map(({ cursor: { partition, readEpoch }, epoch }) => ({

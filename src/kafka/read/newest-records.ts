@@ -1,7 +1,7 @@
 import { unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
-import { TopicAdmin } from '../admin.ts';
+import type { TopicAdmin } from '../admin.ts';
 import type { Brokers } from '../connection/brokers.ts';
 import { asLogError } from '../connection/client-error.ts';
 import {
@@ -66,14 +66,16 @@ const widening = 50;
 /** Reads samples for one client. Concurrent samples share their requests, and a bounded amount of memory. */
 export class Sampler {
   readonly #brokers: Brokers;
+  readonly #adminOf: (topic: string) => TopicAdmin;
   readonly #ahead = new ReadAhead({ bytesMax: () => bytesMax });
   /** Each promise resolves when a caller is done with its sample. */
   readonly #inUse = new Set<Promise<void>>();
   #bytes = 0;
   #turn: Promise<unknown> = Promise.resolve();
 
-  constructor(brokers: Brokers) {
+  constructor(brokers: Brokers, adminOf: (topic: string) => TopicAdmin) {
     this.#brokers = brokers;
+    this.#adminOf = adminOf;
   }
 
   /** Reads a few of the newest records of the largest partitions. Returns undefined if the topic does not exist. */
@@ -87,7 +89,7 @@ export class Sampler {
 
   async #sample(topic: string, signal: AbortSignal, used?: Promise<void>): Promise<TopicSample | undefined> {
     const { clock } = this.#brokers;
-    const admin = new TopicAdmin({ brokers: this.#brokers, topic, clock });
+    const admin = this.#adminOf(topic);
     const patience = new Patience({ clock, signal });
     const log = patience.with(admin);
     const description = await log.describe();

@@ -7,7 +7,14 @@ import { isRetriable, KafkaError } from '../protocol/errors.ts';
 /** The part of a `Log` that a read without a consumer group needs. */
 export type ReadLog = Pick<
   Log,
-  'describe' | 'ends' | 'firstOffsetsSince' | 'fetchStretch' | 'checkReadable' | 'quotaError' | 'leaderOf'
+  | 'describe'
+  | 'ends'
+  | 'firstOffsetsSince'
+  | 'fetchStretch'
+  | 'checkReadable'
+  | 'offsetsOnDisk'
+  | 'quotaError'
+  | 'leaderOf'
 >;
 
 export interface PatienceOptions {
@@ -50,6 +57,7 @@ export class Patience {
       firstOffsetsSince: (timesMs) => this.ask(() => log.firstOffsetsSince(timesMs)),
       fetchStretch: (request) => this.ask(() => log.fetchStretch(request)),
       checkReadable: () => this.ask(async () => log.checkReadable?.()),
+      offsetsOnDisk: async (partition, range) => log.offsetsOnDisk?.(partition, range) ?? 0,
       quotaError: () => log.quotaError?.(),
       leaderOf: (partition) => log.leaderOf?.(partition),
     };

@@ -31,6 +31,7 @@ export interface Fetched extends Pick<PartAnswer, 'release'> {
   readonly aborted: readonly AbortedTransaction[] | null;
   /** Where the partition ends for this isolation level. */
   readonly end: number;
+  readonly highWatermark: number;
   readonly led: PartitionMetadata;
 }
 
@@ -95,7 +96,8 @@ export async function batchesAt(
       const bytes = records ?? Buffer.alloc(0);
       const found = fetchedBatches(bytes, offset);
       if (found.count > 0 || !isShared) {
-        return { bytes, found, aborted: part!.abortedTransactions, end: endOf(part!, isolation), led, release };
+        const { abortedTransactions: aborted, highWatermark } = part!;
+        return { bytes, found, aborted, end: endOf(part!, isolation), highWatermark, led, release };
       }
       await beforeAlone!();
     }

@@ -6,6 +6,7 @@ import { type BatchHeader, hasSoundCrc, readHeader, recordBytes } from '../proto
 import { freeUnpacked } from '../protocol/unpack.ts';
 import { WireError } from '../protocol/wire.ts';
 import { BatchColumns } from './batch-columns.ts';
+import { fetchedBatches } from './fetched-batches.ts';
 import { type IsolationLevel, nextBatches, unpackedBytesMax } from './single-fetch.ts';
 import { TransactionFilter } from './transaction-filter.ts';
 
@@ -39,6 +40,8 @@ export async function fetchStretch(
   }
   const filter = new TransactionFilter(isolation === 'read_committed' ? fetched.aborted : null);
   const origin: Origin = { topic, partition, bytes: fetched.bytes, users: 0, release: fetched.release };
+  let leaderEpoch = -1;
+  let hasTransactions = false;
   for (const { at, header } of fetched.found.batches) {
     const { baseOffset, lastOffset } = header;
     if (baseOffset > stretch.next) stretch.hasHoles = true;
@@ -47,12 +50,44 @@ export async function fetchStretch(
     stretch.first = Math.min(stretch.first, baseOffset);
     stretch.next = lastOffset + 1;
     stretch.bytes += header.bytes;
+    leaderEpoch = header.leaderEpoch;
+    hasTransactions ||= header.isTransactional;
     // A damaged header must not make a batch pass for one without records. Opening such a batch reports the damage.
     const isEmpty = filter.drops(header) || header.count === 0;
     if (!isEmpty || !hasSoundCrc(fetched.bytes, at, header.bytes)) batches.push(new PackedBatch(origin, at, header));
     if (stretch.next >= to) break;
   }
-  return stretch;
+  // The marker that has decided a transaction may lie anywhere up to the high watermark.
+  const witness =
+    hasTransactions || leaderEpoch < 0
+      ? { leaderEpoch: fetched.led.leaderEpoch, end: Math.max(stretch.next, fetched.highWatermark) }
+      : { leaderEpoch, end: stretch.next };
+  return { ...stretch, witness: witness.leaderEpoch < 0 ? undefined : witness };
+}
+
+/** Makes a stretch of bytes that have only committed batches, and all of those that the request asks for. */
+export function keptStretch(
+  topic: string,
+  { partition, from, to, bytesMax }: StretchRequest & { readonly bytesMax: number },
+  kept: Buffer,
+  release: () => void,
+): Stretch {
+  const origin: Origin = { topic, partition, bytes: kept, users: 0, release };
+  const batches: StretchBatch[] = [];
+  let next = to;
+  let bytes = 0;
+  for (const { at, header } of fetchedBatches(kept, from).batches) {
+    if (header.baseOffset >= to) break;
+    if (bytes > 0 && bytes + header.bytes > bytesMax) {
+      next = header.baseOffset;
+      break;
+    }
+    batches.push(new PackedBatch(origin, at, header));
+    bytes += header.bytes;
+    next = Math.max(to, header.lastOffset + 1);
+  }
+  const first = Math.min(from, batches[0]?.baseOffset ?? from);
+  return { first, next, batches, bytes, fetchedBytes: 0, hasHoles: false };
 }
 
 /** Returns the one batch that a buffer has. Freeing the batch leaves the buffer as it is. */
@@ -86,21 +121,21 @@ class PackedBatch implements StretchBatch {
     this.#header = header;
   }
 
-  async open({ freesBytes = false } = {}): Promise<Iterable<RecordSlices>> {
+  async open({ freesBytes = false, from = 0 } = {}): Promise<Iterable<RecordSlices>> {
     if (this.#isFreed) throw new Error('the batch has been freed');
     const { bytes, start } = this;
     if (!hasSoundCrc(bytes, start, this.#header.bytes)) throw this.#damage('it has a wrong CRC');
     try {
-      return this.#slicesOf(await recordBytes(bytes, start, this.#header, unpackedBytesMax), freesBytes);
+      return this.#slicesOf(await recordBytes(bytes, start, this.#header, unpackedBytesMax), freesBytes, from);
     } catch (error) {
       throw error instanceof CodecError ? this.#damage(error.message) : error;
     }
   }
 
-  *#slicesOf(records: Buffer, freesBytes: boolean): Generator<RecordSlices, void> {
+  *#slicesOf(records: Buffer, freesBytes: boolean, from: number): Generator<RecordSlices, void> {
     const columns = spareColumns ?? new BatchColumns();
     spareColumns = undefined;
-    columns.start(this.#origin.partition, records, this.#header, this.baseOffset);
+    columns.start(this.#origin.partition, records, this.#header, Math.max(from, this.baseOffset));
     try {
       for (let slices = columns.next(); slices !== undefined; slices = columns.next()) yield slices;
     } catch (error) {

@@ -56,6 +56,7 @@ export class TopicScan {
   #pinnedEnds: readonly number[] | undefined;
   #isOvertaken = false;
   #hasUsedExcerpts = false;
+  #offsetsOnDisk = 0;
   /** The bytes and the offsets of all fetched pieces so far. */
   readonly #seen = { bytes: 0, offsets: 0 };
 
@@ -71,7 +72,7 @@ export class TopicScan {
 
   /** Estimates the bytes of all offsets to fetch. It is NaN until a piece has arrived. */
   get bytesEstimate(): number {
-    const offsets = this.error === undefined ? this.offsetsTotal - this.offsetsKept : 0;
+    const offsets = this.error === undefined ? this.offsetsTotal - Math.max(this.offsetsKept, this.#offsetsOnDisk) : 0;
     if (this.#hasUsedExcerpts && this.#seen.offsets === 0) return 0;
     return offsets === 0 ? 0 : (this.#seen.bytes / this.#seen.offsets) * offsets;
   }
@@ -123,6 +124,9 @@ export class TopicScan {
         isSpent: () => meter.isSpent,
       });
     const [plan] = await Promise.all([planning, shelf && checkShelf(source, shelf)]);
+    for (const [partition, from, to] of plan.ranges) {
+      this.#offsetsOnDisk += (await source.log.offsetsOnDisk?.(partition, { from, to })) ?? 0;
+    }
     signal.throwIfAborted();
     const bounds = { sinceMs: sinceMs ?? Number.NEGATIVE_INFINITY, untilMs: untilMs ?? Number.POSITIVE_INFINITY };
     const futureMs = nowMs + slackMs;

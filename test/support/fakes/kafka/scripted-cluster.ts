@@ -37,7 +37,8 @@ export class ScriptedPartition {
   readonly followerErrors = new Map<number, number>();
   /** Node ids; by default all brokers. */
   replicas: number[] | undefined;
-  abortedTransactions: { producerId: number; firstOffset: number }[] = [];
+  /** A Fetch beyond the marker at `lastOffset` does not list the transaction. */
+  abortedTransactions: { producerId: number; firstOffset: number; lastOffset?: number }[] = [];
   /** Answers OffsetForLeaderEpoch for an epoch; by default all that is there is of it. */
   endOfEpoch: (epoch: number) => { leaderEpoch: number; endOffset: number } = (epoch) => ({
     leaderEpoch: epoch,
@@ -84,6 +85,8 @@ export class ScriptedCluster {
   topicId = '11111111-2222-4333-8444-555555555555';
   /** false: as if it had been deleted. */
   exists = true;
+  /** Whether the client has the right Read. */
+  isReadable = true;
   readonly partitions: ScriptedPartition[];
   readonly brokers: ScriptedBroker[];
   /** What was committed, request by request. */
@@ -260,6 +263,7 @@ export class ScriptedCluster {
     const knows = version < 13 || topicId === this.topicId;
     let errorCode: number = this.#leaderError(log, wanted.currentLeaderEpoch, nodeId);
     if (!this.exists || !knows) errorCode = version < 13 ? UNKNOWN_TOPIC_OR_PARTITION.code : UNKNOWN_TOPIC_ID.code;
+    else if (!this.isReadable) errorCode = kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code;
     else if (errorCode === NONE.code && log.fetchErrors.length > 0) errorCode = log.fetchErrors.shift()!;
     else if (errorCode === NONE.code && (wanted.fetchOffset < log.startOffset || wanted.fetchOffset > log.endOffset)) {
       errorCode = OFFSET_OUT_OF_RANGE.code;
@@ -274,7 +278,9 @@ export class ScriptedCluster {
         size += bytes.length;
         return index === 0 || size <= wanted.partitionMaxBytes;
       });
-    return { ...common, abortedTransactions: log.abortedTransactions, records: Buffer.concat(taken) };
+    const { fetchOffset } = wanted;
+    const aborted = log.abortedTransactions.filter(({ lastOffset = fetchOffset }) => lastOffset >= fetchOffset);
+    return { ...common, abortedTransactions: aborted, records: Buffer.concat(taken) };
   }
 
   #leaderError(log: ScriptedPartition, currentLeaderEpoch: number, nodeId: number): number {
