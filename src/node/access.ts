@@ -144,6 +144,7 @@ export class Access implements Service {
     const latestEntry = (): Entry => (isLasting ? (this.#entryOf(latest?.() ?? credentials) ?? nobody) : entry);
     return tables.for({
       entry,
+      address,
       isNode: entry === otherNode,
       latestEntry,
       hold: (place) => this.#limits.hold(latestEntry(), place),

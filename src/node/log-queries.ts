@@ -9,6 +9,7 @@ import {
   type NamedSource,
   runLogQuery,
 } from '../table/log/log-query.ts';
+import { audited } from './audit.ts';
 import type { ClientTables, Tables } from './tables.ts';
 
 /** A query over the log, with the names of its tables. A `*` in a name stands for any text. */
@@ -28,20 +29,43 @@ const lagMsMax = 1_000;
  * with `*` passes over the tables whose history the client may not see. Rejects as `runLogQuery` does, and with
  * `table_unknown` if a name has no table.
  */
-export async function queryLog(
+export function queryLog(
+  tables: Tables,
+  login: ClientTables,
+  question: LogQuestion,
+  listener: LogListener,
+): Promise<LogResult> {
+  const asked = { kind: 'log', question: question.request.query.texts.where } as const;
+  return audited(tables, login, asked, (own) => runAs(tables, own, question, listener), listener.signal);
+}
+
+async function runAs(
   tables: Tables,
   login: ClientTables,
   { names, request }: LogQuestion,
   listener: LogListener,
 ): Promise<LogResult> {
   const { unopened } = tables;
+  const { auditLine } = login;
   const logLimits = limitsOfLog(tables);
   const sources = (await matchingNames(tables, login, names)).map((name): NamedSource => {
+    auditLine?.tables.add(name);
     return unopened ? { name, open: (signal) => unopened.openLog(name, signal) } : login.named(name, 'history').log;
   });
+  const onMatch: LogListener['onMatch'] = (match) => {
+    if (auditLine !== undefined) auditLine.rows += 1;
+    return listener.onMatch(match);
+  };
   const release = login.client?.hold?.('queries');
   try {
-    return await runLogQuery(logLimits, sources, request, { ...listener, user: login.client?.entry.name });
+    const result = await runLogQuery(logLimits, sources, request, {
+      ...listener,
+      onMatch,
+      user: login.client?.entry.name,
+    });
+    if (auditLine !== undefined) auditLine.rows += result.groups?.length ?? Number(result.count !== undefined);
+    if (listener.signal.aborted) auditLine?.mark('cancelled');
+    return result;
   } finally {
     release?.();
   }

@@ -3,6 +3,7 @@ import { BitacoraError } from '../runtime/errors.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import type { SqlClient } from '../sql/service.ts';
 import type { TableApi } from '../table/api/table-api.ts';
+import { auditLineOf } from './audit.ts';
 import type { ClientTables, Tables } from './tables.ts';
 
 /**
@@ -27,6 +28,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
         `"${client!.entry.name}" lacks the right "sql", which SQL needs besides "read".`,
       );
     },
+    audit: tables.audit && ((asked) => auditLineOf(tables, login, asked)),
     logLimits: tables.logLimits,
     explored: unopened,
     hold: () => client?.hold?.('queries'),

@@ -1,4 +1,6 @@
 import { knowsOf, type Right } from '../runtime/access.ts';
+import type { AuditLine } from '../runtime/audit/audit-line.ts';
+import type { AuditLog } from '../runtime/audit/audit-log.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { WorkingMemory } from '../runtime/working-memory.ts';
 import type { ExploredTopics } from '../sql/service.ts';
@@ -13,6 +15,8 @@ export type Need = Right | 'login' | 'nothing';
 export interface ClientTables {
   /** The client that has logged in. It is absent if there is no access file. */
   readonly client?: Client;
+  /** The request's line in the audit log, if `audited` has begun one. */
+  readonly auditLine?: AuditLine;
   /**
    * Returns the table or view with this name. Throws `table_unknown` if there is none, or `access_denied` if the client
    * has the needed right for none of the table's keys. With `mayBeTopic`, `name` may also be a topic, which is how
@@ -72,6 +76,7 @@ export class Tables implements ClientTables {
   unopened: Unopened | undefined;
   /** The limits that all queries over the log share. Without them, there are no such queries. */
   logLimits: LogLimits | undefined;
+  audit: AuditLog | undefined;
   /** The account in which the doors count what they hold for clients. Set it before a door is created. */
   memory = new WorkingMemory();
   /** The additional tables that are open during a swap, besides those in `all`. Only a look-up by topic finds them. */

@@ -360,6 +360,11 @@ export const errorTable = {
     title: 'This node did not reach the requested position in time',
     cure: 'Try again or ask another node. If it persists, check the lag in `/health/ready`.',
   },
+  audit_unavailable: {
+    status: 503,
+    title: 'The audit log cannot be written, so the request was not run',
+    cure: 'Make room on the disk of the [audit log](ACCESS.md#the-audit-log), or ask another node.',
+  },
   issuer_unavailable: {
     status: 503,
     title: 'The node cannot read the keys of the identity provider',

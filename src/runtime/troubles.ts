@@ -164,6 +164,11 @@ export const troubleTable = {
     advice:
       'Correct the file. The node’s log says what is wrong with it, and so does "bitacora config check" with the node’s settings.',
   },
+  audit_log_fails: {
+    severity: 'error',
+    title: 'The audit log cannot be written, so queries over the log, SQL, agents, diff and undo are refused',
+    advice: 'Make room on the disk of BITACORA_AUDIT_LOG, and let the node write there. It tries again every second.',
+  },
   certificate_ignored: {
     severity: 'error',
     title: 'The files of the API’s certificate have changed but cannot be used',

@@ -19,6 +19,7 @@ import { namesIn } from '../node/table-settings.ts';
 import type { Tables } from '../node/tables.ts';
 import { trustWarnings } from '../node/write-warnings.ts';
 import type { JwtLine } from '../runtime/access.ts';
+import { AuditLog } from '../runtime/audit/audit-log.ts';
 import { type Clock, pause, systemClock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
 import { keepHeapTight } from '../runtime/garbage.ts';
@@ -97,6 +98,7 @@ export function createNode(
   { isProgram = false, clock = systemClock, demo, environment = process.env }: NodeOptions = {},
 ): Node {
   tuneThread();
+  const audit = config.auditLog === undefined ? undefined : new AuditLog(config.auditLog, clock, logger);
   const metrics = new Metrics();
   const { apiHost: host, apiPort, valueBytesMax } = config;
   const self = { id: config.nodeId, instance: randomUUID(), socket: config.avroSocket };
@@ -151,6 +153,7 @@ export function createNode(
     onFatal,
   });
   const { tables } = keeper;
+  tables.audit = audit;
   tables.memory = memory.working.account;
   tables.logLimits = logLimitsOf(config, tables, memory, clock);
   const { accessFile: path, allowAnonymous, issuers, tableSource } = config;
@@ -180,7 +183,7 @@ export function createNode(
   const troubles = (): Trouble[] =>
     isStopping
       ? [trouble('shutting_down', 'the node is shutting down')]
-      : troublesOf([keeper, memory, cluster, access?.logins, tls, ...(config.renewed ?? [])]);
+      : troublesOf([keeper, memory, cluster, access?.logins, audit, tls, ...(config.renewed ?? [])]);
   registerTroubles(metrics, troubles);
   const http = new HttpServer({
     tables,
@@ -246,6 +249,7 @@ export function createNode(
   const services = new Services(
     [
       ...traces(config, environment, logger),
+      ...(audit === undefined ? [] : [audit]),
       ...(access === undefined ? [] : [access]),
       ...(tls === undefined ? [] : [tls]),
       // The HTTP port opens first, so that the node detects a port in use, or another node at its address, before it

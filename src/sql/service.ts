@@ -4,6 +4,7 @@ import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import { onDemand } from '../runtime/on-demand.ts';
 import { withCommas } from '../runtime/with-commas.ts';
+import { auditedRun, auditFailure } from './audit.ts';
 import type { Parsed } from './command.ts';
 import { type Answered, type Asked, Direct, type HandedOver } from './direct/direct.ts';
 import { explanationOf, isExplain } from './direct/explain.ts';
@@ -163,7 +164,15 @@ export class SqlService {
    */
   async split(client: SqlClient, text: string, signal: AbortSignal): Promise<readonly Parsed[]> {
     const call = { kind: 'split', text } as const;
-    return this.#splits.of(this.#admit(client, call), text, () => this.#once(client, call, { signal }));
+    try {
+      const all = await this.#splits.of(this.#admit(client, call), text, () => this.#once(client, call, { signal }));
+      const refused = all.find((parsed) => parsed.kind === 'refused');
+      if (refused !== undefined) auditFailure(client, { text: refused.text }, new SqlError(refused.fault), signal);
+      return all;
+    } catch (error) {
+      auditFailure(client, { text }, error, signal);
+      throw error;
+    }
   }
 
   /**
@@ -179,7 +188,14 @@ export class SqlService {
   }
 
   /** With `pins`, describing a statement counts as a use of its tables, so a later run has the same columns. */
-  async describe(client: SqlClient, statement: Statement, options: RunOptions): Promise<NamedDescription> {
+  describe(client: SqlClient, statement: Statement, options: RunOptions): Promise<NamedDescription> {
+    return this.#describe(client, statement, options).catch((error: unknown) => {
+      auditFailure(client, statement, error, options.signal);
+      throw error;
+    });
+  }
+
+  async #describe(client: SqlClient, statement: Statement, options: RunOptions): Promise<NamedDescription> {
     if (isExplain(statement.text)) {
       const { parameterTypes } = await this.#once(client, { kind: 'explain', statement }, { signal: options.signal });
       return { parameterTypes, columns: explainColumns };
@@ -192,7 +208,12 @@ export class SqlService {
    * Runs one SELECT, VALUES, TABLE, SHOW or EXPLAIN. Batches are fetched only on request, so the node holds at most one
    * batch for a slow reader.
    */
-  async run(client: SqlClient, statement: Statement, options: RunOptions): Promise<SqlResult> {
+  run(client: SqlClient, statement: Statement, options: RunOptions): Promise<SqlResult> {
+    if (client.audit === undefined) return this.#run(client, statement, options);
+    return auditedRun(client, statement, options.signal, (watched) => this.#run(watched, statement, options));
+  }
+
+  async #run(client: SqlClient, statement: Statement, options: RunOptions): Promise<SqlResult> {
     const release = client.hold?.();
     const fail = (error: unknown): never => {
       release?.();

@@ -12,6 +12,8 @@ import { View, withoutOverlap } from './view.ts';
 /** The sender of a request, on a node that has an access file. */
 export interface Client {
   readonly entry: Entry;
+  /** The client's IP address. */
+  readonly address?: string | undefined;
   /** Whether the client is another node. A node is trusted to name the authors of the writes that it forwards. */
   readonly isNode?: boolean;
   /** Returns the client's current rights, for long-running requests. */

@@ -389,6 +389,22 @@ const stories: Record<TroubleCode, (stage: TroubleStage) => Promise<void>> = {
     expect(await putAs('gone')).to.equal(401);
   },
 
+  async audit_log_fails(stage) {
+    const path = stage.write('audit.log', '');
+    const node = await stage.launch({ BITACORA_AUDIT_LOG: path });
+    const search = async (): Promise<string> =>
+      (await fetch(`${node.url}/rpc/log`, { method: 'POST', body: '{}' })).text();
+    await node.ready();
+    rmSync(path);
+    mkdirSync(path);
+    await search();
+    await stage.sees(node);
+    expect(await search()).to.include('audit_unavailable');
+    rmSync(path, { recursive: true });
+    await stage.seesItGo(node);
+    expect(await search()).to.include('"complete":true');
+  },
+
   async certificate_ignored(stage) {
     const certificates = new Certificates();
     stage.onEnd(() => certificates.remove());

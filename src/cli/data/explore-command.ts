@@ -54,8 +54,11 @@ export const readerOptions = {
   logLevel: { ...options.logLevel, default: 'error' },
 } as const;
 
+/** The options of `explore` and `mcp`, which answer the questions of others. */
+export const servingOptions = { ...readerOptions, auditLog: options.auditLog } as const;
+
 const nodeOptions = {
-  ...readerOptions,
+  ...servingOptions,
   sqlPort: {
     ...options.sqlPort,
     help: 'Port for clients of PostgreSQL, on 127.0.0.1. Their password is the token of the link. See docs/SQL.md.',

@@ -2,7 +2,7 @@ import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { registryOptions } from '../../server/config/registry-options.ts';
 import { command } from '../command.ts';
 import { zoneFlag } from '../moments.ts';
-import { noteLogger, readerOptions, readerSetUp, readWith } from './explore-command.ts';
+import { noteLogger, readerSetUp, readWith, servingOptions } from './explore-command.ts';
 import { checkNamedTopics, wishesFor, wishFlags, withFixedWishes } from './wish-flags.ts';
 
 export const mcpCommand = command({
@@ -12,7 +12,7 @@ export const mcpCommand = command({
   flags: {
     ...wishFlags,
     zone: { ...zoneFlag, help: 'The time zone of --since and --until, such as Europe/Madrid. Default: UTC.' },
-    ...readerOptions,
+    ...servingOptions,
     oneBlock: { help: 'Return each result as one block of text, for hosts that read only the first.' },
   },
   unlistedFlags: { ...kafkaOptions, ...registryOptions },
@@ -24,7 +24,7 @@ export const mcpCommand = command({
   async run({ flags: given, positionals: [kafka], sources }, context) {
     const flags = withFixedWishes(given, context.note);
     const { stdin: input, output, note } = context;
-    const { values, variables: environment } = readWith(readerOptions, kafka, sources, context);
+    const { values, variables: environment } = readWith(servingOptions, kafka, sources, context);
     const setUp = readerSetUp(values, { ...context, environment }, noteLogger(values.logLevel, note));
     const { serveTopics } = await import('../../server/explore/mcp-stdio.ts');
     await serveTopics({

@@ -2,6 +2,7 @@ import { type ErrorCode, errorTable } from '../../runtime/errors.ts';
 import { idempotencyKeyLengthMax } from '../../table/api/table-api.ts';
 import { schemas } from './openapi-schemas.ts';
 import type { Operation, PageResult, ResultName } from './operation.ts';
+import { isAudited } from './operation.ts';
 import { headersAlias, key as requiredKey } from './parameters.ts';
 import { apiRoutes } from './routes.ts';
 
@@ -113,6 +114,7 @@ function commonErrors({ needs, query: { parameters }, body, returns }: Operation
     ...login,
     'access_denied',
     'overloaded',
+    ...(isAudited(body) ? (['audit_unavailable'] as const) : []),
     ...(['parameter_unknown', 'parameter_invalid', 'uri_too_long', 'origin_not_allowed', 'host_not_allowed'] as const),
     ...('table' in parameters ? (['table_unknown'] as const) : []),
     ...(parameters.key === requiredKey ? (['key_missing'] as const) : []),

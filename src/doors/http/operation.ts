@@ -95,6 +95,11 @@ export type BodyKind =
   | 'sql'
   | 'mcp';
 
+/** A request with one of these bodies gets a line of that kind in the audit log. */
+export function isAudited(body: BodyKind | undefined): body is 'log' | 'sql' | 'diff' | 'undo' {
+  return body === 'log' || body === 'sql' || body === 'diff' || body === 'undo';
+}
+
 export type ResultName =
   | 'value'
   | 'ownValue'

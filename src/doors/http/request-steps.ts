@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Access } from '../../node/access.ts';
+import { audited } from '../../node/audit.ts';
 import type { ClientTables } from '../../node/tables.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
@@ -9,7 +10,7 @@ import { type BodyLimit, mayHaveBody, noBody, readBody } from './body.ts';
 import { credentialsOf } from './credentials.ts';
 import { ErrorResponses, MethodNotAllowedError } from './error-responses.ts';
 import { Exchange } from './exchange.ts';
-import type { ApiContext, BodyKind, Operation, Route } from './operation.ts';
+import { type ApiContext, type BodyKind, isAudited, type Operation, type Route } from './operation.ts';
 import { originOf } from './protected-resource.ts';
 import type { RequestMetrics } from './request-metrics.ts';
 import { excuseWait } from './transport/arrival-time.ts';
@@ -72,10 +73,14 @@ export class RequestSteps implements RequestHandler {
     const { api } = this.#options;
     const { request, response } = exchange;
     const operation = this.#route(exchange);
+    if (api.tables.audit !== undefined && tables.auditLine === undefined && isAudited(operation.body)) {
+      return audited(api.tables, tables, { kind: operation.body }, (login) => this.#serve(exchange, login));
+    }
     const values = operation.query.read(exchange.url, exchange.path.length);
     const table = this.#findTable(exchange, operation, tables, values);
     return andThen(this.#readBody(exchange, operation), (body) => {
       if (body !== undefined && operation.body !== 'value') this.#holdBody(exchange, parsedBodyFactor * body.length);
+      if (tables.auditLine !== undefined) tables.auditLine.question = body?.toString();
       return operation.handle({ api, table, tables, values, body, request, response, webSocket: exchange.webSocket });
     });
   }

@@ -12,6 +12,8 @@ export interface Answer {
   readonly words: readonly (string | false)[];
   /** The data of the result. It stays text, because parsing would round its numbers. */
   readonly json: string;
+  /** The number of rows, groups or names in the data, for the audit log. A count is one row. */
+  readonly rows: number;
 }
 
 /**
@@ -89,6 +91,7 @@ export async function fittingPage(
       members.has('hints') && 'The "hints" in the data say why the result may be empty, or not what you meant.',
     ],
     json: `{${[...members].map(([name, json]) => `"${name}":${json}`)}}`,
+    rows: members.has('count') ? 1 : shown.length,
   };
 }
 
@@ -97,7 +100,7 @@ export async function fittingPage(
  * data, which is kept apart because an agent must not take text in rows for instructions. With `oneBlock`, the JSON
  * is the second line of a single block.
  */
-export function contentOf({ words, json }: Answer, oneBlock = false): { type: 'text'; text: string }[] {
+export function contentOf({ words, json }: Omit<Answer, 'rows'>, oneBlock = false): { type: 'text'; text: string }[] {
   const data = partOf(json, limits.bytes);
   const sentences = [
     ...words,

@@ -1,5 +1,7 @@
 import { createMcpHandler, ProtocolError, ProtocolErrorCode, Server } from '@modelcontextprotocol/server';
 import { membersOf } from '../../formats/json/text.ts';
+import { audited } from '../../node/audit.ts';
+import type { ClientTables } from '../../node/tables.ts';
 import type { ErrorCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { packageVersion } from '../../runtime/version.ts';
@@ -57,23 +59,26 @@ export function mcpServer(agent: Agent, logger: Logger, leaving?: AbortSignal): 
       }),
   }));
   server.setRequestHandler('tools/call', async ({ params }, { mcpReq }) => {
-    const name = names.find((each) => each === params.name);
-    if (name === undefined) {
-      throw new ProtocolError(ProtocolErrorCode.InvalidParams, 'There is no such tool. List the tools again.');
-    }
     const signal = leaving ?? mcpReq.signal;
+    const question = String(params.arguments?.json ?? '{}');
+    const call = async (login: ClientTables): Promise<Answer> => {
+      const name = names.find((each) => each === params.name);
+      if (name === undefined) {
+        login.auditLine?.mark('refused', 'parameter_invalid');
+        throw new ProtocolError(ProtocolErrorCode.InvalidParams, 'There is no such tool. List the tools again.');
+      }
+      const answer = await tools[name].run({ ...agent, login, given: argumentsOf(name, question), signal });
+      if (login.auditLine !== undefined) login.auditLine.rows = answer.rows;
+      return answer;
+    };
+    const tool = params.name.slice(0, 100);
     try {
-      const known = Object.keys(descriptions[name].properties);
-      const members = memberTexts(String(params.arguments?.json ?? '{}'), known, 'the arguments');
-      // Some models send null or an empty value for each argument that they do not use. A required key may be empty.
-      const required: readonly string[] = descriptions[name].required;
-      const isGiven = ([member, json]: [string, string]): boolean =>
-        json !== 'null' && (required.includes(member) || !/^(""|\[\s*\]|\{\s*\})$/.test(json));
-      const given = new Map([...members].filter(isGiven));
-      return { content: contentOf(await tools[name].run({ ...agent, given, signal }), agent.oneBlock) };
+      const answer = await audited(agent.tables, agent.login, { kind: 'agent', tool, question }, call, signal);
+      return { content: contentOf(answer, agent.oneBlock) };
     } catch (error) {
+      if (error instanceof ProtocolError) throw error;
       const problem = sqlProblem(error);
-      if (problem === undefined && !signal.aborted) logger.error({ err: error, tool: name }, 'a tool of MCP failed');
+      if (problem === undefined && !signal.aborted) logger.error({ err: error, tool }, 'a tool of MCP failed');
       return {
         content: contentOf(failure((problem ?? problemOf('internal', 'See the log.')).body), agent.oneBlock),
         isError: true,
@@ -83,11 +88,21 @@ export function mcpServer(agent: Agent, logger: Logger, leaving?: AbortSignal): 
   return server;
 }
 
+/** Returns the JSON of each argument that a call has given. */
+function argumentsOf(name: ToolName, text: string): Map<string, string> {
+  const members = memberTexts(text, Object.keys(descriptions[name].properties), 'the arguments');
+  // Some models send null or an empty value for each argument that they do not use. A required key may be empty.
+  const required: readonly string[] = descriptions[name].required;
+  const isGiven = ([member, json]: [string, string]): boolean =>
+    json !== 'null' && (required.includes(member) || !/^(""|\[\s*\]|\{\s*\})$/.test(json));
+  return new Map([...members].filter(isGiven));
+}
+
 /**
  * Turns an error into a tool's result. The error's detail goes into the result's JSON and not into its explanatory
  * text. The detail may quote a row, and an agent could take that quote for instructions.
  */
-function failure(problem: string): Answer {
+function failure(problem: string): Omit<Answer, 'rows'> {
   const { type: _type, status: _status, title, ...rest } = JSON.parse(problem);
   const cure = advice[rest.code as ErrorCode] ?? 'The "detail" in the data says what is wrong.';
   return { words: [`The call has failed. ${title}.`, cure], json: JSON.stringify(rest) };

@@ -112,13 +112,13 @@ function onTable(right: Right, work: (table: TableApi, call: ToolCall) => Promis
     const name = textIn(call, 'table');
     await openTopic(call, name);
     const table = call.login.named(name, right);
-    const { words, json } = await work(table, call);
+    const { words, ...data } = await work(table, call);
     const { staleMs, completeSince = 'beginning' } = table.facts;
     const age = staleMs !== undefined && `The table is behind Kafka, and may lack the last ${staleMs} ms of changes.`;
     const coverage =
       completeSince !== 'beginning' &&
       'The table lacks older records of its topic. It has all from the "completeSince" of describe_table on.';
-    return { words: [...words, age, coverage], json };
+    return { words: [...words, age, coverage], ...data };
   };
 }
 
@@ -168,6 +168,7 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
       page.notJson > 0 && notJsonWords,
     ],
     json: `${facts.slice(0, -1)},"relations":${relations},"fields":[${shownFields}],"sample":[${shownRows.shown}]}`,
+    rows: shownRows.shown.length,
   };
 }
 
@@ -210,13 +211,15 @@ async function get(table: TableApi, call: ToolCall): Promise<Answer> {
   const { format } = table;
   const row = await rowOf(table, asked, include);
   const { found } = row.reading;
-  if (found === undefined) return { words: ['No row has this key. A query shows how keys are written.'], json: 'null' };
+  if (found === undefined) {
+    return { words: ['No row has this key. A query shows how keys are written.'], json: 'null', rows: 0 };
+  }
   await prepareEntries(format, [[row.key, found]]);
   const whole = withoutSpace(jsonEntry(format, row.key, found, { more: moreOf(row) }));
   const json = partOf(whole, limits.bytes, skip, { version: `${found.partition}-${found.offset}` });
   const inParts =
     'The row is cut, so "part" has a part of its JSON. While the data has "next", repeat the call with that as "skip". If "version" changes, begin again.';
-  return { words: [json !== whole && inParts, !!row.included?.cut.length && cutIncludes], json };
+  return { words: [json !== whole && inParts, !!row.included?.cut.length && cutIncludes], json, rows: 1 };
 }
 
 async function rowOf({ reads }: TableApi, asked: Key, include: string | undefined): Promise<FoundIncluding> {
@@ -239,9 +242,9 @@ async function query(table: TableApi, call: ToolCall): Promise<Answer> {
   const [list, cure] = texts.group
     ? ['groups', 'Group by other fields.']
     : ['entries', `Name "fields". ${readInParts}`];
-  const { words, json } = await fittingPage(list, limitIn(call), read, cure);
+  const { words, ...data } = await fittingPage(list, limitIn(call), read, cure);
   const hasCutIncludes = page.entries.some(({ included }) => included?.cut.length);
-  return { words: [...words, hasCutIncludes && cutIncludes, page.notJson > 0 && notJsonWords], json };
+  return { words: [...words, hasCutIncludes && cutIncludes, page.notJson > 0 && notJsonWords], ...data };
 }
 
 function history(table: TableApi, call: ToolCall): Promise<Answer> {
@@ -302,6 +305,7 @@ async function searchLog({ tables, login, given, signal, clock }: ToolCall, limi
         'Some rows are too large, so "part" has only the start of their JSON. Name "fields".',
     ],
     json: `${head.slice(0, -1)},"gaps":[${shownGaps}],"${list}":[${listed.shown}]}`,
+    rows: count === undefined ? listed.shown.length : 1,
   };
 }
 
@@ -340,6 +344,7 @@ async function runSql(call: ToolCall): Promise<Answer> {
       notices.length > 0 && 'The "notices" in the data say what the result may lack.',
     ],
     json: `${head.slice(0, -1)},"rows":[${shown}]}`,
+    rows: shown.length,
   };
 }
 

@@ -357,8 +357,9 @@ export class Session {
     more: Omit<Statement, 'text' | 'settings' | 'ownSettings' | 'records'>,
     signal: AbortSignal,
     pins?: Pins,
+    client = this.#options.client,
   ): Promise<Rows> {
-    const { sql, client, notify } = this.#options;
+    const { sql, notify } = this.#options;
     if (!this.#areSettingsChecked) await this.#settings(signal);
     const { shared: settings, own } = this.transaction.values;
     // Spreading `more` would take as long as a look-up.
@@ -482,7 +483,9 @@ export class Session {
       while (parameters.length > 1 && sizeOf(parameters) > statementBytesMax / 2) parameters.length >>= 1;
       const text = `values ${parameters.map((_, i) => `($${i + 1})`)}`;
       const statement = { parameters, parameterTypes: parameters.map(() => typeOid), binary: [true] };
-      const converted = await this.#run({ text, offset: 0 }, statement, signal);
+      // The parameters are values of rows, which must stay out of the audit log.
+      const client = { ...this.#options.client, audit: undefined };
+      const converted = await this.#run({ text, offset: 0 }, statement, signal, undefined, client);
       try {
         for (const _ of parameters) rows[at++]![index] = (await converted.take(1, signal))[0]![0]!;
       } finally {

@@ -206,6 +206,11 @@ export const options = {
     default: 'false',
     help: 'Give each record that a client writes the header bitacora-author, with the name of its token. Needs ACCESS_FILE. See docs/EXPLORE.md.',
   },
+  auditLog: {
+    env: 'BITACORA_AUDIT_LOG',
+    type: filePath,
+    help: "File that gets a line for each query over the log, SQL statement, agent's call, diff and undo. They are refused while it cannot be written. See docs/ACCESS.md.",
+  },
   allowAnonymous: {
     env: 'ALLOW_ANONYMOUS',
     type: boolean,

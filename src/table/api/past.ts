@@ -11,6 +11,7 @@ import {
   writingActions,
 } from '../../query/past.ts';
 import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
+import type { AuditLine } from '../../runtime/audit/audit-line.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { local } from '../consistency.ts';
 import { isWithin } from '../keys/row.ts';
@@ -76,9 +77,11 @@ export interface PastValue {
  */
 export class PastApi extends ApiGroup {
   readonly #limits: LogLimits;
+  readonly #auditLine: AuditLine | undefined;
 
-  constructor(rights: Rights, limits: LogLimits) {
+  constructor(rights: Rights, limits: LogLimits, auditLine?: AuditLine) {
     super(rights);
+    this.#auditLine = auditLine;
     this.#limits = limits;
     rights.checkIsTable();
     rights.checkAny('history');
@@ -119,7 +122,7 @@ export class PastApi extends ApiGroup {
 
   diff(request: DiffRequest, listener: PastListener): Promise<DiffSummary> {
     const changes = this.#changesFor(request, false);
-    const isListed = listing(request);
+    const isListed = listing(request, this.#auditLine);
     return this.#run(listener, async (parts) => {
       const { past, states } = await this.#trace({ ...parts, follower: changes.narrowing.named }, request, listener);
       parts.outbox.post(async () => {
@@ -154,7 +157,8 @@ export class PastApi extends ApiGroup {
     const changes = this.#changesFor(request, true);
     const { named } = changes.narrowing;
     const counts = new UndoCounts(table, changes, request);
-    const isListed = listing(request);
+    const auditLine = this.#auditLine;
+    const isListed = listing(request, auditLine);
     /** Counts a step, and resolves with whether the client gets its row. */
     const count = async (step: Step): Promise<boolean> => {
       await counts.add(step);
@@ -188,9 +192,13 @@ export class PastApi extends ApiGroup {
             await report(step, async () => listener.onRow({ ...step, change: await changes.withFields(step.change) }));
           }
         });
+        if (auditLine !== undefined) auditLine.written = 0;
+        auditLine?.announce();
         if (steps.length > 0) await table.writes.beginOwners(bytesOf(steps[0]!.change.row.key), listener.signal);
         for await (const outcome of undo.write(steps)) {
           const step = undo.withMove(outcome);
+          const mayBeWritten = writingActions.includes(step.action) || step.action === 'unconfirmed';
+          if (auditLine !== undefined && mayBeWritten) auditLine.written! += 1;
           await report(step, () => listener.onRow(step));
         }
       } else outbox.post(() => eachStep(async (step) => (await count(step)) && listener.onRow(step)));
@@ -277,12 +285,13 @@ function reportLost(): BitacoraError {
   return new BitacoraError('too_many_log_queries', detail);
 }
 
-/** Returns a function that is true for the first rows of each sort. */
-function listing({ limit }: DiffRequest): (sort: string) => boolean {
+/** Returns a function that is true for the first rows of each sort, and counts those for the audit log. */
+function listing({ limit }: DiffRequest, auditLine: AuditLine | undefined): (sort: string) => boolean {
   const counts = new Map<string, number>();
   return (sort) => {
     const count = counts.get(sort) ?? 0;
     counts.set(sort, count + 1);
+    if (auditLine !== undefined && count < limit) auditLine.rows += 1;
     return count < limit;
   };
 }

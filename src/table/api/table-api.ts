@@ -1,5 +1,6 @@
 import type { TableFormat } from '../../formats/format.ts';
 import type { NamedView } from '../../query/named-view.ts';
+import type { AuditLine } from '../../runtime/audit/audit-line.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { OtherTables } from '../include/includes.ts';
 import type { LogLimits } from '../log/limits.ts';
@@ -133,8 +134,8 @@ export class TableApi {
   }
 
   /** Returns the table's past. `limits` are those of the process's queries over the log. */
-  past(limits: LogLimits): PastApi {
-    return new PastApi(this.#rights, limits);
+  past(limits: LogLimits, auditLine?: AuditLine): PastApi {
+    return new PastApi(this.#rights, limits, auditLine);
   }
 
   get watches(): WatchApi {

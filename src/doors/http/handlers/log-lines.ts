@@ -67,6 +67,7 @@ export function streamLines(
       isReading = false;
       await send(`{"result":${result}}`);
     } catch (thrown) {
+      call.tables.auditLine?.fail(thrown, signal);
       const error = errorOf(thrown, signal);
       if (!response.headersSent || !(error instanceof BitacoraError)) throw error;
       await send(`{"error":${problemOf(error.code, error.detail).body.trimEnd()}}`);

@@ -61,7 +61,7 @@ export async function showPast(
 /** Serves `POST /rpc/diff`. */
 export function streamDiff(call: TableCall): Promise<void> {
   const request = requestOf(call, membersIn(call, diffMembers));
-  const past = call.table.past(limitsOfLog(call.api.tables));
+  const past = call.table.past(limitsOfLog(call.api.tables), call.tables.auditLine);
   return streamLines(call, async (send, ending) =>
     JSON.stringify(await past.diff(request, listenerOf(call, send, ending))),
   );
@@ -76,7 +76,7 @@ export function streamUndo(call: TableCall): Promise<void> {
     deletesAdded: isSet(given, 'deleteAdded'),
     ifRecords: countIn(given, 'ifRecords', 0, Number.MAX_SAFE_INTEGER),
   };
-  const past = call.table.past(limitsOfLog(call.api.tables));
+  const past = call.table.past(limitsOfLog(call.api.tables), call.tables.auditLine);
   return streamLines(
     call,
     async (send, ending) => JSON.stringify(await past.undo(request, listenerOf(call, send, ending))),
