@@ -76,10 +76,10 @@ export function limitsOfLog({ logLimits }: Tables): LogLimits {
   return logLimits;
 }
 
-/** Returns the names of the tables whose history the client may see. */
-export function withHistory(tables: Tables, { client }: ClientTables): string[] {
-  const names = tables.all.map(({ name }) => name);
-  return names.filter((name) => client === undefined || prefixesOf(client.entry, 'history', name).length > 0);
+/** Returns the names of the tables and views whose history the client may see. */
+export function withHistory(tables: Tables, login: ClientTables): string[] {
+  const names = [...tables.all.map(({ name }) => name), ...tables.views];
+  return names.filter((name) => login.named(name, 'login').rights.mayQueryLog);
 }
 
 /** Whether a table that had caught up has fallen behind its topic. */
@@ -101,7 +101,14 @@ async function matchingNames(tables: Tables, login: ClientTables, names: readonl
     const noun = tables.unopened ? 'topic' : 'table';
     throw new BitacoraError('table_unknown', `There is no ${noun} that matches "${name}", and whose log you may read.`);
   });
-  const distinct = [...new Set(found)];
+  const all = new Set(found);
+  // A pattern passes over a view if the query reads all of its table anyway.
+  const isRepeat = (name: string): boolean => {
+    if (tables.kindOf(name) !== 'view' || names.includes(name)) return false;
+    const { tableName } = tables.named(name);
+    return all.has(tableName) && (!login.client || prefixesOf(login.client.entry, 'history', tableName).includes(''));
+  };
+  const distinct = [...all].filter((name) => !isRepeat(name));
   if (distinct.length <= logTablesMax) return distinct;
   throw new BitacoraError('parameter_invalid', `One query may read up to ${logTablesMax} tables. Name fewer.`);
 }

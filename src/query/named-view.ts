@@ -23,6 +23,8 @@ export interface ViewSettings extends WriteSettings {
   readonly fields: readonly string[];
   /** Lists the relations that clients may include, such as `lines` and `lines.product`. */
   readonly relations: readonly string[];
+  /** Whether clients with the right `history` to the view may query the log through it. */
+  readonly log?: boolean;
   readonly bytesMax?: number;
   /** Whether a repeated insert is refused if the log no longer tells whose its deleted row was. */
   readonly strictRepeats?: boolean;

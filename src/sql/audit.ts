@@ -1,7 +1,13 @@
-import type { AuditLine } from '../runtime/audit/audit-line.ts';
-import type { SqlClient } from './parent/job.ts';
+import type { Asked, AuditLine } from '../runtime/audit/audit-line.ts';
+import type { SqlClient as JobClient } from './parent/job.ts';
 import { SqlError } from './sql-error.ts';
 import type { Cell, Statement } from './statement.ts';
+
+/** A client as the doors give it to `SqlService`. */
+export interface SqlClient extends JobClient {
+  /** Returns a statement's line in the audit log. It is undefined if there is no such log. */
+  readonly audit?: ((asked: Asked) => AuditLine | undefined) | undefined;
+}
 
 type NextRows = () => Promise<{ readonly length: number } | undefined>;
 

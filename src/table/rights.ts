@@ -1,7 +1,7 @@
 import { embedsSchemas } from '../formats/formats.ts';
 import type { NamedView } from '../query/named-view.ts';
 import { type Entry, prefixesOf, type Right } from '../runtime/access.ts';
-import { BitacoraError } from '../runtime/errors.ts';
+import { BitacoraError, orThrow } from '../runtime/errors.ts';
 import { rightsIn } from '../runtime/grant-index.ts';
 import type { Place } from '../runtime/user-limits.ts';
 import type { LogSource } from './log/source.ts';
@@ -45,7 +45,10 @@ const views = new WeakMap<Table, WeakMap<Entry, Partial<Record<Right, View>>>>()
  * key is the client's `Entry`, the object that holds its rights. On a node without an access file there is no such
  * object, so the constant `everyKey` serves as the key.
  */
-const boundViews = new WeakMap<NamedView, WeakMap<object, View | BitacoraError | undefined>>();
+const boundViews: Record<'read' | 'history', WeakMap<NamedView, WeakMap<object, View | BitacoraError | undefined>>> = {
+  read: new WeakMap(),
+  history: new WeakMap(),
+};
 
 /**
  * Checks what one client may do with one table during one request. It logs at most one refusal, however many keys it
@@ -118,12 +121,12 @@ export class Rights {
 
   /**
    * Returns the records of the table's log that exist for the client, and a function that throws once that has changed.
-   * Throws `access_denied` if there are none, and `parameter_invalid` for a named view.
+   * Throws `access_denied` if there are none, and `parameter_invalid` for a named view without `log`.
    */
   get log(): Pick<LogSource, 'view' | 'checkRights'> {
-    const { table, client } = this;
-    this.checkIsTable();
+    const { table, client, named } = this;
     this.checkAny('history');
+    if (named !== undefined) return this.#logThrough(named);
     if (this.#entry === undefined) return { view: View.all };
     const { name } = this.view('history');
     const checkRights = (): void => {
@@ -131,6 +134,27 @@ export class Rights {
       throw new BitacoraError('access_denied', `The rights to "${table.name}" have changed. Send the query again.`);
     };
     return { view: View.ofRecords(this.#prefixes('history')), checkRights };
+  }
+
+  #logThrough(named: NamedView): Pick<LogSource, 'view' | 'checkRights'> {
+    const { table, client } = this;
+    if (!named.settings.log) {
+      const detail = `"${named.name}" is a view without the setting "log", so it shows only what is in memory. Use a query, or a table.`;
+      throw new BitacoraError('parameter_invalid', detail);
+    }
+    const view = orThrow(boundViewOf(table, named, this.#entry, 'history')!);
+    const checkRights = (): void => {
+      const latest = table.views.get(named.name);
+      if ((latest && boundViewOf(table, latest, client?.latestEntry(), 'history'))?.name === view.name) return;
+      throw viewChanged(named);
+    };
+    return { view, checkRights };
+  }
+
+  /** Whether the client may query any record of the log. It logs no refusal. */
+  get mayQueryLog(): boolean {
+    const hasLog = this.named === undefined || this.named.settings.log === true;
+    return hasLog && (this.#entry === undefined || this.#prefixes('history').length > 0);
   }
 
   /** The name of the client's user, or undefined without access control. */
@@ -267,6 +291,13 @@ export class Rights {
   }
 }
 
+export function viewChanged({ name }: NamedView): BitacoraError {
+  return new BitacoraError(
+    'access_denied',
+    `The view "${name}" or the rights to it have changed. Send the query again.`,
+  );
+}
+
 function prefixesIn({ name }: Pick<Table, 'name'>, entry: Entry, right: Right): Buffer[] {
   return prefixesOf(entry, right, name).map((prefix) => Buffer.from(prefix, 'latin1'));
 }
@@ -276,10 +307,15 @@ function prefixesIn({ name }: Pick<Table, 'name'>, entry: Entry, right: Right): 
  * into the view's filter. Returns undefined if the client has no right to the view, and an error if a claim that the
  * filter needs is missing or unusable.
  */
-function boundViewOf(table: Table, named: NamedView, entry: Entry | undefined): View | BitacoraError | undefined {
-  const byEntry = boundViews.get(named) ?? boundViews.set(named, new WeakMap()).get(named)!;
+function boundViewOf(
+  table: Table,
+  named: NamedView,
+  entry: Entry | undefined,
+  right: keyof typeof boundViews = 'read',
+): View | BitacoraError | undefined {
+  const byEntry = boundViews[right].get(named) ?? boundViews[right].set(named, new WeakMap()).get(named)!;
   if (!byEntry.has(entry ?? everyKey)) {
-    const keys = entry === undefined ? View.all : table.kind.viewOf(prefixesIn(named, entry, 'read'));
+    const keys = entry === undefined ? View.all : table.kind.viewOf(prefixesIn(named, entry, right));
     const bound = keys.isEmpty ? undefined : named.bind(entry?.login?.claims, table.format.value.types);
     byEntry.set(entry ?? everyKey, bound === undefined || bound instanceof BitacoraError ? bound : keys.through(bound));
   }

@@ -2,6 +2,7 @@ import { rightsCases } from '../support/model/rights-cases.ts';
 import { runRightsCase } from '../support/model/rights-run.ts';
 import { forEachSeed } from '../support/model/seeds.ts';
 import { suitsShortForm, viewCases } from '../support/model/view-cases.ts';
+import { runViewLogCase, viewLogCases } from '../support/model/view-log.ts';
 import { runViewCase } from '../support/model/view-run.ts';
 
 // A row belongs to the prefix that its counting spelling has. For a token, any other row is like one that does not
@@ -21,4 +22,10 @@ describe("two tables that differ only outside a token's prefixes give that token
 
 describe('two tables that differ only outside a view give its client the same responses', () => {
   forEachSeed({ scenarios: viewCases, suitsShortForm, run: runViewCase });
+});
+
+// Tokens with different rights ask the same chains of questions in turn, so each may meet the excerpts of the others.
+
+describe('two logs that differ only in what a view hides give its client the same responses', () => {
+  forEachSeed({ scenarios: viewLogCases, run: runViewLogCase });
 });

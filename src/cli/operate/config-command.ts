@@ -87,8 +87,17 @@ export const configCommand = command({
         settings: rowsOf(table).filter((row) => row.name === 'topic' || isShown(row)),
       })),
       views: views.map(({ table, view }) => {
-        const { name, fields, relations, where } = view.settings;
-        return { name, table: table.name, fields, relations, claimed: view.claimed, where, writes: writesOf(view) };
+        const { name, fields, relations, where, log } = view.settings;
+        return {
+          name,
+          table: table.name,
+          fields,
+          relations,
+          claimed: view.claimed,
+          where,
+          log,
+          writes: writesOf(view),
+        };
       }),
       issuers: (config.issuers ?? []).map(({ name, url, audience, audienceClaim, keysFile = 'discovery' }) => {
         const shown = (text: string): string => (mayHaveSecret(text) ? hidden : text);
@@ -117,8 +126,11 @@ export const configCommand = command({
       table,
       ...[claimed, fields, relations].map((list) => list.join() || 'none'),
     ]);
-    const ruleRows = report.views.flatMap(({ name, where, writes }) =>
-      Object.entries({ where, ...(writes ?? { writes: 'none' }) }).map((setting) => [name, ...setting]),
+    const ruleRows = report.views.flatMap(({ name, where, log, writes }) =>
+      Object.entries({ where, ...(log && { log: 'true' }), ...(writes ?? { writes: 'none' }) }).map((setting) => [
+        name,
+        ...setting,
+      ]),
     );
     const parts = [
       ...(report.options.length > 0 ? [textTable(['OPTION', 'VALUE', 'FROM'], report.options.map(cells))] : []),

@@ -70,7 +70,7 @@ export const tools: Readonly<Record<ToolName, Tool>> = {
   history: {
     isFor: (agent) =>
       agent.tables.unopened !== undefined ||
-      withHistory(agent.tables, agent.login).some((name) => !agent.tables.find(name).format.hasRecords),
+      withHistory(agent.tables, agent.login).some((name) => !agent.tables.named(name).format.hasRecords),
     run: onTable('history', history),
   },
   search_log: {

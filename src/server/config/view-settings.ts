@@ -34,6 +34,7 @@ const members = {
   where: object,
   fields: names,
   relations: names,
+  log: { type: 'boolean' },
   ...Object.fromEntries(kinds.map((kind) => [kind, ruleSchemaOf(kind)])),
   rowBytesMax: count,
   rowsMax: count,
@@ -78,13 +79,13 @@ function readView(view: YamlValue): FileView {
     where: where ? jsonOf(where, true, 1) : '{}',
     fields: list('fields'),
     relations: list('relations'),
-    ...Object.fromEntries([...entries].flatMap(([member, entry]) => writeSetting(member, entry))),
+    ...Object.fromEntries([...entries].flatMap(([member, entry]) => optionalSetting(member, entry))),
   };
   return { table, place, settings };
 }
 
-/** Reads a setting of a view if it concerns writes. */
-function writeSetting(member: string, entry: YamlValue): [name: string, value: unknown][] {
+/** Reads a setting of a view if it concerns writes or the log. */
+function optionalSetting(member: string, entry: YamlValue): [name: string, value: unknown][] {
   if (member === 'sharedTables') return [[member, textsIn(entry)]];
   if (member === 'rowBytesMax' || member === 'rowsMax') {
     if (!/^[1-9]\d{0,8}$/.test(entry.text())) throw entry.fault(`${member} must be a whole number above 0`);
@@ -95,10 +96,10 @@ function writeSetting(member: string, entry: YamlValue): [name: string, value: u
     if (bytes === undefined) throw entry.fault(`bytesMax must be ${size.label}`);
     return [[member, bytes]];
   }
-  if (member === 'strictRepeats') {
-    const isStrict = boolean.parse(entry.text());
-    if (isStrict === undefined) throw entry.fault('strictRepeats must be true or false');
-    return [[member, isStrict]];
+  if (member === 'strictRepeats' || member === 'log') {
+    const isSet = boolean.parse(entry.text());
+    if (isSet === undefined) throw entry.fault(`${member} must be true or false`);
+    return [[member, isSet]];
   }
   if (!kinds.includes(member as WriteKind)) return [];
   if (entry.kind !== 'map') throw entry.fault(`"${member}" takes settings, or {} if it needs none`);
@@ -175,6 +176,12 @@ function problemOf(
   if (table === undefined) return `There is no table ${JSON.stringify(tableName)}. Name one that this node serves.`;
   if (table.rows === 'records' && settings.fields.includes('$record')) {
     return '"$record" has the whole value of some records, with all hidden fields. Name its parts, such as "$record.time".';
+  }
+  if (settings.log && table.rows !== 'records') {
+    return `"log" needs a table of records, because the log of "${tableName}" has earlier and deleted values. Set "rows: records" there, or leave "log" out.`;
+  }
+  if (settings.log && settings.where !== '{}') {
+    return '"log" does not go with "where", because a query over the log tells the offsets of all records. Leave one of them out.';
   }
   const view = new NamedView(settings);
   const rules = Object.values(view.rules);

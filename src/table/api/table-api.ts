@@ -1,11 +1,11 @@
 import type { TableFormat } from '../../formats/format.ts';
 import type { NamedView } from '../../query/named-view.ts';
 import type { AuditLine } from '../../runtime/audit/audit-line.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, orError } from '../../runtime/errors.ts';
 import type { OtherTables } from '../include/includes.ts';
 import type { LogLimits } from '../log/limits.ts';
 import type { NamedSource } from '../log/source.ts';
-import { type Client, Rights } from '../rights.ts';
+import { type Client, Rights, viewChanged } from '../rights.ts';
 import { formatOfViews } from '../shown-value.ts';
 import type { Table } from '../table.ts';
 import { FeedApi } from './feeds.ts';
@@ -77,7 +77,7 @@ export class TableApi {
   readonly topic: string;
   readonly format: TableFormat;
   readonly facts: TableFacts;
-  readonly rights: Pick<Rights, 'client' | 'checkAny' | 'mayRead' | 'summary' | 'shown'>;
+  readonly rights: Pick<Rights, 'client' | 'checkAny' | 'mayRead' | 'mayQueryLog' | 'summary' | 'shown'>;
   readonly #rights: Rights;
   readonly #others: OtherTables | undefined;
   readonly #onWritten: OnWritten | undefined;
@@ -123,12 +123,18 @@ export class TableApi {
     return new QueryApi(this.#rights, this.#others);
   }
 
-  /** Returns the table's topic for a query over the log. It needs the right `history`, and named views refuse it. */
+  /** Returns the table's topic for a query over the log. It needs the right `history`, and a view needs `log`. */
   get log(): NamedSource {
     const { table, log: own } = this.#rights;
+    const checkRights = (): void => {
+      own.checkRights?.();
+      if (this.view === undefined) return;
+      // A table that was swapped or removed keeps its former views.
+      if (orError(() => this.#others?.find(table.name) ?? table) !== table) throw viewChanged(this.view);
+    };
     const open = () => {
       if (table.openLog === undefined) throw new BitacoraError('topic_unreadable', 'This table has no log to query.');
-      return { ...table.openLog(), ...own };
+      return { ...table.openLog(), ...own, checkRights };
     };
     return { name: this.name, open };
   }

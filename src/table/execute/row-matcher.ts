@@ -1,4 +1,5 @@
 import { DocumentReader, type NoDocument } from '../../formats/documents/documents.ts';
+import { Path } from '../../formats/documents/path.ts';
 import { type RowFormat, ShownRow } from '../../formats/documents/shown-row.ts';
 import type { Sought } from '../../formats/documents/sought.ts';
 import type { Format, TableFormat } from '../../formats/format.ts';
@@ -104,14 +105,21 @@ export class RowMatcher {
     this.#reader = new DocumentReader(format);
     this.#rowFormat = { names, key, value: format, view: shown && { shown, cutsDocument } };
     this.#filter = cutsDocument ? filter.second! : filter;
-    this.#sought = filter.hasSearch
-      ? neededBy(filter.expr).flatMap((each) => (each.op === 'search' ? each.sought : []))
-      : [];
+    // A search through a view, and a match of its log, cut a record to the shown fields. Those would seem to be absent
+    // if their schema was missing, so the reader has to decode them first.
+    const cutsRows = filter.hasSearch || (of === 'log' && !query.isCount && grouping === undefined);
+    const cut = cutsRows && format.schemas !== undefined ? (shown?.names.map(Path.of) ?? []) : [];
+    this.#sought =
+      filter.hasSearch && cut.length === 0
+        ? neededBy(filter.expr).flatMap((each) => (each.op === 'search' ? each.sought : []))
+        : [];
     this.textSieve = TextSieve.of(filter, this.#rowFormat, this.#reader, of === 'log');
     this.passes = filter.passes + (grouping === undefined ? 0 : groupPasses);
     if (format.documents?.comparableAt === undefined) return;
     const paths = [...filter.fields.map(({ path }) => path), ...sink.paths];
-    this.#reader.parts = paths.reduce((parts, { rowParts }) => parts | rowParts, 0);
+    this.#reader.parts = [...paths, ...cut].reduce((parts, { rowParts }) => parts | rowParts, 0);
+    // For a view, a record that cannot be decoded is like one that has only hidden fields.
+    if (of === 'log' && shown !== undefined) return;
     // Find a field to name in the hint about records that cannot be decoded. Ignore the sort's fields, because a sort
     // never excludes a record.
     const deciding = grouping ? paths : paths.slice(0, filter.fields.length);

@@ -4,6 +4,7 @@ import type { TableFormat } from '../../formats/format.ts';
 import { partsAt } from '../../formats/records/record-row.ts';
 import type { HeaderList } from '../../kafka/log.ts';
 import type { StoredValue } from '../../store/store.ts';
+import { formatOfViews, ShownValue } from '../shown-value.ts';
 
 /** The memory that a match takes in addition to its bytes. */
 const overheadBytes = 200;
@@ -50,5 +51,24 @@ export class LogMatch {
       `{"table":${JSON.stringify(this.name)},"key":"${partition}:${offset}","value":${value},` +
       `"partition":${partition},"offset":${offset},"timestamp":${timestampMs}}`
     );
+  }
+}
+
+/**
+ * A match of a query through a named view. It is cut at once, so that no door gets a hidden field, and no page ends by
+ * the size of one.
+ */
+export class ShownMatch extends LogMatch {
+  /** `fields` are those of the `ViewedQuery`. Their schemas must have been fetched. */
+  constructor(name: string, format: TableFormat, stored: StoredValue, fields: Projection) {
+    super(name, formatOfViews(format), new ShownValue(stored, shownJson(format.value, stored, fields)), undefined);
+  }
+
+  override raw(): never {
+    throw new Error('a view has no raw records');
+  }
+
+  override json(): Promise<string> {
+    return super.json(undefined);
   }
 }

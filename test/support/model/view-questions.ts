@@ -16,7 +16,7 @@ export interface Question {
   answer(rows: readonly ShownRow[]): Content;
 }
 
-type Filter = readonly [where: object, matches: (order: Order) => boolean];
+export type Filter = readonly [where: object, matches: (order: Order) => boolean];
 type Scalar = string | number | null;
 
 /** The relation `lines` has this limit. */
@@ -37,7 +37,7 @@ export const fruitless: readonly Filter[] = [
   { seen: { $gt: 'never' } },
 ].map((where) => [where, () => false]);
 
-function anyFilter(random: Random): Filter {
+export function anyFilter(random: Random): Filter {
   const [status, tag, city, sku] = [statuses, tags, towns, skus].map((all) => random.pick(all));
   const total = random.pick(totals);
   const time = random.pick(times);
@@ -160,8 +160,7 @@ function anySort(random: Random): string | undefined {
   return random.pick([undefined, ...Object.keys(scalars).flatMap((field) => [field, `-${field}`])]);
 }
 
-export function anyQuestion(random: Random): Question {
-  const filter = anyJoinedFilter(random);
+export function anyQuestion(random: Random, filter = anyJoinedFilter(random)): Question {
   const limit = random.pick([3, 5, 100]);
   const kind = random.below(6);
   if (kind === 0) return count(filter);

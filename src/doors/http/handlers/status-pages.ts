@@ -321,7 +321,7 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
     return relations ? `${json.slice(0, -1)},"relations":${relations}}` : json;
   });
   const allViews = tables.views.map((name) => client.named(name, 'login'));
-  const views = allViews.filter(({ rights }) => rights.mayRead);
+  const views = allViews.filter(({ rights }) => rights.mayRead || rights.mayQueryLog);
   const lackingClaims = allViews
     .filter((view) => !view.rights.mayRead && (!entry || prefixesOf(entry, 'read', view.name).length > 0))
     .map(({ name }) => name);
@@ -356,11 +356,12 @@ function maySee(client: ClientTables, { code, table }: Trouble): boolean {
  */
 async function viewJson(own: TableApi, table: Table, { state, ready }: TableStatus): Promise<string> {
   const { view, format, queries } = own;
-  const times = ready ? await queries.timeFieldsOfView() : { timeFields: [] };
+  const times = ready && own.rights.mayRead ? await queries.timeFieldsOfView() : { timeFields: [] };
   const types = Object.entries(typeListOf(table.format.value.types) ?? {}).filter(([field]) => view!.shows(field));
   return JSON.stringify({
     table: own.name,
     view: true,
+    log: view!.settings.log || undefined,
     fields: view!.shown.names,
     topic: namedTopic(own),
     format: format.names,
@@ -373,7 +374,7 @@ async function viewJson(own: TableApi, table: Table, { state, ready }: TableStat
     ready,
     ...times,
     rights: own.rights.summary,
-    relations: queries.relations && JSON.parse(queries.relations),
+    relations: own.rights.mayRead ? queries.relations && JSON.parse(queries.relations) : undefined,
   });
 }
 

@@ -37,6 +37,17 @@ describe('the setting "views"', () => {
     expect(configOf(view, { KAFKA_TOPIC: 'orders' }, '').tables[0].views).to.deep.equal(views);
   });
 
+  it('gives the log only to a view of all records', () => {
+    const check =
+      (more: string, rows = 'records') =>
+      () =>
+        configOf(`v: { table: t, fields: [id], ${more} }`, {}, `tables:\n  t: { rows: ${rows} }\n`);
+    expect(check('log: true')().tables[0].views![0]).to.include({ log: true });
+    expect(check('log: true', 'keys')).to.throw('needs a table of records');
+    expect(check('log: true, where: { id: 1 }')).to.throw('does not go with "where"');
+    expect(check('log: some')).to.throw('log must be true or false');
+  });
+
   it('refuses a constant that looks like a claim, unless it follows $eq', () => {
     const check = (where: string) => () => configOf(`v: { table: orders, fields: [id], where: { ${where} } }`);
     for (const constant of ['{ claim: firm }', '"{firm}"', '{firm}']) {
