@@ -1,6 +1,6 @@
 import { mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { expect } from 'chai';
-import pg from 'pg';
 import { McpClient } from '../support/clients/mcp.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
@@ -9,16 +9,24 @@ import { AccessFile, basic, tokenOf } from '../support/nodes/access-file.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { until } from '../support/until.ts';
 
+interface PgClient {
+  connect(): Promise<void>;
+  end(): Promise<void>;
+  query(text: string, parameters?: string[]): Promise<unknown>;
+}
+
+const pg: { Client: new (options: object) => PgClient } = createRequire(import.meta.url)('pg');
+
 describe('the audit log of a node', function () {
   this.timeout(120_000);
+  const topic = freshTopicName('audit');
   let access: AccessFile;
   let node: InProcessNode;
-  let sql: pg.Client;
+  let sql: PgClient;
   let path: string;
 
   before(async function () {
     const kafka = await sharedKafka(this);
-    const topic = freshTopicName('audit');
     await createTopic(kafka, topic, { partitions: 1, config: { 'cleanup.policy': 'compact' } });
     const records = ['a', 'b', 'a'].map((key, n) => ({ key, value: JSON.stringify({ n, name: 'private' }) }));
     await produceRaw(kafka, topic, records);
@@ -103,9 +111,12 @@ describe('the audit log of a node', function () {
   });
 
   it('has a statement whose client leaves', async () => {
-    const body = 'select * from generate_series(1, 100000000)';
-    await (await node.fetch('/rpc/sql', { method: 'POST', body, headers: basic('ada') })).body!.cancel();
-    await until(() => /"cancelled","rows":[1-9]/.test(readFileSync(path, 'utf8')), { what: 'the line' });
+    const body = `select t0.n from ${Array.from({ length: 22 }, (_, i) => `t t${i}`)}`;
+    const response = await node.fetch('/rpc/sql', { method: 'POST', body, headers: basic('ada') });
+    expect(response.status).to.equal(200);
+    await response.body!.cancel();
+    await until(() => /"outcome":"(?!running)/.test(readFileSync(path, 'utf8')), { what: 'the line' });
+    expect(readFileSync(path, 'utf8')).to.match(/"cancelled","rows":[1-9]/);
   });
 
   it('has one line for each call of an agent', async () => {
@@ -124,13 +135,13 @@ describe('the audit log of a node', function () {
   });
 
   it('has diffs and undos, and lets no undo write without its line', async () => {
-    const undo = '{"since":"0:2","until":"0:3","write":true}';
+    const undo = `{"since":"0:2@${topic}","until":"0:3@${topic}","write":true}`;
     rmSync(path);
     mkdirSync(path);
     expect(await post('undo', undo)).to.include('audit_unavailable');
     expect(await sql.query('select 1').catch(String)).to.include('audit log');
     rmSync(path, { recursive: true });
-    await post('diff', '{"since":"0:2"}');
+    await post('diff', `{"since":"0:2@${topic}"}`);
     await post('undo', undo, 'bo');
     await post('undo', undo);
     const lines = await expectLines(

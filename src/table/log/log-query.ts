@@ -151,6 +151,10 @@ class LogRun {
       this.#blocks.close();
       for (const topic of this.#topics) topic.close();
     }
+    // How far the query has read beyond a full page would tell the size of hidden fields.
+    if (this.#hidesFields && this.#request.isStream && this.#isPageFull) {
+      for (const { scan } of this.#lanes) scan.rewind();
+    }
     const isCut = !this.#isPageFull && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
     const isCancelled = this.#signal.aborted;
     await this.#forEach(isCancelled ? [] : this.#topics.filter(({ error }) => error === undefined), (topic) =>
@@ -335,7 +339,7 @@ class LogRun {
     matcher.source.checkRights?.();
     const hadEstimate = this.#hasEstimate;
     topic.arrived(piece);
-    if (!hadEstimate && this.#hasEstimate) this.#progressAtMs = 0;
+    if (!hadEstimate && this.#hasEstimate && !this.#hidesFields) this.#progressAtMs = 0;
     const orders = [...scan.begin(piece)];
     // The first pieces often fill a page. Otherwise, Kafka should work while this piece is examined.
     const isFirst = scan.from === scan.planned.from && scan.to === scan.planned.to;
@@ -481,6 +485,10 @@ class LogRun {
     for (const { matcher } of this.#topics) matcher?.source.checkRights?.();
   }
 
+  get #hidesFields(): boolean {
+    return this.#topics.some(({ matcher }) => matcher?.query.view.hidesFields);
+  }
+
   get #hasEstimate(): boolean {
     return this.#topics.every(({ bytesEstimate }) => !Number.isNaN(bytesEstimate));
   }
@@ -494,12 +502,15 @@ class LogRun {
     const isOpen = topics.every(({ matcher, error }) => matcher ?? error);
     // The bytes of a read tell how large the records are that the client may not see.
     const showsBytes = isOpen && !topics.some(({ matcher }) => matcher?.query.view.hidesRows);
+    const matches = this.#request.isStream ? this.#sent : this.#matches;
     return {
       offsetsDone: offsetsTotal - unexamined,
       offsetsTotal,
       ...(showsBytes && offsetsKept > 0 && { offsetsKept }),
-      examined: sum(({ matcher }) => (matcher?.examined ?? 0) + (matcher?.excerpts?.leftOut ?? 0)),
-      matches: this.#request.isStream ? this.#sent : this.#matches,
+      examined: this.#hidesFields
+        ? matches
+        : sum(({ matcher }) => (matcher?.examined ?? 0) + (matcher?.excerpts?.leftOut ?? 0)),
+      matches,
       bytes: showsBytes ? this.#meter.bytes : undefined,
       bytesEstimate: showsBytes && this.#hasEstimate ? Math.round(sum((topic) => topic.bytesEstimate)) : undefined,
       paused: this.#meter.whyPaused,

@@ -51,6 +51,7 @@ export class PartitionScan {
   /** The matches that have not been sent, from the index `#sent` on, in the order of reading. */
   #waiting: Waiting[] = [];
   #sent = 0;
+  #lastSentOffset: number | undefined;
   /** The unexamined records are probably no later than this. */
   #frontierMs = Number.POSITIVE_INFINITY;
   /** The offsets that have never been examined. Unlike `from` and `to`, they do not return with dropped matches. */
@@ -227,6 +228,7 @@ export class PartitionScan {
   take(): LogMatch {
     const { match } = this.#waiting[this.#sent]!;
     this.#sent += 1;
+    this.#lastSentOffset = match.stored.offset;
     if (2 * this.#sent >= this.#waiting.length) {
       this.#waiting = this.#waiting.slice(this.#sent);
       this.#sent = 0;
@@ -244,6 +246,15 @@ export class PartitionScan {
     this.#frontierMs = Number.NEGATIVE_INFINITY;
     this.forgetAhead();
     return match;
+  }
+
+  /** Counts all offsets beyond the last sent match as not examined. */
+  rewind(): void {
+    const last = this.#lastSentOffset;
+    if (this.isBackward) this.to = last ?? this.planned.to;
+    else this.from = last === undefined ? this.planned.from : last + 1;
+    this.#waiting = [];
+    this.#sent = 0;
   }
 
   forgetAhead(): void {

@@ -5,6 +5,7 @@ import { copyOfHeaderList, DamagedBatchError, excessiveHeaders, type RecordSlice
 import type { OffsetRange } from '../../kafka/read/partition-reader.ts';
 import { type Query, typedQuery } from '../../query/query.ts';
 import type { Clock } from '../../runtime/clock.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { type Candidate, RowMatcher } from '../execute/row-matcher.ts';
@@ -21,7 +22,7 @@ import { contentTypeAt, type MarkedSlices } from './blocks/marked-slices.ts';
 import type { BlockNotes } from './excerpts/block-notes.ts';
 import type { TopicExcerpts } from './excerpts/topic-excerpts.ts';
 import type { LogLimits } from './limits.ts';
-import { LogMatch } from './match.ts';
+import { LogMatch, ShownMatch } from './match.ts';
 import type { LogSource } from './source.ts';
 import type { LogBlock, SinkTopic, VectorSink } from './vector-sink.ts';
 
@@ -74,6 +75,8 @@ export class Examined extends RecordRow implements Candidate {
 
   toMatch(): LogMatch {
     const { headers, topic } = this;
+    const { view, fields } = topic.query;
+    if (view.hidesFields) return new ShownMatch(topic.name, topic.source.format, this.copy(), fields!);
     const list = () => (headers === excessiveHeaders ? 'excessive' : headers ? copyOfHeaderList(headers) : []);
     return new LogMatch(topic.name, topic.source.format, this.copy(), this.#keepsHeaders ? list() : undefined);
   }
@@ -277,7 +280,8 @@ export class TopicMatcher implements BlockTopic {
   }
 
   #count(slices: RecordSlices, rows: Uint16Array): void {
-    const sampled = rows.subarray(0, Math.max(0, sampleMax.rows - this.examined));
+    // Hints from a sample would name hidden fields.
+    const sampled = this.query.view.hidesFields ? [] : rows.subarray(0, Math.max(0, sampleMax.rows - this.examined));
     for (const i of sampled) if (this.#keepInSample(this.#load(slices, i))) this.#notes?.matches.add(slices, i);
     this.examined += rows.length;
   }
@@ -345,7 +349,7 @@ export class TopicMatcher implements BlockTopic {
       const { undecoded } = matcher;
       const lacking = matcher.match(0, row);
       if (lacking !== undefined) {
-        await awaitSchema(this.source.format.value, lacking);
+        await this.#awaitSchema(lacking);
         continue;
       }
       done += 1;
@@ -353,6 +357,16 @@ export class TopicMatcher implements BlockTopic {
       else if (!row.goesOn(row.valueEnd * matcher.passes)) await row.yield();
       if (matcher.undecoded > undecoded) this.#noteFlaw('undecoded', row.offset, 1);
       if (matcher.undecoded > undecoded || this.#added > added) this.#notes?.matches.add(slices, i);
+    }
+  }
+
+  async #awaitSchema(lacking: StoredValue): Promise<void> {
+    try {
+      await awaitSchema(this.source.format.value, lacking);
+    } catch (error) {
+      if (!this.query.view.hidesFields || !hasCode(error, 'schema_unavailable')) throw error;
+      // The reason may name a hidden field.
+      throw new BitacoraError(error.code, 'The node lacks a usable schema for some record. Tell its operator.');
     }
   }
 

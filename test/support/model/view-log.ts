@@ -95,6 +95,8 @@ export async function runViewLogCase(stage: Stage, logCase: ViewLogCase, seed: n
     // The view shows a broken record as it shows a tombstone.
     await Promise.all(topics.map((topic, i) => topic.produce([{ value: i > 0 ? `{"${secret}` : null, timestamp }])));
     await run.seekHidden();
+  } catch (error) {
+    run.faults.push(`FAULT the run has stopped: ${(error as Error).stack}`);
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.remove()));
     await Promise.all(topics.map((topic) => topic.remove()));

@@ -19,7 +19,7 @@ describe('AuditLog', () => {
     const log = new AuditLog(join(folder, 'log'), clock, silentLogger);
     const question = 'one\ntwo\u2028three\u0085';
     const line = log.begin({ kind: 'sql', question });
-    await clock.advance(5_000);
+    await clock.pass(5_000);
     line.rows = 7;
     await log.stop();
     line.end();

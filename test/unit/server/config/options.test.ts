@@ -84,6 +84,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   apiTlsCertFile: { text: '', value: undefined, bad: [] },
   apiTlsKeyFile: { text: '', value: undefined, bad: [] },
   apiTlsClientCaFile: { text: '', value: undefined, bad: [] },
+  auditLog: { text: 'audit.log', value: 'audit.log', bad: [] },
   accessFile: { text: 'access.txt', value: 'access.txt', bad: [] },
   recordAuthor: { text: 'true', value: true, bad: ['all', 'null'] },
   allowAnonymous: { text: 'true', value: true, bad: ['all', 'null'] },
