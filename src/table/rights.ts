@@ -178,7 +178,7 @@ export class Rights {
     const view = boundViewOf(this.table, this.named, this.#entry);
     if (view instanceof View) return view;
     // Access is denied. `view` is undefined if the client has no right to the named view, and an error if the client's
-    // JWT claims do not fit the view's filter. Call `refusal` in both cases, because it also writes the audit log.
+    // JWT claims do not fit the view's filter. Call `refusal` in both cases, because it also logs the refusal.
     const refusal = this.client && this.refusal('read', view?.detail);
     throw view ?? refusal;
   }

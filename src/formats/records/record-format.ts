@@ -123,7 +123,8 @@ class RecordFormat implements Format {
   }
 
   prepare(latin1: string, contentType?: string): Promise<unknown> | undefined {
-    if (this.schemas === undefined) return undefined;
+    // A scan for keys alone gives empty values.
+    if (this.schemas === undefined || latin1 === '') return undefined;
     const [key, value] = textsOf(latin1);
     const pending = [this.#keys.value.prepare?.(key), this.#values.value.prepare?.(value, contentType)];
     return pending.some((each) => each !== undefined) ? Promise.all(pending) : undefined;

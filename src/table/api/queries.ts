@@ -96,7 +96,7 @@ export class QueryApi extends ApiGroup {
   /**
    * Answers a query at the consistency level `local` synchronously, if it needs little work and no waiting. Otherwise
    * returns undefined; call `page` then. It also returns undefined if the client may not read the table. `page` then
-   * refuses the query, and writes the refusal to the audit log.
+   * refuses the query, and logs the refusal.
    */
   pageAtOnce(query: Query, options: PageOptions): QueryPage | undefined {
     const { table } = this;
@@ -136,7 +136,7 @@ export class QueryApi extends ApiGroup {
 
   /**
    * Returns the slowest recent queries of all clients, or undefined if this client is not an admin of the whole table.
-   * A missing right is not written to the audit log.
+   * A missing right is not logged.
    */
   get slowest(): readonly SlowQuery[] | undefined {
     return this.rights.allow('admin') ? this.table.queryLog.slowest : undefined;
@@ -144,7 +144,7 @@ export class QueryApi extends ApiGroup {
 
   /**
    * Returns the fields that queries compare as points in time, judged by a few rows that the client may read. If the
-   * client may read none, that is not written to the audit log as denied access.
+   * client may read none, that is not logged as denied access.
    */
   get timeFields(): TimeFields {
     return timeFieldsOf(this.table, this.rights.view('read'));
@@ -166,7 +166,7 @@ export class QueryApi extends ApiGroup {
   /**
    * Returns the table's relations, which are its configured joins to other tables, as JSON. Returns undefined if there
    * is none to show. A relation is left out if the client may read nothing in the other table. Leaving it out writes no
-   * denied access to the audit log.
+   * refusal to the node's log.
    */
   get relations(): string | undefined {
     const listed = this.rights.named?.settings.relations;

@@ -82,7 +82,7 @@ export class ReadApi extends ApiGroup {
   /**
    * Reads a row synchronously from memory, with the related rows that `include` asks for. Returns undefined if memory
    * alone cannot answer, or if the client may not read the row; call `get` then. This method writes no denied access to
-   * the audit log.
+   * the node's log.
    */
   recall(text: Buffer, include?: string): FoundIncluding | undefined {
     const { table } = this;
