@@ -10,12 +10,13 @@ export class BlockColumn extends Column {
   readonly cells = new Cells();
   /** Whether each value of the field makes a group. */
   readonly makesGroups: boolean;
-  readonly #reach: (row: number) => Reached;
+  /** Returns a row's value from its block. */
+  readonly reach: (row: number) => Reached;
 
   constructor(field: string, makesGroups: boolean, reach: (row: number) => Reached) {
     super(field, 0);
     this.makesGroups = makesGroups;
-    this.#reach = reach;
+    this.reach = reach;
     this.pages.push(this.cells);
     this.dictionary.chunksMax = 1;
   }
@@ -25,7 +26,7 @@ export class BlockColumn extends Column {
   }
 
   override read(cells: Cells, offset: number): Reached {
-    return cells.codes[offset] === codes.unfit ? this.#reach(offset) : super.read(cells, offset);
+    return cells.codes[offset] === codes.unfit ? this.reach(offset) : super.read(cells, offset);
   }
 
   /** Times seldom repeat, and ranges take them as numbers. In a full dictionary, only groups are worth looking for. */

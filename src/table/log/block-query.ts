@@ -14,6 +14,7 @@ import { GroupCells } from '../columns/group-cells.ts';
 import { ColumnTest, type Selector, selectorFor } from '../columns/selection.ts';
 import type { ViewedQuery } from '../view.ts';
 import { BlockColumn } from './block-column.ts';
+import type { PageBound } from './page-bound.ts';
 import type { LogBlock, Taken } from './vector-sink.ts';
 
 /** Lets a query give way to other work. */
@@ -30,21 +31,21 @@ const cellBytes = 16;
 const stepRows = new Uint16Array(pageRows);
 
 /** Returns the distinct fields that `BlockQuery` reads for a query, or undefined if the query needs whole rows. */
-export function blockPathsOf({ filter, grouping, inner }: ViewedQuery, { types }: Format): Path[] | undefined {
+export function blockPathsOf({ filter, grouping, inner }: ViewedQuery, { types }: Format, more: readonly Path[] = []): Path[] | undefined {
   // `$prefix` and `$contains` read times and converted values as responses show them.
   const needsRows = (expr: Expr): boolean => {
     if (expr.op !== 'test') return expr.op === 'search' || expr.args.some(needsRows);
     const { path, isOfShownRow, onTimes } = expr;
     return isOfShownRow ?? (onTimes !== undefined && (!isValueField(path) || path.typeIn(types) !== undefined));
   };
-  const all = [...filter.fields.map(({ path }) => path), ...(grouping?.paths ?? [])];
+  const all = [...filter.fields.map(({ path }) => path), ...(grouping?.paths ?? []), ...more];
   const paths = [...new Map(all.map((path) => [path.name, path])).values()];
   return inner.length > 0 || paths.length > columnsMax || needsRows(filter.expr) ? undefined : paths;
 }
 
 /**
  * Applies a query's filter to blocks of one topic, with the loops of a table's columns. It counts the matches, or adds
- * them to groups. The matches of a query for entries are left to the caller.
+ * them to groups. The matches of a query for entries are left to the caller, unless they come after a sorted page.
  */
 export class BlockQuery {
   readonly query: ViewedQuery;
@@ -58,11 +59,12 @@ export class BlockQuery {
   readonly #timeless = new Set<number>();
   readonly #groups: Groups | undefined;
   readonly #groupCells: GroupCells | undefined;
+  readonly #isAfterPage: ((row: number) => boolean) | undefined;
   readonly #declined = new Uint8Array(pageRows);
   #batch: Batch | undefined;
 
   /** `paths` is the result of `blockPathsOf`. */
-  constructor(query: ViewedQuery, paths: readonly Path[], format: Format, groups: Groups | undefined) {
+  constructor(query: ViewedQuery, paths: readonly Path[], format: Format, groups: Groups | undefined, bound?: PageBound) {
     const { filter, grouping } = query;
     const grouped = grouping?.by.flatMap(({ name }, field) => (grouping.ranges[field] ? [] : name)) ?? [];
     const tested = filter.fields.map(({ path }) => path.name);
@@ -80,6 +82,7 @@ export class BlockQuery {
       if (test.onTimes) this.#timeless.add(paths.filter(isValueField).findIndex(({ name }) => name === test.path.name));
       return new ColumnTest(test, columnOf(test.path));
     });
+    this.#isAfterPage = bound?.excludes.bind(bound, columnOf(bound.field.path));
     this.#groups = groups;
     this.#groupCells = groups && new GroupCells({ columnOf }, groups);
   }
@@ -153,8 +156,12 @@ export class BlockQuery {
     if (count === 0 || this.query.isCount) return count;
     this.#fill(count, false);
     const added = this.#groupCells?.add({ page: 0, offsets: stepRows, count }) ?? 0;
-    for (let i = added; i < count; i += 1) declined[stepRows[i]!] = 1;
-    return added;
+    let taken = added;
+    for (let i = added; i < count; i += 1) {
+      if (this.#isAfterPage?.(stepRows[i]!)) taken += 1;
+      else declined[stepRows[i]!] = 1;
+    }
+    return taken;
   }
 
   #fill(count: number, isEarly: boolean): void {

@@ -1,6 +1,7 @@
 import type { Groups } from '../../query/groups/groups.ts';
 import { vectorPlanOf } from '../columns/fillers.ts';
 import { BlockQuery, blockPathsOf, type Pacer } from './block-query.ts';
+import type { PageBound } from './page-bound.ts';
 import type { LogBlock, SinkTopic, Taken, VectorSink } from './vector-sink.ts';
 
 /** Sets the memory of a query's columns, and returns false if there is not that much. */
@@ -29,14 +30,16 @@ export class BlockSinks {
     return this.#current?.bytes ?? 0;
   }
 
-  sinkFor({ query, source }: SinkTopic): VectorSink | undefined {
+  sinkFor({ query, source }: SinkTopic, page?: PageBound): VectorSink | undefined {
     const format = source.format.value;
-    const paths = blockPathsOf(query, format);
+    const withSort = page && blockPathsOf(query, format, [page.field.path]);
+    const bound = withSort && vectorPlanOf(withSort, format) && page;
+    const paths = bound ? withSort : blockPathsOf(query, format);
     const wantsEntries = !query.isCount && query.grouping === undefined;
     if (paths === undefined || (wantsEntries && paths.length === 0)) return undefined;
     const take = async (block: LogBlock): Promise<Taken> => {
       if (this.#current?.query !== query && this.#reserve(paths.length * columnBytes)) {
-        this.#current = new BlockQuery(query, paths, format, this.#groups);
+        this.#current = new BlockQuery(query, paths, format, this.#groups, bound);
       }
       if (this.#current?.query !== query || this.#current.needsRows(block)) {
         sink.plan = undefined;

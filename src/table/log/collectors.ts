@@ -8,6 +8,7 @@ import { Ranking } from '../execute/sinks/ranking.ts';
 import type { Keyed } from '../execute/sinks/sink.ts';
 import { BlockSinks, type Reserve } from './block-sinks.ts';
 import type { LogMatch } from './match.ts';
+import { PageBound } from './page-bound.ts';
 import type { LogRequest } from './request.ts';
 import type { Examined } from './topic-matcher.ts';
 import type { SinkTopic, VectorSink } from './vector-sink.ts';
@@ -70,7 +71,7 @@ export function collectorOf(
       result: () => ({ count: count + blocks.matches }),
     };
   }
-  if (sink === undefined) return Object.assign(new SortedPage(query, row, options.pageBytesMax), { vectorsFor });
+  if (sink === undefined) return new SortedPage(query, row, options.pageBytesMax, blocks);
   return {
     paths: sink.paths,
     vectorsFor,
@@ -86,9 +87,10 @@ export function collectorOf(
 }
 
 /** Keeps a copy of each match that may still get onto the page. */
-class SortedPage implements Omit<Collector, 'vectorsFor'> {
+class SortedPage implements Collector {
   readonly paths: readonly Path[];
   readonly hasInterim = false;
+  readonly vectorsFor: Collector['vectorsFor'];
   readonly #sink: Ranking;
   readonly #row: Examined;
   readonly #limit: number;
@@ -97,8 +99,10 @@ class SortedPage implements Omit<Collector, 'vectorsFor'> {
   #keptBytes = 0;
   #lastId = 0;
 
-  constructor(query: Query, row: Examined, pageBytesMax: number) {
+  constructor(query: Query, row: Examined, pageBytesMax: number, blocks: BlockSinks) {
     this.#sink = new Ranking(query, false);
+    const bound = new PageBound(query.order.fields[0]!, this.#sink.best);
+    this.vectorsFor = (topic) => blocks.sinkFor(topic, bound);
     this.paths = this.#sink.paths;
     this.#row = row;
     this.#limit = query.limit;

@@ -102,8 +102,10 @@ export class TopicScan {
     this.#narrowing = await narrowingOf(places, source.format, topic.partitions, request.partitioner);
     const ends = checked?.ends ?? (await source.log.ends());
     signal.throwIfAborted();
-    // A count that the limit on bytes cuts should cover the recent past.
-    const isBackward = request.isStream ? !request.isOldestFirst : query.isCount || query.grouping !== undefined;
+    // A count that the limit on bytes cuts should cover the recent past. A sort that descends is mostly by time, and
+    // then finds its page first.
+    const wantsNewest = query.isCount || query.grouping !== undefined || query.order.fields[0]?.isDescending === true;
+    const isBackward = request.isStream ? !request.isOldestFirst : wantsNewest;
     const own = new Leader(user, query.filter.json, isBackward, clock);
     const shelf = source.reading && this.#excerpts?.enter(topic, ends, own);
     this.#leave = shelf && (() => this.#excerpts!.leave(shelf, own));

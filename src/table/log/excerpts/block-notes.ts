@@ -75,7 +75,8 @@ export class BlockNotes {
     { from, to }: OffsetRange,
     batches: readonly StretchBatch[],
     futureMs: number,
-  ): Omit<Cutting, 'limits'> | undefined {
+    limits: Cutting['limits'],
+  ): Cutting | undefined {
     const span = { sinceMs: this.#earliestMs, untilMs: this.#latestMs + 1 };
     if (to - from >= spanMax.offsets || Math.max(-span.sinceMs, span.untilMs) >= spanMax.ms) return undefined;
     return {
@@ -89,7 +90,8 @@ export class BlockNotes {
       leftOut: this.#judged - picks.count,
       span,
       marks: picks.marksFor(batches, futureMs),
-      ...(picks === this.untimed && { times: this.times }),
+      limits,
+      times: picks === this.untimed ? this.times : undefined,
     };
   }
 }

@@ -35,7 +35,7 @@ export interface Cutting extends OffsetRange, TimeBounds {
   /** The bounds on the excerpt's time field that may have left out records here. A later query must imply them too. */
   readonly limits: readonly Terms[];
   /** In the excerpt of a time field, the values of the records that were left out. */
-  readonly times?: FieldTimes;
+  readonly times: FieldTimes | undefined;
 }
 
 /** Says which records an excerpt has. */

@@ -139,8 +139,8 @@ export class TopicExcerpts implements Offers {
     if (notes === undefined) return;
     const { all, shelf, own, source, futureMs } = this.#parts;
     const add = (excerpt: Excerpt, picks: Picks, limits: readonly Terms[]): boolean => {
-      const cutting = notes.cuttingOf(picks, range, batches, futureMs);
-      return this.#isCurrent && (cutting === undefined || all.keep(shelf, excerpt, partition, { ...cutting, limits }));
+      const cutting = notes.cuttingOf(picks, range, batches, futureMs, limits);
+      return this.#isCurrent && (cutting === undefined || all.keep(shelf, excerpt, partition, cutting));
     };
     for (const { schemas } of [source.format.key, source.format.value]) {
       for (const path of schemas?.subjects ?? []) shelf.subjects.add(path);

@@ -100,7 +100,8 @@ function drawQuery(random: Random, queries: RandomQueries): Texts {
   );
   const values = { rows: { $count: {} }, total: { [random.pick(['$sum', '$avg', '$min', '$max'])]: field() } };
   const grouped = { group: { by, values }, limit: 1_000 };
-  return { where, ...random.pick([grouped, grouped, grouped, { count: true }, { limit: 20, sort: [field()] }]) };
+  const sorted = { limit: random.pick([3, 20, 100]), sort: [random.pick(['', '-']) + field()] };
+  return { where, ...random.pick([grouped, grouped, grouped, { count: true }, sorted, sorted]) };
 }
 
 describe('a query over blocks of the log', () => {
