@@ -90,6 +90,25 @@ describe(`the commands that read the log on ${kafkaName}`, function () {
       expect(await state()).to.deep.equal(before);
     });
 
+    it('prints CSV with the fields of all matches, as a query does', async () => {
+      const topic = await fresh();
+      const rows = [{ id: 0, _topic: '=1', note: 'é,\n' }, ...Array.from({ length: 3_000 }, (_, i) => ({ id: i + 1 }))];
+      await produceRaw(
+        kafka,
+        topic,
+        rows.map((row) => at(0, row)),
+      );
+      const { lines } = await search(topic, '--csv', '--limit', 'all', '--zone', 'Europe/Madrid');
+      expect(lines).to.have.length(3_003);
+      expect(lines[0]).to.equal('\ufeff_timestamp,_topic_,_partition,_offset,id,$record,_topic,note');
+      expect(lines[1]).to.match(new RegExp(`^2024-03-01T01:00.*\\+01:00,${topic},0,3000,3000,".*",,$`));
+      expect(lines.slice(-2).join('\n')).to.match(/,'=1,"é,\n"$/);
+      const asked = await query(topic, '--csv', '--limit', 'all');
+      expect([asked.lines.length, asked.lines[0]]).to.deep.equal([3_003, '\ufeff_key,id,$record,_topic,note']);
+      expect((await search(topic, '--csv', '--count')).lines).to.deep.equal(['count', '3001']);
+      expect(await refusalOf('search', '--topics', topic, '--csv', '--replay')).to.include('--csv');
+    });
+
     it('needs all words and conditions, and escapes control characters', async () => {
       const { lines } = await search(`${orders},${payments}`, 'ORD-1', 'cafe', '--where', 'id>1');
       expect(lines).to.deep.equal([

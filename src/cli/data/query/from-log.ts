@@ -10,6 +10,7 @@ import { type LogReading, withLog } from '../search/log-reading.ts';
 import type { QueryFlags } from './flags.ts';
 import { printKept } from './once.ts';
 import { type Question, questionOf } from './question.ts';
+import { type AddEntry, printSpooledCsv } from './spooled-csv.ts';
 
 type Flags = QueryFlags & LogFlags;
 
@@ -24,17 +25,24 @@ export async function printFromLog(flags: Flags, context: CliContext): Promise<v
   await withLog(flags, names, context, async (log) => {
     const hasBounds = flags.since !== undefined || flags.until !== undefined;
     const question = await questionOf(flags, { timesOf: () => log.timeFields(), hasBounds });
-    await printPages(flags, question, log, context, hasSeveral);
+    const read = (spool?: AddEntry) => printPages(flags, question, log, context, hasSeveral, spool);
+    const isSpooled = flags.csv && question.kind === 'entries';
+    const conclude = await (isSpooled
+      ? printSpooledCsv({ output: context.output, fields: question.columns }, read)
+      : read());
+    conclude();
   });
 }
 
+/** Prints the result, or gives its entries to `spool`. Returns a function that reports what the result lacks. */
 async function printPages(
   flags: Flags,
   question: Question,
   log: LogReading,
   context: CliContext,
   hasSeveral: boolean,
-): Promise<void> {
+  spool: AddEntry | undefined,
+): Promise<() => void> {
   const { kind, limit } = question;
   const { closed } = context.output;
   const kept: string[] = [];
@@ -44,6 +52,7 @@ async function printPages(
     found += 1;
     if (found > limit) return;
     if (flags.json) await log.write(kind === 'count' ? `{"count":${item}}\n` : `${printableJson(item)}\n`);
+    else if (spool !== undefined) await spool(item);
     else kept.push(item);
   };
   let bytes = 0;
@@ -67,18 +76,22 @@ async function printPages(
     after = page.isStream || found >= limit || closed.aborted ? undefined : result.after;
     if (after !== undefined) log.note('The result has several pages, and each reads the records again.');
   } while (after !== undefined && bytes < flags.logBytesMax);
-  await printKept(flags, question, kept, context);
-  if (hasMore && found >= limit && !closed.aborted) {
-    log.note(`Stopped after ${limit}; more ${kind} may match. Raise --limit, or write --limit all.`);
-  }
-  const { examined } = results.at(-1)!.report;
-  if (!flags.json && !flags.csv && !closed.aborted) {
-    log.note(`Examined ${withCommas(examined)} ${examined === 1 ? 'record' : 'records'}.`);
-  }
-  log.conclude(results, { isEmpty: found === 0 });
-  if (after !== undefined) {
-    throw new FatalError('the result is incomplete: its pages have reached the limit on bytes. Raise --log-bytes-max');
-  }
+  if (spool === undefined) await printKept(flags, question, kept, context);
+  return () => {
+    if (hasMore && found >= limit && !closed.aborted) {
+      log.note(`Stopped after ${limit}; more ${kind} may match. Raise --limit, or write --limit all.`);
+    }
+    const { examined } = results.at(-1)!.report;
+    if (!flags.json && !flags.csv && !closed.aborted) {
+      log.note(`Examined ${withCommas(examined)} ${examined === 1 ? 'record' : 'records'}.`);
+    }
+    log.conclude(results, { isEmpty: found === 0 });
+    if (after !== undefined) {
+      throw new FatalError(
+        'the result is incomplete: its pages have reached the limit on bytes. Raise --log-bytes-max',
+      );
+    }
+  };
 }
 
 /**

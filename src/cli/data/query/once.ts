@@ -1,14 +1,12 @@
 import { setTimeout } from 'node:timers/promises';
 import type { CliContext } from '../../command.ts';
 import { askNode, NodeError, olderNode } from '../../node-request.ts';
-import { escaped, printableJson } from '../../print/escapes.ts';
-import type { Output } from '../../print/output.ts';
+import { printableJson } from '../../print/escapes.ts';
 import { cutLists, cutNotes, explainInclude } from '../includes.ts';
 import type { QueryFlags } from './flags.ts';
 import { type Answer, answerOf, notesOn, type Question, workNote } from './question.ts';
-import { csvOf, tableOf } from './result-text.ts';
+import { csvOf, printCsv, tableOf } from './result-text.ts';
 
-const linesPerWrite = 1_000;
 /** The most attempts for a query that times out because the node is still building its columns. */
 const attemptsMax = 30;
 const retryMs = 250;
@@ -60,15 +58,6 @@ export async function printKept(
     const { lines, notes } = tableOf(question, kept, output.isTerminal);
     for (const line of lines) await output.write(`${line}\n`);
     for (const line of notes) note(line);
-  }
-}
-
-async function printCsv(lines: readonly string[], output: Output): Promise<void> {
-  // Without a BOM, Excel does not read the file as UTF-8.
-  if (!output.isTerminal && lines.some((line) => Buffer.byteLength(line) > line.length)) await output.write('\ufeff');
-  for (let at = 0; at < lines.length; at += linesPerWrite) {
-    const text = lines.slice(at, at + linesPerWrite).join('');
-    await output.write(output.isTerminal ? escaped(Buffer.from(text), 'terminal', '\n\t') : text);
   }
 }
 

@@ -3,6 +3,8 @@ import { compact } from '../../../formats/json/text.ts';
 import { FatalError } from '../../../runtime/errors.ts';
 import { type Cells, entryColumns, memberCells } from '../../print/cells.ts';
 import type { EntryJson } from '../../print/entry-text.ts';
+import { escaped } from '../../print/escapes.ts';
+import type { Output } from '../../print/output.ts';
 import { columnsMax, groupTable, keyOf, rowTable } from '../../print/row-table.ts';
 import { keyColumn, valueColumn } from '../row-files/dump-cells.ts';
 import { columnsMax as csvColumnsMax } from '../row-files/row.ts';
@@ -13,6 +15,21 @@ export interface Shown {
   readonly lines: readonly string[];
   readonly notes: readonly string[];
 }
+
+/** The columns of CSV that come before those of the fields. */
+export interface LeadingColumns {
+  namesBeside(fields: readonly string[]): readonly string[];
+  cellsOf(entry: string): readonly string[];
+}
+
+const linesPerWrite = 1_000;
+const keyColumns: LeadingColumns = {
+  namesBeside: () => [keyColumn],
+  cellsOf(entry) {
+    const { key, keyEncoding } = JSON.parse(entry) as EntryJson;
+    return [textCell(keyEncoding === undefined ? key : keyOf(entry))];
+  },
+};
 
 export function tableOf({ kind, columns }: Question, items: readonly string[], isTerminal: boolean): Shown {
   if (kind === 'count') return { lines: items, notes: [] };
@@ -34,15 +51,39 @@ export function csvOf({ kind, columns }: Question, items: readonly string[]): st
       ...items.map((group) => resultLine(textsOf(memberCells(group, columns)))),
     ];
   }
-  const { names, hasOthers, fieldsLeftOut, cellsOf } = entryColumns(items, columns, csvColumnsMax);
-  if (fieldsLeftOut > 0) {
-    throw new FatalError(`the values have more than ${csvColumnsMax} fields: choose some with --fields, or use --json`);
+  const { header, lineOf } = entryCsv(items, columns);
+  return [header, ...items.map(lineOf)];
+}
+
+/** Chooses the columns of CSV for entries such as these. Throws a `FatalError` if there are too many. */
+export function entryCsv(
+  entries: readonly string[],
+  fields: readonly string[],
+  leading = keyColumns,
+): { readonly header: string; lineOf(entry: string): string } {
+  const { names, hasOthers, fieldsLeftOut, cellsOf } = entryColumns(entries, fields, csvColumnsMax);
+  if (fieldsLeftOut > 0) throw tooManyFields();
+  return {
+    header: resultLine([...leading.namesBeside(names), ...names.map(guarded), ...(hasOthers ? [valueColumn] : [])]),
+    lineOf: (entry) => resultLine([...leading.cellsOf(entry), ...textsOf(cellsOf(entry))]),
+  };
+}
+
+export function tooManyFields(): FatalError {
+  return new FatalError(`the values have more than ${csvColumnsMax} fields: choose some with --fields, or use --json`);
+}
+
+/** Prints lines of CSV. Without a BOM, Excel does not read a file as UTF-8. */
+export async function printCsv(
+  lines: readonly string[],
+  output: Output,
+  needsBom = lines.some((line) => Buffer.byteLength(line) > line.length),
+): Promise<void> {
+  if (!output.isTerminal && needsBom) await output.write('\ufeff');
+  for (let at = 0; at < lines.length; at += linesPerWrite) {
+    const text = lines.slice(at, at + linesPerWrite).join('');
+    await output.write(output.isTerminal ? escaped(Buffer.from(text), 'terminal', '\n\t') : text);
   }
-  const rows = items.map((entry) => {
-    const { key, keyEncoding } = JSON.parse(entry) as EntryJson;
-    return resultLine([textCell(keyEncoding === undefined ? key : keyOf(entry)), ...textsOf(cellsOf(entry))]);
-  });
-  return [resultLine([keyColumn, ...names.map(guarded), ...(hasOthers ? [valueColumn] : [])]), ...rows];
 }
 
 export function textsOf(cells: Cells): string[] {

@@ -57,6 +57,7 @@ export const searchFlags = {
   limit: { ...queryFlags.limit, help: `The most matches to print. Default: ${defaultLimit}, and all with --replay.` },
   count: { help: 'Print how many records match.' },
   json: queryFlags.json,
+  csv: { help: 'Print CSV when the search has ended, with a column for each field that any match has.' },
   zone: {
     ...queryFlags.zone,
     help: 'The time zone in which each line begins, and of the times without an offset in --since, --until, --filter and --where, such as Europe/Madrid. Default: UTC.',

@@ -20,6 +20,7 @@ export const searchCommand = command({
   examples: [
     "bitacora search ORD-10643 --broker-list kafka-1:9092 --topics 'orders,pay*' --since 7d",
     "bitacora search --topics logs --filter 'level=error ms>900' --since 2026-03-01 --until 2026-03-02 --count",
+    'bitacora search --topics logs --where level=error --since 7d --limit all --csv > errors.csv',
     "bitacora search timeout --topics orders-dlt --replay --drop-header 'kafka_dlt-*' > replay.jsonl",
   ],
   async run({ flags, positionals: words }, context) {
@@ -28,7 +29,8 @@ export const searchCommand = command({
     if (flags.dropHeader.length > 0 && !flags.replay) throw new UsageError('--drop-header goes with --replay');
     if (flags.acceptGaps && !flags.replay) throw new UsageError('--accept-gaps goes with --replay');
     if (flags.count) refuse(flags, '--count', ['limit', 'fields', 'replay']);
-    if (flags.replay) refuse(flags, '--replay', ['fields', 'json']);
+    if (flags.replay) refuse(flags, '--replay', ['fields', 'json', 'csv']);
+    if (flags.csv) refuse(flags, '--csv', ['json']);
     for (const line of nowNotes(flags.where)) context.note(line);
     await (await import('./search.ts')).search(flags, words, context);
   },
