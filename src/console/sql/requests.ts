@@ -2,6 +2,10 @@
 
 import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
 import { ApiError, json, lines, request } from '../base/api.ts';
+import type { LogRead } from '../log/read.ts';
+
+/** Says how far a statement has read the log of a table. */
+export type Progress = NonNullable<LogRead['progress']> & { table: string };
 
 export interface Column {
   name: string;
@@ -64,17 +68,23 @@ export async function readResult(
   statement: { sql: string; zone: string },
   limits: { rows: number; cells: number; characters: number },
   signal: AbortSignal,
+  onProgress: (progress: Progress) => void,
 ): Promise<Result> {
   const done = new AbortController();
   const headers = { 'Content-Type': 'application/json' };
   const options = { method: 'POST', headers, body: JSON.stringify(statement) };
-  const response = await request('/rpc/sql', { ...options, signal: AbortSignal.any([signal, done.signal]) });
+  const response = await request('/rpc/sql?progress=true', {
+    ...options,
+    signal: AbortSignal.any([signal, done.signal]),
+  });
   let result: Result | undefined;
   let characters = 0;
   try {
     for await (const part of lines(response)) {
       for (const line of part) {
-        if (result === undefined) result = { notices: [], ...JSON.parse(`${line}]}`), isWhole: false };
+        if (line.startsWith('{"error"')) throw new ApiError(response.status, JSON.parse(line).error);
+        if (line.startsWith('{"progress"')) onProgress(JSON.parse(line).progress);
+        else if (result === undefined) result = { notices: [], ...JSON.parse(`${line}]}`), isWhole: false };
         else if (line.startsWith(']')) {
           const { error } = JSON.parse(`{"rows":[${line}`);
           if (error !== undefined) throw new ApiError(response.status, error);

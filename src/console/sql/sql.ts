@@ -8,12 +8,14 @@ import { button, count, duration, h, rowCount, saveFile, verbatim } from '../bas
 import type { Host } from '../base/host.ts';
 import { timeOf, type Zone } from '../base/time.ts';
 import { fieldView } from '../base/value.ts';
+import { progressView } from '../log/read-view.ts';
 import { cell } from '../rows/download.ts';
 import { chartView } from './chart.ts';
 import {
   type Column,
   hasZone,
   isNumber,
+  type Progress,
   type Result,
   readColumns,
   readResult,
@@ -59,7 +61,7 @@ export class SqlPage {
   last: Statement | undefined;
 
   /** The request that is under way. */
-  running: { stop: AbortController; startMs: number } | undefined;
+  running: { stop: AbortController; startMs: number; progress?: Progress } | undefined;
   note = '';
 
   constructor(host: Host) {
@@ -162,12 +164,15 @@ export class SqlPage {
   /** Runs a statement. Resolves with its result or error, or with undefined if the user cancels. */
   async ask({ sql, zone }: Statement, limits: typeof shownLimits) {
     this.cancel();
-    const own = { stop: new AbortController(), startMs: Date.now() };
+    const own: SqlPage['running'] = { stop: new AbortController(), startMs: Date.now() };
     this.running = own;
     this.note = '';
     const timer = setInterval(this.host.render, progressEveryMs);
     this.host.render();
-    const outcome = await orProblem(readResult({ sql, zone: zone.name }, limits, own.stop.signal));
+    const onProgress = (progress: Progress) => {
+      own.progress = progress;
+    };
+    const outcome = await orProblem(readResult({ sql, zone: zone.name }, limits, own.stop.signal, onProgress));
     clearInterval(timer);
     if (own.stop.signal.aborted) return undefined;
     this.running = undefined;
@@ -262,6 +267,7 @@ export class SqlPage {
         h('span.hint', this.running ? progressText(this, this.running.startMs) : 'Ctrl+Enter runs the statement.'),
         h('span', { role: 'status' }, this.note),
       ),
+      this.running?.progress && progressView({ progress: this.running.progress, isQueued: false }),
       h(
         'div',
         { id: 'differences', role: 'status' },
@@ -286,9 +292,10 @@ function orProblem<T>(promise: Promise<T>): Promise<T | Error> {
   return promise.catch((error) => (error instanceof ApiError ? error : broken));
 }
 
-function progressText({ host }: SqlPage, startMs: number) {
+function progressText({ host, running }: SqlPage, startMs: number) {
   const reading = host.tables().filter(({ ready, progress }) => !ready && progress);
   const parts = reading.map(({ table, progress }) => ` Reading “${table}”: ${progress?.percent}%.`);
+  if (running?.progress) parts.push(` Reading the log of “${running.progress.table}”.`);
   return `Running for ${Math.floor((Date.now() - startMs) / 1000)} s.${parts.join('')}`;
 }
 

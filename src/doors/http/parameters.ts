@@ -98,6 +98,7 @@ export const withTypes = flag('Also return the types that the schemas of the ret
 export const count = flag('Count the matches, and return none.');
 export const asWritten = flag('Show values as they were written, without what the setting newestSchema adds.');
 export const oneBlock = flag('Return each result as one block of text, for hosts that read only the first.');
+export const progress = flag('Before a result in JSON, send lines that say how far a read of the log has come.');
 export const keysOnly = flag('Leave values out.');
 export const atomic = flag('Make all writes or none. Their keys must belong to one partition.');
 export const sha256: Parameter<string> = {

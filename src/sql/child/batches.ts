@@ -6,7 +6,7 @@ import { SqlError } from '../sql-error.ts';
  * A batch ends once it reaches this size. The node handles a whole batch in one turn of its event loop, so a larger one
  * would delay other requests.
  */
-const batchSizeMax = 256 * 1024;
+export const batchSizeMax = 256 * 1024;
 const rowCharactersMax = 8 * 1024 * 1024;
 /** Each cell adds this much to a size, because a cell costs the node about as much time as this many bytes. */
 const cellSize = 12;

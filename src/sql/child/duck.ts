@@ -7,6 +7,7 @@ import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 import type { Reach } from '../direct/plan.ts';
 import { DuckDBInstance } from '../duckdb.ts';
 import { type Health, outOfMemory, type Phase, type Question, type ResultHead } from '../link.ts';
+import { KeptReads } from '../log/kept-reads.ts';
 import type { Define } from '../log/log-reading.ts';
 import { Planner } from '../log/planner.ts';
 import { runWithLog } from '../log/run.ts';
@@ -14,6 +15,7 @@ import { mayHaveNewest } from '../log/wanted.ts';
 import { shortName } from '../routing/names.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
+import { batchSizeMax } from './batches.ts';
 import { OpenResults } from './open-results.ts';
 import { PinnedTables } from './pinned-tables.ts';
 
@@ -46,6 +48,8 @@ export interface DuckRun extends Reading {
   readonly statement: Statement;
   /** Resolves with a function that defines a table's columns in PGlite. */
   readonly definer: Promise<Define>;
+  /** It is set once the statement has lacked memory beside kept reads of the log. It then neither uses nor keeps one. */
+  keepsNoReads?: boolean;
 }
 
 export type DuckResult = Omit<Rows, 'close'> & Omit<ResultHead, 'columns'>;
@@ -70,6 +74,7 @@ export class Duck {
   readonly #options: DuckOptions;
   readonly #copies: Promise<Copies>;
   readonly #results: OpenResults;
+  readonly #kept: KeptReads;
   readonly #dialect: Promise<Dialect>;
   #hasStarted = false;
 
@@ -78,6 +83,7 @@ export class Duck {
     const duckBytesMax = Math.floor((options.bytesMax - baseBytes) * countedShare);
     const starting = startInstance(duckBytesMax);
     this.#results = new OpenResults(() => starting.then(workBytesOf), duckBytesMax, options.clock);
+    this.#kept = new KeptReads(duckBytesMax, options.clock);
     this.#copies = starting.then((instance) => new Copies(instance, duckBytesMax));
     this.#dialect = Promise.all([options.postgres, starting]).then((parts) => Dialect.start(...parts));
     this.started = this.#dialect.then(() => {
@@ -130,8 +136,16 @@ export class Duck {
     return running.catch(this.#fail);
   }
 
-  /** Runs `work` again if idle results could give it memory, or with all columns if `reading.part` has lacked one. */
-  #trying(reading: { part?: Part | undefined }, work: () => Promise<DuckResult>): Promise<DuckResult> {
+  /** Calls `run` again if others could give it memory, or with all columns if `reading.part` has lacked one. */
+  #trying(
+    reading: { part?: Part | undefined; keepsNoReads?: boolean },
+    run: () => Promise<DuckResult>,
+  ): Promise<DuckResult> {
+    const work = (): Promise<DuckResult> =>
+      this.#kept.givingWay(run, () => {
+        reading.keepsNoReads = true;
+        return run();
+      });
     return this.#results.withRoom(work).catch((error: unknown) => {
       if (!(error instanceof LacksColumns)) throw error;
       reading.part = { ...reading.part, columns: undefined };
@@ -156,6 +170,7 @@ export class Duck {
       },
       fork: (name) => copying(task, run.tables, (ask) => copies.fork(name, ask, task.signal)),
       snapshots: copies.snapshots,
+      keptReads: () => (run.keepsNoReads ? undefined : this.#kept),
       dropCopies: (kept) => copies.dropIdle(kept),
       run: (statement, definer, open) => this.#trying(run, () => this.#run({ ...run, statement, definer }, task, open)),
     });
@@ -166,7 +181,7 @@ export class Duck {
     const { signal } = task;
     const open = (ask: Ask) => pinned?.open(copies, tables, ask, signal) ?? copies.open(tables, ask, part, signal);
     return this.#results
-      .withRoom(() => copying(task, tables, open))
+      .withRoom(() => this.#kept.givingWay(() => copying(task, tables, open)))
       .catch((error: unknown) => {
         if (isOutOfMemory(error)) this.#options.onUnwell('full');
         throw error;
@@ -186,6 +201,7 @@ export class Duck {
       await (await this.#open(reading, task)).close();
       await this.started;
     }
+    const { snapshots } = await this.#copies;
     const open = await (opener?.() ?? this.#open(reading, task));
     const running = Promise.all([this.#dialect, definer]).then(([dialect, define]) => {
       task.signal.throwIfAborted();
@@ -195,7 +211,11 @@ export class Duck {
       const named = open.tables.map((table) => ({ ...table, name: shortName(table.name) }));
       return dialect.run(statement, named, open.connection);
     });
-    const rows = await this.#results.add(open, running, task.signal);
+    // A statement cannot begin again once it has sent rows, so the reads that nobody is using give way beforehand.
+    const rows = await this.#results.add(open, running, task.signal, {
+      aheadBytes: this.#kept.isEmpty ? 0 : batchSizeMax,
+      onLater: () => this.#kept.drop(({ stored }) => !snapshots.isPinned(stored.relation)),
+    });
     const next: Rows['next'] = () => rows.next().catch(this.#fail);
     const notices = [...(await running).notices, ...open.notices];
     return { columns: rows.columns, positions: open.positions, notices, next };

@@ -39,9 +39,15 @@ export class OpenResults {
 
   /**
    * Waits until a statement has its first rows, and returns them all. The rows and the tables are freed when the signal
-   * aborts, or before this method rejects.
+   * aborts, or before this method rejects. The first rows have more than `aheadBytes`, unless they are all. `onLater` runs
+   * before DuckDB works on further rows.
    */
-  async add(tables: OpenTables, running: Promise<Rows>, signal: AbortSignal): Promise<Omit<Rows, 'close'>> {
+  async add(
+    tables: OpenTables,
+    running: Promise<Rows>,
+    signal: AbortSignal,
+    { aheadBytes = 0, onLater = async () => {} } = {},
+  ): Promise<Omit<Rows, 'close'>> {
     const result = new OpenResult(tables, running, this.#clock);
     this.#results.add(result);
     const close = (): Promise<void> => this.#close(result, signal.reason);
@@ -52,7 +58,11 @@ export class OpenResults {
       // DuckDB may do most of a statement's work for its first chunk. Fetch that now, so that the caller can still run
       // the statement again if memory runs out.
       const first = [await result.next()];
-      return { columns, next: async () => (first.length > 0 ? first.pop() : result.next()) };
+      for (let bytes = 0; first.at(-1) !== undefined; first.push(await result.next())) {
+        bytes += first.at(-1)!.length;
+        if (bytes > aheadBytes) break;
+      }
+      return { columns, next: async () => (first.length > 0 ? first.shift() : onLater().then(() => result.next())) };
     } catch (error) {
       await close();
       throw error;

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import type { DeclaredFields } from '../../formats/declared.ts';
 import { rootOf, shown } from '../../formats/documents/path.ts';
 import { FieldType } from '../../formats/documents/types/field-type.ts';
@@ -208,6 +209,33 @@ export class RowReader implements ColumnListener {
     fork.#columnCount = this.#columnCount;
     fork.#rowSerial = this.#rowSerial;
     return fork;
+  }
+
+  /** Returns a fork that also has what hints and notices need: the sample, and the rows with rare kinds of value. */
+  clone(): RowReader {
+    const clone = this.fork();
+    const columns = new Map(clone.#all.map((column) => [column.storedName, column]));
+    clone.#looks.typing = structuredClone(this.#looks.typing);
+    for (const [id, key] of this.#rareKeys) clone.#rareKeys.set(id, key);
+    for (const [id, found] of this.#rareKinds) {
+      clone.#rareKinds.set(
+        id,
+        found.map(([{ storedName }, kind]) => [columns.get(storedName)!, kind]),
+      );
+    }
+    return clone;
+  }
+
+  /** Two readers with the same digest have the same columns, and further rows would widen them alike. */
+  get digest(): string {
+    const { types, hasStrictColumns } = this.#facts;
+    const columns = this.#all.map(({ storedName, facts, typing }) => [storedName, facts, typing.summary]);
+    const all = [types, hasStrictColumns, columns, this.hasTooManyFields, this.#unfit !== undefined];
+    return createHash('sha256').update(JSON.stringify(all)).digest('base64');
+  }
+
+  get hasTooManyFields(): boolean {
+    return this.#rest !== undefined;
   }
 
   /** Chooses which of the present columns buffer their values. */

@@ -63,6 +63,15 @@ export interface Coverage {
 }
 
 export const allTime: TimeRange = { sinceMs: Number.NEGATIVE_INFINITY, untilMs: Number.POSITIVE_INFINITY };
+export const noTime: TimeRange = { sinceMs: allTime.untilMs, untilMs: allTime.sinceMs };
+
+export function contains(outer: TimeRange, inner: TimeRange): boolean {
+  return outer.sinceMs <= inner.sinceMs && inner.untilMs <= outer.untilMs;
+}
+
+export function hullOf(a: TimeRange, b: TimeRange): TimeRange {
+  return { sinceMs: Math.min(a.sinceMs, b.sinceMs), untilMs: Math.max(a.untilMs, b.untilMs) };
+}
 
 export function overlapOf(ranges: readonly TimeRange[]): TimeRange {
   return ranges.reduce(

@@ -11,6 +11,8 @@ import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import { areSameColumns, type Statement } from '../statement.ts';
 import type { Coverages, LogAsk } from './answers.ts';
 import { allTime, type Coverage, lacksRecords, type TimeRange, whyLog } from './coverage.ts';
+import { KeepingTable } from './keeping-table.ts';
+import type { KeptReads } from './kept-reads.ts';
 import { LogFailure, LogTable, narrowing } from './log-table.ts';
 import { PinnedCounts } from './pinned-counts.ts';
 import { concernsColumns, type Plan, Planner } from './planner.ts';
@@ -38,6 +40,8 @@ export interface ReadingParts {
   openMemory(tables: readonly string[], hasRange: boolean): Promise<OpenTables>;
   fork(name: string): Promise<Fork>;
   readonly snapshots: Snapshots;
+  /** Returns undefined once the statement has lacked memory. */
+  keptReads(): KeptReads | undefined;
 }
 
 const noticesMax = 20;
@@ -174,7 +178,10 @@ export class LogReading {
     for (const name of this.#newlyLacking) {
       const fork = await this.#parts.fork(name);
       const counts = logCounts && getOrAdd(logCounts, name, () => new PinnedCounts());
-      this.#lacking.set(name, new LogTable({ fork, range: this.#coverages.get(name)?.range, isPinned, counts, ask }));
+      const options = { fork, range: this.#coverages.get(name)?.range, isPinned, counts, ask };
+      const kept = this.#parts.keptReads();
+      const settings = JSON.stringify(statement.settings ?? {});
+      this.#lacking.set(name, kept === undefined ? new LogTable(options) : new KeepingTable(options, kept, settings));
       this.#inMemory.set(name, fork.table);
     }
     const others = tables.filter((name) => isPinned || !this.#inMemory.has(name));

@@ -2,16 +2,18 @@ import type { LogBatch, LogSelection } from '../../table/api/table-api.ts';
 import { cellBytesOf, partsOf } from '../copy/batch-parts.ts';
 import type { Fork } from '../copy/copies.ts';
 import { earlyBatches } from '../copy/copy.ts';
-import { bufferOf, recordColumnNames } from '../copy/row-reader.ts';
+import { bufferOf, type RowReader, recordColumnNames } from '../copy/row-reader.ts';
 import { absentName, type CopiedTable } from '../copy/shape.ts';
 import { StoredRows } from '../copy/stored-rows.ts';
-import { aboutUndecoded, undecodedNotice } from '../copy/undecoded.ts';
+import { aboutUndecoded } from '../copy/undecoded.ts';
 import { sqlErrorOf } from '../dialect/errors.ts';
 import { isFault } from '../dialect/json.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { LogAsk, LogReply } from './answers.ts';
 import { allTime, overlapOf, type TimeRange } from './coverage.ts';
+import type { KeptRead, Scope } from './kept-read.ts';
 import type { Counted, PinnedCounts } from './pinned-counts.ts';
+import { UndecodedRecords } from './undecoded-records.ts';
 import { limitOf, type Page, type Wanted } from './wanted.ts';
 
 /** The error of a statement that the log cannot answer, although memory could give a part of the result. */
@@ -27,11 +29,20 @@ export interface LogTableOptions {
   ask<T>(ask: LogAsk): Promise<T>;
 }
 
+interface Filling {
+  /** Gets each batch after it has been parsed, with the times of all rows. If it returns true, the rows are dropped. */
+  readonly givesUp?: (batch: LogBatch) => boolean;
+  /** An earlier read, to whose rows only the records after its ends are added. */
+  readonly resumed?: Pick<KeptRead, 'stored' | 'ends' | 'undecoded'> & { readonly topicId: string };
+}
+
+type Found = Omit<Counted, 'isDoubtful'> & Pick<KeptRead, 'starts'>;
+
 export const narrowing = 'Let the statement begin later, with a lower bound on _timestamp';
 
 /**
  * The rows of a table of records that one statement has read from the log. Its columns begin as those of the records in
- * memory, and grow with the records that it reads. No other statement sees its rows or its columns.
+ * memory, and grow with the records that it reads.
  */
 export class LogTable {
   /** The offsets at which all reads end. A read moves them on if compaction may have moved keys beyond them. */
@@ -39,17 +50,20 @@ export class LogTable {
   /** The reasons why the last read has missed records. */
   gaps: readonly string[] = [];
   unfilledFields: readonly string[];
+  protected reader: RowReader;
+  /** The rows that this table owns, and has to drop. */
+  protected stored: StoredRows | undefined;
+  protected undecoded = new UndecodedRecords();
   readonly #options: LogTableOptions;
-  #stored: StoredRows | undefined;
   /** The signature by which the stored rows were chosen. It is undefined while there are no valid rows. */
   #signature: string | undefined;
   /** The stored names of the columns whose values are missing from some stored rows. */
   readonly #skipped = new Set<string>();
-  #undecoded: { count: number; example?: string } = { count: 0 };
   #isOvertaken = false;
 
   constructor(options: LogTableOptions) {
     this.#options = options;
+    this.reader = options.fork.reader;
     this.ends = options.fork.positions;
     this.unfilledFields = options.fork.unfilledFields;
   }
@@ -60,12 +74,12 @@ export class LogTable {
   }
 
   get table(): CopiedTable {
-    const { reader, table } = this.#options.fork;
+    const { reader, inMemory: table } = this;
     const storedNames = reader.columns.map(({ storedName }) => storedName);
     return {
       ...reader.shapeOf(table.name, this.unfilledFields),
       storedNames,
-      relation: this.#stored?.relation ?? 'unread',
+      relation: this.stored?.relation ?? 'unread',
     };
   }
 
@@ -73,7 +87,7 @@ export class LogTable {
   get asStored(): CopiedTable {
     const { table } = this;
     const storedNames = table.storedNames.map((name) => (this.#skipped.has(name) ? absentName : name));
-    const paths = this.#options.fork.reader.storedPaths.filter(({ storedName }) => !this.#skipped.has(storedName));
+    const paths = this.reader.storedPaths.filter(({ storedName }) => !this.#skipped.has(storedName));
     return { ...table, storedNames, paths };
   }
 
@@ -84,7 +98,7 @@ export class LogTable {
 
   /** Estimates the memory of the rows, which only this statement uses. */
   get bytes(): number {
-    return (this.#stored?.insertedCount ?? 0) * this.#options.fork.reader.emptyRowBytes;
+    return (this.stored?.insertedCount ?? 0) * this.reader.emptyRowBytes;
   }
 
   get notices(): string[] {
@@ -92,20 +106,18 @@ export class LogTable {
   }
 
   get columnNotices(): string[] {
-    return this.#options.fork.reader.noticesFor(this.inMemory.name);
+    return this.reader.noticesFor(this.inMemory.name);
   }
 
   get gapNotices(): string[] {
     const { table } = this.#options.fork;
-    const { count, example } = this.#undecoded;
-    const undecoded = count > 0 ? [undecodedNotice(table.name, true, count, example)] : [];
     // This is no gap, because the holes may be older than the pin.
     const compacted = this.#isOvertaken ? [overtakenNotice(table.name)] : [];
-    return [...this.gaps, ...compacted, ...undecoded];
+    return [...this.gaps, ...compacted, ...this.undecoded.noticesFor(table.name)];
   }
 
   serves({ signature, storedNames, paths }: Wanted): boolean {
-    const { pathColumns } = this.#options.fork.reader;
+    const { pathColumns } = this.reader;
     if (!paths.every((path) => pathColumns.some(({ storedName }) => storedName === path.storedName))) return false;
     if (paths.some(({ storedName, onlyChooses }) => !onlyChooses && this.#skipped.has(storedName))) return false;
     return signature === this.#signature && ![...storedNames].some((name) => this.#skipped.has(name));
@@ -117,48 +129,70 @@ export class LogTable {
    * the caller has to read again.
    */
   async read(want: () => Wanted): Promise<void> {
-    const { reader, snapshots } = this.#options.fork;
     await this.drop();
-    const stored = new StoredRows(snapshots);
+    const found = await this.fill(want, this.scopeOf(want()));
+    if (found !== undefined) await this.checkCount(found);
+  }
+
+  protected scopeOf({ range, places, storedNames, paths, page }: Wanted): Scope {
+    const whole = this.reader.columns.flatMap(({ name, storedName }) => (storedNames.has(storedName) ? name : []));
+    return {
+      range: this.#boundsOf(range),
+      flagRange: this.#options.range,
+      // A transaction that compares counts needs all records of a range of time.
+      places: this.#options.counts === undefined ? places : undefined,
+      needsRecord: [...whole, ...paths.map(({ column }) => column)].some((name) => recordColumnNames.includes(name)),
+      mayStopEarly: page?.order === '',
+    };
+  }
+
+  /** Does the work of `read` for a table without rows. Returns undefined if it has stopped before the ends. */
+  protected async fill(
+    want: () => Wanted,
+    scope: Scope,
+    { givesUp, resumed }: Filling = {},
+  ): Promise<Found | undefined> {
+    const { reader } = this;
+    const { range, places, needsRecord } = scope;
     let wanted = want();
+    const stored = resumed?.stored ?? new StoredRows(this.#options.fork.snapshots);
     let batchCount = 0;
-    const found = { range: this.#boundsOf(wanted.range), count: 0, hasHoles: false, deletedOffsets: 0 };
+    const found = { range, starts: this.ends, count: 0, hasHoles: false, deletedOffsets: 0 };
     const isPlainLimit = wanted.page?.order === '';
-    this.#stored = stored;
+    this.stored = stored;
+    this.undecoded = resumed?.undecoded.within(allTime) ?? new UndecodedRecords();
     this.#signature = wanted.signature;
     this.#skipped.clear();
     this.#keepOnly(wanted);
     reader.bufferPaths(wanted.paths);
     reader.hasLostCells = false;
-    // A transaction that compares counts needs all records of a range of time.
-    const places = this.#options.counts === undefined ? wanted.places : undefined;
-    const needsRecord =
-      reader.columns.some(({ name, cells }) => cells.isWanted && recordColumnNames.includes(name)) ||
-      wanted.paths.some(({ column }) => recordColumnNames.includes(column));
     // Only a statement that wants all fields is likely to want those that the log adds.
     reader.wantedFields = reader.buffersAllFields ? undefined : new Set();
-    const manner = { mayStopEarly: isPlainLimit, places, needsRecord, needs: reader.needs };
-    for await (const batch of this.#batches(found.range, manner)) {
+    const needs = reader.needs && { ...reader.needs, ...(givesUp && { times: true }) };
+    const after = resumed && { topicId: resumed.topicId, ends: resumed.ends };
+    for await (const batch of this.#batches(range, { mayStopEarly: isPlainLimit, places, needsRecord, needs, after })) {
       const { gaps, hasHoles = false, deletedOffsets = 0 } = batch;
+      found.starts = batch.starts ?? found.starts;
       batchCount += 1;
       found.count += rowCountOf(batch);
       found.hasHoles = hasHoles;
       found.deletedOffsets = deletedOffsets;
       this.#parse(batch);
+      if (givesUp?.(batch)) return void (await this.drop());
       // Once the rows are invalid, the rest of the log is only parsed, so that the next read knows all types.
-      if (this.#stored === undefined) continue;
+      if (this.stored === undefined) continue;
       for (const { storedName, cells } of reader.columns) if (!cells.isWanted) this.#skipped.add(storedName);
       wanted = want();
       if (reader.hasLostCells || !this.serves(wanted)) {
         await this.drop();
-        if (batchCount <= earlyBatches || isPlainLimit) return;
+        if (batchCount <= earlyBatches || isPlainLimit) return undefined;
         continue;
       }
       this.#keepOnly(wanted);
       if (stored.needsFlush || isPlainLimit || gaps) await this.#flush(wanted, isPlainLimit || gaps !== undefined);
-      if (isPlainLimit && (await fills(stored, wanted.page!))) return;
+      if (isPlainLimit && (await fills(stored, wanted.page!))) return undefined;
     }
-    await this.#checkCount(found);
+    return found;
   }
 
   /**
@@ -167,7 +201,7 @@ export class LogTable {
    */
   async search(range: TimeRange | undefined, bytesMax: number, isFound: () => boolean): Promise<boolean> {
     let bytes = 0;
-    const needs = this.#options.fork.reader.typeNeeds;
+    const needs = this.reader.typeNeeds;
     for await (const batch of this.#batches(this.#boundsOf(range), { mayStopEarly: true, needsRecord: true, needs })) {
       this.#parse(batch);
       if (isFound()) break;
@@ -179,8 +213,8 @@ export class LogTable {
 
   /** Frees the rows. Never rejects. */
   async drop(): Promise<void> {
-    const stored = this.#stored;
-    this.#stored = undefined;
+    const stored = this.stored;
+    this.stored = undefined;
     this.#signature = undefined;
     this.#clearCells();
     // If DuckDB cannot even drop a table, the next statement fails too and reports the cause.
@@ -192,7 +226,7 @@ export class LogTable {
   }
 
   /** Throws a `LogFailure` if Kafka has removed records that the transaction has read in or around the range. */
-  async #checkCount(found: Omit<Counted, 'isDoubtful'>): Promise<void> {
+  protected async checkCount(found: Found): Promise<void> {
     const { counts } = this.#options;
     if (counts === undefined || this.gaps.length > 0) return;
     const verdict = await counts.judge({ ...found, isDoubtful: this.#isOvertaken }, (range) => this.#count(range));
@@ -214,14 +248,13 @@ export class LogTable {
   /** Yields the records in the range. Throws a `LogFailure` after the last ones if the read was cut short. */
   async *#batches(
     bounds: TimeRange,
-    manner: Pick<LogSelection, 'mayStopEarly' | 'needsRecord' | 'places' | 'needs'>,
+    manner: Pick<LogSelection, 'mayStopEarly' | 'needsRecord' | 'places' | 'needs' | 'after'>,
   ): AsyncGenerator<LogBatch> {
     const { ask, isPinned } = this.#options;
     const table = this.inMemory.name;
     const ends = bounds.sinceMs < bounds.untilMs ? this.ends : [];
     const selection: LogSelection = { ...bounds, ends, readsOn: !isPinned, ...manner };
     this.gaps = [];
-    this.#undecoded = { count: 0 };
     try {
       for (let request: LogAsk = { kind: 'read', table, selection }; ; request = { kind: 'next' }) {
         const reply: LogReply = await ask<LogReply>(request);
@@ -243,11 +276,11 @@ export class LogTable {
   }
 
   #parse({ rows, vectors }: LogBatch): void {
-    const { reader } = this.#options.fork;
+    const { reader } = this;
     const bytes = bufferOf(rows);
     const vectorRowBytes = cellBytesOf(vectors, reader);
     for (const part of partsOf(rows, vectors)) {
-      const stored = reader.hasLostCells ? undefined : this.#stored;
+      const stored = reader.hasLostCells ? undefined : this.stored;
       if (typeof part !== 'number') {
         reader.readRun(vectors!, part, stored?.nextRow ?? -1);
         stored?.append(part.to - part.from, (part.to - part.from) * vectorRowBytes);
@@ -256,22 +289,21 @@ export class LogTable {
       const isRead = reader.read(rows, bytes, part, stored?.nextRow ?? -1);
       if (isRead) stored?.append(1, rows.valueEnds[part]! - (rows.valueEnds[part - 1] ?? 0) + reader.emptyRowBytes);
       if (isRead && rows.forms[part] !== 'partial') continue;
-      this.#undecoded.count += 1;
-      this.#undecoded.example ??= aboutUndecoded(rows, bytes, part);
+      this.undecoded.add(rows.timestampsMs[part]!, () => aboutUndecoded(rows, bytes, part));
     }
     reader.endBatch();
   }
 
   #keepOnly({ storedNames }: Wanted): void {
-    const { reader } = this.#options.fork;
+    const { reader } = this;
     for (const { storedName } of reader.columns) if (!storedNames.has(storedName)) this.#skipped.add(storedName);
     reader.bufferOnly(({ storedName }) => storedNames.has(storedName));
   }
 
   /** Hands the buffered rows to DuckDB, which keeps those that are wanted. */
   async #flush({ storedNames, paths, filter, texts, hasOnlyTexts, page }: Wanted, waits: boolean): Promise<void> {
-    const stored = this.#stored!;
-    const { reader } = this.#options.fork;
+    const stored = this.stored!;
+    const { reader } = this;
     const columns = [...reader.columns.filter(({ storedName }) => storedNames.has(storedName)), ...reader.pathColumns];
     const choosing = paths.flatMap(({ storedName, onlyChooses }) => (onlyChooses ? storedName : []));
     for (const name of choosing) this.#skipped.add(name);
@@ -289,7 +321,7 @@ export class LogTable {
   }
 
   #clearCells(): void {
-    const { columns, pathColumns } = this.#options.fork.reader;
+    const { columns, pathColumns } = this.reader;
     for (const { cells } of [...columns, ...pathColumns]) cells.clear();
   }
 }

@@ -1,4 +1,4 @@
-import { overlapOf, type TimeRange } from './coverage.ts';
+import { contains, overlapOf, type TimeRange } from './coverage.ts';
 
 /** The number of records that a read has found in a range of time, before the pinned ends. */
 export interface Counted {
@@ -38,10 +38,6 @@ export class PinnedCounts {
     this.#reads = [...this.#reads.filter((earlier) => !contains(range, earlier.range)), { ...read, isDoubtful }];
     return isDoubtful ? 'doubtful' : 'whole';
   }
-}
-
-function contains(outer: TimeRange, inner: TimeRange): boolean {
-  return outer.sinceMs <= inner.sinceMs && inner.untilMs <= outer.untilMs;
 }
 
 function overlaps(a: TimeRange, b: TimeRange): boolean {

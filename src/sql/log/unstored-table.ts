@@ -89,6 +89,7 @@ export class UnstoredTable extends LogTable {
       range: allTime,
       places: undefined,
       filter: 'false',
+      term: { kind: 'or', parts: [] },
       page: undefined,
       signature: '',
     };

@@ -17,7 +17,8 @@ import type { JsonReads } from '../paths/probes.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 import { isExact } from '../types/column-type.ts';
-import { allTime, overlapOf, type TimeRange } from './coverage.ts';
+import { allTime, hullOf, noTime, overlapOf, type TimeRange } from './coverage.ts';
+import { always, type Term } from './terms.ts';
 
 /** The rows and columns of one table that give a statement the same result as the whole table. */
 export interface Wanted {
@@ -30,6 +31,7 @@ export interface Wanted {
   readonly places: string | undefined;
   /** The condition on the rows, in DuckDB's SQL. */
   readonly filter: string;
+  readonly term: Term;
   /** Lists conditions that follow from the filter. With `hasOnlyTexts`, they drop nearly all rows that it drops. */
   readonly texts?: readonly RequiredText[] | undefined;
   readonly hasOnlyTexts?: boolean | undefined;
@@ -48,7 +50,7 @@ export interface Page {
   readonly counted: string | undefined;
 }
 
-interface Filter extends Pick<Wanted, 'texts' | 'hasOnlyTexts'> {
+interface Filter extends Pick<Wanted, 'term' | 'texts' | 'hasOnlyTexts'> {
   readonly sql: string;
   readonly range: TimeRange;
   readonly places?: string | undefined;
@@ -59,8 +61,7 @@ interface Filter extends Pick<Wanted, 'texts' | 'hasOnlyTexts'> {
 
 const tests = { null: 'is null', notNull: 'is not null', true: 'is true', false: 'is false' } as const;
 const operators: Partial<Record<Sign, string>> = { '=': '$eq', '<': '$lt', '<=': '$lte', '>': '$gt', '>=': '$gte' };
-const unknown: Filter = { sql: 'true', range: allTime, signature: null, isExact: false };
-const never: TimeRange = { sinceMs: allTime.untilMs, untilMs: allTime.sinceMs };
+const unknown: Filter = { sql: 'true', term: always, range: allTime, signature: null, isExact: false };
 
 /** Returns what the statement wants of each table. The tables must be those with which it was foreseen. */
 export function wantedOf(foreseen: Foreseen, tables: readonly CopiedTable[], postgres: Postgres): Wanted[] {
@@ -126,6 +127,7 @@ class Chooser {
       range: filter.range,
       places: filter.places,
       filter: filter.sql,
+      term: filter.term,
       texts: filter.texts,
       hasOnlyTexts: filter.hasOnlyTexts,
       page,
@@ -156,7 +158,8 @@ class Chooser {
       const needsAll = kind === 'and' || parts.length === 1;
       return {
         sql: `(${parts.map(({ sql }) => sql).join(` ${kind} `) || kind === 'and'})`,
-        range: kind === 'and' ? overlapOf(ranges) : ranges.reduce(hullOf, never),
+        term: { kind, parts: parts.map(({ term }) => term) },
+        range: kind === 'and' ? overlapOf(ranges) : ranges.reduce(hullOf, noTime),
         places: narrows ? `{"$${kind}":[${places}]}` : undefined,
         texts: needsAll ? parts.flatMap(({ texts = [] }) => texts) : [],
         hasOnlyTexts: needsAll && parts.every((part) => part.hasOnlyTexts || part === unknown),
@@ -199,7 +202,8 @@ class Chooser {
   #test(condition: Extract<Condition, Subject>, column: Value, columnSignature: string): Filter {
     const signature = [condition.kind, columnSignature];
     if (!('operand' in condition)) {
-      return { sql: `(${column.sql} ${tests[condition.kind]})`, range: allTime, signature, isExact: true };
+      const term = { kind: condition.kind, subject: columnSignature };
+      return { sql: `(${column.sql} ${tests[condition.kind]})`, term, range: allTime, signature, isExact: true };
     }
     const { kind } = condition;
     const operand = this.#foreseen.fix(condition.operand);
@@ -208,15 +212,23 @@ class Chooser {
     const exact = { signature: [...signature, text], isExact: true };
     const itemOf = (item: string | null): Value => constant(elementType(operand.type)!, item);
     const items = text === null ? [] : kind === 'any' ? elementTexts(text).map(itemOf) : [operand];
-    if (items.every((item) => item.constant === null)) return { ...exact, sql: 'false', range: never };
+    if (items.every((item) => item.constant === null))
+      return { ...exact, sql: 'false', term: { kind: 'or', parts: [] }, range: noTime };
     const [key, ...others] = this.#keys(column, items, kind === 'any' ? '=' : kind) ?? [];
     if (key === undefined) return unknown;
     const range = column.sql === '_timestamp' && kind !== 'any' ? this.#range(kind, operand.type, text!) : allTime;
     const places = placesOf(column, kind, items);
     const hasOnlyTexts = kind === '=' && column.type === 'text' && operand.type === 'text';
     const texts = hasOnlyTexts ? [{ storedName: column.sql, text: text! }] : [];
+    const termOf = (item: Value): Term => ({
+      kind: kind === 'any' ? '=' : kind,
+      subject: columnSignature,
+      operand: `${item.type} ${item.constant}`,
+      rank: rankOf(column, item, range),
+    });
     return {
       ...exact,
+      term: { kind: 'or', parts: items.filter((item) => item.constant !== null).map(termOf) },
       places,
       texts,
       hasOnlyTexts,
@@ -270,6 +282,8 @@ function placesOf(column: Value, kind: Sign | 'any', items: readonly Value[]): s
   return isPlace && areIntegers && test ? `{"$record.${column.sql.slice(1)}":{${test}}}` : undefined;
 }
 
-function hullOf(a: TimeRange, b: TimeRange): TimeRange {
-  return { sinceMs: Math.min(a.sinceMs, b.sinceMs), untilMs: Math.max(a.untilMs, b.untilMs) };
+/** See `Term`. Floats get no rank, because a comparison with them may round the other side. */
+function rankOf(column: Value, { type, constant }: Value, { sinceMs, untilMs }: TimeRange): number | undefined {
+  const areExact = [column.type, type].every((each) => each === 'numeric' || integerTypes.includes(each));
+  return (areExact ? [Number(constant)] : [sinceMs, untilMs - 1]).find(Number.isFinite);
 }

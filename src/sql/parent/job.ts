@@ -15,7 +15,7 @@ import {
   type Replies,
   type Sampled,
 } from '../link.ts';
-import { LogAnswers } from '../log/answers.ts';
+import { LogAnswers, type OnLogProgress } from '../log/answers.ts';
 import type { LogClient } from '../log/coverage.ts';
 import { SqlError } from '../sql-error.ts';
 import type { JobEvents, SqlProcess } from './process.ts';
@@ -61,6 +61,7 @@ export interface StatementOptions {
    * statement fails with that error.
    */
   readonly signal: AbortSignal;
+  readonly onLogProgress?: OnLogProgress | undefined;
 }
 
 /** Tells how current a table was when a statement read it. */
@@ -124,7 +125,7 @@ export class Job implements JobEvents {
     this.tables = transaction?.tables ?? new Map();
     this.#definitions = transaction === undefined ? new Map() : transaction.#definitions;
     const nowMs = transaction === undefined ? onDemand(() => options.clock.nowMs()) : transaction.#log.nowMs;
-    this.#log = new LogAnswers(options.client, nowMs, this.ended);
+    this.#log = new LogAnswers(options.client, nowMs, this.ended, options.onLogProgress);
     this.#readAtMs = options.clock.monotonicMs();
     this.#id = options.process.open(this);
     if (transaction !== undefined) transaction.#statements.add(this);

@@ -7,6 +7,7 @@ import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import { BatchWriter, type Lacking, type RowBatch } from '../feed/row-batch.ts';
 import { covers, type FeedNeeds, type VectorBatch } from '../feed/vector-batch.ts';
 import { VectorWriter } from '../feed/vector-writer.ts';
+import type { TopicPlan } from '../log/cursor.ts';
 import {
   type Examined,
   type Gap,
@@ -17,6 +18,7 @@ import {
   parseLogRequest,
   runLogQuery,
 } from '../log/log-query.ts';
+import { narrowingOf } from '../log/narrowing.ts';
 import type { LogBlock, Taken, VectorSink } from '../log/vector-sink.ts';
 
 /** Says which records of a topic a `LogFeed` sends. */
@@ -26,6 +28,8 @@ export interface LogSelection {
   readonly untilMs: number;
   /** The offset at which each partition ends for the feed. */
   readonly ends: readonly number[];
+  /** The topic and the ends of an earlier feed. This feed sends only the records that follow. */
+  readonly after?: { readonly topicId: string; readonly ends: readonly number[] } | undefined;
   /** The JSON of a filter on partition and offset. The feed may leave out the records that fail it. */
   readonly places?: string | undefined;
   /** See `LogRequest.readsOn`. */
@@ -45,6 +49,8 @@ export interface LogBatch {
   readonly vectors: VectorBatch | undefined;
   /** Set only in the last batch. It lists the reasons why the feed has missed records. */
   readonly gaps?: readonly Gap[];
+  /** Set only in the last batch. It has the offset at which the feed has begun in each partition. */
+  readonly starts?: readonly number[];
   /** Set only in the last batch. It has the selection's ends, or the later ones to which the feed has read on. */
   readonly ends?: readonly number[];
   /** Set only in the last batch. See `TopicReport.overtaken`. */
@@ -76,6 +82,7 @@ const estimateMargin = 2;
  * over the log, and stays one batch ahead of the reader. Calls must not overlap.
  */
 export class LogFeed {
+  onProgress: ((progress: LogProgress) => void) | undefined;
   readonly #source: LogSource;
   readonly #closing = new AbortController();
   readonly #signal: AbortSignal;
@@ -153,9 +160,17 @@ export class LogFeed {
     const usual = parseLogRequest({ oldestFirst: true, readToEnd: true }, clock.nowMs());
     // A statement may have more conditions than a filter takes.
     const places = attempt(() => Filter.parse(selection.places ?? '{}'));
-    const request = { ...usual, matchesMax: Number.POSITIVE_INFINITY, sinceMs, untilMs, ends, readsOn, places };
+    const cursor = selection.after && {
+      sinceMs,
+      untilMs,
+      topics: [{ name, ...(await this.#restPlan(places)) }],
+      givenUp: [],
+    };
+    const request = { ...usual, matchesMax: Number.POSITIVE_INFINITY, sinceMs, untilMs, ends, readsOn, places, cursor };
     const givingUp = new AbortController();
-    const onProgress = ({ bytes = 0, bytesEstimate = 0 }: LogProgress): undefined => {
+    const onProgress = (progress: LogProgress): undefined => {
+      const { bytes = 0, bytesEstimate = 0 } = progress;
+      if (!this.#signal.aborted) this.onProgress?.(progress);
       const isHopeless = bytes > bytesMax * estimateAfterShare && bytesEstimate > bytesMax * estimateMargin;
       if (isHopeless && !mayStopEarly) givingUp.abort();
     };
@@ -167,10 +182,23 @@ export class LogFeed {
       signal: AbortSignal.any([this.#signal, givingUp.signal]),
     });
     const gaps = report.gaps.map((gap): Gap => (gap.code === 'cancelled' ? { ...gap, code: 'bytes_limit' } : gap));
-    const reached = new Map(report.tables[0]?.covered.map(({ partition, to }) => [partition, to]));
-    const laterEnds = ends.map((end, i) => Math.max(end, reached.get(i) ?? 0));
+    const covered = new Map(report.tables[0]?.covered.map((range) => [range.partition, range]));
+    const starts = ends.map((end, i) => covered.get(i)?.from ?? end);
+    const laterEnds = ends.map((end, i) => Math.max(end, covered.get(i)?.to ?? 0));
     const { overtaken, hasHoles, deletedOffsets } = report.tables[0] ?? {};
-    return { ...this.#endBatch(), gaps, ends: laterEnds, overtaken, hasHoles, deletedOffsets };
+    return { ...this.#endBatch(), gaps, starts, ends: laterEnds, overtaken, hasHoles, deletedOffsets };
+  }
+
+  /** Plans the offsets between the ends of the earlier feed and those of this one. */
+  async #restPlan(places = Filter.parse('{}')): Promise<TopicPlan> {
+    const { after, ends } = this.#selection;
+    const narrowing = await narrowingOf(places, this.#source.format, ends.length);
+    const ranges = ends.flatMap((end, partition) => {
+      const from = Math.max(after!.ends[partition]!, narrowing(partition).from);
+      const to = Math.min(end, narrowing(partition).to);
+      return from < to ? [[partition, from, to] as const] : [];
+    });
+    return { topicId: after!.topicId, ranges, hidden: 0, stoppedAtUntil: false };
   }
 
   #newWriter(): BatchWriter {

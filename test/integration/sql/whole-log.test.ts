@@ -114,7 +114,10 @@ describe('SQL over the whole log', function () {
     return { client, rows, failure, notices };
   }
 
-  /** Keeps the node from fetching the log until `release`. `isReading` resolves when a read waits for that. */
+  /**
+   * Keeps the node from fetching the log until `release`. `isReading` resolves when a read waits for that, so the
+   * statement must name a column that no kept read has.
+   */
   function holdLog() {
     const limits = node.openTables.logLimits!;
     const { isLagging } = limits.options;
@@ -332,7 +335,7 @@ describe('SQL over the whole log', function () {
   it('lets other statements run while three read the log', async () => {
     const sessions = await Promise.all([1, 2, 3].map(() => session('ana', 'complete')));
     const { isReading, release } = holdLog();
-    const counts = sessions.map(({ rows }) => rows('select count(*) from events'));
+    const counts = sessions.map(({ rows }) => rows('select count(_version) from events'));
     try {
       await isReading;
       await until(async () => (await node.metric('bitacora_sql_open_statements')) === 3);
@@ -348,7 +351,7 @@ describe('SQL over the whole log', function () {
     // The node has places for four reads of the log.
     for (let i = 0; i < 4; i += 1) {
       const { isReading, release } = holdLog();
-      const outcome = failure('select count(*) from moving');
+      const outcome = failure('select count(_version) from moving');
       await isReading;
       connect(port, '127.0.0.1').end(Buffer.concat([16, 80_877_102, client.processID, client.secretKey].map(int32)));
       expect(await outcome.finally(release)).to.match(/^57014/);
@@ -358,7 +361,7 @@ describe('SQL over the whole log', function () {
 
   it('ends a read if the token loses the right to the history meanwhile', async () => {
     const { isReading, release } = holdLog();
-    const outcome = (await session('leaver', 'log')).failure('select count(*) from events');
+    const outcome = (await session('leaver', 'log')).failure('select count(_version) from moving');
     await isReading;
     access.write(linesOf({ ...rights, leaver: rights.reader }));
     node.token = tokenOf('leaver');
@@ -387,9 +390,10 @@ describe('SQL over the whole log', function () {
       });
       await createTopic(kafka, 'avro', { partitions: 3, config: keepsOldRecords });
       await produceRaw(kafka, 'avro', avro);
+      await createTopic(kafka, 'sliding', { config: keepsOldRecords });
       login.port = await freePort();
       const flags = ['--port', '0', '--sql-port', `${login.port}`, '--schema-registry-url', registry.url];
-      const range = ['--since', `whole:${at(100)},moving:1m`, '--until', `whole:${at(200)}`];
+      const range = ['--since', `whole:${at(100)},moving:1m,sliding:1h`, '--until', `whole:${at(200)}`];
       explored = await Explored.start([kafka.brokerList, ...flags, ...range, '--memory-max', '4MiB']);
       login.password = explored.token;
     });
@@ -406,6 +410,34 @@ describe('SQL over the whole log', function () {
       expect(await rows('select count(*) from events where id >= $1', [10])).to.deep.equal([[`${count - 10}`]]);
       expect(await rows('select id from whole limit 101')).to.have.length(101);
       expect(await rows('select count(*) from whole')).to.deep.equal([['102']]);
+    });
+
+    it('reuses a read while --since moves on, without the records that it has left behind', async () => {
+      const { rows } = await session('explore', undefined, login);
+      const value = JSON.stringify({ pad: 'x'.repeat(10_000) });
+      // Ten records leave the range in each second.
+      const oldestMs = Date.now() - 3_600_000;
+      const times = Array.from({ length: 600 }, (_, i) => oldestMs + 100 * i);
+      for (let i = 0; i < times.length; i += 50) {
+        await produceRaw(
+          kafka,
+          'sliding',
+          times.slice(i, i + 50).map((ms) => ({ value, timestamp: `${ms}` })),
+        );
+      }
+      const left = (): number => times.filter((ms) => ms >= Date.now() - 3_600_000).length;
+      const first = Number(await rows('select count(*) from sliding'));
+      await until(() => left() < first);
+      const most = left();
+      expect(Number(await rows('select count(*) from sliding'))).to.be.within(left(), most);
+    });
+
+    it('sends the progress of a read before a result in JSON, if the client asks', async () => {
+      const ask = (more: string, sql: string) => explored.ask('POST', `/rpc/sql${more}`, { sql });
+      const { text } = await ask('?progress=true', 'select max(customer) from events');
+      expect(text).to.match(/^(\{"progress":\{"table":"events",.*\n)+\{"columns".*\n\["c6"\]\n\]\}\n$/);
+      expect((await ask('', 'select max(level) from events')).json().rows).to.deep.equal([['warn']]);
+      expect((await ask('?progress=true&format=csv', 'select 1')).status).to.equal(400);
     });
 
     it('finds the columns of a table that --since has left empty', async () => {

@@ -110,6 +110,7 @@ describe('rows that reach SQL as vectors', () => {
           range: allTime,
           places: undefined,
           filter,
+          term: { kind: 'and', parts: [] },
           page: undefined,
           signature: '',
           ...more,

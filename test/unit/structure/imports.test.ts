@@ -125,6 +125,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'consistency.ts',
     'slices.ts',
     'shard.ts',
+    'api/log-state.ts',
     'api/table-api.ts',
     'feed/vector-batch.ts',
     'log/log-query.ts',

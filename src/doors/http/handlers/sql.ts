@@ -29,6 +29,7 @@ import { consistencyOf } from './read.ts';
 interface SqlValues {
   readonly consistency: Consistency['level'];
   readonly format: 'json' | 'csv' | undefined;
+  readonly progress: boolean;
 }
 
 interface Asking {
@@ -37,6 +38,7 @@ interface Asking {
   readonly signal: AbortSignal;
   /** The statement's table, if it reads only one. An error response can then carry that table's positions. */
   onlyTable?: TableNames;
+  hasSentOnlyProgress?: boolean;
 }
 
 export const sqlBodyLimit: BodyLimit = {
@@ -46,6 +48,8 @@ export const sqlBodyLimit: BodyLimit = {
 };
 
 const json: FieldText = 'Content-Type: application/json; charset=utf-8\r\n';
+/** With `nosniff`, a browser hands on the first lines at once. */
+const plainText: FieldText = 'Content-Type: text/plain; charset=utf-8\r\nX-Content-Type-Options: nosniff\r\n';
 /** The OIDs of PostgreSQL's types json and jsonb. */
 const jsonTypes = [114, 3802];
 const noticesInHeadersMax = 8;
@@ -63,18 +67,28 @@ export function runSql(call: Call<SqlValues>): Promise<void> {
   return withSqlClient(call, async (asked) => {
     const { api, values, request, response } = call;
     const { sql, client, signal } = asked;
+    const isCsv = (values.format ?? (/text\/csv/i.test(request.headers.accept ?? '') ? 'csv' : 'json')) === 'csv';
+    if (isCsv && values.progress) {
+      throw new BitacoraError('parameter_invalid', 'CSV has no place for "progress". Ask for JSON, or leave it out.');
+    }
     const statement = await statementOf(call, asked);
     const consistencyFor = consistenciesOf(call);
     const consistency: RunOptions['consistency'] = (table, topics) => {
       if (topics.length === 1) asked.onlyTable = table;
       return consistencyFor(table, topics);
     };
-    const result = await sql.run(client, statement, { consistency, signal });
+    const onLogProgress: RunOptions['onLogProgress'] = (table, progress) => {
+      if (!values.progress || response.writableNeedDrain) return;
+      if (!response.headersSent) api.responses.open(response, 200, plainText);
+      asked.hasSentOnlyProgress = true;
+      response.write(`${JSON.stringify({ progress: { table, ...progress } })}\n`);
+    };
+    const result = await sql.run(client, statement, { consistency, signal, onLogProgress });
     try {
-      const isCsv = (values.format ?? (/text\/csv/i.test(request.headers.accept ?? '') ? 'csv' : 'json')) === 'csv';
       for await (const piece of isCsv ? resultCsv(result) : resultJson(result)) {
         if (signal.aborted) return void response.destroy();
         if (!response.headersSent) api.responses.open(response, 200, fieldsOf(result, isCsv));
+        asked.hasSentOnlyProgress = false;
         if (!response.write(piece)) await drainedOrClosed(call);
       }
       response.end();
@@ -100,6 +114,7 @@ async function withSqlClient(call: Call, work: (asked: Asking) => Promise<void>)
     const isOfTable = error instanceof BitacoraError && asked.onlyTable !== undefined;
     const problem = isOfTable ? tableProblem(error, request, asked.onlyTable) : sqlProblem(error);
     if (problem === undefined) throw error;
+    if (asked.hasSentOnlyProgress) return void response.end(`{"error":${problem.body.trim()}}\n`);
     // If the response has begun, break the connection. CSV has no place for an error, and the client must not take a
     // partial result for a complete one.
     if (response.headersSent) return void response.destroy();

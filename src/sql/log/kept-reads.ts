@@ -1,0 +1,88 @@
+import type { Clock } from '../../runtime/clock.ts';
+import { isOutOfMemory } from '../sql-error.ts';
+import type { KeptRead } from './kept-read.ts';
+
+const readsMax = 8;
+/** Only a use notices that Kafka has erased records, so an unused read must not stay for long. */
+export const keptForMs = 10 * 60_000;
+/** Reads are kept only while DuckDB uses no more than this share of its memory. */
+const usedShareMax = 1 / 2;
+
+/**
+ * Holds the last reads of the log in one SQL process, for all of its sessions. A statement pins the rows that it uses,
+ * so a read may be dropped at any time. See docs/adr/0056-sql-over-the-log.md.
+ */
+export class KeptReads {
+  /** Holds each read with the function that cancels its expiry, the least recently used one first. */
+  readonly #reads = new Map<KeptRead, () => void>();
+  readonly #bytesMax: number;
+  readonly #clock: Clock;
+  #spendingCount = 0;
+  #dropping: Promise<unknown> = Promise.resolve();
+
+  /** `bytesMax` is DuckDB's memory limit. */
+  constructor(bytesMax: number, clock: Clock) {
+    this.#bytesMax = bytesMax;
+    this.#clock = clock;
+  }
+
+  get isEmpty(): boolean {
+    return this.#reads.size === 0;
+  }
+
+  /** Lists the reads of a table, the most recently used one first. */
+  of(table: string): KeptRead[] {
+    return [...this.#reads.keys()].filter((read) => read.table === table).reverse();
+  }
+
+  /** Takes over a read's rows. Never rejects. */
+  async add(read: KeptRead): Promise<void> {
+    const isCrowded = async (): Promise<boolean> =>
+      (await read.stored.instanceBytes().catch(() => this.#bytesMax)) > this.#bytesMax * usedShareMax;
+    this.noteSpending();
+    while ((await isCrowded()) || this.#reads.size >= readsMax) {
+      if (this.isEmpty) return free(read);
+      const [oldest] = this.#reads.keys();
+      await this.drop((each) => each === oldest);
+    }
+    const expire = (): void => void this.drop((each) => each === read);
+    this.#reads.set(read, this.#clock.after(keptForMs, expire));
+  }
+
+  /** Hands a read's rows to the caller. */
+  take(read: KeptRead): void {
+    this.#reads.get(read)!();
+    this.#reads.delete(read);
+  }
+
+  /** Drops the chosen reads, and waits also for those that others are dropping. Never rejects. */
+  async drop(isChosen: (read: KeptRead) => boolean): Promise<void> {
+    for (const read of [...this.#reads.keys()].filter(isChosen)) {
+      this.take(read);
+      this.#dropping = this.#dropping.then(() => free(read));
+    }
+    await this.#dropping;
+  }
+
+  /** Notes that memory is spent for the sake of later statements. */
+  noteSpending(): void {
+    this.#spendingCount += 1;
+  }
+
+  /** Runs `work`. If kept reads may have made it run out of memory, drops them all, and runs `again`. */
+  async givingWay<T>(work: () => Promise<T>, again = work): Promise<T> {
+    const countIfInnocent = this.isEmpty ? this.#spendingCount : undefined;
+    try {
+      return await work();
+    } catch (error) {
+      if (!isOutOfMemory(error) || this.#spendingCount === countIfInnocent) throw error;
+      await this.drop(() => true);
+      return again();
+    }
+  }
+}
+
+/** If DuckDB cannot even drop a table, the next statement fails too and reports the cause. */
+function free({ stored }: KeptRead): Promise<void> {
+  return stored.drop().catch(() => {});
+}

@@ -1,0 +1,50 @@
+import { expect } from 'chai';
+import type { KeptRead } from '../../../src/sql/log/kept-read.ts';
+import { KeptReads, keptForMs } from '../../../src/sql/log/kept-reads.ts';
+import { SqlError } from '../../../src/sql/sql-error.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+
+describe('the memory of kept reads of the log', () => {
+  const clock = new FakeClock();
+  let reads: KeptReads;
+  let usedBytes: number;
+
+  function keep(bytes: number): Promise<void> {
+    usedBytes += bytes;
+    const drop = async (): Promise<void> => {
+      usedBytes -= bytes;
+    };
+    return reads.add({ table: 't', stored: { instanceBytes: async () => usedBytes, drop } } as KeptRead);
+  }
+
+  async function need(bytes: number): Promise<string> {
+    if (usedBytes + bytes > 100) throw new SqlError({ state: '53200', message: 'full' });
+    return 'done';
+  }
+
+  beforeEach(() => {
+    reads = new KeptReads(100, clock);
+    usedBytes = 0;
+  });
+
+  it('is freed beyond half of the limit, the oldest first, and when nobody uses it', async () => {
+    for (const bytes of [60, 30, 15, 20]) await keep(bytes);
+    expect(usedBytes).to.equal(35);
+    await clock.pass(keptForMs);
+    expect([usedBytes, reads.isEmpty]).to.deep.equal([0, true]);
+  });
+
+  it('goes to all statements that lack memory, even if it was taken after they began', async () => {
+    const keeping = Promise.resolve().then(() => keep(40));
+    const run = () => reads.givingWay(() => keeping.then(() => need(80)));
+    expect(await Promise.all([run(), run()])).to.deep.equal(['done', 'done']);
+  });
+
+  it('lets no statement run twice while nothing is kept', async () => {
+    const outcome = reads.givingWay(
+      () => need(101),
+      () => need(0),
+    );
+    expect(await outcome.catch(({ message }) => message)).to.equal('full');
+  });
+});
