@@ -16,6 +16,7 @@ import { loginFault } from '../kafka/login-fault.ts';
 import { zoneFlag } from '../moments.ts';
 import { percentEncoded } from '../node-request.ts';
 import { noBrowserFlag, openBrowser } from '../open-browser.ts';
+import { cacheOptions, cachingOf } from './cache-flags.ts';
 import { checkNamedTopics, wishesFor, wishFlags, withFixedWishes } from './wish-flags.ts';
 
 /**
@@ -46,6 +47,7 @@ export const readerOptions = {
     defaultNote: 'a quarter of what the container or machine allows',
     help: 'Memory for all open tables. When it is short, the least used table is closed. A table of records takes at most half.',
   },
+  ...cacheOptions,
   logBytesMax: options.logBytesMax,
   logBytesPerSecond: options.logBytesPerSecond,
   logThreads: options.logThreads,
@@ -90,7 +92,7 @@ export const exploreCommand = command({
   unlistedFlags: { ...kafkaOptions, ...registryOptions },
   notes: [
     'KAFKA is a broker (HOST:PORT) or a client.properties. Without it, the Kafka on localhost:9092 is used. The options of "bitacora start" for Kafka and for a schema registry work too, such as --schema-registry-url.',
-    'It creates no topic, group or file, so the rights Read and Describe are enough. The link has a random token, which lets its holder read what the login may read. See docs/EXPLORE.md.',
+    'It creates no topic or group, so the rights Read and Describe are enough. Without --cache, it writes no file. The link has a random token, which lets its holder read what the login may read. See docs/EXPLORE.md.',
   ],
   examples: [
     'bitacora explore kafka-1:9092',
@@ -149,7 +151,9 @@ export function readerSetUp(
   values: Omit<ValuesOf<typeof readerOptions>, `sql${string}`>,
   { environment, note }: CliContext,
   logger: Logger,
+  { asksOnce = false } = {},
 ) {
+  const caching = cachingOf(values, note, asksOnce);
   const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
   const kafkaClientId = values.kafkaClientId ?? 'bitacora-explore';
   const all = { ...readOptions(options, [], {}).values, ...values, brokerPort, kafkaClientId, readTimeoutMs };
@@ -161,7 +165,7 @@ export function readerSetUp(
   const explain = async (error: Error): Promise<never> => {
     throw (await loginFault(error.cause, 'list the topics', connection)) ?? error;
   };
-  return { config, connection, registry, logger, explain };
+  return { config, connection, registry, logger, caching, explain };
 }
 
 /**

@@ -37,7 +37,8 @@ const host = '127.0.0.1';
 
 /**
  * Serves the console for all topics of a Kafka. It changes nothing in Kafka, because its client is read-only, and it
- * writes nothing to disk. Rejects with a `FatalError` if Kafka does not list its topics, or the port cannot be opened.
+ * writes only its cache to disk. Rejects with a `FatalError` if Kafka does not list its topics, or the port cannot be
+ * opened.
  */
 export async function startExplorer(options: ExplorerOptions): Promise<Explorer> {
   const parts = explorerParts(options);

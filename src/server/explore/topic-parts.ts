@@ -1,5 +1,5 @@
 import { type RegistryConnection, SchemaRegistry } from '../../formats/registry.ts';
-import { KafkaClient } from '../../kafka/client.ts';
+import { type Caching, KafkaClient } from '../../kafka/client.ts';
 import { asLogError, WireClientError } from '../../kafka/connection/client-error.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import type { Opener } from '../../node/opener.ts';
@@ -24,6 +24,7 @@ export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
   readonly connection: KafkaConnection;
   readonly registry: RegistryConnection | undefined;
   readonly logger: Logger;
+  readonly caching?: Caching;
   /** Whether a SQL statement fails if it cannot see all records that it needs. */
   readonly isComplete?: boolean | undefined;
   /** Whether the process ends after one question, so that nothing is worth keeping in memory. */
@@ -48,6 +49,7 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const metrics = new Metrics();
   const memory = new MemoryBudget(config.memoryMax ?? Math.floor(defaultMemoryMax() * shareOfNode));
   const kafka = new KafkaClient({
+    ...options.caching,
     connection,
     isReadOnly: true,
     writeTimeoutMs: config.writeTimeoutMs,
@@ -69,13 +71,15 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
    * Lists Kafka's topics, or rejects with a `FatalError`. If no Kafka responds, the message ends with `usage`, an
    * example of how to name a broker.
    */
-  const topicNames = (usage: string): Promise<readonly string[]> =>
-    kafka.topicNames().catch((error: unknown) => {
+  const topicNames = async (usage: string): Promise<readonly string[]> => {
+    await kafka.run();
+    return kafka.topicNames().catch((error: unknown) => {
       const { code, detail } = asLogError(error, `list the topics at ${connection.brokers.join(',')}`);
       const hasResponded = code === 'log_rejected' || (error instanceof WireClientError && error.kind === 'too-large');
       const advice = hasResponded ? '' : `. Name a broker or a client.properties: ${usage}`;
       throw new FatalError(detail + advice, { cause: error });
     });
+  };
   const stop = async (): Promise<void> => {
     await open.stop();
     registry?.stop();

@@ -121,7 +121,10 @@ describe(`commands with --cache, on ${kafkaName}`, function () {
 
   it('delete the records that Kafka has deleted within a batch, and then the topic', async () => {
     expect(textOnDisk()).to.include('"id":1,');
-    await withAdmin(kafka, (admin) => admin.deleteTopicRecords({ topic, partitions: [{ partition: 1, offset: '1' }] }));
+    await withAdmin(kafka, async (admin) => {
+      await admin.fetchTopicOffsets(topic);
+      await admin.deleteTopicRecords({ topic, partitions: [{ partition: 1, offset: '1' }] });
+    });
     expect(await count()).to.include({ found: '1999' });
     expect(textOnDisk().includes('"id":1,')).to.equal(false);
     await deleteTopic(kafka, topic);

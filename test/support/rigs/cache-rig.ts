@@ -120,11 +120,12 @@ export class CacheRig {
     partition.abortedTransactions = partition.abortedTransactions.filter(({ lastOffset }) => lastOffset! < endOffset);
   }
 
+  /** Keeps the epochs, so that only the id tells the topics apart. */
   recreate(): void {
     this.cluster.topicId = this.cluster.topicId.replace(/\d+$/, (digits) => String(Number(digits) + 1));
     for (const partition of this.cluster.partitions) {
       partition.batches.length = 0;
-      Object.assign(partition, { leaderEpoch: 0, startOffset: 0, stableOffset: undefined, abortedTransactions: [] });
+      Object.assign(partition, { startOffset: 0, stableOffset: undefined, abortedTransactions: [] });
     }
   }
 

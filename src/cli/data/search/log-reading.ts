@@ -17,6 +17,7 @@ import { withFixedTimes } from '../../moments.ts';
 import { commandErrorOf, gapLine } from '../../print/gaps.ts';
 import { ProgressBar } from '../../print/progress-bar.ts';
 import { checkTimeFlags } from '../../time-flags.ts';
+import { longReadBytes } from '../cache-flags.ts';
 import { noteLogger, readerSetUp } from '../explore-command.ts';
 import { hintLine } from '../query/question.ts';
 import { checkNamedTopics, wishesFor } from '../wish-flags.ts';
@@ -25,8 +26,7 @@ import { type LogFlags, logOptions } from './flags.ts';
 type Flags = LogFlags & { readonly zone: string | undefined };
 type GapCode = LogReport['gaps'][number]['code'];
 
-/** A read counts as long from this many bytes on, or if the limit on the rate makes it take this long. */
-const longBytes = 64 * 1024 * 1024;
+/** A read also counts as long if the limit on the rate makes it take this long. */
 const longSeconds = 5;
 
 /** The gaps that make a command fail, with the reason that it gives. */
@@ -85,7 +85,8 @@ export class LogReading {
     this.#flags = withFixedTimes(flags, context.note);
     this.#context = context;
     this.#bar = new ProgressBar(context.terminal);
-    const setUp = readerSetUp(values as ValuesOf<typeof logOptions>, context, noteLogger(flags.logLevel, note));
+    const logger = noteLogger(flags.logLevel, note);
+    const setUp = readerSetUp(values as ValuesOf<typeof logOptions>, { ...context, note }, logger, { asksOnce: true });
     this.#log = localLog({ ...setUp, wishesFor: (topic) => wishesFor(wishes, topic) }, names);
     this.#connect = async () =>
       checkNamedTopics(wishes, await this.#log.topicNames('--broker-list HOST:PORT').catch(setUp.explain));
@@ -182,7 +183,7 @@ export class LogReading {
     if (bytes > logBytesMax) {
       const cure = 'Raise --log-bytes-max, or read less with --since and --until.';
       this.note(`Warning: the whole ${estimate}, but it ends at the limit of ${sizeText(logBytesMax)}. ${cure}`);
-    } else if (bytes >= Math.min(longBytes, longSeconds * logBytesPerSecond)) this.note(`The ${estimate}.`);
+    } else if (bytes >= Math.min(longReadBytes, longSeconds * logBytesPerSecond)) this.note(`The ${estimate}.`);
   }
 }
 

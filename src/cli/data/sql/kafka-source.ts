@@ -25,6 +25,7 @@ export async function kafkaSource(given: SqlFlags, context: CliContext, runsOnce
     values as Omit<SqlFlags, keyof typeof wishFlags>,
     context,
     noteLogger(flags.logLevel, note),
+    { asksOnce: runsOnce },
   );
   const local = await startLocalSql({
     ...setUp,

@@ -36,8 +36,9 @@ function changesOf(rig: CacheRig, random: Random) {
       partition.startOffset += random.below(stableOffset - startOffset + 1);
     },
     recreate() {
+      const ends = cluster.partitions.map(({ endOffset }) => endOffset);
       rig.recreate();
-      cluster.partitions.forEach(grow);
+      for (const [i, partition] of cluster.partitions.entries()) while (partition.endOffset < ends[i]!) grow(partition);
     },
     compact: () => Object.assign(cluster.configs, { 'cleanup.policy': 'compact,delete' }),
     hideSettings: () => Object.assign(cluster, { configs: {} }),
