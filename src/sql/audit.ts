@@ -17,6 +17,7 @@ interface Result {
   readonly isWhole?: boolean;
   readonly next: NextRows;
   readonly nextAsIs?: NextRows;
+  checkRights(): void;
   close(): void;
 }
 
@@ -64,6 +65,13 @@ export async function auditedRun<R extends Result>(
     ...result,
     next: counting(result.next),
     ...(result.nextAsIs && { nextAsIs: counting(result.nextAsIs) }),
+    checkRights() {
+      try {
+        result.checkRights();
+      } catch (error) {
+        fail(error);
+      }
+    },
     close() {
       if (isOpen && signal.aborted) line.mark('cancelled');
       result.close();

@@ -94,12 +94,14 @@ describe('the audit log of a node', function () {
   it('has the statements of each door and path, and no values of rows', async () => {
     await post('sql', 'select upper(name) from t');
     await post('sql', 'select 1', 'bo');
+    await post('sql', '{"sql":5}');
     for (const key of ['a', 'z']) await sql.query('select n from t where _key = $1', [key]);
     for (const text of ['select name::int from t', 'selec', 'delete from t']) await sql.query(text).catch(() => {});
     await sql.query('begin; declare c binary cursor for select array[name] from t; fetch all c; commit');
     const lines = await expectLines(
       'ada sql [t] 2 ok',
       'bo sql [] 0 refused access_denied',
+      'ada sql [] 0 refused parameter_invalid',
       'ada sql [t] 1 ok',
       'ada sql [t] 0 ok',
       'ada sql [t] 0 failed 22P02',
@@ -107,7 +109,7 @@ describe('the audit log of a node', function () {
       'ada sql [] 0 refused 25006',
       'ada sql [t] 2 ok',
     );
-    expect(lines[2]).to.deep.include({ question: 'select n from t where _key = $1', parameters: ['a'] });
+    expect(lines[3]).to.deep.include({ question: 'select n from t where _key = $1', parameters: ['a'] });
   });
 
   it('has a statement whose client leaves', async () => {

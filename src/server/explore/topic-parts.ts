@@ -3,6 +3,7 @@ import { type Caching, KafkaClient } from '../../kafka/client.ts';
 import { asLogError, WireClientError } from '../../kafka/connection/client-error.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import type { Opener } from '../../node/opener.ts';
+import { AuditLog } from '../../runtime/audit/audit-log.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -46,6 +47,7 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const clock = systemClock;
   const [first] = options.config.tables;
   const config: Config = { ...options.config, snapshotIntervalMs: 0, tables: [{ ...first, readOnly: true }] };
+  const audit = config.auditLog === undefined ? undefined : new AuditLog(config.auditLog, clock, logger);
   const metrics = new Metrics();
   const memory = new MemoryBudget(config.memoryMax ?? Math.floor(defaultMemoryMax() * shareOfNode));
   const kafka = new KafkaClient({
@@ -65,6 +67,7 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
   const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   open.tables.unopened = unopenedTopics({ ...parts, topics, open, wishesFor, isComplete: options.isComplete });
+  open.tables.audit = audit;
   open.tables.memory = memory.working.account;
   open.tables.logLimits = logLimitsOf(config, open.tables, memory, clock, { usesMainThread: true, asksOnce });
   /**
@@ -82,6 +85,7 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   };
   const stop = async (): Promise<void> => {
     await open.stop();
+    await audit?.stop();
     registry?.stop();
     await kafka.stop();
   };

@@ -163,7 +163,10 @@ describe('SQL over the whole log', function () {
       huge: small,
       customers: {},
     };
-    const views = { errors: { table: 'events', where: { level: 'error' }, fields: ['id'] } };
+    const views = {
+      errors: { table: 'events', where: { level: 'error' }, fields: ['id'] },
+      ids: { table: 'events', fields: ['id'], log: true },
+    };
     writeFileSync(join(folder, 'tables.yaml'), JSON.stringify({ tables, views }));
     port = await freePort();
     node = await InProcessNode.start({
@@ -310,6 +313,7 @@ describe('SQL over the whole log', function () {
       expect(await rows(`select count(*) from events where _timestamp >= '${at(count - 10)}'`)).to.deep.equal([['9']]);
     }
     expect(await (await session('ana', 'log')).failure('select count(*) from errors')).to.include('not of a view');
+    expect(await (await session('ana', 'log')).failure('select count(*) from ids')).to.include('not of a view');
     const { rows } = await session('eu', 'complete');
     expect(await rows('select count(*), max(left(_record_key, 2)) from events')).to.deep.equal([['750', 'eu']]);
   });

@@ -91,6 +91,7 @@ export async function runViewLogCase(stage: Stage, logCase: ViewLogCase, seed: n
       await run.askChain();
       await append(2);
     }
+    await run.widenRights();
     await run.meetRefusals();
     // The view shows a broken record as it shows a tombstone.
     await Promise.all(topics.map((topic, i) => topic.produce([{ value: i > 0 ? `{"${secret}` : null, timestamp }])));
@@ -140,6 +141,11 @@ class ViewLogRun {
         await this.#check(token, 'include' in question.body ? entries(filter) : question, random.below(2) === 0);
       }
     }
+  }
+
+  /** A token with a prefix is the first to read the newest records. Its excerpt lacks one that the next token has. */
+  async widenRights(): Promise<void> {
+    for (const token of ['part', 'role'] as const) await this.#check(token, count(everything), false);
   }
 
   async meetRefusals(): Promise<void> {

@@ -109,6 +109,7 @@ async function withSqlClient(call: Call, work: (asked: Asking) => Promise<void>)
   try {
     await work(asked);
   } catch (error) {
+    tables.auditLine?.fail(error, leaving.signal);
     if (leaving.signal.reason instanceof BitacoraError) throw leaving.signal.reason;
     if (leaving.signal.aborted) return void response.destroy();
     const isOfTable = error instanceof BitacoraError && asked.onlyTable !== undefined;
