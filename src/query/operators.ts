@@ -1,6 +1,7 @@
 import { type Constant, shortNumberAt } from '../formats/documents/constant.ts';
-import { foldedAt, hasPart, stringAt } from '../formats/documents/fold.ts';
+import { hasPart } from '../formats/documents/fold.ts';
 import { invalid, type Path, type Visitor } from '../formats/documents/path.ts';
+import { foldedAt, stringAt } from '../formats/documents/string-at.ts';
 import type { FieldType } from '../formats/documents/types/field-type.ts';
 import { type Kind, kindAt, kinds, successor, textAt, timeMarkAt } from '../formats/documents/value-text.ts';
 import { type Document, documentOf, skipValue } from '../formats/json/bytes.ts';

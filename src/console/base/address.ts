@@ -15,6 +15,7 @@ const names = [
   'to',
   'split',
   'every',
+  'series',
   'sort',
   'columns',
   'fields',
@@ -37,6 +38,7 @@ const names = [
  * `time` is the field of the histogram, and `every` is the length of its bars. `log` is set if the rows
  * are to come from the log, and `topics` has the names that the Search page reads. On the page Changes, `time` is
  * set if the page shows the past, and `author`, `header`, `changed` (fields) and `only` (kinds) narrow that.
+ * `series` is a JSON array of the values that split the bars, if the user has chosen them.
  */
 export type Place = Record<'table' | (typeof names)[number], string>;
 

@@ -61,6 +61,8 @@ export interface Table {
   keepFields?: string[];
   relations?: Record<string, Relation>;
   view?: true;
+  /** This is set for a view that allows queries over the log. */
+  log?: true;
   fields?: string[];
   hasClaims?: true;
   topic?: string;

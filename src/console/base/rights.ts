@@ -5,6 +5,10 @@ import type { Right, Table } from './api.ts';
 /** The prefixes to which the token has the right, percent-encoded. */
 export function prefixesOf(table: Table | undefined, right: Right) {
   if (table === undefined || (right === 'write' && table.readOnly) || (right === 'history' && table.view)) return [];
+  return grantedPrefixes(table, right);
+}
+
+function grantedPrefixes(table: Table, right: Right) {
   return table.rights === undefined
     ? ['']
     : [...new Set([...(table.rights[right] ?? []), ...(table.rights.admin ?? [])])];
@@ -30,6 +34,8 @@ export function maySql(table: Table) {
 
 /** Whether the node lets the token query the table's log. The log of a table with `keepFields` has other fields too. */
 export function mayReadLog(table: Table | undefined) {
+  // A view has no history of keys, even if it allows the log.
+  if (table?.view) return table.log === true && grantedPrefixes(table, 'history').length > 0;
   return may(table, 'history') && !table?.keepFields;
 }
 

@@ -9,9 +9,10 @@ import type { Host } from '../base/host.ts';
 import { may, noRightNote } from '../base/rights.ts';
 import type { Context } from '../base/time.ts';
 import { fieldView } from '../base/value.ts';
+import { recordKeyView } from '../rows/key-label.ts';
 import { entryTable, moveFocus, toolbar } from '../rows/list.ts';
 import { readAll, readPage } from '../rows/query.ts';
-import { recordKeyView, timeLabel } from '../rows/rows.ts';
+import { timeLabel } from '../rows/rows.ts';
 import { differenceView } from './difference.ts';
 
 /** An event in the list. `difference` draws the fields that it has changed. */

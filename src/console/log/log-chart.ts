@@ -4,7 +4,7 @@ import type { Place } from '../base/address.ts';
 import { keyText } from '../base/api.ts';
 import { type Context, timeOf, utc } from '../base/time.ts';
 import { axisOf, countedStep, groupsMax, outliers, type Span } from '../rows/timeline/time-counts.ts';
-import { barsMaxOf, seriesOf, type Timeline, withMargin } from '../rows/timeline/timeline.ts';
+import { barsMaxOf, chosenSeries, offeredMax, seriesOf, type Timeline, withMargin } from '../rows/timeline/timeline.ts';
 
 /** Some rows with the same time and the same value of the split, both as JSON. */
 export interface Tally {
@@ -59,7 +59,8 @@ export function drawTallies(timeline: Timeline, plan: Plan, tallies: Tally[], no
   const totals: Map<string, number> = new Map();
   for (const { json = 'null', rows } of split === '' ? [] : near) totals.set(json, (totals.get(json) ?? 0) + rows);
   const top = [...totals].map(([json, rows]) => ({ json, rows })).sort((a, b) => b.rows - a.rows);
-  const series = seriesOf(top, timeline.colors.owners);
+  const series = seriesOf(top, timeline.colors.owners, split === '' ? undefined : chosenSeries(place));
+  const offered = split === '' ? undefined : { top: top.slice(0, offeredMax), isWhole: top.length <= offeredMax };
   const { edges, ...axis } = axisFor(plan, span);
   const bars = edges.slice(1).map((to, at) => ({ from: Number(edges[at]), to, rows: 0, parts: series.map(() => 0) }));
   for (const { ms, json = 'null', rows } of near) {
@@ -72,5 +73,5 @@ export function drawTallies(timeline: Timeline, plan: Plan, tallies: Tally[], no
   const timeless = sum(timed.filter(({ ms }) => Number.isNaN(ms)));
   const range = { from: place.from === '' ? -Infinity : span.from, to: place.to === '' ? Infinity : span.to };
   timeline.extent = { span, zone: axis.zone, timeless, distant: sum(timed) - sum(near) - timeless };
-  timeline.chart = { ...axis, bars, series, note, range };
+  timeline.chart = { ...axis, bars, series, offered, note, range };
 }

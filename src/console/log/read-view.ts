@@ -1,9 +1,7 @@
-// Draws the progress and the gaps of a read of the log, and a record that it has found.
+// Draws the progress and the gaps of a read of the log.
 
-import { button, bytes, count, factList, h } from '../base/dom.ts';
-import type { Zone } from '../base/time.ts';
-import { valueView } from '../base/value.ts';
-import type { Gap, LogRead, LogRow } from './read.ts';
+import { button, bytes, count, h } from '../base/dom.ts';
+import type { Gap, LogRead } from './read.ts';
 
 export function progressView({ progress, isQueued }: LogRead) {
   const { offsetsDone = 0, offsetsTotal = 0, bytes: fetched, bytesEstimate, paused } = progress ?? {};
@@ -22,10 +20,10 @@ export function progressView({ progress, isQueued }: LogRead) {
 }
 
 /** Lists the failures of these reads, and the reasons why they may lack matches. */
-export function gapsView(reads: LogRead[], readToEnd: () => void) {
+export function gapsView(reads: LogRead[], readToEnd?: () => void) {
   const gaps = new Map(reads.flatMap((read) => read.gaps).map((gap) => [gap.message, gap]));
   const cure = ({ code }: Gap) =>
-    code === 'stopped_at_until' && [' ', button('Read to the end', readToEnd, { class: 'link' })];
+    code === 'stopped_at_until' && readToEnd && [' ', button('Read to the end', readToEnd, { class: 'link' })];
   return h(
     'div',
     { id: 'gaps' },
@@ -42,22 +40,6 @@ export function absenceOf(read: LogRead, noun: string) {
   if (read.wasRefused) return 'Nothing was read.';
   if (read.running) return 'No match so far.';
   return read.isComplete ? `No ${noun} matches.` : 'No match in the part that was read.';
-}
-
-/** @param back the address without an open record */
-export function recordView(row: LogRow | undefined, back: string, zone: Zone) {
-  const link = h('a.back', { href: back }, '← Close');
-  if (row === undefined) return [link, h('p.empty', 'This record is not among those that have been found so far.')];
-  const { table, partition, offset, timestamp, valueJson } = row;
-  return [
-    link,
-    h('h2.key', table),
-    factList([
-      ['Place', `partition ${partition}, offset ${offset}`],
-      ['Written', zone.text(timestamp, fractionOf(timestamp))],
-    ]),
-    ...valueView({ bytes: new Uint8Array(), text: undefined, json: valueJson }, 'JSON'),
-  ];
 }
 
 /** Returns the milliseconds of a time as a fraction of its second, such as `.050`. */

@@ -6,6 +6,7 @@ import type { Place } from '../base/address.ts';
 import { ApiError, keyText, lines, type Problem, parseEntries, request } from '../base/api.ts';
 import { recordTime } from '../base/cells.ts';
 import { type Fields, fieldsOf, membersOf, type Row } from '../base/fields.ts';
+import { mayName } from '../base/rights.ts';
 import { type Context, isoText } from '../base/time.ts';
 import { filtersOf, type Page, queryBody, timeFieldOf } from '../rows/query.ts';
 
@@ -24,6 +25,7 @@ interface Progress {
 
 export interface Gap {
   code: string;
+  table?: string;
   message: string;
 }
 
@@ -35,8 +37,11 @@ interface Result extends Progress {
   tables?: { table: string; doubts?: string[] }[];
 }
 
-/** Makes the body of a request from the members that differ between the requests of one question. */
-export type BodyOf = (members: object) => string;
+/**
+ * Makes the body of a request from the members that differ between the requests of one question. `also` is added to
+ * the question's filters, so that the node sees that the request implies them.
+ */
+export type BodyOf = (members: object, also?: string) => string;
 
 const pageRows = 100;
 const retryEveryMs = 500;
@@ -44,19 +49,21 @@ const retryEveryMs = 500;
 /** Returns the maker of bodies for the rows that the URL selects. It throws if the filter or the range is invalid. */
 export function bodiesOf(place: Place, context: Context, common: { tables: string[]; readToEnd: boolean }): BodyOf {
   // Kafka can skip only by the records' own timestamps. The node takes the lower bound from the filter.
-  const hasUntil = place.to !== '' && timeFieldOf(place, context.table) === recordTime;
-  return (members) => {
-    const until = hasUntil ? untilOf(keyText(place.to), context) : undefined;
-    return queryBody(filtersOf(place, context), { ...common, until, ...members });
+  const isByTimestamp = timeFieldOf(place, context.table) === recordTime;
+  // A view may hide the timestamps from filters, but it takes both bounds.
+  const isHidden = isByTimestamp && !mayName(context.table, recordTime);
+  return (members, also = '{}') => {
+    const filters = filtersOf(isHidden ? { ...place, from: '', to: '' } : place, context);
+    const since = isHidden && place.from !== '' ? (boundOf(keyText(place.from), context) ?? '0s') : undefined;
+    const until = isByTimestamp && place.to !== '' ? boundOf(keyText(place.to), context) : undefined;
+    return queryBody([...filters, also], { ...common, since, until, ...members });
   };
 }
 
-/**
- * Returns the bound at which a read may stop. The node resolves a relative one, as the browser's clock may be wrong.
- */
-function untilOf(to: string, { zone }: Context) {
-  const [isRelative, amount, unit] = relativeTime.exec(to) ?? [];
-  if (!isRelative) return isoText(Math.ceil(zone.moment(to)));
+/** Returns a bound of a read. The node resolves a relative one, as the browser's clock may be wrong. */
+function boundOf(time: string, { zone }: Context) {
+  const [isRelative, amount, unit] = relativeTime.exec(time) ?? [];
+  if (!isRelative) return isoText(Math.ceil(zone.moment(time)));
   return Number(amount) < 0 ? `${-Number(amount)}${unit}` : undefined;
 }
 
@@ -65,6 +72,8 @@ export class LogRead {
   readonly onChange: () => void;
   /** The rows that have been found, by `idOf`. A page that is read again after a stop thus adds no row twice. */
   rows: Map<string, LogRow> = new Map();
+  /** The length of all entries that have arrived. */
+  characters = 0;
   /** The topics of the first page. */
   tables: NonNullable<Result['tables']> = [];
   groups: Fields[] | undefined;
@@ -163,11 +172,23 @@ export class LogRead {
     }
   }
 
+  /** Runs a request for a caller that needs its result. It rejects if the request fails or the signal aborts. */
+  async demand(bodyOf: BodyOf, members: object, signal: AbortSignal) {
+    signal.throwIfAborted();
+    const stop = () => this.stop();
+    signal.addEventListener('abort', stop);
+    await this.run(bodyOf, members);
+    signal.removeEventListener('abort', stop);
+    signal.throwIfAborted();
+    if (this.problem) throw this.problem;
+  }
+
   take(line: string) {
     this.isQueued = false;
     if (line.startsWith('{"entry"')) {
       const { entry } = parseEntries<{ entry: LogRow }>(line);
       entry.fields = fieldsOf(entry, 'json');
+      this.characters += line.length;
       this.rows.set(idOf(entry), entry);
       return;
     }
@@ -184,6 +205,18 @@ export class LogRead {
     if (this.after === undefined) this.tables = result.tables ?? [];
     this.after = result.after ?? this.after;
     this.lasting.push(...result.gaps.filter((gap) => !isCut(gap)));
+  }
+}
+
+/** Reads the pages of a result until it ends, the node cuts one, or a limit is reached. */
+export async function readAllPages(
+  read: LogRead,
+  bodyOf: BodyOf,
+  limits: { rows: number; characters: number },
+  signal: AbortSignal,
+) {
+  while (!read.isAtEnd && !read.wasCut && read.rows.size < limits.rows && read.characters < limits.characters) {
+    await read.demand(bodyOf, { limit: Math.min(10_000, limits.rows - read.rows.size), after: read.after }, signal);
   }
 }
 

@@ -2,24 +2,26 @@
 
 import { termsOf, tokensOf } from '../../query/short-filter.ts';
 import { addressOf, type Place } from '../base/address.ts';
-import { keyText, type Table } from '../base/api.ts';
-import { cellsOf, hasNullValue, recordKey, recordTime } from '../base/cells.ts';
+import { keyText } from '../base/api.ts';
+import { recordTime } from '../base/cells.ts';
 import { button, count, duration, h, opening, part, verbatim } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
-import { mayReadLog } from '../base/rights.ts';
-import { cellView, unitMs } from '../base/time.ts';
-import { fieldView } from '../base/value.ts';
-import { prominence } from '../rows/chooser.ts';
+import { mayName, mayReadLog } from '../base/rights.ts';
+import { unitMs } from '../base/time.ts';
+import { aroundIcon } from '../rows/around-button.ts';
+import { type Card, cardList, chosenFields, toggledColumns } from '../rows/cards/cards.ts';
+import { csvOf, download, recordColumns } from '../rows/download.ts';
+import { cancelDownload, type Download, downloadButton } from '../rows/download-button.ts';
 import { Completion, filterBar, learnNames } from '../rows/filter/filter.ts';
+import { soughtAt } from '../rows/filter/highlight.ts';
 import { moveFocus } from '../rows/list.ts';
-import { recordKeyView } from '../rows/rows.ts';
 import { rangePicker } from '../rows/timeline/time-picker.ts';
+import { LogCards } from './log-cards.ts';
+import { rowsToSave } from './log-download.ts';
 import { bodiesOf, idOf, LogRead, type LogRow } from './read.ts';
-import { absenceOf, gapsView, progressView, recordView } from './read-view.ts';
+import { absenceOf, gapsView, progressView } from './read-view.ts';
+import { anyTopic, aroundOf, keyAndContent, recordView, timeView } from './record-view.ts';
 
-/** In the log, each topic is a table of records, whose only known time is `$record.time`. */
-const anyTopic = { rows: 'records', timeFields: [recordTime] } as Table;
-const shownFieldsMax = 12;
 const shownTopicsMax = 12;
 const huesMax = 6;
 const quoted = String.raw`"(?:[^"\\]|\\.)*"`;
@@ -68,6 +70,9 @@ export class SearchPage {
   found: LogRead | undefined;
   readsToEnd = false;
   completion = new Completion();
+  cards: Map<string, Card> = new Map();
+  counter: LogCards = new LogCards(this);
+  download: Download = {};
 
   constructor(host: Host) {
     this.host = host;
@@ -85,16 +90,21 @@ export class SearchPage {
         focused.value = keyText(place[focused.name]);
       }
     }
+    const isSameOrder = place.sort === this.place.sort;
     this.place = place;
+    if (this.found && !isSameOrder) this.readRows();
+    else this.loadCards();
   }
 
   cancel() {
     this.found?.stop();
+    this.counter.stop();
+    cancelDownload(this);
   }
 
   address(change: Partial<Place>) {
-    const { filter, topics, from, to, key, zone } = { ...this.place, ...change };
-    return addressOf('search', { table: '', filter, topics, from, to, key, zone });
+    const { filter, topics, from, to, key, zone, sort, columns } = { ...this.place, ...change };
+    return addressOf('search', { table: '', filter, topics, from, to, key, zone, sort, columns });
   }
 
   /** Puts the controls into the URL. It runs the search, unless only the range of an empty box has changed. */
@@ -110,8 +120,14 @@ export class SearchPage {
   }
 
   start(readsToEnd: boolean) {
-    this.cancel();
+    this.counter.reset();
     this.readsToEnd = readsToEnd;
+    this.readRows();
+  }
+
+  readRows() {
+    this.found?.stop();
+    cancelDownload(this);
     this.found = new LogRead(() => this.host.render());
     void this.readPage(this.found);
   }
@@ -123,29 +139,77 @@ export class SearchPage {
       .filter(Boolean);
     const all = this.host.tables();
     if (names.length > 0) return names;
-    return this.host.explore() || !all.some(({ keepFields }) => keepFields)
-      ? ['*']
-      : all.filter(mayReadLog).map(({ table }) => table);
+    if (this.host.explore() || !all.some(({ keepFields, log }) => keepFields || log)) return ['*'];
+    // A view would repeat the records of its table, and refuse conditions on the fields that it hides.
+    const readable = all.filter(mayReadLog);
+    const whole = readable.filter(({ view }) => !view);
+    return (whole.length > 0 ? whole : readable).map(({ table }) => table);
+  }
+
+  /** The address with the words and the conditions apart, as a table's page has them. */
+  get question(): Place {
+    const { words, conditions } = splitSearch(keyText(this.place.filter));
+    return { ...this.place, time: '', search: encodeURIComponent(words), filter: encodeURIComponent(conditions) };
+  }
+
+  get context() {
+    const names = this.tables();
+    const timeless = this.host.tables().find((each) => names.includes(each.table) && !mayName(each, recordTime));
+    return { table: { ...anyTopic, ...(timeless?.fields && { fields: timeless.fields }) }, zone: this.host.zone };
+  }
+
+  get bodyOf() {
+    return bodiesOf(this.question, this.context, { tables: this.tables(), readToEnd: this.readsToEnd });
+  }
+
+  get sought() {
+    return soughtAt(this.question, this.context);
+  }
+
+  /** The fields to sort by, unless the records stand on the time line. */
+  get sort() {
+    return this.place.sort === '' ? undefined : keyText(this.place.sort).split(',');
+  }
+
+  ordered(rows: LogRow[]) {
+    // The log comes newest first, so reversing it keeps records of one millisecond in the order of their offsets.
+    return this.sort ? rows : rows.toReversed().sort((a, b) => a.timestamp - b.timestamp);
   }
 
   async readPage(found: LogRead) {
-    const { words, conditions } = splitSearch(keyText(this.place.filter));
-    const place = {
-      ...this.place,
-      time: '',
-      search: encodeURIComponent(words),
-      filter: encodeURIComponent(conditions),
-    };
-    const context = { table: anyTopic, zone: this.host.zone };
-    await found.readPage(bodiesOf(place, context, { tables: this.tables(), readToEnd: this.readsToEnd }));
+    this.counter.retry();
+    await found.readPage(this.bodyOf, { sort: this.sort });
     learnNames(this.completion, [...found.rows.values()]);
+    this.loadCards();
+    this.host.render();
+  }
+
+  /** Counts the cards once the rows are read, so that the node can answer from what that read keeps. */
+  loadCards() {
+    const { found } = this;
+    if (found && !found.running && !found.wasRefused) void this.counter.load(this.bodyOf, this.context);
+  }
+
+  toggleCard(field: string) {
+    location.assign(this.address({ columns: toggledColumns(this.place, field) }));
+  }
+
+  save(found: LogRead) {
+    return download(this, 'search', async (saving) => {
+      const contents = await rowsToSave(found, this.bodyOf, this.sort, saving);
+      const rows = this.ordered(contents.rows);
+      const topics = rows.map(({ table }) => table);
+      return { ...contents, csv: csvOf(rows, recordColumns(rows), topics) };
+    });
   }
 
   view() {
     const { place, found, host } = this;
     const search = () => this.showRange({});
     const detail =
-      found && place.key !== '' && recordView(found.rows.get(keyText(place.key)), this.address({ key: '' }), host.zone);
+      found &&
+      place.key !== '' &&
+      recordView(found.rows.get(keyText(place.key)), this.address({ key: '' }), host, this.sought);
     const box = { label: 'Words and conditions', placeholder: 'ORD-10643 level=error', action: 'Search' };
     const topics = h('input', {
       name: 'topics',
@@ -183,22 +247,66 @@ export class SearchPage {
     ];
   }
 
+  toolsView(found: LogRead) {
+    const names = [...this.completion.known].sort();
+    const sort = keyText(this.place.sort);
+    const orders = names.filter((name) => !/^-|,/.test(name)).flatMap((name) => [name, `-${name}`]);
+    const orderText = (order: string) =>
+      order.startsWith('-') ? `${order.slice(1)}, descending` : `${order}, ascending`;
+    const open = chosenFields(this.place);
+    return h(
+      'div.tools',
+      { id: 'search-tools' },
+      h(
+        'select',
+        {
+          'aria-label': 'Sort by',
+          onchange: ({ target }) => location.assign(this.address({ sort: encodeURIComponent(target.value) })),
+        },
+        [...new Set(['', ...orders, sort])].map((value) =>
+          h('option', { value, selected: value === sort }, value === '' ? 'Order: time line' : orderText(value)),
+        ),
+      ),
+      h(
+        'select',
+        { 'aria-label': 'Count the values of a field', onchange: ({ target }) => this.toggleCard(target.value) },
+        ['', ...names.filter((name) => !open.includes(name))].map((value) =>
+          h('option', { value }, value || 'Values of …'),
+        ),
+      ),
+      downloadButton(this, () => this.save(found)),
+    );
+  }
+
+  cardsView() {
+    const { words, conditions } = splitSearch(keyText(this.place.filter));
+    const apply = (filter: string) => {
+      part('filter').querySelector('input')!.value = `${words} ${filter}`.trim();
+      this.showRange({});
+    };
+    const toggle = (field: string) => this.toggleCard(field);
+    return cardList(this, { filter: conditions, apply, toggle, reload: () => this.loadCards() }, false);
+  }
+
   resultView(found: LogRead) {
-    // The log comes newest first, so reversing it keeps records of one millisecond in the order of their offsets.
-    const rows = [...found.rows.values()].reverse().sort((a, b) => a.timestamp - b.timestamp);
+    const rows = this.ordered([...found.rows.values()]);
+    const running = found.running ? found : this.counter.current?.read;
     const topics = [...new Set(rows.map(({ table }) => table))].sort();
     const counted = (all: unknown[], noun: string) => `${count(all.length)} ${noun}${all.length === 1 ? '' : 's'}`;
     const stop = () => {
-      found.stop();
+      this.cancel();
       this.host.render();
     };
     const hints = (found.result?.hints ?? []).map(({ message }) => h('p', { class: 'problem advice' }, message));
     const hasFailed = found.wasRefused;
-    const state = found.running
-      ? 'Reading the log …'
-      : !found.isAtEnd && 'Only a part of the log was read. More may match.';
+    let state: string | false = !found.isAtEnd && 'Only a part of the log was read. More may match.';
+    if (running) state = 'Reading the log …';
+    else if (this.sort && found.result?.after)
+      state = `These are the first of ${count(found.result.matches)} in this order.`;
+    // A sort has no cursor within the log, so after a cut it would only read the same records again.
+    const mayGoOn = !found.isAtEnd && !(this.sort && found.wasCut);
     return [
-      !hasFailed &&
+      (!hasFailed || this.sort !== undefined) &&
         h(
           'div.result',
           { id: 'result', tabindex: -1, 'data-keeps-focus': true },
@@ -206,38 +314,51 @@ export class SearchPage {
             'p',
             { role: 'status' },
             h('strong', `${counted(rows, 'record')} in ${counted(topics, 'topic')}`),
-            h('span.muted', state),
+            h('span.muted', [state, this.download.text].filter(Boolean).join(' ')),
           ),
-          found.running && progressView(found),
-          found.running
+          running && progressView(running),
+          running
             ? button('Stop', stop, { id: 'log-action' })
-            : !found.isAtEnd &&
-                button(found.result ? 'Find more' : 'Go on', () => this.readPage(found), { id: 'log-action' }),
+            : mayGoOn && button(found.result ? 'Find more' : 'Go on', () => this.readPage(found), { id: 'log-action' }),
+          this.toolsView(found),
         ),
+      this.download.problem && h('p.problem', { role: 'alert' }, this.download.problem),
       gapsView([found], () => this.start(true)),
       ...hints,
       searchedView(found),
-      rows.length > 0 ? this.stepsView(rows, topics) : !hasFailed && h('p.empty', absenceOf(found, 'record')),
+      !hasFailed &&
+        h(
+          'div',
+          { id: 'data' },
+          this.cardsView(),
+          rows.length > 0 ? this.stepsView(rows, topics) : h('p.empty', absenceOf(found, 'record')),
+        ),
     ];
   }
 
   stepsView(rows: LogRow[], topics: string[]) {
-    const context = { table: anyTopic, zone: this.host.zone };
-    const titles = ['Time', 'After', 'Topic', 'Key', 'Content'].map((title) => h('th', { scope: 'col' }, title));
+    const { host, sought, sort } = this;
+    const titles = ['Time', !sort && 'After', 'Topic', 'Key', 'Content'].map(
+      (title) => title && h('th', { scope: 'col' }, title),
+    );
     const steps = rows.map((row, at) => {
       const key = encodeURIComponent(idOf(row));
       const href = this.address({ key });
-      const cells = cellsOf(row);
+      const around = aroundOf(row, host, sought);
       const before = rows[at - 1];
-      const time = cellView(cells.get(recordTime)?.json, recordTime, context) ?? row.key;
+      const time = timeView(row, host.zone);
       return h(
         'tr',
         { id: `step-${key}`, onclick: opening(href), style: `--hue:var(--hue${topics.indexOf(row.table) % huesMax})` },
-        h('th', { scope: 'row' }, h('a', { href, 'aria-current': key === this.place.key && 'true' }, time)),
-        h('td.number', before && stepText(row.timestamp - before.timestamp)),
+        h(
+          'th',
+          { scope: 'row' },
+          h('a', { href, 'aria-current': key === this.place.key && 'true' }, time),
+          around && aroundIcon(around),
+        ),
+        !sort && h('td.number', before && stepText(row.timestamp - before.timestamp)),
         h('td.topic', row.table),
-        h('td.own-key', recordKeyView(cells.get(recordKey)?.json)),
-        h('td.content', hasNullValue(row) ? h('strong', 'Deleted or null') : contentOf(row)),
+        keyAndContent(row, sought),
       );
     });
     const table = h('table.rows', { onkeydown: moveFocus }, h('thead', h('tr', titles)), h('tbody', steps));
@@ -256,18 +377,4 @@ function searchedView({ tables, rows }: LogRead) {
     names.length > 0 && h('p.muted', `Searched in ${names.slice(0, shownTopicsMax).join(', ')}${others}.`),
     rows.size === 0 && doubts.map((doubt) => h('p.muted', doubt)),
   );
-}
-
-/** Shows the first fields of a record in one line. A dead letter's reason and a message come first. */
-function contentOf(row: LogRow) {
-  const isContent = (name: string) => !name.startsWith('$record') || name === '$record.value' || prominence(name) > 0;
-  return [...cellsOf(row)]
-    .filter(([name, { json, isParent }]) => !isParent && json !== 'null' && isContent(name))
-    .sort(([a], [b]) => prominence(b) - prominence(a))
-    .slice(0, shownFieldsMax)
-    .flatMap(([name, { json }]) => [
-      h('span.muted', `${prominence(name) > 1 ? 'reason' : name} `),
-      fieldView(json),
-      ' ',
-    ]);
 }

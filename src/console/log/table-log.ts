@@ -1,21 +1,29 @@
-// The rows and the histogram of a table of records while they come from the log.
+// The rows, the histogram and the cards of a table of records while they come from the log.
 
 import type { Place } from '../base/address.ts';
 import { ApiError, keyText } from '../base/api.ts';
 import { cellsOf, recordTime } from '../base/cells.ts';
 import { button, count, h, rowCount } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
+import { mayName } from '../base/rights.ts';
+import type { Card } from '../rows/cards/cards.ts';
+import type { Saving } from '../rows/download.ts';
+import { soughtAt } from '../rows/filter/highlight.ts';
 import { newestFirst, type Page, timeFieldOf } from '../rows/query.ts';
 import { questionOf, type Timeline } from '../rows/timeline/timeline.ts';
+import { LogCards } from './log-cards.ts';
 import { countMembers, drawTallies, msOf, type Plan, rowsName, spanOf } from './log-chart.ts';
+import { rowsToSave } from './log-download.ts';
 import { type BodyOf, bodiesOf, LogRead } from './read.ts';
-import { absenceOf, gapsView, progressView, recordView } from './read-view.ts';
+import { absenceOf, gapsView, progressView } from './read-view.ts';
+import { recordView } from './record-view.ts';
 
 /** The parts of the Keys page that the log fills. */
 interface PageWithLog {
   host: Host;
   place: Place;
   timeline: Timeline;
+  cards: Map<string, Card>;
   readsLog: boolean;
   address: (change: Partial<Place>) => string;
   showList: (list: Page) => void;
@@ -27,6 +35,7 @@ interface PageWithLog {
  */
 export class TableLog {
   readonly page: PageWithLog;
+  readonly cards: LogCards;
   found = new LogRead(() => this.update());
   counted = new LogRead(() => this.update());
   /** Reads the first and the last record of the topic, whose times give the histogram its span. */
@@ -36,16 +45,19 @@ export class TableLog {
   /** Resolves when the present read of rows has ended, so that a count may begin. */
   rowsRead: Promise<unknown> = Promise.resolve();
   readsToEnd = false;
-  isStopped = false;
+  /** This is set from the start of the read until the rows and the bars are counted. */
+  counting: Promise<void> | undefined;
 
   constructor(page: PageWithLog) {
     this.page = page;
+    this.cards = new LogCards(page);
+    this.cards.reset();
   }
 
   /** The columns to sort by, unless the rows come in the order of the log. */
   get sort() {
     const { place } = this.page;
-    return place.sort === newestFirst(place) ? undefined : keyText(place.sort).split(',');
+    return ['', newestFirst(place)].includes(place.sort) ? undefined : keyText(place.sort).split(',');
   }
 
   get bodyOf(): BodyOf {
@@ -53,8 +65,13 @@ export class TableLog {
     return bodiesOf(place, host.context(), { tables: [place.table], readToEnd: this.readsToEnd });
   }
 
+  /** The read whose progress the page shows. */
+  get runningRead() {
+    return [this.counted, this.found, this.ends].find(({ running }) => running) ?? this.cards.current?.read;
+  }
+
   get isRunning() {
-    return [this.found, this.counted, this.ends].some(({ running }) => running);
+    return this.runningRead !== undefined;
   }
 
   /** Whether the count and the bars lack nothing. */
@@ -80,20 +97,49 @@ export class TableLog {
   start() {
     const { result, wasCut } = this.found;
     if (result === undefined || wasCut) this.rowsRead = this.found.readPage(this.bodyOf, { sort: this.sort });
-    this.page.timeline.question = '';
+    this.cards.retry();
+    if (!this.counted.isAtEnd) this.page.timeline.question = '';
     void this.loadChart();
+    this.loadCards();
+  }
+
+  /** Reads the rows in the address's order. A finished count and the cards stay, because no order changes them. */
+  sortAgain() {
+    this.found.stop();
+    this.found = new LogRead(() => this.update());
+    this.start();
+  }
+
+  /** Counts the cards, unless the bars are still to be counted: the node can answer from what that read keeps. */
+  loadCards() {
+    if (!this.counting) void this.cards.load(this.bodyOf, this.page.host.context());
+  }
+
+  rowsToSave(saving: Saving) {
+    return rowsToSave(this.found, this.bodyOf, this.sort, saving);
   }
 
   stop() {
-    this.isStopped = true;
+    this.counting = undefined;
+    this.page.timeline.loading.abort();
+    this.cards.abort();
     for (const read of [this.found, this.counted, this.ends]) read.stop();
   }
 
-  /** Counts the bars, unless they are counted for this address already. */
+  /** Counts the bars and then the cards. If the bars are counted for this address already, it only draws them. */
   async loadChart() {
-    const { timeline, place, host } = this.page;
     const question = questionOf(this.page);
-    if (question === timeline.question) return;
+    if (question === this.page.timeline.question) return this.update();
+    const counting = this.countBars(question);
+    this.counting = counting;
+    await counting;
+    if (this.counting !== counting) return;
+    this.counting = undefined;
+    this.loadCards();
+  }
+
+  async countBars(question: string) {
+    const { timeline, place, host } = this.page;
     timeline.loading.abort();
     timeline.loading = new AbortController();
     const { signal } = timeline.loading;
@@ -102,13 +148,12 @@ export class TableLog {
     if (place.split !== timeline.colors.split) timeline.colors = { split: place.split, owners: new Map() };
     this.counted.stop();
     this.counted = new LogRead(() => this.update());
-    Object.assign(this, { plan: undefined, chartNote: undefined, isStopped: false });
-    const isOver = () => signal.aborted || this.isStopped;
+    Object.assign(this, { plan: undefined, chartNote: undefined });
     const context = host.context();
     const field = timeFieldOf(place, context.table) ?? recordTime;
     for (const oldestFirst of place.from === '' || place.to === '' ? [true, false] : []) {
-      await this.ends.run(JSON.stringify, { tables: [place.table], limit: 1, oldestFirst });
-      if (isOver()) return;
+      await this.ends.run((members) => JSON.stringify(members), { tables: [place.table], limit: 1, oldestFirst });
+      if (signal.aborted) return;
       if (this.ends.problem !== undefined) return this.update();
     }
     // A timestamp from 1970 comes from a wrong clock or unit, and would stretch the bars over decades.
@@ -125,12 +170,13 @@ export class TableLog {
     await this.rowsRead;
     // If the limit on bytes has cut the rows, it would cut the count too.
     const { result, isAtEnd, wasCut } = this.found;
-    if (!isOver() && this.plan && result && !isAtEnd && !wasCut) await this.count(this.plan);
+    if (!signal.aborted && this.plan && result && !isAtEnd && !wasCut) await this.count(this.plan);
   }
 
   async count(plan: Plan): Promise<void> {
     const { counted } = this;
-    await counted.run(this.bodyOf, countMembers(plan));
+    // A view may hide all times. It then has a count, but no bars.
+    await counted.run(this.bodyOf, mayName(plan.table, plan.field) ? countMembers(plan) : { count: true });
     const { problem, result } = counted;
     const isTooMany =
       result?.after !== undefined || (problem instanceof ApiError && problem.code === 'too_many_groups');
@@ -165,38 +211,44 @@ export class TableLog {
               rows: Number(group.get(rowsName)),
             }))
           : rows.map(cellsOf).map((cells) => ({ time: cells.get(field)?.json, json: cells.get(split)?.json, rows: 1 }));
-      drawTallies(page.timeline, plan, tallies, this.chartNote);
+      drawTallies(page.timeline, { ...plan, place: page.place }, tallies, this.chartNote);
     }
     page.host.render();
   }
 
   /** Says where the rows come from, and how far the reads are. */
   status() {
-    const { page, found, counted, isRunning, isAtEnd } = this;
+    const { page, found, counted, runningRead, isRunning, isAtEnd } = this;
     const { place, host } = page;
     const stop = () => {
       this.stop();
+      this.cards.stop();
       host.render();
     };
     const readToEnd = () => {
       this.stop();
+      this.cards.reset();
       this.readsToEnd = true;
+      this.counted = new LogRead(() => this.update());
       this.found = new LogRead(() => this.update());
       this.start();
     };
     const field = timeFieldOf(place, host.table());
     // A count or a sort has no cursor, so after a cut it would only read the same records again.
-    const isCut = counted.result !== undefined || (found.wasCut && this.sort !== undefined);
-    const outcome = isAtEnd ? 'This result is from the log in Kafka.' : 'Only a part of the log was read.';
+    const isCut = (counted.result !== undefined && !counted.isAtEnd) || (found.wasCut && this.sort !== undefined);
+    // After a new sort, the count may be whole although the rows are not.
+    const isDone = isAtEnd && found.result !== undefined && !found.wasCut;
+    const outcome = isDone ? 'This result is from the log in Kafka.' : 'Only a part of the log was read.';
     const notes = [
       isRunning && this.sort && found.running && 'Sorted rows appear when all records are read.',
       place.from + place.to !== '' &&
         field !== recordTime &&
+        mayName(host.table(), recordTime) &&
         `Choose ${recordTime} instead of ${field} to read only a part of the topic.`,
       !this.sort &&
         !place.sort.startsWith(encodeURIComponent(`-${recordTime},`)) &&
         'The last written rows come first.',
-      host.explore() ? 'Cards cover only memory.' : 'Cards and SQL cover only memory.',
+      !host.explore() && 'SQL covers only memory.',
     ];
     return [
       h(
@@ -206,11 +258,11 @@ export class TableLog {
           h('strong', { role: 'status' }, isRunning ? 'Reading the log …' : outcome),
           h('span.muted', notes.filter(Boolean).join(' ')),
         ),
-        isRunning && progressView(counted.running ? counted : found),
+        runningRead && progressView(runningRead),
       ),
       isRunning
         ? button('Stop', stop, { id: 'log-action' })
-        : !isAtEnd && !isCut && button('Go on', () => this.start(), { id: 'log-action', class: 'primary' }),
+        : !isDone && !isCut && button('Go on', () => this.start(), { id: 'log-action', class: 'primary' }),
       h('a', { href: page.address({ log: '', key: '' }) }, 'Back to memory'),
       gapsView([found, this.ends.problem && !found.problem ? this.ends : counted], readToEnd),
     ];
@@ -237,6 +289,6 @@ export class TableLog {
     const { place, host } = this.page;
     if (place.key === '') return undefined;
     const row = this.found.rows.get(`${place.table}:${keyText(place.key)}`);
-    return recordView(row, this.page.address({ key: '' }), host.zone);
+    return recordView(row, this.page.address({ key: '' }), host, soughtAt(place, host.context()));
   }
 }

@@ -29,9 +29,10 @@ export function memoryNotice(page: PageWithCoverage, sinceMs: number, readLog: (
   const { host, list } = page;
   const table = host.table();
   const isEmpty = list?.rows.length === 0 && list.next === undefined;
-  const refusal = table?.view
-    ? ' A view cannot read older ones.'
-    : ' To read older ones, you need the right “history”.';
+  const refusal =
+    table?.view && !table.log
+      ? ' This view cannot read older ones.'
+      : ' To read older ones, you need the right “history”.';
   const partial = host.explore() ? 'Counts, cards and CSV' : 'Counts, cards, CSV and SQL';
   return h(
     'div',

@@ -3,6 +3,7 @@
 import { isJson, withoutSpace } from '../../formats/json/text.ts';
 import { h } from '../base/dom.ts';
 import { membersOf } from '../base/fields.ts';
+import { fieldView } from '../base/value.ts';
 
 const keyLengthMax = 120;
 
@@ -26,6 +27,11 @@ export function keyLabel(key: string, isNamed: boolean) {
     const needsQuotes = isJson(text) || /^$|^\s|\s$|·/.test(text);
     return [at > 0 && h('span.muted', ' · '), h('span.part', shortened(needsQuotes ? json : text))];
   });
+}
+
+export function recordKeyView(json: string | undefined = 'null', isNamed = false) {
+  if (json === 'null') return fieldView(json);
+  return json.startsWith('"') ? keyLabel(JSON.parse(json), false) : keyLabel(json, isNamed);
 }
 
 /** Cuts the middle out of a long key, because keys mostly differ at their end. */

@@ -9,13 +9,14 @@ import { aboutTable, completeNote, costNote, coverageNote, hiddenNote, keepNote 
 import { cardId, cardList, toggledColumns } from './cards/cards.ts';
 import { columnChooser } from './chooser.ts';
 import { memoryNotice, missingBeforeMs } from './coverage.ts';
+import { downloadButton } from './download-button.ts';
 import { filterBar } from './filter/filter.ts';
 import { searchBox } from './filter/search.ts';
 import { begin } from './key/key.ts';
 import { keyDetail } from './key/key-view.ts';
 import { follow, type KeysPage, load } from './keys.ts';
 import { entryTable, toolbar } from './list.ts';
-import { buildingNote, isQuery, midnightNote, type Page, undecodedNote } from './query.ts';
+import { buildingNote, isQuery, midnightNote, type Page, readAll, undecodedNote } from './query.ts';
 import { rowTable } from './rows.ts';
 import { timelineView } from './timeline/timeline-view.ts';
 
@@ -58,6 +59,22 @@ function toggleCard(page: KeysPage, field: string) {
   };
   addEventListener('hashchange', moveFocus, { once: true });
   location.assign(page.address({ columns: toggledColumns(page.host.place(), field) }));
+}
+
+async function save(page: KeysPage, table: Table) {
+  const { csvOf, download, limits, recordColumns } = await import('./download.ts');
+  const { place, host, log } = page;
+  const chosen = place.fields === '' ? undefined : [...(page.lead ? [page.lead.time] : []), ...page.shownNames];
+  const readMemory = async (signal: AbortSignal) => {
+    const { rows, isWhole } = await readAll(place, limits, host.options(signal));
+    return { rows, isTooLarge: !isWhole, isOnlyMemory: missingBeforeMs(page) !== undefined };
+  };
+  await download(page, place.table, async (saving) => {
+    const contents = await (log ? log.rowsToSave(saving) : readMemory(saving.signal));
+    // Export all fields by default: other pages may have more.
+    const names = chosen ?? (table.rows === 'records' ? recordColumns(contents.rows) : undefined);
+    return { ...contents, csv: csvOf(contents.rows, names) };
+  });
 }
 
 export function keysView(page: KeysPage) {
@@ -184,9 +201,7 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
         { role: 'status' },
         h('strong', counted),
         notes.map(
-          (note) =>
-            Boolean(note) &&
-            h('span.muted', note === costNote(list) ? { class: 'muted cost', title: note } : {}, note, ' '),
+          (note) => Boolean(note) && h('span.muted', note === costNote(list) ? { class: 'muted cost' } : {}, note, ' '),
         ),
       ),
       h(
@@ -205,18 +220,7 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
             'aria-pressed': String(host.isLive),
           }),
         live && paceNote(page),
-        h(
-          'button',
-          {
-            type: 'button',
-            id: 'download',
-            onclick: async () => (await import('./download.ts')).download(page, table),
-            'aria-label': 'Download CSV',
-            title: log ? 'The rows that are shown' : 'All pages, up to 100,000 rows or 50 MB',
-          },
-          h('span', 'Download '),
-          'CSV',
-        ),
+        downloadButton(page, () => save(page, table)),
         maySql(table) && button('Open in SQL', openInSql),
       ),
     ),
@@ -232,7 +236,11 @@ function rowsView(page: KeysPage, table: Table, list: Page, all: KeysPage['total
     h(
       'div',
       { id: 'data' },
-      cardList(page, { filter, apply: (text) => applyFilter(page, text), toggle: toggleField, reload }, isPartial),
+      cardList(
+        page,
+        { filter, apply: (text) => applyFilter(page, text), toggle: toggleField, reload },
+        isPartial && !log,
+      ),
       rows.length > 0
         ? rowTable(rows, page, { table, toggle: toggleField })
         : h(

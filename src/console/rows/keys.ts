@@ -13,6 +13,7 @@ import { closeCellEditor } from './cell-editor.ts';
 import { type Lead, shownColumns } from './chooser.ts';
 import { learnTypes, type QuotedNumbers, typeOf } from './column-types.ts';
 import { missingBeforeMs } from './coverage.ts';
+import { cancelDownload, type Download } from './download-button.ts';
 import { Completion, learnNames } from './filter/filter.ts';
 import { type Box, showSearch } from './filter/search.ts';
 import { KeyPanel, load as loadKey, showTab } from './key/key.ts';
@@ -35,13 +36,6 @@ interface Live {
   query: string;
   stop: AbortController;
   problem?: Error | undefined;
-}
-
-/** `stop` is set while the download runs. */
-interface Download {
-  stop?: AbortController;
-  text?: string;
-  problem?: string;
 }
 
 const pageKeys = 100;
@@ -111,7 +105,7 @@ export class KeysPage {
   }
 
   get mayReadLog() {
-    return this.isRecords && mayReadLog(this.host.table());
+    return this.host.table()?.rows === 'records' && mayReadLog(this.host.table());
   }
 
   get isView() {
@@ -210,23 +204,23 @@ export class KeysPage {
     this.place = next;
     if (!keeps('prefix')) this.columns = new Map();
     if (!isSameRows) {
+      this.log?.stop();
+      this.log = undefined;
       this.total = undefined;
       // Dim the cards until they are reloaded.
       for (const card of this.cards.values()) card.isBusy = true;
     }
     if (!isSameList) {
-      this.log?.stop();
-      this.log = undefined;
-      this.download.stop?.abort();
+      cancelDownload(this);
       this.trail = [''];
-      this.download = {};
     }
     if (!this.trail.includes(next.after)) this.trail.push(next.after);
     this.isBusy ||= !isSamePage;
+    if (!isSameList) this.log?.sortAgain();
     if (!isSamePage) document.getElementById('rows')?.scrollTo({ top: 0 });
     if (!isSamePage || !keeps('columns') || (next.key === '' && keeps('fields'))) void load(this);
     else if (!keeps('fields')) void loadTypes(this);
-    if (isSamePage && !keeps('split', 'every')) void loadTimeline(this);
+    if (isSamePage && !keeps('split', 'every', 'series')) void loadTimeline(this);
     if (keeps('key')) return showTab(this.panel);
     // A phone shows either the list or the key, so move the focus off a hidden element.
     queueMicrotask(() => {
@@ -292,7 +286,7 @@ async function loadTypes({ host, list, shownNames: names, quotedNumbers, loading
   if (table && list && (await learnTypes(table, { rows: list.rows, names, quotedNumbers, signal }))) host.render();
 }
 
-/** Starts to read the log, unless that is under way. The cards count what memory has. */
+/** Starts to read the log, unless that is under way, and counts new cards. */
 async function loadLog(page: KeysPage, signal: AbortSignal) {
   page.isBuilding = false;
   page.changed = new Map();
@@ -304,7 +298,7 @@ async function loadLog(page: KeysPage, signal: AbortSignal) {
     page.log = new TableLog(page);
     page.log.start();
   }
-  await loadCards(page, { isUpdate: false, shown: page.list?.rows ?? [] }, page.host.options(signal));
+  page.log.loadCards();
 }
 
 /** @param isUpdate a change in the table caused the load */

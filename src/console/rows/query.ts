@@ -4,7 +4,7 @@ import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
 import { relativeTime, withFixedTimes } from '../../query/short-filter.ts';
 import type { Place } from '../base/address.ts';
 import { ApiError, keyParameter, keyText, parseEntries, request } from '../base/api.ts';
-import { fieldsOf, membersOf, type Row } from '../base/fields.ts';
+import { type Fields, fieldsOf, membersOf, type Row } from '../base/fields.ts';
 import { type Context, dayMs, hasZonedDates, isoText, isTimeField, utc } from '../base/time.ts';
 import { jsonOf } from './filter/conditions.ts';
 
@@ -32,7 +32,15 @@ export interface Options extends Context {
   signal: AbortSignal;
   onBuilding?: () => void;
   onHints?: (hints: Page['hints']) => void;
+  /** If this is set, groups come from the log instead of memory. */
+  askLog?: Ask;
 }
+
+/** Asks for groups of the rows that also meet the condition `also`. */
+export type Ask = (
+  members: object,
+  also?: string,
+) => Promise<{ groups: Fields[]; hasMore: boolean; note: string | undefined }>;
 
 /** The response to a scan or a query. */
 interface PageBody extends Omit<Page, 'rows' | 'next' | 'characters' | 'sent'> {
@@ -175,6 +183,7 @@ export async function readAll(search: Place, limits: { rows: number; characters:
 
 /** @param also a further filter */
 export async function readGroups(search: Place, members: object, also: string | undefined, options: Options) {
+  if (options.askLog) return options.askLog(members, also);
   const response = membersOf(withoutSpace((await query(search, members, options, also)).text));
   const hints = JSON.parse(response.get('hints') ?? '[]');
   options.onHints?.(hints);

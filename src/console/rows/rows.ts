@@ -6,11 +6,14 @@ import { button, h, opening, svg } from '../base/dom.ts';
 import type { Row } from '../base/fields.ts';
 import { may, mayName } from '../base/rights.ts';
 import { type Context, cellView } from '../base/time.ts';
-import { fieldView, preview } from '../base/value.ts';
+import { preview } from '../base/value.ts';
+import { aroundIcon, aroundOpener, hasAround } from './around-button.ts';
 import { chosenFields } from './cards/cards.ts';
 import { editCell, isPatchable } from './cell-editor.ts';
+import { marked, markedField, soughtAt } from './filter/highlight.ts';
+import { soughtFor } from './filter/matches.ts';
 import { isMisfit, linkedKey } from './key/misfit-key.ts';
-import { keyFields, keyLabel } from './key-label.ts';
+import { keyFields, keyLabel, recordKeyView } from './key-label.ts';
 import { type KeysPage, load } from './keys.ts';
 import { newestFirst } from './query.ts';
 import { offerValue } from './value-menu.ts';
@@ -32,13 +35,18 @@ export function rowTable(rows: Row[], page: KeysPage, view: RowTableOptions) {
   const ownKeys = rows.map((row) => (isRecords ? cellsOf(row).get(recordKey)?.json : keyOf(row)) ?? 'null');
   const fieldsOfKeys = keyFields(ownKeys.filter((key) => key !== 'null' || !isRecords));
   const isKey = (name: string) => isRecords && name === recordKey;
+  const sought = soughtAt(page.place, context);
+  const offersAround = page.mayReadLog && hasAround(view.table);
   const body = rows.map((row) => {
     const key = linkedKey(row, view.table);
     const href = page.address({ key });
     const cells = names.map((name, at) => {
       const json = cellsOf(row).get(name)?.json;
       const edit = editorOf(page, view.table, row, name);
-      const shown = isKey(name) ? recordKeyView(json, fieldsOfKeys !== '') : cellView(json, name, context);
+      const own = soughtFor(sought, name);
+      const shown = isKey(name)
+        ? marked(recordKeyView(json, fieldsOfKeys !== ''), own)
+        : markedField(json, own, (part) => cellView(part, name, context));
       const classes = [
         types[at] === 'number' && 'number',
         isKey(name) && 'own-key',
@@ -59,7 +67,9 @@ export function rowTable(rows: Row[], page: KeysPage, view: RowTableOptions) {
         edit ? h('button.cell', { type: 'button', tabindex: -1, 'aria-label': label, onclick }, shown) : value,
       );
     });
-    const label = lead ? timeLabel(row, context, lead.time) : keyLabel(keyText(key), fieldsOfKeys !== '');
+    const label = lead
+      ? timeLabel(row, context, lead.time)
+      : marked(keyLabel(keyText(key), fieldsOfKeys !== ''), view.table.rows ? [] : soughtFor(sought, recordKey));
     return h(
       'tr',
       { id: `row-${key}-${row.partition}`, onclick: opening(href) },
@@ -67,6 +77,7 @@ export function rowTable(rows: Row[], page: KeysPage, view: RowTableOptions) {
         'th',
         { scope: 'row' },
         h('a', { href, title: keyText(key), 'aria-current': key === page.place.key && 'true' }, label),
+        offersAround && aroundIcon(aroundOpener(page.host, view.table.table, row, sought)),
       ),
       row.fields ? cells : h('td.whole', { colspan: Math.max(1, names.length) }, preview(row)),
     );
@@ -101,11 +112,6 @@ function keyOf({ key, keyEncoding }: Row) {
   return keyText(keyParameter(key, keyEncoding));
 }
 
-export function recordKeyView(json: string | undefined = 'null', isNamed = false) {
-  if (json === 'null') return fieldView(json);
-  return json.startsWith('"') ? keyLabel(JSON.parse(json), false) : keyLabel(json, isNamed);
-}
-
 export function timeLabel(row: Row, context: Context, field = recordTime) {
   const json = cellsOf(row).get(field)?.json ?? 'null';
   const time = json !== 'null' && cellView(json, field, context);
@@ -119,8 +125,10 @@ function title(name: string, type: string, page: KeysPage, { table, toggle }: Ro
   const order = first === name ? 'ascending' : first === `-${name}` ? 'descending' : undefined;
   const isTime = page.isRecords && keyText(newestFirst(page.place)).startsWith(`-${name},`);
   // Maps the column's order to the next sort. '' is the default sort, which for a record's time (`isTime`) is newest
-  // first.
-  const orders = isTime ? { ascending: '', descending: name } : { ascending: `-${name}`, descending: '' };
+  // first. From the log, the default is the order of writing, so the time needs a sort of its own.
+  const orders = isTime
+    ? { ascending: page.readsLog ? `-${name}` : '', descending: name }
+    : { ascending: `-${name}`, descending: '' };
   const next = order === undefined ? (isTime ? '' : name) : orders[order];
   const choose = () => location.assign(page.address({ sort: encodeURIComponent(next), after: '' }));
   // Queries refuse a field name that is empty or begins with $, except `$record.…`.

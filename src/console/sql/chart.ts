@@ -1,7 +1,8 @@
 // Draws a chart for each column of numbers in a result: lines over time, or bars for categories.
 
 import { durationTick, numberTick, timeAxis, valueAxis, valueTicks } from '../base/axes.ts';
-import { h, show, svg } from '../base/dom.ts';
+import { type Child, h, show, svg } from '../base/dom.ts';
+import { seriesChooser } from '../base/series-chooser.ts';
 import { timeOf, utc, type Zone } from '../base/time.ts';
 import { fieldView } from '../base/value.ts';
 import { hasZone, isNumber, isTime, type Result } from './requests.ts';
@@ -13,12 +14,33 @@ interface Point {
   value: number;
 }
 
+/** Returns the indexes of the labels to draw, by default the first `max`, and the control that chooses others. */
+type Picker = (noun: string, labels: string[], max: number) => { picked: number[]; chooser: Child };
+
 const chartsMax = 4;
 const barsMax = 20;
 /** timeline.css has colors for this many lines. */
 const linesMax = 6;
 
-export function chartView({ columns, rows, isWhole }: Result, pageZone: Zone) {
+/** @param chosen keeps the user's choices of series for this result */
+export function chartView(
+  { columns, rows, isWhole }: Result,
+  pageZone: Zone,
+  chosen: Map<string, string[] | undefined>,
+  render: () => void,
+) {
+  const pickerOf =
+    (id: string): Picker =>
+    (noun, labels, max) => {
+      const all = labels.map((label, at) => ({ key: String(at), label: label || '""' }));
+      const shown = chosen.get(id) ?? all.slice(0, max).map(({ key }) => key);
+      const choose = (keys: string[] | undefined) => {
+        chosen.set(id, keys);
+        render();
+      };
+      const picked = shown.map(Number).sort((a, b) => a - b);
+      return { picked, chooser: seriesChooser({ id, noun, all, shown, max, choose }) };
+    };
   const all = columns.map((column, at) => ({ ...column, at }));
   const others = all.filter((column) => !isNumber(column));
   // If all columns are numbers, the first one, such as a year, labels the rows.
@@ -32,7 +54,14 @@ export function chartView({ columns, rows, isWhole }: Result, pageZone: Zone) {
   const time = axes.find(isTime);
   const zone = time && hasZone(time) ? pageZone : utc;
   const names = axes.filter((column) => column !== time);
-  const figures = measures.slice(0, chartsMax).map(({ name, at }) => {
+  const { picked, chooser } = pickerOf('measures')(
+    'charts',
+    measures.map(({ name }) => name),
+    chartsMax,
+  );
+  const figures = picked.map((index) => {
+    const { name, at } = measures[index]!;
+    const pick = pickerOf(`series-${at}`);
     const points = rows.map((row) => {
       const moment = time && timeOf(row[time.at] ?? '');
       const label = names.map((column) => textOf(row[column.at])).join(' · ');
@@ -45,14 +74,11 @@ export function chartView({ columns, rows, isWhole }: Result, pageZone: Zone) {
     return h(
       'figure.chart',
       h('figcaption', title),
-      time ? linesView(title, points, zone, tickFormat(name)) : barsView(points),
+      time ? linesView(title, points, zone, tickFormat(name), pick) : barsView(points, pick),
     );
   });
-  const notes = [
-    !isWhole && 'The charts have only the rows that are shown.',
-    measures.length > chartsMax && `Only the first ${chartsMax} columns of numbers have a chart.`,
-  ];
-  return h('div', { id: 'figures' }, h('div.charts', figures), h('p.hint', notes.filter(Boolean).join(' ')));
+  const note = !isWhole && 'The charts have only the rows that are shown, so whole series may be missing.';
+  return h('div', { id: 'figures' }, chooser, h('div.charts', figures), h('p.hint', note));
 }
 
 /** Returns the format of a column's ticks, with the unit that ends its name. Decimal units keep the ticks round. */
@@ -69,8 +95,13 @@ function textOf(json = 'null') {
   return json.startsWith('"') ? String(JSON.parse(json)).slice(0, 200) : json;
 }
 
-function barsView(points: Point[]) {
-  const shown = points.slice(0, barsMax);
+function barsView(points: Point[], pick: Picker) {
+  const { picked, chooser } = pick(
+    'bars',
+    points.map(({ label }) => label),
+    barsMax,
+  );
+  const shown = picked.map((at) => points[at]!);
   const values = shown.map(({ value }) => value).filter(Number.isFinite);
   const low = Math.min(0, ...values);
   const high = Math.max(0, ...values);
@@ -83,16 +114,18 @@ function barsView(points: Point[]) {
     const number = h('span', { title: json }, fieldView(/\.\d{5}/.test(json) ? rounded : json));
     return h('li', shape, h('span.label', label), ' ', number);
   });
-  return [h('ul.bars', bars), h('p.hint', points.length > barsMax && `The first ${barsMax} rows.`)];
+  return [chooser, h('ul.bars', bars)];
 }
 
-function linesView(title: string, all: Point[], zone: Zone, tick: (value: number) => string) {
+function linesView(title: string, all: Point[], zone: Zone, tick: (value: number) => string, pick: Picker) {
   const known = all.filter(({ ms, value }) => Number.isFinite(ms + value)).sort((a, b) => a.ms - b.ms);
   const peak = (name: string) => Math.max(...known.map(({ label, value }) => (label === name ? Math.abs(value) : 0)));
   const peaks = new Map([...new Set(known.map(({ label }) => label))].map((label) => [label, peak(label)]));
-  const labels = [...peaks.keys()].sort((a, b) => Number(peaks.get(b)) - Number(peaks.get(a))).slice(0, linesMax);
+  const ranked = [...peaks.keys()].sort((a, b) => Number(peaks.get(b)) - Number(peaks.get(a)));
+  const { picked, chooser } = pick('lines', ranked, linesMax);
+  const labels = picked.map((at) => ranked[at]!);
   const points = known.filter(({ label }) => labels.includes(label));
-  if (points.length === 0) return [h('p.hint', 'No row has a time and a number.')];
+  if (points.length === 0) return [chooser ?? h('p.hint', 'No row has a time and a number.')];
   const times = points.map(({ ms }) => ms);
   const first = Number(times[0]);
   const last = Number(times.at(-1));
@@ -128,11 +161,8 @@ function linesView(title: string, all: Point[], zone: Zone, tick: (value: number
     );
   };
   const picture = { viewBox: '0 0 100 100', preserveAspectRatio: 'none', role: 'img', 'aria-label': title };
-  const notes = [
-    peaks.size > linesMax && `The ${linesMax} highest of ${peaks.size} lines.`,
-    known.length < all.length && 'Rows without a time or a number are left out.',
-  ];
   return [
+    chooser,
     h(
       'div.plot',
       { onpointermove, onpointerleave: ({ currentTarget }) => show(currentTarget.lastElementChild!) },
@@ -146,6 +176,6 @@ function linesView(title: string, all: Point[], zone: Zone, tick: (value: number
         'ul.legend',
         labels.map((label) => h('li', h('span', entry(label)))),
       ),
-    h('p.hint', notes.filter(Boolean).join(' ')),
+    h('p.hint', known.length < all.length && 'Rows without a time or a number are left out.'),
   ];
 }

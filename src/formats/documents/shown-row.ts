@@ -1,8 +1,9 @@
 import { type Bytes, type Format, plain, type ShownPart, type TableFormat } from '../format.ts';
 import { type Document, documentOf, isValid, quote, skipSpace, skipString, skipValue } from '../json/bytes.ts';
-import { folded, hasPart, soughtLengthMax, stringAt } from './fold.ts';
+import { folded, hasPart, soughtLengthMax } from './fold.ts';
 import type { Projection } from './projection.ts';
 import type { Sought } from './sought.ts';
+import { stringAt } from './string-at.ts';
 
 /** The formats that decode a row's key and value for a response. */
 export interface RowFormat extends Pick<TableFormat, 'names' | 'key' | 'value'> {

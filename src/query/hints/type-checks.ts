@@ -1,5 +1,5 @@
-import { stringAt } from '../../formats/documents/fold.ts';
 import { type Path, shown } from '../../formats/documents/path.ts';
+import { stringAt } from '../../formats/documents/string-at.ts';
 import { momentAt } from '../../formats/documents/time-value.ts';
 import { epochDigits, type FieldType, isTimeText, plausibleSeconds } from '../../formats/documents/types/field-type.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';

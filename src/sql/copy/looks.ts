@@ -1,4 +1,4 @@
-import { stringAt } from '../../formats/documents/fold.ts';
+import { stringAt } from '../../formats/documents/string-at.ts';
 import { epochUnitOf, isTimeText, type TypeName } from '../../formats/documents/types/field-type.ts';
 import { visitLeaves } from '../../formats/documents/types/leaves.ts';
 import { timeMarkAt } from '../../formats/documents/value-text.ts';

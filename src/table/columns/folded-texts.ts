@@ -1,4 +1,5 @@
-import { foldedAt, isBoundary } from '../../formats/documents/fold.ts';
+import { isBoundary } from '../../formats/documents/fold.ts';
+import { foldedAt } from '../../formats/documents/string-at.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import type { Dictionary } from './dictionary.ts';
 

@@ -17,6 +17,8 @@ export interface Card {
   isBusy?: boolean;
   isBuilding?: boolean;
   wantsRanges?: boolean;
+  /** The reasons why the counts from the log may lack rows. */
+  gaps?: string[];
 }
 
 interface Actions {
@@ -26,8 +28,8 @@ interface Actions {
   reload: () => void;
 }
 
-/** The parts of the Keys page that the cards use. */
-interface PageWithCards {
+/** The parts of a page that the cards use. */
+export interface PageWithCards {
   host: Host;
   place: Place;
   cards: Map<string, Card>;
@@ -68,7 +70,7 @@ export async function loadCards(
       (problem) => ({ summary: undefined, problem }),
     );
     if (options.signal.aborted) return;
-    Object.assign(card, outcome, { isBusy: false, isBuilding: false });
+    Object.assign(card, outcome, { gaps: [], isBusy: false, isBuilding: false });
     host.render();
   }
 }
@@ -88,12 +90,13 @@ export function cardList({ place, cards }: PageWithCards, actions: Actions, isPa
 
 function cardView(field: string, card: Card, actions: Actions, isPartial: boolean) {
   const { filter, apply, toggle, reload } = actions;
-  const { summary, problem, isBusy, isBuilding } = card;
+  const { summary, problem, isBusy, isBuilding, gaps = [] } = card;
   const without = widened(filter, (condition) => isAbout(condition, field));
-  const choose = () => {
-    Object.assign(card, { wantsRanges: summary?.histogram === undefined, isBusy: true });
+  const recount = (change?: Card) => {
+    Object.assign(card, change, { problem: undefined, isBusy: true });
     reload();
   };
+  const choose = () => recount({ wantsRanges: summary?.histogram === undefined });
   const title = h(
     'div.title',
     h('h2', { title: field }, field),
@@ -110,7 +113,9 @@ function cardView(field: string, card: Card, actions: Actions, isPartial: boolea
       'aria-label': `Close the values of ${field}`,
     }),
   );
-  const note = isBuilding ? buildingNote : (problem?.message ?? (summary ? noteOn(summary) : 'Counting …'));
+  const note = isBuilding
+    ? buildingNote
+    : (problem?.message ?? (summary ? noteOn(summary, gaps.length > 0) : 'Counting …'));
   return h(
     'section.card',
     { id: cardId(field), 'aria-label': `Values of ${field}`, tabindex: -1, 'data-keeps-focus': true },
@@ -124,17 +129,25 @@ function cardView(field: string, card: Card, actions: Actions, isPartial: boolea
     h('p', { role: 'status', class: problem && !isBuilding ? 'problem' : 'hint' }, note),
     summary?.values.note && h('p.hint', summary.values.note),
     isPartial && h('p.hint', 'This card counts only the records in memory.'),
-    problem && button('Try again', reload),
+    gaps.length > 0 && h('p.warn', `This card may lack rows. ${gaps.join(' ')}`),
+    summary?.histogram?.isDeferred && [
+      h(
+        'p.hint',
+        `With so many different numbers, the bars take ${summary.histogram.ranges.length} more reads of the log.`,
+      ),
+      button('Count the bars', () => recount({ wantsRanges: true })),
+    ],
+    problem && button('Try again', () => recount()),
   );
 }
 
-function noteOn({ values: { top, isWhole, isTooMany }, histogram }: Summary) {
+function noteOn({ values: { top, isWhole, isTooMany }, histogram }: Summary, hasGaps: boolean) {
   if (isTooMany) {
     const what = histogram ? 'Besides numbers, this column has' : 'This column has';
     return `${what} too many different values to count. Narrow the rows with a search, a filter or a prefix.`;
   }
   if (!isWhole) return `The ${top.length} most frequent ${histogram ? 'other ' : ''}values.`;
-  return top.length === 0 && !histogram && 'No values.';
+  return top.length === 0 && !histogram && (hasGaps ? 'No value in the part that was read.' : 'No values.');
 }
 
 function valueList(field: string, { values: { top, isWhole }, histogram }: Summary, { filter, apply }: Actions) {
@@ -175,7 +188,7 @@ export function valueLabel(json: string, isMixed: boolean) {
 
 function histogramView(
   field: string,
-  { ranges, min, max, average = Number.NaN, sum }: Histogram,
+  { ranges, min, max, average = Number.NaN, sum, isDeferred }: Histogram,
   { filter, apply }: Actions,
 ) {
   const most = Math.max(1, ...ranges.map(({ rows }) => rows));
@@ -207,6 +220,7 @@ function histogramView(
     Average: mean,
     Max: max,
   });
+  if (isDeferred) return factList(facts);
   return h(
     'div',
     h(

@@ -5,9 +5,9 @@ import { ApiError } from '../../base/api.ts';
 import { cellsOf } from '../../base/cells.ts';
 import type { Row } from '../../base/fields.ts';
 import { isTimeField } from '../../base/time.ts';
-import { type Options, readGroups } from '../query.ts';
-import { leftOutNote, readBars, readExtent } from '../timeline/time-counts.ts';
-import { rangesOf } from './ranges.ts';
+import { type Ask, type Options, readGroups } from '../query.ts';
+import { groupsMax, leftOutNote, readBars, readExtent } from '../timeline/time-counts.ts';
+import { isAtMost, rangesOf } from './ranges.ts';
 
 interface Values {
   top: { json: string; rows: number }[];
@@ -18,6 +18,8 @@ interface Values {
 
 export interface Histogram {
   ranges: { from: string; to: string; rows: number }[];
+  /** Whether the ranges are left out until the user asks for them, because each takes a query over the log. */
+  isDeferred?: boolean;
   min?: string;
   max?: string;
   average?: number;
@@ -31,8 +33,6 @@ export interface Summary {
   histogram?: Histogram;
   hasChoice?: boolean;
 }
-
-type Ask = (members: object, also?: string) => ReturnType<typeof readGroups>;
 
 const valuesMax = 10;
 const otherValuesMax = 4;
@@ -55,11 +55,58 @@ export async function readSummary(
   if (isTimeField(options.table, field)) return readTimes(search, field, options);
   const ask: Ask = (members, also) =>
     readGroups(search, members, also && `{${JSON.stringify(field)}:${also}}`, options);
+  if (options.askLog) return readFromLog(ask, field, wantsRanges);
   const readTop = () => readValues(ask, field, valuesMax);
   // Counting each value is slow if there are many, so try it first only if the shown rows have few distinct values.
   const hasMany = new Set(shown.map((row) => cellsOf(row).get(field)?.json)).size > valuesMax + 1;
   const values = hasMany ? undefined : await readTop();
   if (values?.isWhole) return { values };
+  const { rows, histogram } = await readNumbers(ask, field);
+  const { ranges } = histogram;
+  if (ranges.length === 0) return { values: values ?? (await readTop()) };
+  const isRanges = wantsRanges ?? 2 * rows >= (await readRows(ask, '{"$ne":null}'));
+  if (!isRanges) return { values: values ?? (await readTop()), hasChoice: true };
+  await countRanges(ask, ranges, requestsMax);
+  return { values: await readOthers(ask, field), histogram, hasChoice: true };
+}
+
+/**
+ * Any query may read the whole log, so this counts many values at once, and adds up the ranges from them. The first
+ * query has only the page's filter, so that the node can answer the later ones from what it keeps.
+ */
+async function readFromLog(ask: Ask, field: string, wantsRanges: boolean | undefined): Promise<Summary> {
+  const all = await readValues(ask, field, groupsMax - 1);
+  const first = (top: Values['top'], limit: number) => ({
+    ...all,
+    top: top.slice(0, limit),
+    isWhole: all.isWhole && top.length <= limit,
+  });
+  const values = first(all.top, valuesMax);
+  const numbers = all.top.filter(({ json }) => /^[-\d]/.test(json));
+  const others = all.top.filter(({ json }) => !/^[-\d]/.test(json));
+  if (values.isWhole || (numbers.length === 0 && !all.isTooMany)) return { values };
+  const sum = (top: Values['top']) => top.reduce((total, { json, rows }) => total + (json === 'null' ? 0 : rows), 0);
+  if (!(wantsRanges ?? sum(numbers) >= sum(others))) return { values, hasChoice: true };
+  const { histogram } = await readNumbers(ask, field);
+  const { ranges } = histogram;
+  if (ranges.length === 0) return { values };
+  if (!all.isWhole) {
+    if (wantsRanges) await countRanges(ask, ranges, 1);
+    return {
+      values: await readOthers(ask, field),
+      histogram: { ...histogram, isDeferred: !wantsRanges },
+      hasChoice: true,
+    };
+  }
+  for (const { json, rows } of numbers) {
+    const range = ranges.find(({ to }) => !isAtMost(to, json));
+    if (range && isAtMost(range.from, json)) range.rows += rows;
+  }
+  return { values: first(others, otherValuesMax), histogram, hasChoice: true };
+}
+
+/** Counts the rows with a number, and returns their histogram with ranges that are still empty. */
+async function readNumbers(ask: Ask, field: string) {
   const extremes = { min: { $min: field }, max: { $max: field } };
   const asked = { rows: counted, ...extremes, average: { $avg: field }, sum: { $sum: field } };
   const [numbers = new Map<string, string>()] = (await ask({ group: { values: asked } }, finite)).groups;
@@ -68,19 +115,20 @@ export async function readSummary(
   // If the field has arrays, `max` is no number, so there are no ranges. Their counts would be wrong: [1, 9] matches
   // both `>= 4` and `< 5`.
   const ranges = rangesOf(min, max).map((range) => ({ ...range, rows: 0 }));
-  if (ranges.length === 0) return { values: values ?? (await readTop()) };
-  const isRanges = wantsRanges ?? 2 * Number(numbers.get('rows')) >= (await readRows(ask, '{"$ne":null}'));
-  if (!isRanges) return { values: values ?? (await readTop()), hasChoice: true };
+  const histogram = { ranges, min, max, average: Number(numbers.get('average')), sum: numbers.get('sum') };
+  return { rows: Number(numbers.get('rows')), histogram };
+}
+
+async function countRanges(ask: Ask, ranges: Histogram['ranges'], atOnce: number) {
   const waiting = ranges.values();
   const work = async () => {
     for (const range of waiting) range.rows = await readRows(ask, `{"$gte":${range.from},"$lt":${range.to}}`);
   };
-  await Promise.all(Array.from({ length: requestsMax }, work));
-  return {
-    values: await readValues(ask, field, otherValuesMax, `{"$not":${finite}}`),
-    histogram: { ranges, min, max, average: Number(numbers.get('average')), sum: numbers.get('sum') },
-    hasChoice: true,
-  };
+  await Promise.all(Array.from({ length: atOnce }, work));
+}
+
+function readOthers(ask: Ask, field: string) {
+  return readValues(ask, field, otherValuesMax, `{"$not":${finite}}`);
 }
 
 async function readTimes(search: Place, field: string, options: Options): Promise<Summary> {

@@ -10,6 +10,8 @@ import { may } from '../../base/rights.ts';
 import { curlView } from '../../base/terminal.ts';
 import { comparison, editable, formNames, indent, valueView } from '../../base/value.ts';
 import { keepNote, oldRecordsWarning } from '../about.ts';
+import { aroundButton, aroundOpener, hasAround } from '../around-button.ts';
+import { markedValue, soughtAt } from '../filter/highlight.ts';
 import { historyView } from './history.ts';
 import type { Found, Header, KeyPanel, Task } from './key.ts';
 import { begin, cancel, hasHistory, load, write } from './key.ts';
@@ -62,6 +64,7 @@ function valueDetail(panel: KeyPanel, { entry, forms, headers }: Found) {
   const { host, task } = panel;
   const table = host.table();
   const { partition, offset, timestamp, expiresAt, contentType, schema, decodeError } = entry;
+  const sought = soughtAt(panel.page.place, host.context());
   const isStored = !table?.view;
   const isTombstone =
     isStored &&
@@ -102,7 +105,8 @@ function valueDetail(panel: KeyPanel, { entry, forms, headers }: Found) {
           button(name, () => chooseTab(panel, name.toLowerCase()), { 'aria-pressed': String(name === chosen) }),
         ),
       ),
-    h('div', valueView(forms, chosen)),
+    markedValue(valueView(forms, chosen), sought),
+    table?.rows === 'records' && hasAround(table) && aroundButton(aroundOpener(host, table.table, entry, sought)),
     relatedView(panel.related, host.tables(), host.zone),
     h('h3', 'Record'),
     factList(facts),

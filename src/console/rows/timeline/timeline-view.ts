@@ -3,7 +3,9 @@
 import { keyText } from '../../base/api.ts';
 import type { Child } from '../../base/dom.ts';
 import { button, h, rowCount } from '../../base/dom.ts';
+import { seriesChooser } from '../../base/series-chooser.ts';
 import { isTimeField } from '../../base/time.ts';
+import { valueLabel } from '../cards/cards.ts';
 import { missingBeforeMs } from '../coverage.ts';
 import type { KeysPage } from '../keys.ts';
 import { timeFieldOf } from '../query.ts';
@@ -11,7 +13,7 @@ import { offerValue } from '../value-menu.ts';
 import { entry, partsOf, plot, sumOf } from './plot.ts';
 import { leftOutNote } from './time-counts.ts';
 import { rangePicker, showSpan, zoomOut } from './time-picker.ts';
-import { type Chart, isOutdated, loadTimeline } from './timeline.ts';
+import { type Chart, chosenSeries, isOutdated, loadTimeline, seriesMax } from './timeline.ts';
 
 const unitNames: Record<string, string> = {
   s: 'second',
@@ -38,7 +40,9 @@ export function timelineView(page: KeysPage) {
   ) => {
     const current = name === 'time' ? field : keyText(place[name]);
     const onchange = ({ target }: { target: HTMLSelectElement }) =>
-      location.assign(page.address({ [name]: encodeURIComponent(target.value), after: '' }));
+      location.assign(
+        page.address({ [name]: encodeURIComponent(target.value), after: '', ...(name === 'split' && { series: '' }) }),
+      );
     const options = [...new Set([...all, current])].map((value) =>
       h('option', { value, selected: value === current }, textOf(value)),
     );
@@ -88,6 +92,7 @@ export function timelineView(page: KeysPage) {
         })
       : h('p.absent', { class: isPartial ? 'absent shaded' : 'absent' }, h('span', absence)),
     chart && chart.series.length > 0 && legend(page, chart),
+    chart && valueChooser(page, chart),
   );
 }
 
@@ -96,6 +101,16 @@ function perText(step: string) {
   const [, amount, unit = ''] = /^(\d+)(s|mo|m|h|d|w|y)$/.exec(step) ?? [];
   if (amount === undefined) return step;
   return amount === '1' ? `per ${unitNames[unit]}` : `per ${amount} ${unitNames[unit]}s`;
+}
+
+function valueChooser(page: KeysPage, { series, offered }: Chart) {
+  if (offered === undefined) return undefined;
+  const shown = chosenSeries(page.place) ?? series.map(({ json }) => json);
+  const values = [...offered.top, ...series.filter(({ json }) => !offered.top.some((each) => each.json === json))];
+  const all = values.map(({ json, rows }) => ({ key: json, label: valueLabel(json, true), rows }));
+  const choose = (keys: string[] | undefined) =>
+    location.replace(page.address({ series: keys ? encodeURIComponent(`[${keys}]`) : '' }));
+  return seriesChooser({ id: 'series', noun: 'values', all, hasMore: !offered.isWhole, shown, max: seriesMax, choose });
 }
 
 function legend(page: KeysPage, chart: Chart) {

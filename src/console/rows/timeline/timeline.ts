@@ -1,5 +1,6 @@
 // The state of the histogram, which timeline-view.ts draws. It loads separately, so the rows never wait for it.
 
+import { isJson, itemsOf, withoutSpace } from '../../../formats/json/text.ts';
 import type { Place } from '../../base/address.ts';
 import { ApiError, keyText } from '../../base/api.ts';
 import { restAfter } from '../../base/dom.ts';
@@ -15,7 +16,13 @@ interface Series {
 }
 
 /** The first and the last bar may reach beyond `range`, but count no rows there. */
-export type Chart = Awaited<ReturnType<typeof readBars>> & { series: Series[]; note: string | undefined; range: Span };
+export type Chart = Awaited<ReturnType<typeof readBars>> & {
+  series: Series[];
+  /** The most frequent values of the split, from which the user may choose. */
+  offered: { top: { json: string; rows: number }[]; isWhole: boolean } | undefined;
+  note: string | undefined;
+  range: Span;
+};
 
 /** The parts of the Keys page that loading the histogram needs. */
 interface PageWithTimeline extends PageWithCoverage {
@@ -25,7 +32,8 @@ interface PageWithTimeline extends PageWithCoverage {
   log: { loadChart: () => Promise<void> } | undefined;
 }
 
-const seriesMax = 6;
+export const seriesMax = 6;
+export const offeredMax = 200;
 const errorWords =
   /^"?(err|fatal|crit|fail|severe|panic|emerg|alert|cancel|reject|timed?.?out|denied|declined|refused|abort|5\d\d"?$)/i;
 const warningWords = /^"(warn|delayed)/i;
@@ -80,6 +88,8 @@ export function questionOf({ place, host, readsLog }: Pick<PageWithTimeline, 'pl
     every,
     host.zone.name,
     readsLog,
+    // A count of the log has all values, so another choice of them needs no read.
+    !readsLog && place.series,
   ]);
 }
 
@@ -155,8 +165,8 @@ async function readChart(
   const found =
     split === '' || split === field
       ? undefined
-      : await readValues((members) => readGroups(place, members, undefined, options), split, 5 * seriesMax);
-  const series = seriesOf(found?.top ?? [], owners);
+      : await readValues((members) => readGroups(place, members, undefined, options), split, offeredMax);
+  const series = seriesOf(found?.top ?? [], owners, found && chosenSeries(place));
   const values = series.map(({ json }) => json);
   const barsMax = barsMaxOf();
   const note = found?.isTooMany ? `${split} has too many different values to split by.` : undefined;
@@ -164,9 +174,18 @@ async function readChart(
   return {
     ...(await readBars(place, { field, span, zone, barsMax, chosen: place.every, split, values }, options)),
     series,
+    offered: found,
     note,
     range,
   };
+}
+
+/** Returns the JSON of the values that the user has chosen to split the bars, or undefined without a valid choice. */
+export function chosenSeries({ series }: Pick<Place, 'series'>) {
+  const json = keyText(series);
+  return json.startsWith('[') && isJson(json)
+    ? [...new Set(itemsOf(withoutSpace(json)))].slice(0, seriesMax)
+    : undefined;
 }
 
 /**
@@ -174,9 +193,11 @@ async function readChart(
  * the axis.
  * @param owners the value that last had each color
  */
-export function seriesOf(top: { json: string; rows: number }[], owners: Map<string, string>) {
+export function seriesOf(top: { json: string; rows: number }[], owners: Map<string, string>, chosen?: string[]) {
   const errors = top.filter(({ json }) => errorWords.test(json)).slice(0, errorColors.length);
-  const shown = [...new Set([...errors, ...top])].slice(0, seriesMax);
+  const shown =
+    chosen?.map((json) => top.find((each) => each.json === json) ?? { json, rows: 0 }) ??
+    [...new Set([...errors, ...top])].slice(0, seriesMax);
   const all = [...errorColors, ...warningColors, ...hues];
   const free = (colors: string[]) =>
     colors.find((color) => !owners.has(color)) ??

@@ -1,0 +1,81 @@
+// Draws a record from the log, in one line or in full.
+
+import type { Table } from '../base/api.ts';
+import { cellsOf, hasNullValue, recordKey, recordTime } from '../base/cells.ts';
+import { factList, h } from '../base/dom.ts';
+import type { Host } from '../base/host.ts';
+import { cellView, isoText, type Zone } from '../base/time.ts';
+import { fieldView, valueView } from '../base/value.ts';
+import { aroundButton, aroundOpener, hasAround } from '../rows/around-button.ts';
+import { prominence } from '../rows/chooser.ts';
+import { marked, markedField, markedValue } from '../rows/filter/highlight.ts';
+import { matchesIn, type Sought, soughtFor, textOf } from '../rows/filter/matches.ts';
+import { recordKeyView } from '../rows/key-label.ts';
+import type { LogRow } from './read.ts';
+import { fractionOf } from './read-view.ts';
+
+/** In the log, each topic is a table of records, whose only known time is `$record.time`. */
+export const anyTopic = { rows: 'records', timeFields: [recordTime] } as Table;
+const shownFieldsMax = 12;
+
+/** @param back the address without an open record */
+export function recordView(row: LogRow | undefined, back: string, host: Host, sought: Sought[]) {
+  const link = h('a.back', { href: back }, '← Close');
+  if (row === undefined) return [link, h('p.empty', 'This record is not among those that have been found so far.')];
+  const { table, partition, offset, timestamp } = row;
+  const around = aroundOf(row, host, sought);
+  return [
+    link,
+    h('h2.key', table),
+    factList([
+      ['Place', `partition ${partition}, offset ${offset}`],
+      ['Written', host.zone.text(timestamp, fractionOf(timestamp))],
+    ]),
+    around && aroundButton(around),
+    jsonView(row, sought),
+  ];
+}
+
+/** Returns the function that opens the records around this one, unless a view hides their places. */
+export function aroundOf(row: LogRow, host: Host, sought: Sought[]) {
+  const table = host.tables().find((each) => each.table === row.table) ?? anyTopic;
+  return hasAround(table) && aroundOpener(host, row.table, row, sought);
+}
+
+export function jsonView({ valueJson }: LogRow, sought: Sought[]) {
+  return markedValue(valueView({ bytes: new Uint8Array(), text: undefined, json: valueJson }, 'JSON'), sought);
+}
+
+export function timeView(row: LogRow, zone: Zone) {
+  return cellView(cellsOf(row).get(recordTime)?.json ?? `"${isoText(row.timestamp)}"`, recordTime, {
+    table: anyTopic,
+    zone,
+  });
+}
+
+export function keyAndContent(row: LogRow, sought: Sought[]) {
+  const key = cellsOf(row).get(recordKey)?.json;
+  return [
+    h('td.own-key', key && marked(recordKeyView(key), soughtFor(sought, recordKey))),
+    h('td.content', hasNullValue(row) ? h('strong', 'Deleted or null') : contentOf(row, sought)),
+  ];
+}
+
+/** Shows the first fields of a record in one line: a dead letter's reason, the matches, a message, and the others. */
+function contentOf(row: LogRow, all: Sought[]) {
+  return [...cellsOf(row)]
+    .filter(([name, { json, isParent }]) => !isParent && json !== 'null' && name !== recordKey)
+    .map(([name, { json }]) => {
+      const sought = soughtFor(all, name);
+      const isMatch = matchesIn(textOf(json), sought).length > 0;
+      return { name, json, sought, rank: Math.max(prominence(name), isMatch ? 1.5 : 0) };
+    })
+    .filter(({ name, rank }) => !name.startsWith('$record') || name === '$record.value' || rank > 0)
+    .sort((a, b) => b.rank - a.rank)
+    .slice(0, shownFieldsMax)
+    .flatMap(({ name, json, sought }) => [
+      h('span.muted', `${prominence(name) > 1 ? 'reason' : name} `),
+      ...markedField(json, sought, fieldView),
+      ' ',
+    ]);
+}
