@@ -44,6 +44,10 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const hasRows = (text: string) => page.locator('#result strong').getByText(text, { exact: true }).waitFor();
   const rowIds = async () => (await page.locator('#rows tbody').innerText()).match(/ORD-\d+/g) ?? [];
+  const saved = async () => {
+    const [download] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
+    return { name: download.suggestedFilename(), text: readFileSync(await download.path(), 'utf8') };
+  };
   const explore = (view: string) =>
     page.goto(`http://127.0.0.1:${explored.port}/#token=${explored.token}&open=${view}`);
   const logIn = async (name: string, view: string) => {
@@ -139,7 +143,10 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     await hasRows('250 rows');
     await page.locator('.legend').getByText('250').waitFor();
     expect(await page.locator('#plot .shade').count()).to.equal(0);
-    await page.locator('#cards').getByText('only the records in memory').waitFor();
+    await page.locator('#cards').getByText('250').waitFor();
+    expect(await page.locator('#cards').innerText()).to.not.include('memory');
+    expect((await saved()).text.match(/ORD-/g)).to.have.length(250);
+    expect(await page.locator('#rows mark').allTextContents()).to.deep.equal(Array(100).fill('error'));
     await expectAccessible(page);
     for (const shown of [200, 250]) {
       await button('Find more').click();
@@ -147,8 +154,44 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     }
     expect(await rowIds()).to.deep.equal(Array.from({ length: 250 }, (_, i) => `ORD-${40 * (249 - i)}`));
     await button('Find more').waitFor({ state: 'detached' });
-    const [download] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
-    expect(readFileSync(await download.path(), 'utf8').match(/ORD-/g)).to.have.length(250);
+
+    // Another order needs neither the bars nor the card again.
+    sent = [];
+    await button('id').click();
+    await eventually(async () => expect((await rowIds()).slice(0, 2)).to.deep.equal(['ORD-0', 'ORD-1000']));
+    await shows('This result is from the log');
+    expect(sent).to.have.length(1);
+
+    await button('Surrounding records').nth(1).click();
+    const hasAround = (first: number, length: number) =>
+      eventually(async () =>
+        expect((await page.locator('#around').innerText()).match(/ORD-\d+/g)).to.deep.equal(
+          Array.from({ length }, (_, i) => `ORD-${first + 2 * i}`),
+        ),
+      );
+    await hasAround(980, 21);
+    await expectAccessible(page);
+    await button('Earlier records').click();
+    await button('Later records').click();
+    await hasAround(960, 41);
+    await button('Close').click();
+
+    await page.getByLabel('Split by').selectOption('id');
+    await shows('Showing 6 of more than 200 values.');
+    await shows('This result is from the log');
+    sent = [];
+    await button('Choose values').click();
+    await button('None').click();
+    await shows('Showing 0 of');
+    const choice = page.locator('#series label').nth(8);
+    await choice.click();
+    await shows('Showing 1 of');
+    expect(await page.locator('.legend .label').allTextContents()).to.deep.equal([
+      await choice.locator('code').innerText(),
+      'other',
+    ]);
+    expect(sent).to.deep.equal([]);
+    await expectAccessible(page);
   });
 
   it('reads the log for a link only after a click', async () => {
@@ -214,9 +257,13 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
   it('shows the gaps of a result, and then does not say that nothing matches', async () => {
     const gaps = [{ code: 'hidden', message: 'An open transaction hides up to 2 records.' }];
     await respondWith({ result: { offsetsDone: 9, offsetsTotal: 9, matches: 0, complete: false, gaps } });
-    await explore('/keys/orders?search=ORD-77-x');
+    await explore('/keys/orders?search=ORD-77-x&columns=level');
     await button('Search the whole log').click();
     await shows('An open transaction hides up to 2 records.');
+    await shows('This card may lack rows. An open transaction');
+    expect((await saved()).name).to.equal('orders-incomplete.csv');
+    await shows('The file has 0 rows, and may lack others.');
+    await expectAccessible(page);
     await shows('No match in the part that was read.');
   });
 
@@ -256,6 +303,9 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     await page.reload();
     await button('Search').click();
     await page.locator('#detail').getByText('"<b>paid</b>"').waitFor();
+    await page.getByLabel('Words and conditions').fill('"<B>pa"');
+    await page.keyboard.press('Enter');
+    await page.locator('#steps mark').getByText('<b>pa', { exact: true }).waitFor();
     await page.getByLabel('Words and conditions').fill('"card asked" order^=ORD');
     await page.keyboard.press('Enter');
     await hasRows('1 record in 1 topic');
@@ -276,6 +326,23 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     await hasRows('200 records in 1 topic');
     await button('Find more').click();
     await hasRows('251 records in 1 topic');
+
+    await page.getByLabel('Sort by').selectOption('id');
+    await shows('These are the first of 251 in this order.');
+    await page.getByLabel('Count the values of a field').selectOption('level');
+    await page.locator('#cards').getByText('250').waitFor();
+    const ids = ['ORD-77-x', ...Array.from({ length: 250 }, (_, i) => `ORD-${40 * i}-x`)].sort();
+    const { text } = await saved();
+    expect(text).to.match(/^_topic,.*\norders,/);
+    expect(text.match(/ORD-\d+-x/g)).to.deep.equal(ids);
+    await page.getByLabel('Count the values of a field').selectOption('$record.offset');
+    await shows('Tallest bar');
+    await expectAccessible(page);
+    await button('Find more').click();
+    await hasRows('200 records in 1 topic');
+    expect((await page.locator('#steps').innerText()).match(/ORD-\d+-x/g)).to.deep.equal(ids.slice(0, 200));
+    await page.locator('#cards').getByText('info').click();
+    await hasRows('1 record in 1 topic');
   });
 
   it("finds the newest records although the browser's clock is slow", async () => {

@@ -159,6 +159,19 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
     await page.locator('.bars').getByText('20.10', { exact: true }).waitFor();
     await page.locator('.bars').getByText('0.00123', { exact: true }).waitFor();
 
+    await run(
+      "select date '2026-03-01' + d::int as day, 'web-' || n as host, n * d as ms from generate_series(1, 3) a(d), generate_series(1, 8) b(n)",
+    );
+    await page.getByText('Showing 6 of 8 lines.').waitFor();
+    await button('Choose lines').click();
+    await page.getByRole('checkbox', { name: 'web-8' }).uncheck();
+    await page.getByRole('checkbox', { name: 'web-1' }).check();
+    expect(await page.locator('.legend .label').allTextContents()).to.deep.equal(
+      [7, 6, 5, 4, 3, 1].map((n) => `web-${n}`),
+    );
+    await expectAccessible(page);
+    await page.keyboard.press('Escape');
+
     await run("select '😀',\n  prize from orders");
     expect(await page.getByRole('alert').textContent())
       .to.include('Line 2:')

@@ -2,45 +2,18 @@
 
 import type { Table } from '../base/api.ts';
 import { cellsOf, hasNullValue, recordKey, recordTime } from '../base/cells.ts';
-import { factList, h } from '../base/dom.ts';
-import type { Host } from '../base/host.ts';
+import { h } from '../base/dom.ts';
 import { cellView, isoText, type Zone } from '../base/time.ts';
 import { fieldView, valueView } from '../base/value.ts';
-import { aroundButton, aroundOpener, hasAround } from '../rows/around-button.ts';
 import { prominence } from '../rows/chooser.ts';
 import { marked, markedField, markedValue } from '../rows/filter/highlight.ts';
 import { matchesIn, type Sought, soughtFor, textOf } from '../rows/filter/matches.ts';
 import { recordKeyView } from '../rows/key-label.ts';
 import type { LogRow } from './read.ts';
-import { fractionOf } from './read-view.ts';
 
 /** In the log, each topic is a table of records, whose only known time is `$record.time`. */
 export const anyTopic = { rows: 'records', timeFields: [recordTime] } as Table;
 const shownFieldsMax = 12;
-
-/** @param back the address without an open record */
-export function recordView(row: LogRow | undefined, back: string, host: Host, sought: Sought[]) {
-  const link = h('a.back', { href: back }, '← Close');
-  if (row === undefined) return [link, h('p.empty', 'This record is not among those that have been found so far.')];
-  const { table, partition, offset, timestamp } = row;
-  const around = aroundOf(row, host, sought);
-  return [
-    link,
-    h('h2.key', table),
-    factList([
-      ['Place', `partition ${partition}, offset ${offset}`],
-      ['Written', host.zone.text(timestamp, fractionOf(timestamp))],
-    ]),
-    around && aroundButton(around),
-    jsonView(row, sought),
-  ];
-}
-
-/** Returns the function that opens the records around this one, unless a view hides their places. */
-export function aroundOf(row: LogRow, host: Host, sought: Sought[]) {
-  const table = host.tables().find((each) => each.table === row.table) ?? anyTopic;
-  return hasAround(table) && aroundOpener(host, row.table, row, sought);
-}
 
 export function jsonView({ valueJson }: LogRow, sought: Sought[]) {
   return markedValue(valueView({ bytes: new Uint8Array(), text: undefined, json: valueJson }, 'JSON'), sought);

@@ -20,7 +20,8 @@ import { LogCards } from './log-cards.ts';
 import { rowsToSave } from './log-download.ts';
 import { bodiesOf, idOf, LogRead, type LogRow } from './read.ts';
 import { absenceOf, gapsView, progressView } from './read-view.ts';
-import { anyTopic, aroundOf, keyAndContent, recordView, timeView } from './record-view.ts';
+import { aroundOf, recordView } from './record-panel.ts';
+import { anyTopic, keyAndContent, timeView } from './record-view.ts';
 
 const shownTopicsMax = 12;
 const huesMax = 6;
@@ -301,8 +302,9 @@ export class SearchPage {
     const hasFailed = found.wasRefused;
     let state: string | false = !found.isAtEnd && 'Only a part of the log was read. More may match.';
     if (running) state = 'Reading the log …';
-    else if (this.sort && found.result?.after)
+    else if (this.sort && found.result?.after) {
       state = `These are the first of ${count(found.result.matches)} in this order.`;
+    }
     // A sort has no cursor within the log, so after a cut it would only read the same records again.
     const mayGoOn = !found.isAtEnd && !(this.sort && found.wasCut);
     return [

@@ -16,7 +16,7 @@ import { countMembers, drawTallies, msOf, type Plan, rowsName, spanOf } from './
 import { rowsToSave } from './log-download.ts';
 import { type BodyOf, bodiesOf, LogRead } from './read.ts';
 import { absenceOf, gapsView, progressView } from './read-view.ts';
-import { recordView } from './record-view.ts';
+import { recordView } from './record-panel.ts';
 
 /** The parts of the Keys page that the log fills. */
 interface PageWithLog {

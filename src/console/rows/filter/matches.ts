@@ -75,8 +75,9 @@ function partsIn(whole: string, part: string): [number, number][] {
   // Folding changes lengths, as from ß to ss. So note the letter from which each folded character comes.
   const origins: { from: number; to: number }[] = [];
   for (const { 0: letter, index } of whole.matchAll(/.\p{M}*/gsu)) {
-    for (let left = folded(letter).length; left > 0; left -= 1)
+    for (let left = folded(letter).length; left > 0; left -= 1) {
       origins.push({ from: index, to: index + letter.length });
+    }
     if (origins.length >= found.at(-1)![1]) break;
   }
   return found.map(([from, to]) => [origins[from]!.from, origins[to - 1]!.to]);

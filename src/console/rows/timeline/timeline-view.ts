@@ -91,7 +91,8 @@ export function timelineView(page: KeysPage) {
           shade: (share) => shadeView(page, share),
         })
       : h('p.absent', { class: isPartial ? 'absent shaded' : 'absent' }, h('span', absence)),
-    chart && chart.series.length > 0 && legend(page, chart),
+    // This element always stands here, because a redraw that moved the chooser would close its panel.
+    h('div', chart && chart.series.length > 0 && legend(page, chart)),
     chart && valueChooser(page, chart),
   );
 }

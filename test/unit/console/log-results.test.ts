@@ -1,0 +1,112 @@
+import { expect } from 'chai';
+import { readAddress } from '../../../src/console/base/address.ts';
+import type { Table } from '../../../src/console/base/api.ts';
+import { may, mayReadLog } from '../../../src/console/base/rights.ts';
+import { utc } from '../../../src/console/base/time.ts';
+import { LogCards } from '../../../src/console/log/log-cards.ts';
+import { rowsToSave } from '../../../src/console/log/log-download.ts';
+import { bodiesOf, LogRead } from '../../../src/console/log/read.ts';
+import type { Card } from '../../../src/console/rows/cards/cards.ts';
+import { outcomeOf } from '../../../src/console/rows/download.ts';
+import { chosenSeries, seriesOf } from '../../../src/console/rows/timeline/timeline.ts';
+import { plainTable } from './samples.ts';
+
+const context = { table: plainTable, zone: utc };
+const placeOf = (query: string) => readAddress(`#/keys/t?${query}`).place;
+const common = { tables: ['t'], readToEnd: false };
+const bodyOf = bodiesOf(placeOf('q=level=error'), context, common);
+const cut = { code: 'bytes_limit', message: 'The read reached its limit.' };
+
+describe('a result from the log in the console', () => {
+  const { send } = LogRead.prototype;
+  let sent: Record<string, unknown>[];
+
+  /** Answers each request with the next result, after an entry for each of its `keys`. */
+  function respond(...results: ({ keys?: string[] } & Record<string, unknown>)[]) {
+    sent = [];
+    LogRead.prototype.send = async (body) => {
+      const { keys = [], ...result } = results[sent.push(JSON.parse(body)) - 1]!;
+      const events = [...keys.map((key) => ({ entry: { key, value: { key } } })), { result: { gaps: [], ...result } }];
+      return new Response(events.map((each) => `${JSON.stringify(each)}\n`).join(''));
+    };
+  }
+
+  function cardsOf(columns: string) {
+    const cards = new Map<string, Card>();
+    const counter = new LogCards({ host: { render() {} }, place: placeOf(`columns=${columns}`), cards });
+    return { cards, counter, load: () => counter.load(bodyOf, context) };
+  }
+
+  afterEach(() => {
+    LogRead.prototype.send = send;
+  });
+
+  it('counts one card at a time and each once, and keeps the gaps of each', async () => {
+    respond({ groups: [], gaps: [cut] }, { groups: [{ b: 'x', rows: 3 }] });
+    const { cards, load } = cardsOf('a,b');
+    const loads = [load(), load()];
+    expect(sent).to.have.length(1);
+    await Promise.all(loads);
+    await load();
+    expect(sent).to.have.length(2);
+    expect([...cards.values()].map(({ gaps }) => gaps)).to.deep.equal([[cut.message], []]);
+  });
+
+  it('counts no card after a stop, until the user goes on', async () => {
+    respond({}, {}, {});
+    const { cards, counter, load } = cardsOf('a,b');
+    const first = load();
+    counter.stop();
+    await Promise.all([first, load()]);
+    expect(sent).to.have.length(1);
+    expect(cards.get('b')?.problem?.message).to.include('ended before');
+    counter.retry();
+    await load();
+    expect(sent).to.have.length(3);
+  });
+
+  const groups = Array.from({ length: 30 }, (_, a) => ({ a, rows: 2 }));
+  const numbers = { groups: [{ rows: 60, min: 0, max: 29 }] };
+
+  it('draws a histogram with two queries, of which the second only adds a condition', async () => {
+    respond({ groups: [...groups, { a: 'n/a', rows: 1 }] }, numbers);
+    const { cards, load } = cardsOf('a');
+    await load();
+    const { histogram, values } = cards.get('a')!.summary!;
+    expect(histogram?.ranges.map(({ rows }) => rows)).to.deep.equal(Array(15).fill(4));
+    expect(values.top).to.deep.equal([{ json: '"n/a"', rows: 1 }]);
+    expect(sent[1]).to.have.deep.nested.property('where.$and[0]', sent[0]!.where);
+  });
+
+  it('draws no bars from a part of the values', async () => {
+    respond({ groups, after: 'more' }, numbers, { groups: [] });
+    const { cards, load } = cardsOf('a');
+    await load();
+    expect(cards.get('a')?.summary?.histogram).to.include({ isDeferred: true, max: '29' });
+  });
+
+  it('downloads page after page, and says so if the node cuts one', async () => {
+    respond({ keys: ['a'], after: '1' }, { keys: ['b'], after: '2', gaps: [cut] });
+    const saving = { signal: new AbortController().signal, tell() {} };
+    const contents = await rowsToSave(new LogRead(() => {}), bodyOf, ['-ms'], saving);
+    expect(sent[1]).to.deep.include({ after: '1', sort: ['-ms'] });
+    expect(outcomeOf(contents).problem).to.equal(`The file has 2 rows, and may lack others. ${cut.message}`);
+  });
+
+  it('comes from a view only if that opts in, and names no hidden timestamp', () => {
+    const view: Table = { ...plainTable, view: true, fields: ['level'] };
+    const table: Table = { ...view, log: true };
+    const denied = { ...table, rights: { name: 'ana', read: [''] } };
+    expect([view, table, denied].map(mayReadLog)).to.deep.equal([false, true, false]);
+    expect(may(table, 'history')).to.equal(false);
+    const body = bodiesOf(placeOf('time=$record.time&from=now-2h&to=now-1h'), { table, zone: utc }, common)({});
+    expect(JSON.parse(body)).to.deep.include({ where: {}, since: '2h', until: '1h' });
+  });
+
+  it('splits the bars by the values in the address, with all their digits', () => {
+    const chosen = chosenSeries(placeOf('series=[12345678901234567891,"b"]'));
+    const series = seriesOf([{ json: '"error"', rows: 9 }], new Map(), chosen);
+    expect(series.map(({ json }) => json)).to.deep.equal(['12345678901234567891', '"b"']);
+    expect(chosenSeries(placeOf('series=[1'))).to.equal(undefined);
+  });
+});
