@@ -20,6 +20,7 @@ tables:
   slim: { valueFormat: json, keep: rows, keepFields: [a] }
 views:
   levels: { table: orders, fields: [level] }
+  support: { table: orders, fields: [id, level], log: true }
 `;
 
 /** Each order takes 2 KB and comes a minute after the last, so the topic has 20 MB and spans a week. */
@@ -390,6 +391,19 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     await hasRows('3 records in 2 topics');
     expect(await page.locator('.problem').allTextContents()).to.deep.equal([]);
     await expectAccessible(page);
+  });
+
+  it('reads the log through a view that opts in, and names no hidden field', async () => {
+    await logIn('oncall', '/keys/support?q=level%3Derror&columns=level');
+    await button('Search the whole log').click();
+    await hasRows('250 rows');
+    await page.locator('#cards').getByText('250').waitFor();
+    expect((await saved()).text.match(/ORD-/g)).to.have.length(250);
+    expect(await page.locator('.problem, .around').count()).to.equal(0);
+    await expectAccessible(page);
+    await page.evaluate("location.hash = '#/search/?topics=support&q=level%3Derror&from=2026-03-07'");
+    await button('Search').click();
+    await hasRows('34 records in 1 topic');
   });
 
   for (const [name, table] of [
