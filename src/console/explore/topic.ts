@@ -49,7 +49,7 @@ function addressedSettings(): Settings {
   const { place } = readAddress(location.hash);
   const given = settingNames.filter((name) => place[name] !== '').map((name) => [name, keyText(place[name])]);
   return Object.fromEntries(
-    given.map(([name, text = '']) => [
+    given.map(([name = '', text = '']) => [
       name,
       /^(types|strictColumns)$/.test(name) && isJson(text) ? JSON.parse(text) : text,
     ]),
