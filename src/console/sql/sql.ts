@@ -41,6 +41,8 @@ interface Statement {
   result?: Result;
   problem?: Error;
   tookMs?: number;
+  /** The series that the user has chosen for each chart. */
+  series?: Map<string, string[] | undefined>;
 }
 
 /** The state of the page. The statement and its result stay until the login changes. */
@@ -353,6 +355,7 @@ function outcomeView(page: SqlPage) {
   const titles = columns.map((column) =>
     h('th', { scope: 'col', class: isNumber(column) && 'number', 'data-type': shortType(column) }, column.name),
   );
+  last.series ??= new Map();
   const body = rows.map((row) => h('tr', row.map(cellView)));
   const notes = [
     `${duration(last.tookMs ?? 0)}.`,
@@ -379,7 +382,7 @@ function outcomeView(page: SqlPage) {
       { id: 'troubles' },
       notices.map((text) => h('p', { class: 'problem advice' }, adviceView(page, last, text))),
     ),
-    chartView(last.result, zone),
+    chartView(last.result, zone, last.series, () => page.host.render()),
     h(
       'div.scroll',
       { id: 'rows', tabindex: 0, role: 'region', 'aria-label': 'Rows of the result' },
