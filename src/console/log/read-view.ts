@@ -3,7 +3,7 @@
 import { button, bytes, count, h } from '../base/dom.ts';
 import type { Gap, LogRead } from './read.ts';
 
-export function progressView({ progress, isQueued }: LogRead) {
+export function progressView({ progress, isQueued }: Pick<LogRead, 'progress' | 'isQueued'>) {
   const { offsetsDone = 0, offsetsTotal = 0, bytes: fetched, bytesEstimate, paused } = progress ?? {};
   const parts = [
     offsetsTotal > 0 && `${count(offsetsDone)} of ${count(offsetsTotal)} offsets`,
