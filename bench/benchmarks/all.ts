@@ -25,6 +25,7 @@ export const benchmarks: readonly Benchmark[] = [
   { name: 'start', run: async (stage) => (await import('./start.ts')).start(stage) },
   { name: 'broker', run: async (stage) => (await import('./broker.ts')).broker(stage) },
   { name: 'far', isLarge: true, run: async (stage) => (await import('./far.ts')).far(stage) },
+  { name: 'again', isLarge: true, run: async (stage) => (await import('./again.ts')).again(stage) },
   { name: 'log-30m', isLarge: true, run: async (stage) => (await import('./log.ts')).largeLog(stage) },
   { name: 'sql-30m', isLarge: true, run: async (stage) => (await import('./sql-30m.ts')).largeSql(stage) },
 ];
