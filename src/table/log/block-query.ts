@@ -31,7 +31,11 @@ const cellBytes = 16;
 const stepRows = new Uint16Array(pageRows);
 
 /** Returns the distinct fields that `BlockQuery` reads for a query, or undefined if the query needs whole rows. */
-export function blockPathsOf({ filter, grouping, inner }: ViewedQuery, { types }: Format, more: readonly Path[] = []): Path[] | undefined {
+export function blockPathsOf(
+  { filter, grouping, inner }: ViewedQuery,
+  { types }: Format,
+  more: readonly Path[] = [],
+): Path[] | undefined {
   // `$prefix` and `$contains` read times and converted values as responses show them.
   const needsRows = (expr: Expr): boolean => {
     if (expr.op !== 'test') return expr.op === 'search' || expr.args.some(needsRows);
@@ -64,7 +68,13 @@ export class BlockQuery {
   #batch: Batch | undefined;
 
   /** `paths` is the result of `blockPathsOf`. */
-  constructor(query: ViewedQuery, paths: readonly Path[], format: Format, groups: Groups | undefined, bound?: PageBound) {
+  constructor(
+    query: ViewedQuery,
+    paths: readonly Path[],
+    format: Format,
+    groups: Groups | undefined,
+    bound?: PageBound,
+  ) {
     const { filter, grouping } = query;
     const grouped = grouping?.by.flatMap(({ name }, field) => (grouping.ranges[field] ? [] : name)) ?? [];
     const tested = filter.fields.map(({ path }) => path.name);
