@@ -330,6 +330,27 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
     }
   });
 
+  it('shows the progress of a read of the log, and the error or the result that follows it', async () => {
+    await createTopic(kafka, 'logs');
+    const records = Array.from({ length: 50 }, (_, n) => ({ value: JSON.stringify({ n, pad: 'x'.repeat(10_000) }) }));
+    for (let i = 0; i < 12; i += 1) await produceRaw(kafka, 'logs', records);
+    const view = `#/sql/?sql=${encodeURIComponent('select sum(1 / n) from logs')}`;
+    const limits = ['--memory-max', '4MiB', '--log-bytes-per-second', '2MiB'];
+    const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view, ...limits]);
+    try {
+      await page.goto(explored.process.stdout.trim());
+      await button('Run').click();
+      await page.getByText(/[1-9]\d* of 600 offsets/).waitFor();
+      await page.getByText('division by zero').waitFor();
+      await produceRaw(kafka, 'logs', records.slice(0, 1));
+      await run('select sum(n) from logs');
+      await hasRows('1 row');
+      expect([await cells(), await page.locator('.reading').count()]).to.deep.equal([['14700'], 0]);
+    } finally {
+      await explored.stop();
+    }
+  });
+
   it('opens the topics that a statement names under explore [nightly]', async () => {
     const view = `#/sql/?sql=${encodeURIComponent('select count(*) from orders join "shop.events" using (at)')}`;
     const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view]);

@@ -48,7 +48,7 @@ export interface DuckRun extends Reading {
   readonly statement: Statement;
   /** Resolves with a function that defines a table's columns in PGlite. */
   readonly definer: Promise<Define>;
-  /** It is set once the statement has lacked memory beside kept reads of the log. It then neither uses nor keeps one. */
+  /** Set once the statement has lacked memory beside kept reads. It then neither uses nor keeps one. */
   keepsNoReads?: boolean;
 }
 

@@ -39,8 +39,8 @@ export class OpenResults {
 
   /**
    * Waits until a statement has its first rows, and returns them all. The rows and the tables are freed when the signal
-   * aborts, or before this method rejects. The first rows have more than `aheadBytes`, unless they are all. `onLater` runs
-   * before DuckDB works on further rows.
+   * aborts, or before this method rejects. The first rows have more than `aheadBytes`, unless they are all.
+   * `onLater` runs before DuckDB works on further rows.
    */
   async add(
     tables: OpenTables,

@@ -212,8 +212,9 @@ class Chooser {
     const exact = { signature: [...signature, text], isExact: true };
     const itemOf = (item: string | null): Value => constant(elementType(operand.type)!, item);
     const items = text === null ? [] : kind === 'any' ? elementTexts(text).map(itemOf) : [operand];
-    if (items.every((item) => item.constant === null))
+    if (items.every((item) => item.constant === null)) {
       return { ...exact, sql: 'false', term: { kind: 'or', parts: [] }, range: noTime };
+    }
     const [key, ...others] = this.#keys(column, items, kind === 'any' ? '=' : kind) ?? [];
     if (key === undefined) return unknown;
     const range = column.sql === '_timestamp' && kind !== 'any' ? this.#range(kind, operand.type, text!) : allTime;

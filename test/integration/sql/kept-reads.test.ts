@@ -260,7 +260,8 @@ describe('SQL statements that reuse a read of the log', function () {
       await reuses(widest.replace('W', first));
       for (let step = 0; step < 5; step += 1) {
         if (random.below(3) === 0) await random.pick(changes)();
-        const where = random.pick([first, kind(), `${first} and ${random.pick(tests)()}`]);
+        const other = random.pick(tests)();
+        const where = random.pick([first, kind(), `${first} and ${other}`, `${first} or ${other}`]);
         if (await reuses(random.pick(forms).replace('W', where))) reusedCount += 1;
       }
     }
