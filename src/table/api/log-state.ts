@@ -17,10 +17,11 @@ const answerWithinMs = 5_000;
 
 /** Asks Kafka. Returns undefined if no rows may be kept, or if Kafka does not confirm that they may. */
 export async function logStateOf(source: LogSource, clock: Clock): Promise<LogState | undefined> {
-  const { log, view } = source;
-  const reading = source.reading?.();
+  const { log, view, format, reading } = source;
   if (reading === undefined) return undefined;
-  const asked = Promise.all([log.describe(), log.ends(), log.checkReadable?.()]);
+  // Only old records may use a subject, and then nothing else asks whether it has a newer schema.
+  const schemas = format.value.schemas ?? format.key.schemas;
+  const asked = Promise.all([log.describe(), log.ends(), log.checkReadable?.(), schemas?.refresh(schemas.subjects)]);
   const answers = await withDeadline(asked, answerWithinMs, clock).catch((error: unknown) => {
     // The read that follows reports the cause.
     if (!(error instanceof BitacoraError)) throw error;
@@ -31,7 +32,7 @@ export async function logStateOf(source: LogSource, clock: Clock): Promise<LogSt
   const epochs = partitions.map(({ leaderEpoch = -1 }) => leaderEpoch);
   if (identity === undefined || epochs.includes(-1)) return undefined;
   return {
-    version: JSON.stringify([identity, epochs, reading, view?.name]),
+    version: JSON.stringify([identity, epochs, reading(), view?.name]),
     topicId: topic!.topicId!,
     starts: partitions.map(({ earliest }) => earliest),
     ends: partitions.map(({ end }) => end),

@@ -166,7 +166,6 @@ describe('SQL statements that reuse a read of the log', function () {
     expect(await reuses(`select count(*) ${week} and data->>'user' = 'u1'`)).to.equal(true);
     expect(fetchedFrom).to.deep.equal([]);
     expect(await reuses(`select id ${week} order by n, id limit 3`)).to.equal(true);
-    // The cast would fail on the kept rows that this statement does not want.
     expect(
       await reuses(`select count(*) ${week} and code::int = 500 and (level = 'error' or id < 0 or n < 0)`),
     ).to.equal(true);

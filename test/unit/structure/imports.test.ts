@@ -98,6 +98,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'connection/diagnosis.ts',
     'read/single-fetch.ts',
     'read/all-keys.ts',
+    'read/lasting.ts',
     'read/partition-reader.ts',
     'read/patience.ts',
     'read/read-ahead.ts',
