@@ -19,6 +19,7 @@ export interface Term {
 
 /** One comparison of two filters gives up after this many steps. */
 const stepsMax = 2_000;
+const mayHaveNow = /^\{.*(\$now|\\u)/s;
 const usualTime = /^"\d{4}-[-+:.\dTZ ]+"$/;
 
 /** Lists the conditions that every match of the filter meets. */
@@ -45,8 +46,8 @@ function termsOfField({ path, json, expr, type }: FieldFilter, { isRelative, now
       op: 'term',
       field: path.name,
       operator,
-      // An object may have `$now` in it, and then means something else at another time.
-      operand: isRelative && operand.startsWith('{') ? `${operand} ${nowMs}` : operand,
+      // An operand with `$now` means something else at another time.
+      operand: isRelative && mayHaveNow.test(operand) ? `${operand} ${nowMs}` : operand,
       values: operator === '$eq' ? [operand] : operator === '$in' ? itemsOf(operand) : undefined,
       times: test.op === 'test' ? test.times : undefined,
       type: (type?.isTime ?? path.name === '$record.time') ? 'time' : type && 'other',

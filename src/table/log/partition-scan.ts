@@ -172,7 +172,9 @@ export class PartitionScan {
     const marks = piece.cuttings?.flatMap((cutting) => cutting.marks) ?? piece.batches;
     this.#earlier = marks.map(({ nextOffset, maxTimestampMs }) => {
       const ms = latestMs;
-      latestMs = Math.max(latestMs, this.#plausible(maxTimestampMs));
+      // A cutting may reach far beyond its piece, to records that come after the waiting matches.
+      const isBeyond = piece.cuttings !== undefined && nextOffset > piece.to;
+      if (!isBeyond) latestMs = Math.max(latestMs, this.#plausible(maxTimestampMs));
       return { nextOffset, ms };
     });
     for (let i = this.#sent; i < this.#waiting.length; i += 1) {

@@ -224,7 +224,7 @@ export class TopicMatcher implements BlockTopic {
           const existing = this.#existing(slices, i, end, range);
           this.source.observe?.(slices, existing, contentTypeAt);
           this.#count(slices, existing);
-          notes?.addStep(slices, i, end, existing.length);
+          notes?.addStep(slices, i, end, existing);
           if (notes?.timing?.isOfAll) await this.#readTimes(slices, existing.slice(), notes);
           const chosen = this.#sieve.passing(slices, existing);
           if (notes?.timing?.isOfAll === false) await this.#readTimes(slices, chosen.slice(), notes);

@@ -4,12 +4,13 @@ import type { OffsetRange } from '../../../kafka/read/partition-reader.ts';
 import type { MarkedSlices } from '../blocks/marked-slices.ts';
 import type { Cutting, TimeBounds } from './excerpt.ts';
 import { FieldTimes, type TimeReader } from './field-times.ts';
-import { Picks } from './picks.ts';
+import { endOf, Picks } from './picks.ts';
 
 const always: TimeBounds = { sinceMs: Number.NEGATIVE_INFINITY, untilMs: Number.POSITIVE_INFINITY };
 /** A batch holds offsets and timestamps as differences, which are exact within these limits. */
 const spanMax = { offsets: 2 ** 31, ms: 2 ** 51 } as const;
 const fewMax = { count: 32, share: 1 / 8 } as const;
+const exampleBytesMax = 16 * 1024;
 
 /** Says which times of a block are noted. */
 export interface Timing {
@@ -25,7 +26,7 @@ export class BlockNotes {
   readonly matches = new Picks();
   readonly timing: Timing | undefined;
   readonly times: FieldTimes;
-  /** The records for which `times` do not stand. */
+  /** The records for which `times` do not stand, and one for hints. */
   readonly untimed = new Picks();
   readonly #bounds: TimeBounds;
   #judged = 0;
@@ -41,8 +42,10 @@ export class BlockNotes {
   }
 
   /** Notes the records from `first` up to `end`, of which `judged` exist for the query. */
-  addStep({ timestampsMs, buffer }: MarkedSlices, first: number, end: number, judged: number): void {
-    this.#judged += judged;
+  addStep(slices: MarkedSlices, first: number, end: number, judged: Uint16Array): void {
+    const { timestampsMs, buffer } = slices;
+    if (this.#judged === 0 && judged.length > 0) this.#addExample(slices, judged[0]!);
+    this.#judged += judged.length;
     this.#blockBytes = buffer.length;
     let earliestMs = this.#earliestMs;
     let latestMs = this.#latestMs;
@@ -93,5 +96,12 @@ export class BlockNotes {
       limits,
       times: picks === this.untimed ? this.times : undefined,
     };
+  }
+
+  /** Keeps a record whatever it holds. Otherwise a later query's hints might come from unusual records alone. */
+  #addExample(slices: MarkedSlices, i: number): void {
+    if (endOf(slices, i) - slices.keyStarts[i]! > exampleBytesMax) return;
+    this.matches.add(slices, i);
+    this.untimed.add(slices, i);
   }
 }

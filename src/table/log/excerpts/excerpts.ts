@@ -79,8 +79,10 @@ export class Excerpts implements Cache {
     const ownBytes = shelf.excerpts.has(excerpt) ? 0 : excerpt.bytes;
     if (!this.#makeRoom(excerpt, ownBytes + bytesOf(cutting))) return false;
     if (ownBytes > 0 && shelf.excerpts.size >= perTopicMax) {
-      this.#drop([...shelf.excerpts].reduce((a, b) => (b.blockBytes < a.blockBytes ? b : a)));
+      this.#drop([...this.#byUse.keys()].find((each) => shelf.excerpts.has(each))!);
     }
+    // If the query has been cancelled, the shelf may have gone with the last excerpt that made room.
+    this.#shelves.set(shelf.topic, shelf);
     this.bytes += ownBytes;
     shelf.excerpts.add(excerpt);
     this.#memory.caches.add(this);

@@ -81,6 +81,6 @@ export class Picks {
 }
 
 /** A record without headers ends with their count. */
-function endOf({ valueStarts, valueLengths, headerLengths }: MarkedSlices, i: number): number {
+export function endOf({ valueStarts, valueLengths, headerLengths }: MarkedSlices, i: number): number {
   return valueStarts[i]! + Math.max(0, valueLengths[i]!) + Math.max(1, headerLengths![i]!);
 }

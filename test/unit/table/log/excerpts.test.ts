@@ -3,7 +3,7 @@ import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { deferred } from '../../../../src/runtime/promises.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { ExcerptRig } from '../../../support/rigs/excerpt-rig.ts';
-import { startMs } from '../../../support/rigs/log-rig.ts';
+import { recordOf, startMs } from '../../../support/rigs/log-rig.ts';
 
 describe('excerpts', () => {
   const where = { level: 'error' };
@@ -46,7 +46,8 @@ describe('excerpts', () => {
 
   for (const field of ['ts', '$record.time']) {
     it(`serve the last hour by ${field} at a later time`, async () => {
-      const question = { where: { ...where, [field]: { $gte: { $now: '-1h' }, $lt: { $now: '0s' } } }, count: true };
+      const range = { $gte: { $now: '-1h' }, $lt: { $now: '0s' } };
+      const question = { where: { ...where, n: { $not: { $gt: 90 } }, [field]: range }, count: true };
       rig.nowMs -= 10_000;
       await rig.ask(question);
       rig.nowMs += 60_000;
@@ -54,6 +55,35 @@ describe('excerpts', () => {
       expect([report.bytes, count]).to.deep.equal([0, (await rig.askAfresh(question)).count]);
     });
   }
+
+  it('keep the order between partitions where one ends within a cutting of another', async () => {
+    await rig.ask({ where, limit: 15 });
+    await rig.ask({ sort: ['n'], limit: 1 });
+    const timesOf = ({ entries }: Awaited<ReturnType<ExcerptRig['ask']>>) => entries.map(({ timestamp }) => timestamp);
+    expect(timesOf(await rig.ask({ where }))).to.deep.equal(timesOf(await rig.askAfresh({ where })));
+  });
+
+  it('give no hints that only their unusual records support', async () => {
+    await rig.topic.fill(0, 2, () => recordOf({ ts: 5 }, rig.nowMs));
+    await rig.ask({ where: { ...where, ts: { $gte: timeAt(0) } }, count: true });
+    const ts = { $gte: timeAt(9_000) };
+    for (const filter of [
+      { ts, host: 'web-1' },
+      { ts, hots: 'web-1' },
+    ]) {
+      const question = { where: filter, count: true };
+      const answers = [await rig.ask(question), await rig.askAfresh(question)];
+      const [kept, fresh] = answers.map(({ hints }) => hints.map(({ field, suggestions }) => [field, suggestions]));
+      expect(kept).to.deep.equal(fresh);
+    }
+  });
+
+  it('keep the latest questions when a topic has had many', async () => {
+    for (let n = 0; n < 64; n += 1) await rig.ask({ where: { n }, since: '200s', count: true });
+    const questions = ['error', 'warn'].map((level) => ({ where: { level }, since: '100s', count: true }));
+    for (const question of questions) await rig.ask(question);
+    for (const question of questions) expect((await rig.ask(question)).report.bytes).to.equal(0);
+  });
 
   it('let the rows, bars and cards of a question share one read', async () => {
     const groupBy = (field: unknown) => ({ where, group: { by: [field], values: { all: { $count: {} } } } });
