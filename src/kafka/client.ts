@@ -124,7 +124,7 @@ export class KafkaClient implements Service {
   /** The names of all topics that this client may see. */
   async topicNames(): Promise<string[]> {
     const listed = await this.#brokers.allTopics();
-    await this.#cache?.forgetUnlisted(listed);
+    this.#cache?.keepSwept(listed, (topic) => (this.#adminOf(topic) as CachedTopic).sweep());
     return listed.topics.flatMap(({ name }) => name ?? []);
   }
 
@@ -263,8 +263,8 @@ class KafkaTopic implements Log {
     if (!hasOtherLimit) this.#maxMessageBytes = settings.maxMessageBytes;
   }
 
-  ends(): Promise<readonly PartitionEnds[]> {
-    return this.#admin.ends();
+  ends({ isPoll = false } = {}): Promise<readonly PartitionEnds[]> {
+    return this.#admin instanceof CachedTopic ? this.#admin.ends({ isPoll }) : this.#admin.ends();
   }
 
   latestEnds(only?: number): Promise<readonly (number | undefined)[]> {
@@ -406,7 +406,7 @@ class KafkaTopic implements Log {
     const onFetched = (bytes: number): void => {
       this.#readerStats.fetchedBytes += bytes;
     };
-    return new CachedReader(from, { topic: this.#admin, handler, follow, onFetched });
+    return new CachedReader(from, { topic: this.#admin, topicId: this.#topicId, handler, follow, onFetched });
   }
 
   #writer(partition: number): GroupCommit {

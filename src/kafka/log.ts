@@ -49,9 +49,9 @@ export interface Log extends Service {
 
   /**
    * Returns the first offset and the end of every partition, in partition order. The values are from some moment after
-   * the call.
+   * the call. A cache then checks its files, unless the call `isPoll`, which means that no `fetchStretch` relies on it.
    */
-  ends(): Promise<readonly PartitionEnds[]>;
+  ends(options?: { readonly isPoll?: boolean }): Promise<readonly PartitionEnds[]>;
 
   /**
    * Returns the end of each partition for a linearizable read. It lies after every record that was acknowledged before

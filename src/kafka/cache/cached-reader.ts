@@ -6,6 +6,8 @@ import type { CachedTopic } from './cached-topic.ts';
 
 interface CachedReaderParts {
   readonly topic: CachedTopic;
+  /** The id of the topic that the table has found, if it is known. */
+  readonly topicId: string | undefined;
   readonly handler: ReadHandler;
   /** Starts the usual reader. */
   follow(from: readonly (ReadFrom | undefined)[]): LogReader;
@@ -45,7 +47,7 @@ export class CachedReader implements LogReader {
   }
 
   async #catchUp(): Promise<void> {
-    const { topic, handler, onFetched } = this.#parts;
+    const { topic, topicId, handler, onFetched } = this.#parts;
     const positions = this.#positions;
     await topic.ends();
     const checked = await topic.checked;
@@ -61,6 +63,7 @@ export class CachedReader implements LogReader {
     const fetchStretch = async (request: StretchRequest) => {
       const stretch = await topic.fetchStretch(request);
       onFetched(stretch?.fetchedBytes ?? 0);
+      if (stretch && topicId && (await topic.idAfter(stretch)) !== topicId) throw new Error('the topic was recreated');
       return stretch;
     };
     const log = { fetchStretch, ends: () => topic.ends(), leaderOf: (partition: number) => topic.leaderOf(partition) };

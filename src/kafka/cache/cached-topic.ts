@@ -53,13 +53,26 @@ export class CachedTopic extends TopicAdmin {
     return super.checkReadable().catch((error: unknown) => this.#forgetIfDenied(error));
   }
 
-  override async ends(): Promise<readonly PartitionEnds[]> {
+  override async ends({ isPoll = false } = {}): Promise<readonly PartitionEnds[]> {
+    if (isPoll) return super.ends();
     // The listing comes first. Otherwise a file that another command has just written might lie beyond the ends.
     const listed = await this.#cache.filesOf(this.#options.topic);
     const ends = super.ends();
-    this.#checked = this.#check(listed, ends).catch(() => undefined);
+    this.#checked = this.#check(listed, ends, { isUse: true }).catch(() => undefined);
     this.#cache.track(this.#checked);
     return ends;
+  }
+
+  /** Deletes the files that fail the check. That is no use of the topic, and holds up no read. */
+  async sweep(): Promise<void> {
+    const listed = await this.#cache.filesOf(this.#options.topic);
+    await this.#check(listed, super.ends(), { isUse: false });
+  }
+
+  /** Returns the id that the topic has had since a stretch was read. A Fetch names the topic, and so proves no id. */
+  async idAfter({ fetchedBytes }: Stretch): Promise<string | undefined> {
+    const { brokers, topic } = this.#options;
+    return (fetchedBytes > 0 ? await brokers.metadata(topic) : brokers.known(topic))?.topicId;
   }
 
   override async fetchStretch(request: StretchRequest, isolation?: IsolationLevel): Promise<Stretch | undefined> {
@@ -100,14 +113,18 @@ export class CachedTopic extends TopicAdmin {
   }
 
   /** Deletes the files that have anything which Kafka no longer has, and returns the others. */
-  async #check(listed: readonly BatchFile[], asked: Promise<readonly PartitionEnds[]>): Promise<Checked | undefined> {
+  async #check(
+    listed: readonly BatchFile[],
+    asked: Promise<readonly PartitionEnds[]>,
+    { isUse }: { readonly isUse: boolean },
+  ): Promise<Checked | undefined> {
     const { brokers, topic, clock } = this.#options;
     const cache = this.#cache;
     const [description, ends] = await Promise.all([this.describe(), asked, this.checkReadable()]);
     if (description === undefined) return undefined;
     const reason = whyNotKept(description, ends);
     if (reason !== undefined) {
-      cache.tell(`The cache keeps nothing of topics such as "${topic}", because ${reason}.`, reason);
+      if (isUse) cache.tell(`The cache keeps nothing of topics such as "${topic}", because ${reason}.`, reason);
       return undefined;
     }
     const folder = cache.folderOf(description);
@@ -125,8 +142,9 @@ export class CachedTopic extends TopicAdmin {
       if (verdicts[i] === true) doomed.push(...insert(files[file.partition]!, file));
       else if (verdicts[i] === false) doomed.push(file);
     }
+    const usedAtMs = isUse ? clock.nowMs() : await cache.folder.usedAtMs(folder);
     await cache.folder.remove(doomed);
-    await cache.folder.markUsed(folder, clock.nowMs());
+    if (isUse || doomed.length > 0) await cache.folder.markUsed(folder, usedAtMs);
     cache.limit.reconsider();
     return { folder, ends, holds, files };
   }

@@ -17,6 +17,10 @@ export interface CacheOptions {
   readonly disk?: Disk;
 }
 
+type Listing = Awaited<ReturnType<Brokers['allTopics']>>;
+type SweepTopic = (topic: string) => Promise<void>;
+
+const sweepEveryMs = 300_000;
 const idleBytesMax = 32 * 1024 * 1024;
 const usualStretchBytes = 1024 * 1024;
 const finishWithinMs = 2_000;
@@ -35,6 +39,7 @@ export class DiskCache {
   readonly #checks = new Set<Promise<unknown>>();
   /** The first part of the names of this cluster's folders, once Kafka has told its id. */
   #cluster: string | undefined;
+  #cancelSweep: (() => void) | undefined;
   #isStopped = false;
 
   constructor(options: CacheOptions, brokers: Brokers) {
@@ -48,6 +53,7 @@ export class DiskCache {
   /** Lets running checks delete what they must, so call it while Kafka can still be asked. */
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#cancelSweep?.();
     await withDeadline(Promise.all(this.#checks), finishWithinMs, this.#brokers.clock);
     await this.limit.trim(0);
     this.#pool.clear();
@@ -77,14 +83,27 @@ export class DiskCache {
     return this.folder.removeTopics((name) => name.startsWith(prefix) && name !== kept);
   }
 
-  /** Deletes the topics that Kafka lists no more, since nobody will ask about them again. */
-  forgetUnlisted({ clusterId, topics }: Awaited<ReturnType<Brokers['allTopics']>>): Promise<void> {
+  /** Begins to delete what Kafka has erased from any topic, because nobody may ask about that topic again. */
+  keepSwept(listing: Listing, sweepTopic: SweepTopic): void {
+    const sweep = (asked: Promise<Listing>): void => {
+      this.track(asked.then((each) => this.#sweep(each, sweepTopic)).catch(() => {}));
+      this.#cancelSweep = this.#brokers.clock.after(sweepEveryMs, () => sweep(this.#brokers.allTopics()));
+    };
+    if (this.#cancelSweep === undefined && !this.#isStopped) sweep(Promise.resolve(listing));
+  }
+
+  async #sweep({ clusterId, topics }: Listing, sweepTopic: SweepTopic): Promise<void> {
     const cluster = hashOf(clusterId ?? '');
     this.#cluster = cluster;
-    const listed = new Set(
-      topics.map(({ name, topicId }) => this.folderOf({ clusterId: clusterId ?? '', topic: name ?? '', topicId })),
+    const listed = new Map(
+      topics.map(({ name, topicId }) => [
+        this.folderOf({ clusterId: clusterId ?? '', topic: name ?? '', topicId }),
+        name,
+      ]),
     );
-    return this.folder.removeTopics((name) => name.startsWith(cluster) && !listed.has(name));
+    await this.folder.removeTopics((name) => name.startsWith(cluster) && !listed.has(name));
+    const kept = (await this.folder.topicFolders()).flatMap((name) => listed.get(name) ?? []);
+    await Promise.allSettled(kept.map(sweepTopic));
   }
 
   /** Reads from a file that has the offset `from`. If that fails, it deletes the file and returns undefined. */

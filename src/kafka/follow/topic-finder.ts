@@ -131,7 +131,7 @@ export class TopicFinder {
 
   async ends(): Promise<readonly PartitionEnds[]> {
     const { log, reads, narrow } = this.#options;
-    const ends = await log.ends();
+    const ends = await log.ends({ isPoll: true });
     if (reads === undefined) return narrow?.(ends) ?? ends;
     return ends.map((each) => (reads(each.partition) ? each : { partition: each.partition, earliest: 0, end: 0 }));
   }

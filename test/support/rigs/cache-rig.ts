@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { recordsFormat } from '../../../src/formats/records/record-format.ts';
 import { type Caching, KafkaClient } from '../../../src/kafka/client.ts';
 import { readHeader } from '../../../src/kafka/protocol/record-batch.ts';
-import { systemClock as clock } from '../../../src/runtime/clock.ts';
+import { systemClock } from '../../../src/runtime/clock.ts';
 import { ScriptedCluster, type ScriptedPartition } from '../fakes/kafka/scripted-cluster.ts';
 import { silentLogger as logger } from './kafka-log.ts';
 import { askLog, recordOf, startMs } from './log-rig.ts';
@@ -24,6 +24,8 @@ export class CacheRig {
   readonly folder = mkdtempSync(join(tmpdir(), 'bitacora-cache-'));
   readonly notes: string[] = [];
   isDiskFull = false;
+  /** Is called before a client reads or writes a file. */
+  onOpen = (): void => {};
   /** The place of each record that was ever written, by its id. */
   readonly #written: { partition: ScriptedPartition; batch: ScriptedPartition['batches'][number]; offset: number }[] =
     [];
@@ -60,14 +62,15 @@ export class CacheRig {
     return offset < partition.startOffset || !partition.batches.includes(batch);
   }
 
-  client(caching: Caching = {}): KafkaClient {
+  client(caching: Caching = {}, clock = systemClock): KafkaClient {
     const connection = { brokers: [this.cluster.brokers[0]!.hostPort], clientId: 'c', tls: undefined, sasl: undefined };
     this.#clients.push(new KafkaClient({ connection, isReadOnly: true, writeTimeoutMs: 0, clock, logger, ...caching }));
     return this.#clients.at(-1)!;
   }
 
-  cached(bytesMax = 2 ** 30): KafkaClient {
+  cached(bytesMax = 2 ** 30, clock = systemClock): KafkaClient {
     const openOrFill: typeof open = async (...given) => {
+      this.onOpen();
       const handle = await open(...given);
       const writeFile = async (content: Buffer): Promise<never> => {
         await handle.write(content.subarray(0, content.length / 2));
@@ -76,7 +79,7 @@ export class CacheRig {
       return Object.assign(handle, this.isDiskFull && { writeFile });
     };
     const note = (line: string): void => void this.notes.push(line);
-    return this.client({ cache: { folder: this.folder, bytesMax, note, disk: { open: openOrFill } } });
+    return this.client({ cache: { folder: this.folder, bytesMax, note, disk: { open: openOrFill } } }, clock);
   }
 
   ask(client: KafkaClient, question: Parameters<typeof askLog>[1], listener?: Parameters<typeof askLog>[2]) {

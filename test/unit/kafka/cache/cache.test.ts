@@ -1,12 +1,14 @@
-import { chmodSync, cpSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, existsSync, renameSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { cachingOf, longReadBytes } from '../../../../src/cli/data/cache-flags.ts';
 import { apis } from '../../../../src/kafka/connection/apis.ts';
+import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
 import type { ScriptedPartition } from '../../../support/fakes/kafka/scripted-cluster.ts';
 import { onPosixOnly } from '../../../support/posix.ts';
 import { CacheRig, filesUnder } from '../../../support/rigs/cache-rig.ts';
 import { logLimits } from '../../../support/rigs/log-rig.ts';
+import { until } from '../../../support/until.ts';
 
 describe('the cache on disk', () => {
   const all = { count: true };
@@ -73,6 +75,56 @@ describe('the cache on disk', () => {
     expect(told).to.include('was truncated to offset 980');
   });
 
+  it('gives a table no record of a topic that is recreated while it is read', async () => {
+    for (let i = 0; i < 100; i += 1) rig.append(first, 100);
+    const log = rig.cached().topic(rig.cluster.topic);
+    await log.describe();
+    rig.onOpen = () => {
+      rig.onOpen = () => {};
+      rig.recreate();
+      while (first.endOffset < 11_000) rig.append(first, 50);
+    };
+    const counts = new Set<number>();
+    const told = await new Promise((resolve) => {
+      const end = (what: unknown): void => resolve(reader.stop().then(() => what));
+      const onBatch = async ({ count }: { count: number }) => void counts.add(count);
+      const handler = { onBatch, onGap: end, onDisturbance: end, onLineageLost: end };
+      const reader = log.read([{ offset: 0, leaderEpoch: -1 }], handler);
+    });
+    expect(told).to.include('was deleted and created again');
+    expect([...counts]).not.to.include(50);
+  });
+
+  it('deletes the erased records of a topic that a command does not read, which is no use of it', async () => {
+    await ask();
+    const folder = dirname(rig.files[0]!);
+    utimesSync(folder, 1_000, 1_000);
+    first.startOffset = 1;
+    const client = rig.cached();
+    await client.topicNames();
+    await client.stop();
+    expect(rig.idsOnDisk).to.include(10).and.not.include(0);
+    expect(statSync(folder).mtimeMs).to.equal(1_000_000);
+  });
+
+  it('deletes erased records while a command is idle', async () => {
+    await ask();
+    const oldest = rig.files[0]!;
+    const after: Clock['after'] = (ms, callback) => systemClock.after(ms === 300_000 ? 10 : ms, callback);
+    first.startOffset = 1;
+    await rig.cached(undefined, { ...systemClock, after }).topicNames();
+    await until(() => !existsSync(oldest));
+    rig.cluster.configs['cleanup.policy'] = 'compact';
+    await until(() => !existsSync(dirname(oldest)));
+  });
+
+  it('makes no check when an open table polls the ends', async () => {
+    const client = rig.cached();
+    await client.topic(rig.cluster.topic).ends({ isPoll: true });
+    await client.stop();
+    expect(rig.cluster.brokers.flatMap((broker) => broker.asked(apis.describeConfigs))).to.deep.equal([]);
+  });
+
   it('does not keep a batch that Kafka has sent damaged', async () => {
     first.batches[50]!.bytes[100]! ^= 1;
     expect(await ask()).to.include({ count: 1_990 });
@@ -117,7 +169,9 @@ describe('the cache on disk', () => {
     const foreign = [rig.folder, dirname(own), own].map((folder) => join(folder, '0-1.batches'));
     for (const path of foreign) writeFileSync(path, 'mine');
     rig.cluster.exists = false;
-    await rig.cached().topicNames();
+    const client = rig.cached();
+    await client.topicNames();
+    await client.stop();
     expect(rig.files).to.have.members(foreign);
   });
 

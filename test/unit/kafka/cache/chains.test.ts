@@ -146,5 +146,36 @@ describe('chains of questions by two clients with one cache, while the topic and
         rig.isDiskFull = false;
       }
     });
+
+    it(`are not misled by a change during an earlier question (seed ${seed})`, async () => {
+      const random = new Random(seed);
+      rig = await CacheRig.start(2);
+      const { partitions } = rig.cluster;
+      const changes = changesOf(rig, random);
+      const [fresh, session, other] = [rig.client(), rig.cached(), rig.cached()];
+      const all = { limit: 10_000, oldestFirst: seed % 2 === 0 };
+      const read = (client: KafkaClient) =>
+        rig.ask(client, all).then(({ entries }) => entries.map(({ value }) => value.id).sort());
+      for (const name of ['grow', 'truncate', 'elect', 'retain', 'recreate', 'truncate'] as const) {
+        partitions.forEach(changes.grow);
+        for (const each of partitions) rig.endTransaction(each, true);
+        const before = await read(fresh);
+        const partition = random.pick(partitions);
+        const { endOffset } = partition;
+        let left = 1 + random.below(2);
+        rig.onOpen = () => {
+          left -= 1;
+          if (left !== 0) return;
+          changes[name](partition);
+          while (partition.endOffset < endOffset) changes.grow(partition);
+          for (const each of partitions) rig.endTransaction(each, false);
+        };
+        const during = await read(session).catch(({ code }: BitacoraError) => code);
+        expect(left, name).to.be.at.most(0);
+        if (name === 'grow' || name === 'elect') expect(during, name).to.deep.equal(before);
+        const after = await read(fresh);
+        expect(await Promise.all([read(session), read(other)]), name).to.deep.equal([after, after]);
+      }
+    });
   }
 });
