@@ -23,7 +23,7 @@ export async function audited<T>(
   const named: ClientTables['named'] = (name, need, mayBeTopic) => {
     // A request that needs no right to a table only lists it.
     if (need !== 'login') auditLine.tables.add(name ?? tables.first.name);
-    return login.named(name, need, mayBeTopic);
+    return login.named(name, need, mayBeTopic).auditedIn(auditLine);
   };
   try {
     return await work({ ...(client && { client }), named, auditLine });

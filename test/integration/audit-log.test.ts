@@ -30,9 +30,16 @@ describe('the audit log of a node', function () {
     await createTopic(kafka, topic, { partitions: 1, config: { 'cleanup.policy': 'compact' } });
     const records = ['a', 'b', 'a'].map((key, n) => ({ key, value: JSON.stringify({ n, name: 'private' }) }));
     await produceRaw(kafka, topic, records);
+    await createTopic(kafka, `${topic}-b`, { partitions: 1, config: { 'cleanup.policy': 'compact' } });
+    await produceRaw(
+      kafka,
+      `${topic}-b`,
+      Array.from({ length: 100 }, (_, n) => ({ key: `${n % 50}`, value: `{"n":${n}}` })),
+    );
+    const tables = { t: { topic, relations: { other: { table: 'b', key: 'n' } } }, b: { topic: `${topic}-b` } };
     access = new AccessFile({ ada: ['admin'], bo: ['read'] });
     path = `${access.path}.log`;
-    writeFileSync(`${access.path}.json`, `${JSON.stringify({ clusterName: topic, tables: { t: { topic } } })}\n`);
+    writeFileSync(`${access.path}.json`, `${JSON.stringify({ clusterName: topic, tables })}\n`);
     const port = await freePort();
     node = await InProcessNode.start({
       BROKER_LIST: kafka.brokerList,
@@ -74,7 +81,7 @@ describe('the audit log of a node', function () {
   }
 
   it('has queries over the log, and cuts only refused ones', async () => {
-    const padded = `{${' '.repeat(9_000)}"tables":["*"]}`;
+    const padded = `{${' '.repeat(9_000)}"tables":["t*"]}`;
     await post('log', padded);
     await post('log', '{"count":true}');
     await post('log', '{}', 'bo');
@@ -112,6 +119,13 @@ describe('the audit log of a node', function () {
     expect(lines[3]).to.deep.include({ question: 'select n from t where _key = $1', parameters: ['a'] });
   });
 
+  it('does not cut a refused statement that has reached a table, because its error may quote a row', async () => {
+    const question = `select ${' '.repeat(9_000)} current_setting(name) from t`;
+    expect(await post('sql', question)).to.include('private');
+    await until(() => /"outcome":"refused"/.test(readFileSync(path, 'utf8')), { what: 'the line' });
+    expect(readFileSync(path, 'utf8')).not.to.include('"cut"');
+  });
+
   it('has a statement whose client leaves', async () => {
     const body = `select t0.n from ${Array.from({ length: 22 }, (_, i) => `t t${i}`)}`;
     const response = await node.fetch('/rpc/sql', { method: 'POST', body, headers: basic('ada') });
@@ -127,11 +141,13 @@ describe('the audit log of a node', function () {
     await agent.call('search_log', { tables: ['t'] });
     await agent.call('sql', { sql: 'select * from t' });
     await agent.call('query', { table: 'u' });
+    await agent.call('query', { table: 't', include: ['other'] });
     const [first] = await expectLines(
       'ada get [t] 1 ok',
       'ada search_log [t] 3 ok',
       'ada sql [t] 2 ok',
       'ada query [u] 0 refused table_unknown',
+      'ada query [t,b] 2 ok',
     );
     expect(first).to.include({ kind: 'agent', question: '{"table":"t","key":"a"}' });
   });
@@ -153,6 +169,19 @@ describe('the audit log of a node', function () {
       'ada undo [t] 1 ok',
     );
     expect(lines[3]).to.include({ written: 1 });
+  });
+
+  it("counts an undo's writes before it has reported them, because it may end in between", async () => {
+    const tables = node.openTables;
+    const line = tables.audit!.begin({ kind: 'undo' });
+    const at = (offset: number) => ({ positions: new Map([[0, offset]]) });
+    const request = { since: at(50), until: at(100), writes: true, deletesAdded: false, limit: 1, bars: 1 };
+    const listener = { signal: new AbortController().signal, onWrites: async () => {}, onRow: async () => line.end() };
+    await tables
+      .named('b')
+      .past(tables.logLimits!, line)
+      .undo({ ...request, positionText: String }, listener);
+    expect((await expectLines('null undo [] 1 ok'))[0]).to.include({ written: 50 });
   });
 
   it('goes on in a private file after a rotation, and after half a line', async () => {

@@ -27,8 +27,8 @@ export class AuditLine {
   question: string | undefined;
   readonly tables = new Set<string>();
   rows = 0;
-  /** The number of rows that an undo has written. */
-  written: number | undefined;
+  /** The undo, once it is about to write. */
+  undo: { readonly rowsWritten: number } | undefined;
   readonly #id = randomUUID();
   readonly #asked: Asked;
   readonly #startMs: number;
@@ -75,8 +75,11 @@ export class AuditLine {
 
   text(nowMs: number, state: 'running' | 'ended'): string {
     const { kind, user = null, address, tool, parameters } = this.#asked;
-    const { question, rows, written } = this;
-    const isBrief = this.#outcome === 'refused' && rows === 0 && !written;
+    const { question, rows } = this;
+    const written = this.undo?.rowsWritten;
+    // A request that is refused midway may have shown data, in an interim result or in the text of its error.
+    const mayHaveRead = this.tables.size > 0 && this.#code !== 'access_denied' && this.#code !== 'table_unknown';
+    const isBrief = this.#outcome === 'refused' && !mayHaveRead && rows === 0 && !written;
     const lengthMax = isBrief ? refusedMax.length : questionLengthMax;
     const length = (parameters ?? []).reduce((sum, each) => sum + 1 + (each?.length ?? 0), question?.length ?? 0);
     const tables = [...this.tables].slice(0, isBrief ? refusedMax.tables : undefined);

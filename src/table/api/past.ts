@@ -192,13 +192,11 @@ export class PastApi extends ApiGroup {
             await report(step, async () => listener.onRow({ ...step, change: await changes.withFields(step.change) }));
           }
         });
-        if (auditLine !== undefined) auditLine.written = 0;
+        if (auditLine !== undefined) auditLine.undo = undo;
         auditLine?.announce();
         if (steps.length > 0) await table.writes.beginOwners(bytesOf(steps[0]!.change.row.key), listener.signal);
         for await (const outcome of undo.write(steps)) {
           const step = undo.withMove(outcome);
-          const mayBeWritten = writingActions.includes(step.action) || step.action === 'unconfirmed';
-          if (auditLine !== undefined && mayBeWritten) auditLine.written! += 1;
           await report(step, () => listener.onRow(step));
         }
       } else outbox.post(() => eachStep(async (step) => (await count(step)) && listener.onRow(step)));

@@ -180,6 +180,13 @@ export class TableApi {
     this.#rights.table.kind.refuse?.('bytes', this.name);
   }
 
+  /** Returns a copy of this API that adds the tables of includes to a line of the audit log. */
+  auditedIn(line: AuditLine): TableApi {
+    const onIncluded = (name: string): void => void line.tables.add(name);
+    const others = this.#others && { find: this.#others.find.bind(this.#others), onIncluded };
+    return new TableApi(this.#rights.table, this.#rights.client, others, this.#onWritten, this.view);
+  }
+
   /** Returns a copy of this API that calls `onWritten` for each record that it writes. */
   telling(onWritten: OnWritten): TableApi {
     return new TableApi(this.#rights.table, this.#rights.client, this.#others, onWritten, this.view);

@@ -11,6 +11,8 @@ import { Source } from './source.ts';
 export interface OtherTables {
   /** Throws `table_unknown`. */
   find(name: string, mayBeTopic?: boolean, client?: Client): Table;
+  /** Is told each table that a request includes, before the rights to it are checked. */
+  onIncluded?(name: string): void;
 }
 
 /**
@@ -42,6 +44,7 @@ export class Includes {
     this.plan = planIncludes(asked, this.own, (name) => {
       const known = sources.find((source) => source.name === name);
       if (known !== undefined) return known;
+      others.onIncluded?.(name);
       // Open the table that the request's `include` parameter joins. If the request is on a named view, open it without
       // the client's rights. The view's definition lists the joins that it allows, and that list grants the access.
       const source =

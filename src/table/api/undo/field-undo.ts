@@ -12,7 +12,6 @@ import type { Past } from '../../past/read-past.ts';
 import { type PastRecord, stages } from '../../past/rows.ts';
 import { liveAt, winnerOf } from '../../past/states.ts';
 import type { Rights } from '../../rights.ts';
-import { errorAsAnswer } from '../../slices.ts';
 import type { Written } from '../../write/after-append.ts';
 import type { FieldReversion, Reversion } from '../../write/revert.ts';
 import type { WriteApi } from '../writes.ts';
@@ -86,12 +85,11 @@ export class FieldUndo extends Undo {
       return { step: failedStep(step, error), refusals };
     }
     const reversion = refusals < versionTriesMax ? { ...edit, fields: [] } : { ...edit, edited: undefined };
-    const outcome = await errorAsAnswer(() => api.revert(reversion, 'applied'));
+    const outcome = await this.writeRow(() => api.revert(reversion, 'applied'));
     if (hasCode(outcome, 'condition_failed') || hasCode(outcome, 'key_not_found')) {
       return { step, refusals: refusals + 1, isOpen: true };
     }
     if (outcome instanceof BitacoraError) return { step: failedStep(step, outcome), refusals };
-    this.noteWritten(outcome);
     const names = step.fields!.filter((field) => field.outcome === 'restore').map(({ name }) => name);
     this.#named.wrote(step.change.row, outcome, names);
     return { step: { ...step, writtenTo: outcome.partition }, refusals, written: outcome };

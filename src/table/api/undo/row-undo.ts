@@ -6,7 +6,6 @@ import type { Past } from '../../past/read-past.ts';
 import { stages } from '../../past/rows.ts';
 import { liveAt, winnerOf } from '../../past/states.ts';
 import type { Rights } from '../../rights.ts';
-import { errorAsAnswer } from '../../slices.ts';
 import type { Written } from '../../write/after-append.ts';
 import type { WriteApi } from '../writes.ts';
 import { chunkOf, endsUndo, failedStep, type Step, Undo } from './undo.ts';
@@ -65,10 +64,9 @@ export class RowUndo extends Undo {
     if (action === 'restore' && hasExpired(change.earlier.record!.expiresAtMs, this.rights.table.clock.nowMs())) {
       return { change, action: 'expired' };
     }
-    const outcome = await errorAsAnswer(() => this.#send(api, step));
+    const outcome = await this.writeRow(() => this.#send(api, step));
     if (hasCode(outcome, 'condition_failed')) return this.#refused(step);
     if (outcome instanceof BitacoraError) return failedStep(step, outcome);
-    this.noteWritten(outcome);
     return { ...step, writtenTo: outcome.partition };
   }
 

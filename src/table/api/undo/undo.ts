@@ -7,7 +7,8 @@ import { type PastRecord, stages } from '../../past/rows.ts';
 import { winnerOf } from '../../past/states.ts';
 import { keptHeaders } from '../../protocol/records.ts';
 import type { Rights } from '../../rights.ts';
-import { inSlices, sliceEnd } from '../../slices.ts';
+import { errorAsAnswer, inSlices, sliceEnd } from '../../slices.ts';
+import type { Written } from '../../write/after-append.ts';
 import { checkWrite, isContentType } from '../../write/write-checks.ts';
 import { type OnWritten, WriteApi } from '../writes.ts';
 
@@ -42,6 +43,8 @@ const overheadBytes = { step: 600, field: 150, error: 2_000 } as const;
 
 /** Decides what puts each row back, and writes that in chunks. A subclass works on whole rows, or on some fields. */
 export abstract class Undo {
+  /** The number of rows whose writes have begun, and are not known to have failed. */
+  rowsWritten = 0;
   protected readonly rights: Rights;
   protected readonly past: Past;
   /** The offsets of the records that the undo has written, by partition. `to` is not among them. */
@@ -85,7 +88,7 @@ export abstract class Undo {
     };
   }
 
-  protected readonly noteWritten: OnWritten = ({ partition, offset }) => {
+  readonly #noteWritten: OnWritten = ({ partition, offset }) => {
     const { from = offset, to = offset, count = 0 } = this.#written.get(partition) ?? {};
     this.#written.set(partition, { from: Math.min(from, offset), to: Math.max(to, offset + 1), count: count + 1 });
   };
@@ -98,7 +101,7 @@ export abstract class Undo {
   ): Promise<Outcome[]> {
     await this.past.reader.tick({ stage: 'writing', ...progress });
     if (this.rights.table.replica.topic?.topicId !== this.past.topic.topicId) throw replaced();
-    const api = new WriteApi(this.rights.renew(), undefined, this.noteWritten);
+    const api = new WriteApi(this.rights.renew(), undefined, this.#noteWritten);
     const begun = await inSlices(chunk, async (item) => {
       const outcome = write(api, item);
       // The caller gets the rejection once all writes of the chunk have begun.
@@ -106,6 +109,15 @@ export abstract class Undo {
       return { outcome };
     });
     return Promise.all(begun.map(({ outcome }) => outcome));
+  }
+
+  /** Runs the write of one row, and notes its outcome. */
+  protected async writeRow(send: () => Promise<Written>): Promise<Written | BitacoraError> {
+    this.rowsWritten += 1;
+    const outcome = await errorAsAnswer(send);
+    if (!(outcome instanceof BitacoraError)) this.#noteWritten(outcome);
+    else if (!mayBeWritten(outcome)) this.rowsWritten -= 1;
+    return outcome;
   }
 
   /** Returns the write that repeats a record, perhaps with another value. Throws if nodes write no such record. */
@@ -151,8 +163,11 @@ export function chunkOf(
 
 /** Returns the outcome of a step whose write has ended with an error. */
 export function failedStep({ change }: Step, error: BitacoraError): Step {
-  const mayBeWritten = error.code === 'write_outcome_unknown' || error.code === 'condition_unconfirmed';
-  return { change, action: mayBeWritten ? 'unconfirmed' : 'failed', error };
+  return { change, action: mayBeWritten(error) ? 'unconfirmed' : 'failed', error };
+}
+
+function mayBeWritten({ code }: BitacoraError): boolean {
+  return code === 'write_outcome_unknown' || code === 'condition_unconfirmed';
 }
 
 /** Whether a step's error concerns the whole table. */
