@@ -20,6 +20,7 @@ describe('a view over the log', function () {
     key: '',
     grants: [{ right: 'history', table: 'v', prefix }],
   });
+  const headers = basic('support');
   let access: AccessFile;
   let node: InProcessNode;
   let entry: Entry;
@@ -27,6 +28,11 @@ describe('a view over the log', function () {
   function configure(views: object, tables: object = { other, events: { topic, rows: 'records' } }): void {
     writeFileSync(`${access.path}.new`, `${JSON.stringify({ clusterName: topic, tables, views })}\n`);
     renameSync(`${access.path}.new`, `${access.path}.json`);
+  }
+
+  async function ask(body: object) {
+    const response = await node.fetch('/rpc/log?table=v', { method: 'POST', body: JSON.stringify(body), headers });
+    return logAnswerOf(response.status, await response.text());
   }
 
   /** Makes a change after a query's first match, and returns the number of its matches with its error. */
@@ -47,7 +53,7 @@ describe('a view over the log', function () {
 
   before(async function () {
     const kafka = await sharedKafka(this);
-    for (const name of [topic, other.topic]) await createTopic(kafka, name, { partitions: 3 });
+    for (const name of [topic, other.topic, `${topic}-next`]) await createTopic(kafka, name, { partitions: 3 });
     const records = Array.from({ length: 9 }, (_, n) => ({
       key: 'ada',
       value: JSON.stringify({ n, name: 'ada' }),
@@ -55,6 +61,7 @@ describe('a view over the log', function () {
       partition: n % 3,
     }));
     await produceRaw(kafka, topic, records);
+    await produceRaw(kafka, `${topic}-next`, records.slice(5));
     access = new AccessFile({ support: ['history:v'] });
     configure({ v: view });
     const files = { CONFIG_FILE: `${access.path}.json`, ACCESS_FILE: access.path };
@@ -66,12 +73,7 @@ describe('a view over the log', function () {
   });
 
   it('is listed, and pages through all partitions with only the named header', async () => {
-    const headers = basic('support');
     expect(await (await node.fetch('/tables', { headers })).text()).to.include('"table":"v","view":true,"log":true');
-    const ask = async (body: object) => {
-      const response = await node.fetch('/rpc/log?table=v', { method: 'POST', body: JSON.stringify(body), headers });
-      return logAnswerOf(response.status, await response.text());
-    };
     const all = Array.from({ length: 9 }, (_, n) => ({ n, $record: { headers: { trace: `t${n}` } } }));
     for (const oldestFirst of [false, true]) {
       const { entries } = await allOfLog(ask, { limit: 2, oldestFirst });
@@ -93,6 +95,16 @@ describe('a view over the log', function () {
     expect(await outcomeOf(narrow)).to.equal('1 access_denied');
     expect(await outcomeOf(changing({ v: view, w: view }))).to.equal('9');
     expect(await outcomeOf(changing({ v: { ...view, fields: ['n'] } }))).to.equal('1 access_denied');
+    const { after } = await ask({ limit: 1 });
+    const swap = (): Promise<unknown> => {
+      configure({ v: { ...view, fields: ['n'] } }, { other, events: { topic: `${topic}-next`, rows: 'records' } });
+      return until(() => node.openTables.find('events').topic !== topic, { what: 'the swap' });
+    };
+    expect(await outcomeOf(swap)).to.equal('1 access_denied');
+    expect(await ask({ after })).to.include({ code: 'position_gone' });
+    expect((await allOfLog(ask, {})).entries.map(({ value }) => value)).to.have.deep.members(
+      [5, 6, 7, 8].map((n) => ({ n })),
+    );
     expect(await outcomeOf(changing({}, { other }))).to.equal('1 access_denied');
   });
 });

@@ -108,7 +108,10 @@ export class RowMatcher {
     // A search through a view, and a match of its log, cut a record to the shown fields. Those would seem to be absent
     // if their schema was missing, so the reader has to decode them first.
     const cutsRows = filter.hasSearch || (of === 'log' && !query.isCount && grouping === undefined);
-    const cut = cutsRows && format.schemas !== undefined ? (shown?.names.map(Path.of) ?? []) : [];
+    const shownPaths = cutsRows ? (shown?.names.map(Path.of) ?? []) : [];
+    // A record that has been cut does not tell a search that it could not be decoded.
+    const searched = of === 'log' && filter.hasSearch ? shownPaths.filter(isValueField) : [];
+    const cut = format.schemas === undefined ? searched : shownPaths;
     this.#sought =
       filter.hasSearch && cut.length === 0
         ? neededBy(filter.expr).flatMap((each) => (each.op === 'search' ? each.sought : []))
@@ -118,12 +121,10 @@ export class RowMatcher {
     if (format.documents?.comparableAt === undefined) return;
     const paths = [...filter.fields.map(({ path }) => path), ...sink.paths];
     this.#reader.parts = [...paths, ...cut].reduce((parts, { rowParts }) => parts | rowParts, 0);
-    // For a view, a record that cannot be decoded is like one that has only hidden fields.
-    if (of === 'log' && shown !== undefined) return;
     // Find a field to name in the hint about records that cannot be decoded. Ignore the sort's fields, because a sort
     // never excludes a record.
     const deciding = grouping ? paths : paths.slice(0, filter.fields.length);
-    this.#valueField = deciding.find(isValueField)?.name;
+    this.#valueField = (deciding.find(isValueField) ?? searched[0])?.name;
   }
 
   /** Whether a row was too large to test at once. The caller must await `matchLarge` before it offers another. */

@@ -45,7 +45,7 @@ export interface LogListener extends LogClient {
   takes?(row: Examined): boolean;
   /** Returns a sink that takes a topic's records in blocks, for a stream that goes forwards without a limit. */
   vectorsFor?(topic: SinkTopic): VectorSink | undefined;
-  /** Is called a few times a second. `interim` returns nothing for entries, and for too many groups. */
+  /** Is called a few times a second. `interim` returns nothing for entries, for too many groups, and for a view. */
   onProgress?(progress: LogProgress, interim: () => Promise<Interim>): Promise<void> | undefined;
   /** Ends a stream's page before its limit, if it returns true. */
   isFull?(): boolean;
@@ -68,6 +68,8 @@ interface Lane {
 }
 
 const progressEveryMs = 250;
+/** A view's progress is rounded down to this, because the exact ends of pieces tell the size of hidden fields. */
+const viewProgressStep = 1_000;
 /** Taking a cutting from an excerpt costs as much as reading this many bytes. */
 const cuttingWork = 1_024;
 const lookForRoomEveryMs = 20;
@@ -153,7 +155,10 @@ class LogRun {
     }
     // How far the query has read beyond a full page would tell the size of hidden fields.
     if (this.#hidesFields && this.#request.isStream && this.#isPageFull) {
-      for (const { scan } of this.#lanes) scan.rewind();
+      for (const { topic, scan } of this.#lanes) {
+        scan.rewind();
+        topic.matcher!.takeBack(scan.partition, scan.left);
+      }
     }
     const isCut = !this.#isPageFull && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
     const isCancelled = this.#signal.aborted;
@@ -274,7 +279,7 @@ class LogRun {
 
   /** Drops the waiting matches with the lowest ranks, as far as the page has no place for them. */
   #dropSurplus(): void {
-    if (this.#placesLeft === Number.POSITIVE_INFINITY) return;
+    if (this.#placesLeft === Number.POSITIVE_INFINITY || this.#request.isOldestFirst) return;
     const scans = this.#lanes.flatMap(({ scan }) => (scan.waitingCount > 0 ? scan : []));
     const waitingCount = scans.reduce((sum, scan) => sum + scan.waitingCount, 0);
     for (let surplus = waitingCount - this.#placesLeft; surplus > 0; surplus -= 1) {
@@ -353,6 +358,8 @@ class LogRun {
     const isFetched = piece.cuttings === undefined && !piece.isLost;
     if (isFetched && orders.length === 0)
       excerpts?.keep(scan.partition, piece, [], excerpts.notesFor(scan.partition, piece));
+    // Forwards, partitions have no order. A view's matches go by rank, or their order would tell where pieces end.
+    const sendsAtOnce = !scan.isBackward && !this.#hidesFields;
     let done = 0;
     let isWhole = true;
     const upcoming = (): Iterable<BlockOrder> => this.#upcoming(orders.slice(done), lane);
@@ -373,8 +380,7 @@ class LogRun {
         isWhole = found.range === order.run.range;
         done += 1;
         await this.#tellProgress();
-        // Forwards, no other partition can have a match that goes first.
-        while (!scan.isBackward && scan.waitingCount > 0 && this.#goesOn) await this.#sendFirst(lane);
+        while (sendsAtOnce && scan.waitingCount > 0 && this.#goesOn) await this.#sendFirst(lane);
         const hasEnough = this.#waitingBytes - keptBytes > roomBytes / 2 || scan.waitingCount >= this.#placesLeft;
         if (hasEnough || !isWhole || !this.#goesOn) break;
       }
@@ -423,14 +429,14 @@ class LogRun {
     } catch (error) {
       if (!maySplit || !hasCode(error, 'schema_unavailable')) throw error;
       matcher.examined = examined;
-      matcher.endBlock({ from: 0, to: 0 });
+      matcher.endBlock(scan.partition, { from: 0, to: 0 });
       return undefined;
     }
     this.#found = undefined;
     if (keptRange !== undefined) excerpts?.keep(scan.partition, keptRange, batches, notes);
     if (steps !== undefined || maySplit) for (const { stored } of batches) stored!.free();
     if (isNew) scan.markSeen(range);
-    matcher.endBlock(found.isFull ? widenedTo(batches, found.range) : undefined);
+    matcher.endBlock(scan.partition, found.isFull ? widenedTo(batches, found.range) : undefined);
     return found;
   }
 
@@ -474,8 +480,9 @@ class LogRun {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#progressAtMs || this.#listener.onProgress === undefined) return undefined;
     this.#progressAtMs = nowMs + progressEveryMs;
-    return this.#listener.onProgress(this.#progress(), async () => {
+    return this.#listener.onProgress(this.#progress(this.#hidesFields ? viewProgressStep : 1), async () => {
       this.#checkRights();
+      if (this.#hidesFields) return {};
       const { count, groups } = this.#collector.hasInterim ? await this.#collector.result() : ({} as Collected);
       return { count, groups };
     });
@@ -493,7 +500,8 @@ class LogRun {
     return this.#topics.every(({ bytesEstimate }) => !Number.isNaN(bytesEstimate));
   }
 
-  #progress(): LogProgress {
+  #progress(step = 1): LogProgress {
+    const rounded = (count: number): number => count - (count % step);
     const topics = this.#topics;
     const sum = (pick: (topic: TopicScan) => number): number => topics.reduce((total, topic) => total + pick(topic), 0);
     const offsetsTotal = sum((topic) => topic.offsetsTotal);
@@ -502,9 +510,9 @@ class LogRun {
     const isOpen = topics.every(({ matcher, error }) => matcher ?? error);
     // The bytes of a read tell how large the records are that the client may not see.
     const showsBytes = isOpen && !topics.some(({ matcher }) => matcher?.query.view.hidesRows);
-    const matches = this.#request.isStream ? this.#sent : this.#matches;
+    const matches = this.#request.isStream ? this.#sent : rounded(this.#matches);
     return {
-      offsetsDone: offsetsTotal - unexamined,
+      offsetsDone: rounded(offsetsTotal - unexamined),
       offsetsTotal,
       ...(showsBytes && offsetsKept > 0 && { offsetsKept }),
       examined: this.#hidesFields
@@ -529,7 +537,8 @@ class LogRun {
     this.#checkRights();
     const tables = this.#topics.map(({ report }) => report);
     const rest = isStream ? this.#topics.flatMap((topic) => topic.rest ?? []) : [];
-    const gaps = gapsOf(tables, cut, cursor?.givenUp ?? []);
+    const views = matchers.flatMap((matcher) => (matcher.query.view.hidesFields ? matcher.name : []));
+    const gaps = gapsOf(tables, cut, cursor?.givenUp ?? [], views);
     const givenUp = [...(cursor?.givenUp ?? []), ...tables.flatMap(({ table, error }) => (error ? table : []))];
     const complete = gaps.length === 0 && tables.every(({ offsetsLeft }) => offsetsLeft === 0);
     // A sorted page or a page of groups that was cut has no next one, which would skip what this one has missed.

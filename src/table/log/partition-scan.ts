@@ -106,12 +106,13 @@ export class PartitionScan {
   /**
    * How urgent it is to send the first waiting match, in the unit of `urgency`. Backwards, a match ranks as high as the
    * latest record before it. So a record with an old timestamp, such as a dead letter, does not hold back its
-   * partition.
+   * partition. Forwards, it ranks just below the urgency that its scan had at its offset.
    */
   get rank(): number {
     const first = this.#waiting[this.#sent];
     if (first === undefined) return Number.NEGATIVE_INFINITY;
-    return this.isBackward ? first.rankMs : Number.POSITIVE_INFINITY;
+    const { from, to } = this.planned;
+    return this.isBackward ? first.rankMs : (to - first.match.stored.offset - 0.5) / (to - from);
   }
 
   /** The rank of the waiting match that would be sent last. It cannot go before the first one. */

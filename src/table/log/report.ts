@@ -85,12 +85,13 @@ export interface LogReport extends LogProgress {
 
 /**
  * Returns all reasons why the result may lack matches. A page that is merely full has none. `givenUp` names the topics
- * that earlier pages could not read.
+ * that earlier pages could not read, and `views` those that are read through a view.
  */
 export function gapsOf(
   topics: readonly TopicReport[],
   cut: 'bytes_limit' | 'cancelled' | undefined,
   givenUp: readonly string[],
+  views: readonly string[] = [],
 ): Gap[] {
   const left = topics.reduce((sum, { offsetsLeft }) => sum + offsetsLeft, 0);
   const how = cut === 'cancelled' ? 'was cancelled' : 'reached its limit on bytes';
@@ -103,7 +104,9 @@ export function gapsOf(
     const add = (code: Gap['code'], message: string): void => void gaps.push({ code, table, message });
     if (error) add('unreadable', `"${table}" could not be read. ${error.detail}`);
     if (undecoded > 0) {
-      const cure = 'The filter {"$record.value":{"$ne":null}} finds such records.';
+      const cure = views.includes(table)
+        ? "Tell the node's operator."
+        : 'The filter {"$record.value":{"$ne":null}} finds such records.';
       add('undecoded', `${counted(undecoded, 'record')} of "${table}" could not be decoded, and may match. ${cure}`);
     }
     if (damaged > 0) add('damaged', `Damaged batches hide up to ${counted(damaged, 'record')} of "${table}".`);

@@ -159,6 +159,8 @@ export class TopicMatcher implements BlockTopic {
   #sampleBytes = 0;
   /** Lists the damaged and undecoded records of the current block, so that `endBlock` can take them back. */
   readonly #flaws: { readonly kind: 'damaged' | 'undecoded'; readonly offset: number; readonly count: number }[] = [];
+  /** Lists the undecoded records of the earlier blocks of a view, for `takeBack`. */
+  readonly #undecodedAt: { readonly partition: number; readonly offset: number }[] = [];
   #isNew = true;
   #notes: BlockNotes | undefined;
   /** The number of matches among the records that were examined one by one. */
@@ -247,9 +249,19 @@ export class TopicMatcher implements BlockTopic {
   }
 
   /** Takes back the block's damaged and undecoded records outside of a range, because a later page reports them. */
-  endBlock(range: OffsetRange | undefined): void {
+  endBlock(partition: number, range: OffsetRange | undefined): void {
     for (const { kind, offset, count } of this.#flaws.splice(0)) {
       if (range !== undefined && (offset < range.from || offset >= range.to)) this[kind] -= count;
+      else if (kind === 'undecoded' && this.query.view.hidesFields && this.#undecodedAt.length < flawsMax) {
+        this.#undecodedAt.push({ partition, offset });
+      }
+    }
+  }
+
+  /** Takes back a view's undecoded records in the offsets that are left for a later page. */
+  takeBack(partition: number, { from, to }: OffsetRange): void {
+    for (const at of this.#undecodedAt) {
+      if (at.partition === partition && at.offset >= from && at.offset < to) this.undecoded -= 1;
     }
   }
 

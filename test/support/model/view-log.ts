@@ -53,24 +53,25 @@ export async function runViewLogCase(stage: Stage, logCase: ViewLogCase, seed: n
   const random = new Random(seed);
   const kind: TableKind = tableKinds[logCase.values];
   const environment = { BROKER_LIST: stage.broker.brokerList, SCHEMA_REGISTRY_URL: stage.registry.url };
-  const create = (name: string) => Topic.create(stage, `view-log-${seed}-${name}`, 1, { 'cleanup.policy': 'delete' });
+  const create = (name: string) => Topic.create(stage, `view-log-${seed}-${name}`, 2, { 'cleanup.policy': 'delete' });
   const topics = await Promise.all(['a', 'b'].map(create));
   const clusters = topics.map(() => new Cluster({ size: 1, shard: false, environment, rights }));
   const run = new ViewLogRun(random, clusters);
-  const timestamp = String(Date.now());
+  const startMs = Date.now() - 1_000;
+  const placeOf = (no: number) => ({ partition: no % 2, timestamp: String(startMs + no) });
   const recordOf = (row: ShownRow, isRich: boolean): Message => {
     const value = stored(random, row, { condition: conditions.none, isRich, isBulky: logCase.bulk, opensTexts: true });
     return {
       key: (isInPart(row) ? 'a' : 'b') + (isRich ? secret : ''),
       value: kind.encode(JSON.parse(JSON.stringify(value)), {}, stage),
       headers: isRich ? { trace: `${secret} open` } : {},
-      timestamp,
+      ...placeOf(row.order.no),
     };
   };
   const append = async (length: number): Promise<void> => {
     for (const no of Array.from({ length }, (_, i) => run.rows.length + i)) {
       const row = {
-        key: { text: `0:${no}`, bytes: Buffer.of(no) },
+        key: { text: `${no % 2}:${no >> 1}`, bytes: Buffer.of(no % 2, no) },
         order: anyOrder(random, no),
         buyer: undefined,
         lines: [],
@@ -93,8 +94,9 @@ export async function runViewLogCase(stage: Stage, logCase: ViewLogCase, seed: n
     }
     await run.widenRights();
     await run.meetRefusals();
-    // The view shows a broken record as it shows a tombstone.
-    await Promise.all(topics.map((topic, i) => topic.produce([{ value: i > 0 ? `{"${secret}` : null, timestamp }])));
+    const broken = ['{"', `{"${secret}","status":"open`].map((value) => ({ value, ...placeOf(run.rows.length) }));
+    await Promise.all(topics.map((topic, i) => topic.produce([broken[i]!])));
+    await run.meetBroken();
     await run.seekHidden();
   } catch (error) {
     run.faults.push(`FAULT the run has stopped: ${(error as Error).stack}`);
@@ -118,6 +120,7 @@ class ViewLogRun {
 
   /** These pages come first, because excerpts would change where their pieces end. */
   async page(): Promise<void> {
+    await this.#check('role', entries(everything), true);
     const even: Filter = [{ no: { $in: [0, 2, 4, 8] } }, ({ no }) => [0, 2, 4, 8].includes(no)];
     await this.#check('role', entries(even, { limit: 1 }), true);
     await this.#check('part', entries(even, { limit: 1 }), false);
@@ -164,6 +167,17 @@ class ViewLogRun {
     await expect('table_unknown', 'reader', { tables: ['*'] });
   }
 
+  /** The broken record makes a gap whatever text it has, and only on the page that covers it. */
+  async meetBroken(): Promise<void> {
+    for (const where of [{ status: 'open' }, { $search: 'open' }, { $search: 'ecret' }, { no: { $lt: 9 } }]) {
+      for (const more of [{ count: true }, { limit: 3, oldestFirst: true }, { limit: 3 }]) {
+        const gaps = (await this.#ask('role', { where, ...more })).flatMap((page) => page.gaps ?? []);
+        if (gaps.length === 1 && /^1 record .* operator/.test(gaps[0]!.message)) continue;
+        this.faults.push(`FAULT the gaps are wrong: ${JSON.stringify({ where, ...more, gaps })}`);
+      }
+    }
+  }
+
   async seekHidden(): Promise<void> {
     for (const filter of fruitless) await this.#check('role', this.#random.pick([entries, count])(filter), false);
     await this.#ask('role', { tables: ['*'] });
@@ -184,9 +198,9 @@ class ViewLogRun {
 
   async #check(token: keyof typeof rowsOf, { body, answer }: Question, oldestFirst: boolean): Promise<void> {
     const isStream = !(body.sort || body.count || body.group);
-    const found = contentOfPages(await this.#ask(token, isStream ? { ...body, oldestFirst } : body));
-    const ascending = answer(this.rows.filter(rowsOf[token]));
-    const expected = isStream && !oldestFirst ? { entries: ascending.entries!.toReversed() } : ascending;
+    const content = contentOfPages(await this.#ask(token, isStream ? { ...body, oldestFirst } : body));
+    const found = isStream ? { entries: byPartition(content.entries!, oldestFirst) } : content;
+    const expected = answer(this.rows.filter(rowsOf[token]));
     if (isDeepStrictEqual(found, expected)) return;
     const shown = difference(JSON.stringify(expected), JSON.stringify(found), ['the model', 'the node']);
     this.faults.push(`FAULT the result is wrong: token "${token}": ${JSON.stringify(body)}\n${shown}`);
@@ -206,6 +220,12 @@ class ViewLogRun {
     }
     return responses[1]!;
   }
+}
+
+/** The model knows a stream's order only within each partition. */
+function byPartition(sent: readonly unknown[], oldestFirst: boolean): unknown[] {
+  const partitionOf = (entry: unknown): number => Number.parseInt((entry as { key: string }).key, 10);
+  return (oldestFirst ? sent : sent.toReversed()).toSorted((a, b) => partitionOf(a) - partitionOf(b));
 }
 
 /** Returns all pages. A stream's cursor is unpacked, and lacks the id of its topic. */
