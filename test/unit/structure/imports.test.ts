@@ -97,6 +97,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'kafkajs-client.ts',
     'connection/diagnosis.ts',
     'read/single-fetch.ts',
+    'read/stretch.ts',
     'read/all-keys.ts',
     'read/lasting.ts',
     'read/partition-reader.ts',
