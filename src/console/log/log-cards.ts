@@ -57,7 +57,8 @@ export class LogCards {
       (problem) => ({ summary: undefined, problem, gaps: [] }),
     );
     if (signal.aborted) return;
-    Object.assign(card, outcome, { isBusy: false });
+    // If the user has switched between values and ranges meanwhile, the card is counted again.
+    Object.assign(card, outcome, { isBusy: card.wantsRanges !== view.wantsRanges });
     this.current = undefined;
     return this.load(bodyOf, context);
   }

@@ -14,9 +14,17 @@ import { questionOf, type Timeline } from '../rows/timeline/timeline.ts';
 import { LogCards } from './log-cards.ts';
 import { countMembers, drawTallies, msOf, type Plan, rowsName, spanOf } from './log-chart.ts';
 import { rowsToSave } from './log-download.ts';
-import { type BodyOf, bodiesOf, LogRead } from './read.ts';
+import { type BodyOf, bodiesOf, LogRead, type LogRow } from './read.ts';
 import { absenceOf, gapsView, progressView } from './read-view.ts';
 import { recordView } from './record-panel.ts';
+
+/** The first and the last record of a topic. They are kept between questions, as each costs a fetch per partition. */
+export interface LogEnds {
+  rows: LogRow[];
+  readAtMs: number;
+}
+
+const endsAgeMax = { ms: 600_000, shareOfSpan: 0.05 };
 
 /** The parts of the Keys page that the log fills. */
 interface PageWithLog {
@@ -25,6 +33,7 @@ interface PageWithLog {
   timeline: Timeline;
   cards: Map<string, Card>;
   readsLog: boolean;
+  logEnds: LogEnds | undefined;
   address: (change: Partial<Place>) => string;
   showList: (list: Page) => void;
 }
@@ -82,6 +91,12 @@ export class TableLog {
   /** Whether the count and the bars have reached the end of the range, perhaps with gaps. */
   get isAtEnd() {
     return this.found.isAtEnd || this.counted.isAtEnd;
+  }
+
+  /** Whether the count, the rows and the bars are all there. A stop may leave any of them out. */
+  get isDone() {
+    const { found, page } = this;
+    return this.isAtEnd && found.result !== undefined && !found.wasCut && page.timeline.extent !== undefined;
   }
 
   get total() {
@@ -151,18 +166,15 @@ export class TableLog {
     Object.assign(this, { plan: undefined, chartNote: undefined });
     const context = host.context();
     const field = timeFieldOf(place, context.table) ?? recordTime;
-    for (const oldestFirst of place.from === '' || place.to === '' ? [true, false] : []) {
-      await this.ends.run((members) => JSON.stringify(members), { tables: [place.table], limit: 1, oldestFirst });
-      if (signal.aborted) return;
-      if (this.ends.problem !== undefined) return this.update();
+    if ((place.from === '' || place.to === '') && !this.hasRecentEnds(field)) {
+      for (const oldestFirst of [true, false]) {
+        await this.ends.run((members) => JSON.stringify(members), { tables: [place.table], limit: 1, oldestFirst });
+        if (signal.aborted) return;
+        if (this.ends.problem !== undefined) return this.update();
+      }
+      this.page.logEnds = { rows: [...this.ends.rows.values()], readAtMs: Date.now() };
     }
-    // A timestamp from 1970 comes from a wrong clock or unit, and would stretch the bars over decades.
-    const timesOf = (name: string) =>
-      [...this.ends.rows.values()]
-        .map((row) => msOf(cellsOf(row).get(name)?.json, name, context))
-        .filter((ms) => Number.isFinite(ms) && (name !== recordTime || ms >= Date.UTC(1971)));
-    const times = [timesOf(field), timesOf(recordTime)].find(({ length }) => length > 0) ?? [Date.now()];
-    const span = spanOf(place, times, context);
+    const span = this.expectedSpan(field);
     const split = keyText(place.split) === field ? '' : keyText(place.split);
     if (span.from < span.to) this.plan = { ...context, place, field, split, span };
     else timeline.extent = { span: undefined, zone: context.zone, timeless: 0, distant: 0 };
@@ -171,6 +183,26 @@ export class TableLog {
     // If the limit on bytes has cut the rows, it would cut the count too.
     const { result, isAtEnd, wasCut } = this.found;
     if (!signal.aborted && this.plan && result && !isAtEnd && !wasCut) await this.count(this.plan);
+  }
+
+  /** Whether the ends of an earlier question still serve, because the span can have grown only a little since. */
+  hasRecentEnds(field: string) {
+    const { logEnds } = this.page;
+    if (logEnds === undefined) return false;
+    const { from, to } = this.expectedSpan(field);
+    return Date.now() - logEnds.readAtMs < Math.min(endsAgeMax.ms, endsAgeMax.shareOfSpan * (to - from));
+  }
+
+  expectedSpan(field: string) {
+    const { place, host, logEnds } = this.page;
+    const context = host.context();
+    // A timestamp from 1970 comes from a wrong clock or unit, and would stretch the bars over decades.
+    const timesOf = (name: string) =>
+      (logEnds?.rows ?? [])
+        .map((row) => msOf(cellsOf(row).get(name)?.json, name, context))
+        .filter((ms) => Number.isFinite(ms) && (name !== recordTime || ms >= Date.UTC(1971)));
+    const times = [timesOf(field), timesOf(recordTime)].find(({ length }) => length > 0) ?? [Date.now()];
+    return spanOf(place, times, context);
   }
 
   async count(plan: Plan): Promise<void> {
@@ -218,7 +250,7 @@ export class TableLog {
 
   /** Says where the rows come from, and how far the reads are. */
   status() {
-    const { page, found, counted, runningRead, isRunning, isAtEnd } = this;
+    const { page, found, counted, runningRead, isRunning, isDone } = this;
     const { place, host } = page;
     const stop = () => {
       this.stop();
@@ -236,8 +268,6 @@ export class TableLog {
     const field = timeFieldOf(place, host.table());
     // A count or a sort has no cursor, so after a cut it would only read the same records again.
     const isCut = (counted.result !== undefined && !counted.isAtEnd) || (found.wasCut && this.sort !== undefined);
-    // After a new sort, the count may be whole although the rows are not.
-    const isDone = isAtEnd && found.result !== undefined && !found.wasCut;
     const outcome = isDone ? 'This result is from the log in Kafka.' : 'Only a part of the log was read.';
     const notes = [
       isRunning && this.sort && found.running && 'Sorted rows appear when all records are read.',

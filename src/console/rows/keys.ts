@@ -7,7 +7,7 @@ import { pause, restAfter } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
 import { mayReadLog, noRightNote, prefixesOf, showsRecords } from '../base/rights.ts';
 import { isTimeField } from '../base/time.ts';
-import type { TableLog } from '../log/table-log.ts';
+import type { LogEnds, TableLog } from '../log/table-log.ts';
 import { type Card, loadCards } from './cards/cards.ts';
 import { closeCellEditor } from './cell-editor.ts';
 import { type Lead, shownColumns } from './chooser.ts';
@@ -56,6 +56,7 @@ export class KeysPage {
   /** Whether the rows come from the log. `log` is then set as soon as its code has loaded. */
   readsLog = false;
   log: TableLog | undefined;
+  logEnds: LogEnds | undefined;
 
   list: Page | undefined;
   /** The number of rows on all pages, or why the node could not count. */
@@ -203,6 +204,7 @@ export class KeysPage {
     if (input !== null && next.filter !== place.filter) input.value = keyText(next.filter);
     this.place = next;
     if (!keeps('prefix')) this.columns = new Map();
+    if (!isSameSource) this.logEnds = undefined;
     if (!isSameRows) {
       this.log?.stop();
       this.log = undefined;
@@ -243,6 +245,7 @@ export class KeysPage {
     this.timeline.question = '';
     this.log?.stop();
     this.log = undefined;
+    this.logEnds = undefined;
     void load(this);
   }
 

@@ -6,9 +6,10 @@ import { utc } from '../../../src/console/base/time.ts';
 import { LogCards } from '../../../src/console/log/log-cards.ts';
 import { rowsToSave } from '../../../src/console/log/log-download.ts';
 import { bodiesOf, LogRead } from '../../../src/console/log/read.ts';
+import { TableLog } from '../../../src/console/log/table-log.ts';
 import type { Card } from '../../../src/console/rows/cards/cards.ts';
 import { outcomeOf } from '../../../src/console/rows/download.ts';
-import { chosenSeries, seriesOf } from '../../../src/console/rows/timeline/timeline.ts';
+import { chosenSeries, seriesOf, Timeline } from '../../../src/console/rows/timeline/timeline.ts';
 import { plainTable } from './samples.ts';
 
 const context = { table: plainTable, zone: utc };
@@ -37,8 +38,44 @@ describe('a result from the log in the console', () => {
     return { cards, counter, load: () => counter.load(bodyOf, context) };
   }
 
+  function pageOf(query: string) {
+    const host = { render() {}, context: () => context, table: () => plainTable, zone: utc };
+    const page = { host, place: placeOf(query), timeline: new Timeline(), cards: new Map(), showList() {} };
+    return page as unknown as TableLog['page'];
+  }
+
+  async function finish(log: TableLog) {
+    log.start();
+    await log.counting;
+  }
+
+  before(() => Object.assign(globalThis, { innerWidth: 1_000 }));
+  after(() => Reflect.deleteProperty(globalThis, 'innerWidth'));
   afterEach(() => {
     LogRead.prototype.send = send;
+  });
+
+  it('reads the ends of the topic again only once they are old for the range', async () => {
+    const page = pageOf('time=$record.time&from=now-1h');
+    const requests = async () => {
+      respond({}, {}, {});
+      await finish(new TableLog(page));
+      return sent.length;
+    };
+    expect([await requests(), await requests()]).to.deep.equal([3, 1]);
+    page.logEnds!.readAtMs -= 300_000;
+    expect(await requests()).to.equal(3);
+  });
+
+  it('can go on after a stop between the rows and the bars', async () => {
+    respond({}, {}, {}, {}, {});
+    const log = new TableLog(pageOf(''));
+    log.start();
+    await log.rowsRead;
+    log.stop();
+    expect(log).to.include({ isAtEnd: true, isDone: false });
+    await finish(log);
+    expect(log.isDone).to.equal(true);
   });
 
   it('counts one card at a time and each once, and keeps the gaps of each', async () => {
@@ -76,6 +113,15 @@ describe('a result from the log in the console', () => {
     expect(histogram?.ranges.map(({ rows }) => rows)).to.deep.equal(Array(15).fill(4));
     expect(values.top).to.deep.equal([{ json: '"n/a"', rows: 1 }]);
     expect(sent[1]).to.have.deep.nested.property('where.$and[0]', sent[0]!.where);
+  });
+
+  it('follows a switch to the top values during a count', async () => {
+    respond({ groups }, numbers, { groups });
+    const { cards, load } = cardsOf('a');
+    const first = load();
+    Object.assign(cards.get('a')!, { wantsRanges: false, isBusy: true });
+    await Promise.all([first, load()]);
+    expect(cards.get('a')!.summary).to.have.keys('values', 'hasChoice');
   });
 
   it('draws no bars from a part of the values', async () => {
