@@ -109,6 +109,14 @@ describe(`the commands that read the log on ${kafkaName}`, function () {
       expect(await refusalOf('search', '--topics', topic, '--csv', '--replay')).to.include('--csv');
     });
 
+    it('prints one line of CSV for JSON with the line ends of Windows', async () => {
+      const topic = await fresh();
+      await produceRaw(kafka, topic, [{ ...at(0, {}), value: '{\r\n "id": 1,\r\n "a": [\r\n2]\r\n}' }]);
+      const { lines } = await search(topic, '--csv');
+      expect(lines).to.have.length(2);
+      expect(lines[1]).to.include(`,${topic},0,0,1,[2],`);
+    });
+
     it('needs all words and conditions, and escapes control characters', async () => {
       const { lines } = await search(`${orders},${payments}`, 'ORD-1', 'cafe', '--where', 'id>1');
       expect(lines).to.deep.equal([

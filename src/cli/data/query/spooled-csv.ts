@@ -37,7 +37,7 @@ export async function printSpooledCsv<T>(
       if (names.size > columnsMax) throw tooManyFields();
       isAscii &&= !/[^\0-~]|\\u(?!00[0-7])/.test(entry);
       // JSON has line ends only between its tokens.
-      if (lines.write(`${entry.replaceAll('\n', ' ')}\n`)) return;
+      if (lines.write(`${entry.replace(/[\r\n]/g, ' ')}\n`)) return;
       await new Promise<void>((resolve) => {
         resume = resolve;
       });
