@@ -28,8 +28,9 @@ export function termsOf(filter: Filter): Terms[] {
   const convert = (expr: Expr): Terms => {
     const field = fields.get(expr);
     if (field !== undefined) return { op: 'and', args: termsOfField(field, filter) };
-    if (expr.op === 'search')
+    if (expr.op === 'search') {
       return { op: 'term', operator: expr.sought.id ? 'id' : '$search', operand: expr.sought.text };
+    }
     if (expr.op === 'and' || expr.op === 'or') return { op: expr.op, args: expr.args.map(convert) };
     throw new Error('the filter has a test that belongs to no field');
   };

@@ -200,7 +200,8 @@ async function rehearse(
   const logger = loggerTo();
   const checked = { ...config, accessFile: path, tls: hasTls ? tls : undefined, issuers: withKeys };
   const { createNode } = await import('../../server/node.ts');
-  createNode(withCredentials(checked, environment, logger), logger, () => {});
+  // A check creates no audit file, which would belong to another user than the node's.
+  createNode({ ...withCredentials(checked, environment, logger), auditLog: undefined }, logger, () => {});
   const jwtLines = path === undefined ? [] : new AccessList({ path, clock, logger }).jwtLines;
   const warnings = [
     ...warningsOf(jwtLines, issuers, namesIn(tables)),

@@ -83,7 +83,9 @@ export class KeepingTable extends LogTable {
   async #readAnew(want: () => Wanted, state: LogState): Promise<void> {
     const scope = this.scopeOf(want());
     const key = `${scope.places} ${scope.needsRecord}`;
-    if (this.#history?.key !== key) this.#history = { key, columns: new ColumnHistory(this.reader.digest) };
+    if (this.#history?.key !== key || this.#history.columns.last !== this.reader.digest) {
+      this.#history = { key, columns: new ColumnHistory(this.reader.digest) };
+    }
     const history = this.#history.columns;
     // The range of --since moves with the time, so a later statement needs each row's timestamp.
     const added = scope.flagRange === undefined || want().storedNames.has('_timestamp') ? [] : ['_timestamp'];

@@ -356,8 +356,9 @@ class LogRun {
     const keptBytes = Math.min(this.#waitingBytes, this.#excessBytesMax);
     const { excerpts } = matcher;
     const isFetched = piece.cuttings === undefined && !piece.isLost;
-    if (isFetched && orders.length === 0)
+    if (isFetched && orders.length === 0) {
       excerpts?.keep(scan.partition, piece, [], excerpts.notesFor(scan.partition, piece));
+    }
     // Forwards, partitions have no order. A view's matches go by rank, or their order would tell where pieces end.
     const sendsAtOnce = !scan.isBackward && !this.#hidesFields;
     let done = 0;

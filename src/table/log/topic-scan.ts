@@ -232,7 +232,7 @@ export class TopicScan {
   }
 }
 
-/** Asks what a read from Kafka would find out on its way: whether it is allowed, and whether there are newer schemas. */
+/** Asks what a fresh read would find out on its way: whether it is allowed, and whether there are newer schemas. */
 async function checkShelf({ log, format }: LogSource, { excerpts, subjects }: Shelf): Promise<void> {
   if (excerpts.size === 0) return;
   await Promise.all([log.checkReadable?.(), (format.value.schemas ?? format.key.schemas)?.refresh([...subjects])]);

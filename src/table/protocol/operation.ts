@@ -114,8 +114,8 @@ export interface KeyWrite {
    */
   readonly restoredAsOfMs?: number | undefined;
   /**
-   * The record that this write amends. In the same partition, the new record takes over its time, and so hides no record
-   * of another partition that this one would not hide. Only an operation that runs at the owner sets this field.
+   * The record that this write amends. In the same partition, the new record takes over its time, and so hides no
+   * record of another partition that this one would not hide. Only an operation at the owner sets this field.
    */
   readonly amends?: Pick<KeyCopy, 'partition' | 'timestampMs'> | undefined;
 }

@@ -37,8 +37,8 @@ export class Excerpts implements Cache {
   }
 
   /**
-   * Drops what Kafka's answers do not confirm, and adds the reader to the topic's shelf until `leave`. Returns undefined
-   * if nothing of the topic may be kept.
+   * Drops what Kafka's answers do not confirm, and adds the reader to the topic's shelf until `leave`. Returns
+   * undefined if nothing of the topic may be kept.
    */
   enter(description: TopicDescription, ends: readonly PartitionEnds[], reader: Leader): Shelf | undefined {
     const { topic } = description;
