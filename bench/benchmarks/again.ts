@@ -70,7 +70,10 @@ async function inMemory(stage: Stage, orders: OrderTopic): Promise<Figure[]> {
   await explored.open(orders.name);
   await until(async () => (await explored.tables())[0]?.ready, patiently);
   // A scan is answered once the table has sorted its keys, which would take time from the questions.
-  await until(async () => (await explored.ask('GET', `/rpc/scan?table=${orders.name}&limit=1`)).status === 200, patiently);
+  await until(
+    async () => (await explored.ask('GET', `/rpc/scan?table=${orders.name}&limit=1`)).status === 200,
+    patiently,
+  );
   const numberIn = (file: string, name: string): number =>
     Number(new RegExp(`${name}:\\s+(\\d+)`).exec(procFile(explored.process.child.pid!, file))?.[1]);
   const ask = ([question, expected]: Checked): Promise<number> =>
@@ -102,7 +105,9 @@ function numbersOf(response: string): number[] {
   const { complete, count, groups } = lines.at(-1).result ?? {};
   if (!complete) throw new Error(`the result is not complete: ${response.slice(-1_000)}`);
   if (count !== undefined) return [count];
-  return groups?.map((group: { count: number }) => group.count) ?? lines.flatMap(({ entry }) => entry?.value.total ?? []);
+  return (
+    groups?.map((group: { count: number }) => group.count) ?? lines.flatMap(({ entry }) => entry?.value.total ?? [])
+  );
 }
 
 async function onDisk(stage: Stage, { name, group }: OrderTopic): Promise<Figure[]> {

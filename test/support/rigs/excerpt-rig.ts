@@ -121,7 +121,9 @@ export class ExcerptRig {
     const event = {
       level: random.below(20) === 0 ? random.pick(['error', 'warn']) : 'info',
       host: `web-${random.below(3)}`,
-      ts: seldom<unknown>(ts, undefined, null, 'n/a', [iso(startMs), ts], this.nowMs, zoned, [iso(this.nowMs + 900 * stepMs)]),
+      ts: seldom<unknown>(ts, undefined, null, 'n/a', [iso(startMs), ts], this.nowMs, zoned, [
+        iso(this.nowMs + 900 * stepMs),
+      ]),
       n: seldom<unknown>(n, `${n}`, [1, 99]),
       text: `${random.pick(['timeout', 'refused', 'Málaga'])} ${'x'.repeat(200)}`,
     };
