@@ -103,7 +103,8 @@ describe('the only statement of "sql --broker-list"', function () {
   async function start(runsOnce: boolean, ...flags: string[]): Promise<LocalSql> {
     const { values } = readOptions(readerOptions, ['--broker-list', kafka.brokerList, ...flags], {});
     const environment: CliContext['environment'] = { SCHEMA_REGISTRY_URL: values.schemaRegistryUrl };
-    const setUp = readerSetUp(values, { environment } as CliContext, noteLogger('error', console.error));
+    const note: CliContext['note'] = console.error;
+    const setUp = readerSetUp(values, { environment, note } as CliContext, noteLogger('error', console.error));
     const sql = await startLocalSql({ ...setUp, runsOnce, wishesFor: (topic) => wishes[topic] ?? {} });
     started.push(sql);
     return sql;
