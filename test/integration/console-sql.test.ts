@@ -215,7 +215,7 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       ['],"error":{"detail":"division by zero"}}\n', 'division by zero'],
       ['', 'The connection broke'],
     ]) {
-      await page.route('**/rpc/sql', (route) => route.fulfill({ body: head + end }), { times: 1 });
+      await page.route('**/rpc/sql?*', (route) => route.fulfill({ body: head + end }), { times: 1 });
       await run('select n');
       await page.getByText(text!).waitFor();
       expect(await cells()).to.deep.equal(end === ']}\n' ? ['1'] : []);

@@ -58,7 +58,8 @@ export function logContract(prepare: (context: Context) => Promise<() => Promise
 
   it('numbers the records of each partition from 0 on', async () => {
     await log.create(settings);
-    expect(await log.ends()).to.deep.equal([0, 1, 2].map((partition) => ({ partition, earliest: 0, end: 0 })));
+    const bounds = (await log.ends()).map(({ leaderEpoch: _epoch, ...rest }) => rest);
+    expect(bounds).to.deep.equal([0, 1, 2].map((partition) => ({ partition, earliest: 0, end: 0 })));
     expect(await append(1, 'a', '1')).to.deep.equal({ partition: 1, offset: 0, timestampMs: 1_000 });
     expect(await append(1, 'b', '2', 2_000)).to.deep.equal({ partition: 1, offset: 1, timestampMs: 2_000 });
     expect((await append(2, 'c', '3')).offset).to.equal(0);
