@@ -150,7 +150,8 @@ describe(`bitacora explore, on ${kafkaName}`, function () {
     const before = await stateOfKafka();
     const failure = (work: Promise<unknown>) => work.then(String, (error) => `${error.detail ?? error.message}`);
     const log = client.topic('clicks');
-    expect((await log.ends()).map(({ earliest, end }) => [earliest, end])).to.deep.equal([[0, 2]]);
+    const bounds = (await log.ends()).map(({ leaderEpoch: _epoch, ...rest }) => rest);
+    expect(bounds).to.deep.equal([{ partition: 0, earliest: 0, end: 2 }]);
     const settings = { partitions: 1, maxMessageBytes: 1_000_000 };
     expect(await failure(client.topic('new').create(settings))).to.contain('does not send CreateTopics');
     expect(await failure(client.deleteRecords('clicks', new Map([[0, 1]])))).to.contain('does not send DeleteRecords');
