@@ -1,4 +1,5 @@
 import type { OffsetRange } from '../../kafka/read/partition-reader.ts';
+import { type Flaw, liesIn } from './flaws.ts';
 import type { LogMatch } from './match.ts';
 
 /** A batch may unpack to much more than this. If its matches need more memory, it is read in several parts. */
@@ -16,6 +17,7 @@ export class BatchMatches {
   /** The matches from the index `#first` on are kept. */
   #matches: LogMatch[] = [];
   #first = 0;
+  #flaws: Flaw[] = [];
 
   constructor(range: OffsetRange, isBackward: boolean, countMax: number) {
     this.range = range;
@@ -28,9 +30,18 @@ export class BatchMatches {
     return this.#matches.slice(this.#first);
   }
 
-  /** Whether the matches suffice for the page, so that it cannot reach beyond `range`. */
-  get isFull(): boolean {
-    return this.#matches.length - this.#first >= this.#countMax;
+  /** The flaws within `range`, in the order of their offsets. */
+  get flaws(): Flaw[] {
+    return this.#flaws.filter((flaw) => liesIn(flaw, this.range));
+  }
+
+  /** Joins the flaws between two matches, because a batch may have millions. A flawed match must be added first. */
+  addFlaw(flaw: Flaw): void {
+    if (flaw.offset >= this.range.to) return;
+    const last = this.#flaws.at(-1);
+    const matchOffset = this.#matches.at(-1)?.stored.offset ?? -1;
+    if (last?.kind === flaw.kind && last.offset > matchOffset) last.count += flaw.count;
+    else this.#flaws.push(flaw);
   }
 
   add(match: LogMatch): void {
@@ -54,6 +65,7 @@ export class BatchMatches {
     if (4 * this.#first > this.#matches.length) {
       this.#matches = this.#matches.slice(this.#first);
       this.#first = 0;
+      this.#flaws = this.flaws;
     }
   }
 }

@@ -5,7 +5,7 @@ import { type Clock, pause, unlessAborted, withDeadline } from '../../runtime/cl
 import { BitacoraError, type ErrorCode, hasCode } from '../../runtime/errors.ts';
 import type { Reservation } from '../memory/allowance.ts';
 import { BatchMatches } from './batch-matches.ts';
-import { rangeWithin, runsOf, widenedTo } from './blocks/batch-run.ts';
+import { rangeWithin, runsOf } from './blocks/batch-run.ts';
 import { type BlockOrder, BlockReader } from './blocks/block-reader.ts';
 import { type Collected, type Collector, collectorOf } from './collectors.ts';
 import { badLogCursor, formatLogCursor } from './cursor.ts';
@@ -68,8 +68,11 @@ interface Lane {
 }
 
 const progressEveryMs = 250;
-/** A view's progress is rounded down to this, because the exact ends of pieces tell the size of hidden fields. */
-const viewProgressStep = 1_000;
+/**
+ * A view's progress is rounded down to this many offsets, and a read that the limit on bytes cuts goes on to a multiple
+ * of it. The exact ends of pieces would tell the size of hidden fields.
+ */
+const viewStep = 1_000;
 /** Taking a cutting from an excerpt costs as much as reading this many bytes. */
 const cuttingWork = 1_024;
 const lookForRoomEveryMs = 20;
@@ -115,7 +118,9 @@ class LogRun {
   readonly #excerpts: Excerpts | undefined;
   #topics: readonly TopicScan[] = [];
   #lanes: readonly Lane[] = [];
-  /** The matches of a stream in the block that is being examined. */
+  /** Whether any opened topic is read through a named view. */
+  #hidesFields = false;
+  /** The flaws, and the matches of a stream, in the block that is being examined. */
   #found: BatchMatches | undefined;
   /** The most bytes of a piece. It is set whenever a lane is chosen. */
   #pieceBytes = 0;
@@ -155,10 +160,7 @@ class LogRun {
     }
     // How far the query has read beyond a full page would tell the size of hidden fields.
     if (this.#hidesFields && this.#request.isStream && this.#isPageFull) {
-      for (const { topic, scan } of this.#lanes) {
-        scan.rewind();
-        topic.matcher!.takeBack(scan.partition, scan.left);
-      }
+      for (const { scan } of this.#lanes) scan.rewind();
     }
     const isCut = !this.#isPageFull && this.#lanes.some(({ topic, scan }) => !topic.error && !scan.isExamined);
     const isCancelled = this.#signal.aborted;
@@ -195,6 +197,7 @@ class LogRun {
       countMatches: (count) => {
         this.#matches += count;
       },
+      addFlaw: (flaw) => this.#found!.addFlaw(flaw),
     };
     const parts = {
       request,
@@ -211,12 +214,15 @@ class LogRun {
     const openEach = async (): Promise<void> => {
       for (const topic of unopened) {
         if (!this.#signal.aborted) await this.#guarded(topic, () => topic.open(parts, plans?.get(topic.name)));
+        this.#hidesFields ||= topic.matcher?.query.view.hidesFields === true;
       }
     };
     this.#topics = topics;
     await this.#waitFor(Promise.all(Array.from({ length: Math.min(opensMax, topics.length) }, openEach)));
     if (topics.length > 0 && topics.every(({ error }) => error !== undefined)) throw topics[0]!.error;
     this.#lanes = topics.flatMap((topic) => topic.partitions.map((scan) => ({ topic, scan })));
+    // The query lines up in all topics at once. So queries have one order, and cannot wait for each other in a circle.
+    for (const { matcher, partitions } of topics) matcher?.excerpts?.lead(partitions);
   }
 
   /** Sends and reads in turn, until the page is full or nothing is left that the query may read. */
@@ -227,7 +233,7 @@ class LogRun {
       const reader = best(this.#lanes, (lane) => (this.#mayRead(lane) ? lane.scan.urgency : undefined));
       // If the page's own matches find no memory, they are sent although another partition may have later ones.
       const isCrowded = this.#request.isStream && !this.#holdsWaiting();
-      if (sender !== undefined && (reader === undefined || isCrowded || sender.scan.rank >= reader.scan.urgency)) {
+      if (sender !== undefined && (reader === undefined || isCrowded || this.#goesFirst(sender, reader))) {
         await this.#sendFirst(sender);
       } else if (reader === undefined) return;
       else {
@@ -238,16 +244,25 @@ class LogRun {
     }
   }
 
+  /** In a view, the order of the lanes breaks a tie. Otherwise the ends of pieces would, which tell hidden sizes. */
+  #goesFirst(sender: Lane, reader: Lane): boolean {
+    if (sender.scan.rank !== reader.scan.urgency) return sender.scan.rank > reader.scan.urgency;
+    return !this.#hidesFields || this.#lanes.indexOf(sender) <= this.#lanes.indexOf(reader);
+  }
+
   /** Returns the lane to read next, or undefined if the query has to wait for a piece. */
   #choose(mostUrgent: Lane): Lane | undefined {
-    const { ahead } = this.#meter;
+    const { ahead, isSpent, roomBytes } = this.#meter;
     const readable = this.#lanes.filter((lane) => this.#mayRead(lane));
-    this.#pieceBytes = ahead.pieceBytesFor(readable.length);
+    // Beyond the limit on bytes, the window lets only one piece through at a time.
+    this.#pieceBytes = isSpent ? roomBytes / 4 : ahead.pieceBytesFor(readable.length);
     // A piece that cannot be read would hold its room in the window.
     for (const lane of this.#lanes) if (!this.#mayRead(lane)) lane.scan.forgetAhead();
     const order = (lanes: readonly Lane[]): void => {
       const idle = lanes.flatMap(({ scan }) => (scan.ahead === undefined ? scan : []));
-      for (const scan of idle.sort((a, b) => b.urgency - a.urgency || 0)) scan.order(ahead, this.#pieceBytes);
+      for (const scan of idle.sort((a, b) => b.urgency - a.urgency || 0)) {
+        scan.order(ahead, this.#pieceBytes, this.#allowedOf(scan));
+      }
     };
     // If the query has to wait for Kafka anyway, all lanes share that round trip.
     if (mostUrgent.scan.ahead === undefined) order(readable);
@@ -279,8 +294,9 @@ class LogRun {
 
   /** Drops the waiting matches with the lowest ranks, as far as the page has no place for them. */
   #dropSurplus(): void {
-    if (this.#placesLeft === Number.POSITIVE_INFINITY || this.#request.isOldestFirst) return;
-    const scans = this.#lanes.flatMap(({ scan }) => (scan.waitingCount > 0 ? scan : []));
+    if (this.#placesLeft === Number.POSITIVE_INFINITY) return;
+    // Among equal ranks, the last lane's match would be sent last.
+    const scans = this.#lanes.flatMap(({ scan }) => (scan.waitingCount > 0 ? scan : [])).reverse();
     const waitingCount = scans.reduce((sum, scan) => sum + scan.waitingCount, 0);
     for (let surplus = waitingCount - this.#placesLeft; surplus > 0; surplus -= 1) {
       const lowest = best(scans, (scan) => (scan.waitingCount > 0 ? -scan.lastRank : undefined))!;
@@ -319,7 +335,13 @@ class LogRun {
   #mayRead({ topic, scan }: Lane): boolean {
     const isNeeded = topic.error === undefined && !scan.isExamined && scan.waitingCount < this.#placesLeft;
     const hasStarted = scan.ahead !== undefined && scan.ahead.state !== 'queued';
-    return isNeeded && (hasStarted || !this.#meter.isSpent);
+    const { from, to } = this.#allowedOf(scan);
+    return isNeeded && (hasStarted || from < to);
+  }
+
+  /** Returns the unexamined offsets that the limit on bytes lets the query fetch. */
+  #allowedOf(scan: PartitionScan): OffsetRange {
+    return this.#meter.isSpent ? scan.restOfStep(this.#hidesFields ? viewStep : 1) : scan;
   }
 
   #sendFirst({ topic, scan }: Lane): Promise<void> {
@@ -349,7 +371,9 @@ class LogRun {
     // The first pieces often fill a page. Otherwise, Kafka should work while this piece is examined.
     const isFirst = scan.from === scan.planned.from && scan.to === scan.planned.to;
     const maySuffice = isFirst && this.#request.isStream && Number.isFinite(this.#placesLeft);
-    if (mayOrderNext && !maySuffice && !this.#meter.isSpent) scan.order(this.#meter.ahead, this.#pieceBytes, piece);
+    if (mayOrderNext && !maySuffice && !this.#meter.isSpent) {
+      scan.order(this.#meter.ahead, this.#pieceBytes, scan, piece);
+    }
     if (!maySuffice) this.#blocks.expect(topic.bytesEstimate);
     const { roomBytes } = this.#meter;
     // Matches that may go on waiting must not keep the pieces of other partitions small.
@@ -376,7 +400,7 @@ class LogRun {
           orders.splice(done, 1, ...(scan.isBackward ? runs.reverse() : runs).map((run) => ({ ...order, run })));
           continue;
         }
-        scan.advance(found.range, found.kept, found.droppedMs);
+        scan.advance(found);
         this.#waitingBytes += found.bytes;
         isWhole = found.range === order.run.range;
         done += 1;
@@ -430,14 +454,12 @@ class LogRun {
     } catch (error) {
       if (!maySplit || !hasCode(error, 'schema_unavailable')) throw error;
       matcher.examined = examined;
-      matcher.endBlock(scan.partition, { from: 0, to: 0 });
       return undefined;
     }
     this.#found = undefined;
     if (keptRange !== undefined) excerpts?.keep(scan.partition, keptRange, batches, notes);
     if (steps !== undefined || maySplit) for (const { stored } of batches) stored!.free();
     if (isNew) scan.markSeen(range);
-    matcher.endBlock(scan.partition, found.isFull ? widenedTo(batches, found.range) : undefined);
     return found;
   }
 
@@ -481,7 +503,7 @@ class LogRun {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#progressAtMs || this.#listener.onProgress === undefined) return undefined;
     this.#progressAtMs = nowMs + progressEveryMs;
-    return this.#listener.onProgress(this.#progress(this.#hidesFields ? viewProgressStep : 1), async () => {
+    return this.#listener.onProgress(this.#progress(this.#hidesFields ? viewStep : 1), async () => {
       this.#checkRights();
       if (this.#hidesFields) return {};
       const { count, groups } = this.#collector.hasInterim ? await this.#collector.result() : ({} as Collected);
@@ -491,10 +513,6 @@ class LogRun {
 
   #checkRights(): void {
     for (const { matcher } of this.#topics) matcher?.source.checkRights?.();
-  }
-
-  get #hidesFields(): boolean {
-    return this.#topics.some(({ matcher }) => matcher?.query.view.hidesFields);
   }
 
   get #hasEstimate(): boolean {

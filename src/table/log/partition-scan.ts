@@ -2,9 +2,11 @@ import type { StretchBatch } from '../../kafka/log.ts';
 import type { OffsetRange, PartitionReader, Piece } from '../../kafka/read/partition-reader.ts';
 import type { Ahead, ReadAhead } from '../../kafka/read/read-ahead.ts';
 import { firstWhere } from '../../runtime/first-where.ts';
+import type { BatchMatches } from './batch-matches.ts';
 import { runsOf } from './blocks/batch-run.ts';
 import type { BlockOrder, BlockReader, BlockTopic } from './blocks/block-reader.ts';
 import type { ScanPiece } from './excerpts/excerpt-reader.ts';
+import { type FlawCounts, Flaws } from './flaws.ts';
 import type { LogMatch } from './match.ts';
 
 /** The first piece of a partition is small, because a page often needs no more. Later pieces are larger. */
@@ -19,6 +21,8 @@ interface Waiting {
 
 interface ScanParts {
   readonly isBackward: boolean;
+  /** Whether partitions advance by the times of their records, and not by equal shares of their offsets. */
+  readonly goesByTime: boolean;
   readonly futureMs: number;
   readonly blocks: BlockReader;
   readonly topic: BlockTopic & { readonly ofExcerpts: BlockTopic };
@@ -37,6 +41,8 @@ export class PartitionScan {
   /** Whether a piece has had holes since the planned end was set. */
   hasHoles = false;
   readonly #reader: PartitionReader;
+  readonly #goesByTime: boolean;
+  readonly #flaws = new Flaws();
   /** A timestamp from this one on comes from a wrong clock, and says nothing about the record's place. */
   readonly #futureMs: number;
   #pieceBytes = firstPieceBytes;
@@ -52,16 +58,18 @@ export class PartitionScan {
   #waiting: Waiting[] = [];
   #sent = 0;
   #lastSentOffset: number | undefined;
-  /** The unexamined records are probably no later than this. */
+  /** The unexamined records are probably no later than this. It is -Infinity if the page needs none of them. */
   #frontierMs = Number.POSITIVE_INFINITY;
   /** The offsets that have never been examined. Unlike `from` and `to`, they do not return with dropped matches. */
   #unseen: OffsetRange;
 
-  constructor(reader: PartitionReader, planned: OffsetRange, { isBackward, futureMs, blocks, topic }: ScanParts) {
+  constructor(reader: PartitionReader, planned: OffsetRange, parts: ScanParts) {
+    const { isBackward, goesByTime, futureMs, blocks, topic } = parts;
     this.partition = reader.partition;
     this.#reader = reader;
     this.planned = planned;
     this.isBackward = isBackward;
+    this.#goesByTime = goesByTime;
     this.from = planned.from;
     this.to = planned.to;
     this.#unseen = planned;
@@ -90,17 +98,16 @@ export class PartitionScan {
    */
   get left(): OffsetRange {
     const offset = this.#waiting[this.#sent]?.match.stored.offset;
-    if (offset === undefined) return { from: this.from, to: this.to };
-    return this.isBackward ? { from: this.from, to: offset + 1 } : { from: offset, to: this.to };
+    return offset === undefined ? { from: this.from, to: this.to } : this.#restFrom(offset);
   }
 
   /**
-   * How urgent it is to read on. Backwards, the partition with the latest records goes first. Forwards, the one that
+   * How urgent it is to read on. By time, the partition with the latest records goes first. Otherwise the one that
    * has advanced least does, so that a query that is cut short has covered all partitions alike.
    */
   get urgency(): number {
-    if (this.isExamined) return Number.NEGATIVE_INFINITY;
-    return this.isBackward ? this.#frontierMs : (this.to - this.from) / (this.planned.to - this.planned.from);
+    if (this.isExamined || this.#frontierMs === Number.NEGATIVE_INFINITY) return Number.NEGATIVE_INFINITY;
+    return this.#goesByTime ? this.#frontierMs : (this.to - this.from) / (this.planned.to - this.planned.from);
   }
 
   /**
@@ -110,14 +117,25 @@ export class PartitionScan {
    */
   get rank(): number {
     const first = this.#waiting[this.#sent];
-    if (first === undefined) return Number.NEGATIVE_INFINITY;
-    const { from, to } = this.planned;
-    return this.isBackward ? first.rankMs : (to - first.match.stored.offset - 0.5) / (to - from);
+    return first === undefined ? Number.NEGATIVE_INFINITY : this.#rankOf(first);
   }
 
   /** The rank of the waiting match that would be sent last. It cannot go before the first one. */
   get lastRank(): number {
-    return Math.min(this.rank, this.#waiting.at(-1)!.rankMs);
+    return Math.min(this.rank, this.#rankOf(this.#waiting.at(-1)!));
+  }
+
+  /** Counts the flaws in the offsets that the page covers. Call it once the read has ended. */
+  countFlaws(): FlawCounts {
+    return this.#flaws.settle(this.left);
+  }
+
+  /** Returns the unexamined offsets up to the next multiple of `step`. There are none if the scan has not begun. */
+  restOfStep(step: number): OffsetRange {
+    const { from, to, planned } = this;
+    if (from === planned.from && to === planned.to) return { from, to: from };
+    if (this.isBackward) return { from: Math.max(from, step * Math.floor(to / step)), to };
+    return { from, to: Math.min(to, step * Math.ceil(from / step)) };
   }
 
   /** Moves the end of a forward scan to a later offset. */
@@ -145,11 +163,11 @@ export class PartitionScan {
     this.#unseen = this.isBackward ? { from, to: range.from } : { from: range.to, to };
   }
 
-  /** Orders the next piece, unless that has been done. `after` is a piece that is still being examined. */
-  order(window: ReadAhead, bytesMax: number, after?: Piece): void {
+  /** Orders the next piece of a range, unless that has been done. `after` is a piece that is still being examined. */
+  order(window: ReadAhead, bytesMax: number, { from, to }: OffsetRange, after?: Piece): void {
     if (this.ahead !== undefined) return;
     const { isBackward } = this;
-    const range = { from: after && !isBackward ? after.to : this.from, to: after && isBackward ? after.from : this.to };
+    const range = { from: after && !isBackward ? after.to : from, to: after && isBackward ? after.from : to };
     if (range.from >= range.to) return;
     const bytes = Math.min(bytesMax, this.#pieceBytes * (after && this.#mayGrow ? growth : 1));
     this.#pieceBytes = Math.min(bytesMax, this.#pieceBytes);
@@ -168,14 +186,14 @@ export class PartitionScan {
     this.ahead = undefined;
     this.#arrived = undefined;
     this.hasHoles ||= piece.hasHoles;
+    if (piece.isLost) this.#flaws.add({ kind: 'lost', offset: piece.from, count: piece.to - piece.from });
     if (!this.isBackward) return orders;
     let latestMs = Number.NEGATIVE_INFINITY;
     const marks = piece.cuttings?.flatMap((cutting) => cutting.marks) ?? piece.batches;
     this.#earlier = marks.map(({ nextOffset, maxTimestampMs }) => {
       const ms = latestMs;
-      // A cutting may reach far beyond its piece, to records that come after the waiting matches.
-      const isBeyond = piece.cuttings !== undefined && nextOffset > piece.to;
-      if (!isBeyond) latestMs = Math.max(latestMs, this.#plausible(maxTimestampMs));
+      // A batch or a cutting may reach beyond its piece, to records that come after the waiting matches.
+      if (nextOffset <= piece.to) latestMs = Math.max(latestMs, this.#plausible(maxTimestampMs));
       return { nextOffset, ms };
     });
     for (let i = this.#sent; i < this.#waiting.length; i += 1) {
@@ -184,21 +202,18 @@ export class PartitionScan {
     return orders;
   }
 
-  /**
-   * Notes that a block has been examined, and takes its matches, which are in the order of their offsets. `earlierMs`
-   * is the timestamp of a record before them.
-   */
-  advance(range: OffsetRange, matches: readonly LogMatch[], earlierMs = Number.NEGATIVE_INFINITY): void {
-    let rankMs = this.#plausible(earlierMs);
-    const waiting = matches.map((match) => {
+  /** Notes that a block has been examined, and takes its matches and flaws. */
+  advance({ range, kept, flaws, droppedMs }: BatchMatches): void {
+    let rankMs = this.#plausible(droppedMs);
+    const waiting = kept.map((match) => {
       const { offset, timestampMs } = match.stored;
       const earlier = this.#earlier[firstWhere(this.#earlier, ({ nextOffset }) => nextOffset > offset)];
       rankMs = Math.max(rankMs, earlier?.ms ?? rankMs, this.#plausible(timestampMs));
       return { match, rankMs: Math.max(rankMs, timestampMs) };
     });
     for (const each of this.isBackward ? waiting.reverse() : waiting) this.#waiting.push(each);
-    if (this.isBackward) this.to = range.from;
-    else this.from = range.to;
+    for (const flaw of this.isBackward ? flaws.reverse() : flaws) this.#flaws.add(flaw);
+    this.#pass(range);
   }
 
   /**
@@ -217,7 +232,7 @@ export class PartitionScan {
       this.forgetAhead();
       this.#pieceBytes = Math.ceil((piece.bytes * examined.length) / piece.batches.length) + 1;
     } else {
-      this.advance(piece, []);
+      this.#pass(piece);
       if (hasRoom) this.#pieceBytes *= growth;
     }
     // Two batches decide, so that one with an old timestamp does not make the partition wait for all others.
@@ -233,6 +248,7 @@ export class PartitionScan {
     this.#sent += 1;
     this.#lastSentOffset = match.stored.offset;
     if (2 * this.#sent >= this.#waiting.length) {
+      this.#flaws.settle(this.#restFrom(match.stored.offset));
       this.#waiting = this.#waiting.slice(this.#sent);
       this.#sent = 0;
     }
@@ -240,12 +256,12 @@ export class PartitionScan {
   }
 
   /**
-   * Removes and returns the last match that waits in a backward scan, because other matches fill the page. Its offset
-   * counts as not examined again, and the scan has no urgency any more.
+   * Removes and returns the last waiting match, because other matches fill the page. Its offset counts as not
+   * examined again, and the scan has no urgency any more.
    */
   dropLast(): LogMatch {
     const { match } = this.#waiting.pop()!;
-    this.to = match.stored.offset + 1;
+    this.#returnTo(this.#restFrom(match.stored.offset));
     this.#frontierMs = Number.NEGATIVE_INFINITY;
     this.forgetAhead();
     return match;
@@ -254,8 +270,7 @@ export class PartitionScan {
   /** Counts all offsets beyond the last sent match as not examined. */
   rewind(): void {
     const last = this.#lastSentOffset;
-    if (this.isBackward) this.to = last ?? this.planned.to;
-    else this.from = last === undefined ? this.planned.from : last + 1;
+    this.#returnTo(last === undefined ? this.planned : this.#restFrom(this.isBackward ? last - 1 : last + 1));
     this.#waiting = [];
     this.#sent = 0;
   }
@@ -265,6 +280,27 @@ export class PartitionScan {
     this.ahead = undefined;
     for (const { run } of this.#arrived?.orders ?? []) this.#blocks.drop(run);
     this.#arrived = undefined;
+  }
+
+  #pass({ from, to }: OffsetRange): void {
+    if (this.isBackward) this.to = from;
+    else this.from = to;
+  }
+
+  /** Returns an offset and all that are read after it. */
+  #restFrom(offset: number): OffsetRange {
+    return this.isBackward ? { from: this.from, to: offset + 1 } : { from: offset, to: this.to };
+  }
+
+  #returnTo(unexamined: OffsetRange): void {
+    this.from = unexamined.from;
+    this.to = unexamined.to;
+    this.#flaws.takeBack(unexamined);
+  }
+
+  #rankOf({ match, rankMs }: Waiting): number {
+    const { from, to } = this.planned;
+    return this.isBackward ? rankMs : (to - match.stored.offset - 0.5) / (to - from);
   }
 
   #blocksOf(piece: ScanPiece): BlockOrder[] {

@@ -21,6 +21,7 @@ import { MarkSieve } from './blocks/mark-sieve.ts';
 import { contentTypeAt, type MarkedSlices } from './blocks/marked-slices.ts';
 import type { BlockNotes } from './excerpts/block-notes.ts';
 import type { TopicExcerpts } from './excerpts/topic-excerpts.ts';
+import type { Flaw } from './flaws.ts';
 import type { LogLimits } from './limits.ts';
 import { LogMatch, ShownMatch } from './match.ts';
 import type { LogSource } from './source.ts';
@@ -35,8 +36,6 @@ const paces = {
   ofCommand: { sliceMs: 2, decodedBytes: 2 * 1024 * 1024 },
 } as const;
 const bytesPerClockCheck = 32 * 1024;
-/** One batch may have millions of undecoded records. Those beyond this number are never taken back. */
-const flawsMax = 16_384;
 /** Limits the rows of each topic that are kept to explain an empty result. */
 const sampleMax = { rows: 100, bytes: 32 * 1024 } as const;
 
@@ -129,6 +128,7 @@ export interface TopicMatcherOptions {
     vectorsFor(topic: SinkTopic): VectorSink | undefined;
     /** Gets the number of the matches that a `VectorSink` has handled. */
     countMatches(count: number): void;
+    addFlaw(flaw: Flaw): void;
   };
 }
 
@@ -143,10 +143,6 @@ export class TopicMatcher implements BlockTopic {
   /** Stands for the topic in blocks from excerpts, which are unpacked already, and need no times to be read. */
   readonly ofExcerpts: BlockTopic;
   examined = 0;
-  /** The number of records in batches that could not be read. */
-  damaged = 0;
-  /** The number of records that might have matched, but could not be decoded. */
-  undecoded = 0;
   readonly #sinceMs: number;
   readonly #untilMs: number;
   readonly #row: Examined;
@@ -155,13 +151,8 @@ export class TopicMatcher implements BlockTopic {
   readonly #sieve: MarkSieve;
   readonly #vectorSink: VectorSink | undefined;
   readonly #decoder: BlockDecoder;
-  readonly #countMatches: (count: number) => void;
+  readonly #sink: TopicMatcherOptions['sink'];
   #sampleBytes = 0;
-  /** Lists the damaged and undecoded records of the current block, so that `endBlock` can take them back. */
-  readonly #flaws: { readonly kind: 'damaged' | 'undecoded'; readonly offset: number; readonly count: number }[] = [];
-  /** Lists the undecoded records of the earlier blocks of a view, for `takeBack`. */
-  readonly #undecodedAt: { readonly partition: number; readonly offset: number }[] = [];
-  #isNew = true;
   #notes: BlockNotes | undefined;
   /** The number of matches among the records that were examined one by one. */
   #added = 0;
@@ -183,7 +174,7 @@ export class TopicMatcher implements BlockTopic {
     this.#hidesHeader = source.isWrittenByNodes ? (header) => isOwnHeader(header, {}) : undefined;
     this.#sieve = new MarkSieve(this.#matcher.textSieve?.ofRecords ?? []);
     this.#decoder = new BlockDecoder(format.value);
-    this.#countMatches = sink.countMatches;
+    this.#sink = sink;
     this.#vectorSink = sink.vectorsFor(this);
   }
 
@@ -204,7 +195,7 @@ export class TopicMatcher implements BlockTopic {
   }
 
   /**
-   * Examines the records of a block or a batch within a range, which must not exceed it. A damaged batch is counted.
+   * Examines the records of a block or a batch within a range, which must not exceed it. A damaged batch is a flaw.
    * Without `isNew`, the records have been counted before. Rejects with `schema_unavailable`, or as the sink throws.
    */
   async examine(
@@ -217,7 +208,6 @@ export class TopicMatcher implements BlockTopic {
     const { examined } = this;
     let reached = range.from;
     row.topic = this;
-    this.#isNew = isNew;
     this.#notes = notes;
     try {
       for (const slices of await opened) {
@@ -234,11 +224,12 @@ export class TopicMatcher implements BlockTopic {
           if (chosen.length > 0) await this.#examineChosen(slices, chosen);
           i = end;
         }
-        reached = Math.max(reached, Math.min(range.to, slices.nextOffset));
+        reached = Math.max(reached, slices.nextOffset);
       }
     } catch (error) {
       if (!(error instanceof DamagedBatchError)) throw error;
-      this.#noteFlaw('damaged', range.from, Math.max(1, range.to - reached));
+      const count = Math.max(1, range.to - reached);
+      if (reached <= range.to) this.#sink.addFlaw({ kind: 'damaged', offset: range.to - count, count });
     } finally {
       if (!isNew) this.examined = examined;
       this.#notes = undefined;
@@ -246,29 +237,6 @@ export class TopicMatcher implements BlockTopic {
     }
     // Unpacking a batch may have taken long, even if it has few records.
     if (!row.goesOn(bytesPerClockCheck)) await row.yield();
-  }
-
-  /** Takes back the block's damaged and undecoded records outside of a range, because a later page reports them. */
-  endBlock(partition: number, range: OffsetRange | undefined): void {
-    for (const { kind, offset, count } of this.#flaws.splice(0)) {
-      if (range !== undefined && (offset < range.from || offset >= range.to)) this[kind] -= count;
-      else if (kind === 'undecoded' && this.query.view.hidesFields && this.#undecodedAt.length < flawsMax) {
-        this.#undecodedAt.push({ partition, offset });
-      }
-    }
-  }
-
-  /** Takes back a view's undecoded records in the offsets that are left for a later page. */
-  takeBack(partition: number, { from, to }: OffsetRange): void {
-    for (const at of this.#undecodedAt) {
-      if (at.partition === partition && at.offset >= from && at.offset < to) this.undecoded -= 1;
-    }
-  }
-
-  #noteFlaw(kind: 'damaged' | 'undecoded', offset: number, count: number): void {
-    if (!this.#isNew) return;
-    this[kind] += count;
-    if (this.#flaws.length < flawsMax) this.#flaws.push({ kind, offset, count });
   }
 
   readonly #step = async (bytes: number): Promise<void> => {
@@ -307,7 +275,7 @@ export class TopicMatcher implements BlockTopic {
       if (plan === undefined || !this.#decoder.canDecode(plan)) return this.#examineEach(slices, 0, rest);
       const block = this.#nextBlock(this.#decoder, plan, slices, rest, ahead);
       const { matches, left } = await sink!.take(block, plan);
-      this.#countMatches(matches);
+      this.#sink.countMatches(matches);
       await this.#step(bytesPerClockCheck);
       await this.#examineEach(slices, block.first, left);
       rest = rest.subarray(block.rows.length);
@@ -367,7 +335,8 @@ export class TopicMatcher implements BlockTopic {
       done += 1;
       if (matcher.hasLargeRow) await matcher.matchLarge(this.#step);
       else if (!row.goesOn(row.valueEnd * matcher.passes)) await row.yield();
-      if (matcher.undecoded > undecoded) this.#noteFlaw('undecoded', row.offset, 1);
+      if (matcher.undecoded > undecoded)
+        this.#sink.addFlaw({ kind: 'undecoded', offset: slices.offsets[i]!, count: 1 });
       if (matcher.undecoded > undecoded || this.#added > added) this.#notes?.matches.add(slices, i);
     }
   }

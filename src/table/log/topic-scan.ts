@@ -10,6 +10,7 @@ import { ExcerptReader, type ScanPiece } from './excerpts/excerpt-reader.ts';
 import type { Excerpts, Shelf } from './excerpts/excerpts.ts';
 import { Leader } from './excerpts/leader.ts';
 import { TopicExcerpts } from './excerpts/topic-excerpts.ts';
+import type { FlawCounts } from './flaws.ts';
 import type { Meter } from './limits.ts';
 import { type Narrowing, narrowingOf } from './narrowing.ts';
 import { PartitionScan } from './partition-scan.ts';
@@ -50,7 +51,6 @@ export class TopicScan {
   #plan: FreshPlan | undefined;
   /** The bound of the table's own setting `since`, if it is later than that of the query. */
   #ownSinceMs: number | undefined;
-  #lost = 0;
   #isCompacted = false;
   /** The ends beyond which the query may not read, even for the successors of removed records. */
   #pinnedEnds: readonly number[] | undefined;
@@ -102,10 +102,10 @@ export class TopicScan {
     this.#narrowing = await narrowingOf(places, source.format, topic.partitions, request.partitioner);
     const ends = checked?.ends ?? (await source.log.ends());
     signal.throwIfAborted();
-    // A count that the limit on bytes cuts should cover the recent past. A sort that descends is mostly by time, and
-    // then finds its page first.
-    const wantsNewest = query.isCount || query.grouping !== undefined || query.order.fields[0]?.isDescending === true;
-    const isBackward = request.isStream ? !request.isOldestFirst : wantsNewest;
+    // A count that the limit on bytes cuts should cover the recent past.
+    const goesByTime = request.isStream ? !request.isOldestFirst : query.isCount || query.grouping !== undefined;
+    // A sort that descends is mostly by time, and then finds its page first.
+    const isBackward = goesByTime || (!request.isStream && query.order.fields[0]?.isDescending === true);
     const own = new Leader(user, query.filter.json, isBackward, clock);
     const shelf = source.reading && this.#excerpts?.enter(topic, ends, own);
     this.#leave = shelf && (() => this.#excerpts!.leave(shelf, own));
@@ -144,10 +144,8 @@ export class TopicScan {
       const reader = excerpts
         ? new ExcerptReader(source.log, partition, range, excerpts)
         : new PartitionReader(source.log, partition);
-      const scan = new PartitionScan(reader, range, { isBackward, futureMs, blocks, topic: matcher });
-      own.unread.set(partition, scan);
       this.offsetsKept += excerpts?.offsetsIn(partition, range) ?? 0;
-      return scan;
+      return new PartitionScan(reader, range, { isBackward, goesByTime, futureMs, blocks, topic: matcher });
     });
   }
 
@@ -163,8 +161,7 @@ export class TopicScan {
     if (erasingCodes.includes(error.code)) this.#excerpts?.forget(this.#topic ?? this.name);
   }
 
-  arrived({ from, to, bytes, isLost, cuttings }: ScanPiece): void {
-    if (isLost) this.#lost += to - from;
+  arrived({ from, to, bytes, cuttings }: ScanPiece): void {
     this.#hasUsedExcerpts ||= cuttings !== undefined;
     if (cuttings !== undefined) return;
     this.#seen.bytes += bytes;
@@ -209,16 +206,18 @@ export class TopicScan {
     const { matcher, error } = this;
     // The formats of a topic do not matter if none of its records is read.
     const doubts = this.partitions.length > 0 ? matcher?.source.doubts : undefined;
+    const countOf = (kind: keyof FlawCounts): number =>
+      this.partitions.reduce((sum, scan) => sum + scan.countFlaws()[kind], 0);
     return {
       table: this.name,
       covered: this.partitions.map(({ partition, planned, left, isBackward }) =>
         isBackward ? { partition, from: left.to, to: planned.to } : { partition, from: planned.from, to: left.from },
       ),
       offsetsLeft: this.partitions.reduce((sum, { left }) => sum + left.to - left.from, 0),
-      undecoded: matcher?.undecoded ?? 0,
-      damaged: matcher?.damaged ?? 0,
+      undecoded: countOf('undecoded'),
+      damaged: countOf('damaged'),
       hidden: this.#plan?.hidden ?? 0,
-      lost: this.#lost,
+      lost: countOf('lost'),
       stoppedAtUntil: this.#plan?.stoppedAtUntil ?? false,
       ...(this.#plan?.isByKey && { byKey: true }),
       compacted: this.#isCompacted || undefined,

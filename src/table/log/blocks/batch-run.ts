@@ -35,12 +35,6 @@ export function rangeWithin({ from, to }: OffsetRange, first: StretchBatch, last
   return { from: Math.max(from, first.baseOffset), to: Math.min(to, last.nextOffset) };
 }
 
-/** Returns the offsets of those batches that overlap a range. At least one must do so. */
-export function widenedTo(batches: readonly StretchBatch[], { from, to }: OffsetRange): OffsetRange {
-  const within = batches.filter(({ baseOffset, nextOffset }) => baseOffset < to && nextOffset > from);
-  return { from: within[0]!.baseOffset, to: within.at(-1)!.nextOffset };
-}
-
 /** Returns the bytes of a run in as few parts as possible, without copying them. */
 export function packedPartsOf({ batches }: BatchRun): Buffer[] {
   const parts: { bytes: Buffer; start: number; end: number }[] = [];

@@ -50,8 +50,6 @@ export class TopicExcerpts implements Offers {
     this.topic = shelf.topic;
     this.own = own;
     this.#parts = parts;
-    // Queries lead in the order in which they begin to read.
-    if (shelf.readers.delete(own)) shelf.readers.add(own);
     this.#reading = source.reading!();
     this.#scope = JSON.stringify([this.#reading, query.view.name, source.isWrittenByNodes]);
     this.#terms = termsOf(query.filter);
@@ -86,6 +84,14 @@ export class TopicExcerpts implements Offers {
       .slice(0, Math.max(0, readers.indexOf(own)))
       .filter(({ user, isBackward }) => user === own.user && isBackward === own.isBackward)
       .filter(({ excerpt }) => excerpt !== undefined && this.#fits(excerpt));
+  }
+
+  /** Lets later queries wait for this one. It becomes the latest of the topic's readers, unless it has left them. */
+  lead(scans: readonly (OffsetRange & { readonly partition: number })[]): void {
+    const { shelf, own } = this.#parts;
+    if (!shelf.readers.delete(own)) return;
+    shelf.readers.add(own);
+    for (const scan of scans) own.unread.set(scan.partition, scan);
   }
 
   isUsable(cutting: Cutting): boolean {

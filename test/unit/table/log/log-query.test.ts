@@ -318,6 +318,16 @@ describe('a query over the log', () => {
       expect(report.bytes).to.be.within(600_000, 700_000);
     });
 
+    it('advances in all partitions alike for a descending sort, however old their records are', async () => {
+      const topic = await start('orders', 2, 0);
+      for (const partition of [0, 1]) {
+        await topic.fill(partition, 4_000, (n) => recordOf({ n, padding }, startMs + partition * hourMs + n));
+      }
+      const { report } = await askLog([topic], { sort: ['-n'] }, { limits: logLimits({ bytesMax: 900_000 }) });
+      const sizes = report.tables[0]!.covered.map(({ from, to }) => to - from);
+      expect(Math.min(...sizes)).to.be.above(Math.max(...sizes) / 2);
+    });
+
     it('can be cancelled while Kafka does not answer, and goes on from there', async () => {
       const topic = await start('orders', 1, 2_000);
       const cancel = new AbortController();
