@@ -335,8 +335,9 @@ export class TopicMatcher implements BlockTopic {
       done += 1;
       if (matcher.hasLargeRow) await matcher.matchLarge(this.#step);
       else if (!row.goesOn(row.valueEnd * matcher.passes)) await row.yield();
-      if (matcher.undecoded > undecoded)
+      if (matcher.undecoded > undecoded) {
         this.#sink.addFlaw({ kind: 'undecoded', offset: slices.offsets[i]!, count: 1 });
+      }
       if (matcher.undecoded > undecoded || this.#added > added) this.#notes?.matches.add(slices, i);
     }
   }
