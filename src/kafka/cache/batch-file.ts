@@ -12,6 +12,8 @@ export interface BatchFile extends OffsetRange {
   readonly partition: number;
   readonly witness: Witness;
   readonly newestMs: number;
+  /** The beginning of the hour in which the batches were fetched. */
+  readonly fetchedMs: number;
   /** The size of the batches. */
   readonly bytes: number;
 }
@@ -29,15 +31,16 @@ const slotBytes = 16;
 const chunkBytesMin = 32 * 1024;
 const diskBlockBytes = 4096;
 
-export function pathOf({ folder, partition, from, to, witness, newestMs, bytes }: BatchFile): string {
-  return `${folder}/${[partition, from, to, witness.leaderEpoch, witness.end, newestMs, bytes].join('-')}.batches`;
+export function pathOf({ folder, partition, from, to, witness, newestMs, bytes, fetchedMs }: BatchFile): string {
+  const numbers = [partition, from, to, witness.leaderEpoch, witness.end, newestMs, bytes, fetchedMs];
+  return `${folder}/${numbers.join('-')}.batches`;
 }
 
 /** Returns undefined for a name that the cache would not give. */
 export function fileNamed(folder: string, name: string): BatchFile | undefined {
   const numbers = name.split('-').map((part) => Number.parseInt(part, 10));
-  const [partition = 0, from = 0, to = 0, leaderEpoch = 0, end = 0, newestMs = 0, bytes = 0] = numbers;
-  const file = { folder, partition, from, to, witness: { leaderEpoch, end }, newestMs, bytes };
+  const [partition = 0, from = 0, to = 0, leaderEpoch = 0, end = 0, newestMs = 0, bytes = 0, fetchedMs = 0] = numbers;
+  const file = { folder, partition, from, to, witness: { leaderEpoch, end }, newestMs, bytes, fetchedMs };
   return numbers.every(Number.isSafeInteger) && pathOf(file) === `${folder}/${name}` ? file : undefined;
 }
 

@@ -3,7 +3,7 @@ import { firstWhere } from '../../runtime/first-where.ts';
 import { TopicAdmin, type TopicAdminOptions } from '../admin.ts';
 import type { PartitionEnds, Stretch, StretchRequest, TopicDescription } from '../log.ts';
 import { hasSoundCrc } from '../protocol/record-batch.ts';
-import { lastingIdentityOf } from '../read/lasting.ts';
+import { copyAgeMsMax, isYounger, lastingIdentityOf, whyNotKept } from '../read/lasting.ts';
 import type { OffsetRange } from '../read/partition-reader.ts';
 import type { IsolationLevel } from '../read/single-fetch.ts';
 import { type BatchFile, groupsOf } from './batch-file.ts';
@@ -21,6 +21,7 @@ interface Checked {
 
 /** A fetch for the offsets between two files asks for this much more than they should take. */
 const gapMargin = 1.25;
+const hourMs = 3_600_000;
 
 /**
  * Serves a topic's stretches from the cache, and keeps those that it has to fetch. Every read begins by asking for the
@@ -112,7 +113,7 @@ export class CachedTopic extends TopicAdmin {
     throw error;
   }
 
-  /** Deletes the files that have anything which Kafka no longer has, and returns the others. */
+  /** Deletes the files that are too old or have anything which Kafka no longer has, and returns the others. */
   async #check(
     listed: readonly BatchFile[],
     asked: Promise<readonly PartitionEnds[]>,
@@ -132,8 +133,8 @@ export class CachedTopic extends TopicAdmin {
     const own = listed.filter((file) => file.folder === folder);
     const verdicts = await Promise.all(
       own.map(
-        ({ partition, from, witness }) =>
-          from >= (ends[partition]?.earliest ?? 0) && holds(partition, witness).catch(() => 'unknown' as const),
+        ({ partition, from, witness, fetchedMs }) =>
+ isYounger(fetchedMs, copyAgeMsMax.onDisk, clock) &&          from >= (ends[partition]?.earliest ?? 0) && holds(partition, witness).catch(() => 'unknown' as const),
       ),
     );
     const files = ends.map((): BatchFile[] => []);
@@ -163,24 +164,17 @@ export class CachedTopic extends TopicAdmin {
     if (from >= to) return;
     const whole = stretch.batches.filter(({ baseOffset }) => baseOffset >= from);
     const files = all[partition]!;
+    const nowMs = Math.floor(this.#options.clock.nowMs());
+    // The time is rounded, so that two commands that fetch the same batches write one file.
+    const fetchedMs = nowMs - (nowMs % hourMs);
     for (const { batches, ...group } of groupsOf({ from, to }, whole, this.#cache.limit.stepBytes / 2)) {
       const latestMs = batches.reduce((ms, { maxTimestampMs }) => Math.max(ms, maxTimestampMs), 0);
-      const newestMs = Math.min(latestMs, Math.floor(this.#options.clock.nowMs()));
-      const file = { ...group, folder, partition, witness, newestMs };
+      const newestMs = Math.min(latestMs, nowMs);
+      const file = { ...group, folder, partition, witness, newestMs, fetchedMs };
       const rankMs = files.reduce((ms, each) => (each.from < file.from ? Math.max(ms, each.newestMs) : ms), newestMs);
       if (await this.#cache.write(file, batches, rankMs)) insert(files, file);
     }
   }
-}
-
-function whyNotKept(description: TopicDescription, ends: readonly PartitionEnds[]): string | undefined {
-  if (description.cleanupPolicy === undefined) {
-    return 'the login needs the right DescribeConfigs to see that they are not compacted';
-  }
-  if (description.topicId === undefined || ends.some(({ leaderEpoch = -1 }) => leaderEpoch < 0)) {
-    return 'this Kafka gives them no id or no leader epochs';
-  }
-  return lastingIdentityOf(description) === undefined ? 'they are compacted' : undefined;
 }
 
 /** Adds a file to those of its partition. Returns the files that lie within another one, and so are left out. */

@@ -7,7 +7,7 @@ import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
 import type { ScriptedPartition } from '../../../support/fakes/kafka/scripted-cluster.ts';
 import { onPosixOnly } from '../../../support/posix.ts';
 import { CacheRig, filesUnder } from '../../../support/rigs/cache-rig.ts';
-import { logLimits } from '../../../support/rigs/log-rig.ts';
+import { hourMs, logLimits } from '../../../support/rigs/log-rig.ts';
 import { until } from '../../../support/until.ts';
 
 describe('the cache on disk', () => {
@@ -116,6 +116,17 @@ describe('the cache on disk', () => {
     await until(() => !existsSync(oldest));
     rig.cluster.configs['cleanup.policy'] = 'compact';
     await until(() => !existsSync(dirname(oldest)));
+  });
+
+  it('fetches records again after a day, however often they were used, and so sees a past compaction', async () => {
+    const countAfter = async (hours: number) => {
+      const client = rig.cached(undefined, { ...systemClock, nowMs: () => Date.now() + hours * hourMs });
+      return (await rig.ask(client, all).finally(() => client.stop())).count;
+    };
+    await ask();
+    first.batches.splice(50, 1);
+    expect([await countAfter(22), await countAfter(24)]).to.deep.equal([2_000, 1_990]);
+    expect(rig.idsOnDisk.filter((id) => rig.isErased(id))).to.deep.equal([]);
   });
 
   it('makes no check when an open table polls the ends', async () => {
