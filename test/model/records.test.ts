@@ -173,6 +173,14 @@ async function run(
           lines.filter((line) => /^[DE] /.test(line)).map((line) => line.replace(/^(E ERROR \w+).*/s, '$1')),
           [`D ${rows.map(([key, , n]) => `${key}=${n ?? 0}`)}`, name === 'app' ? 'D 1' : 'E ERROR 42703'],
         );
+        // This statement narrows the one above, and so takes its rows from a kept read.
+        const least = random.below(1_000);
+        const narrower = await small.doors(0, name).sql(`${whole} ${keys} WHERE n > ${least}`);
+        same(
+          `${at}, SQL from a kept read`,
+          narrower.filter((line) => /^[DE] /.test(line)),
+          [`D ${rows.flatMap(([key, , n]) => (n > least ? `${key}=${n}` : []))}`],
+        );
         const foreign = all.find(({ value }) => value.secret)!;
         const found = await (await sql(`SELECT n FROM "${topic}" WHERE _key = '${foreign.key}'`)).json();
         same(`${at}, a look-up in SQL`, (found as { rows: unknown }).rows, name === 'app' ? [[foreign.value.n]] : []);

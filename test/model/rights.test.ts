@@ -1,4 +1,5 @@
 import { rightsCases } from '../support/model/rights-cases.ts';
+import { runKeptReads } from '../support/model/rights-kept-reads.ts';
 import { runRightsCase } from '../support/model/rights-run.ts';
 import { forEachSeed } from '../support/model/seeds.ts';
 import { suitsShortForm, viewCases } from '../support/model/view-cases.ts';
@@ -28,4 +29,8 @@ describe('two tables that differ only outside a view give its client the same re
 
 describe('two logs that differ only in what a view hides give its client the same responses', () => {
   forEachSeed({ scenarios: viewLogCases, run: runViewLogCase });
+});
+
+describe("SQL's kept reads of the log give each token only its own records", () => {
+  forEachSeed({ scenarios: [{ prefixes: true }], run: runKeptReads });
 });

@@ -180,6 +180,13 @@ export class StoredRows {
     }
   }
 
+  /** Creates the table from the rows of a query. Nothing else may be written before or afterwards. */
+  async copy(query: string): Promise<void> {
+    const writes = [attachSql(this.#database), `create table ${this.relation} as ${query}`];
+    await this.#snapshots.changing(() => this.#write(writes));
+    this.insertedCount = await this.count('true');
+  }
+
   /** Returns the memory that DuckDB uses for all of its tables and statements. */
   async instanceBytes(): Promise<number> {
     const connection = await this.#connection;

@@ -1,10 +1,11 @@
 import type { LogState } from '../../table/api/log-state.ts';
 import type { LogBatch } from '../../table/api/table-api.ts';
 import type { CopiedTable } from '../copy/shape.ts';
+import { StoredRows } from '../copy/stored-rows.ts';
 import { ColumnHistory } from './column-history.ts';
-import { chosenFrom, hasRowsFor, hasSameRecords, hasTypesFor, type KeptRead, stillHolds } from './kept-read.ts';
+import { chosenFrom, hasRowsFor, hasSameRecords, hasTypesFor, type KeptRead, stillHolds, surplusOf } from './kept-read.ts';
 import type { KeptReads } from './kept-reads.ts';
-import { LogFailure, LogTable, type LogTableOptions } from './log-table.ts';
+import { failInSql, LogFailure, LogTable, type LogTableOptions } from './log-table.ts';
 import type { Wanted } from './wanted.ts';
 
 /** A table that takes its rows from a kept read if it can, and otherwise leaves its own read to later statements. */
@@ -18,7 +19,8 @@ export class KeepingTable extends LogTable {
   #reused: KeptRead | undefined;
   /** The statement's rows, once `KeptReads` owns them. */
   #pinned: { readonly relation: string; readonly bytes: number; release(): Promise<void> } | undefined;
-  #chosenSignature: string | undefined;
+  /** Says by which signature the rows of `#reused` were chosen, and which columns were left out. */
+  #choice: string | undefined;
 
   constructor(options: LogTableOptions, reads: KeptReads, settings: string) {
     super(options);
@@ -39,7 +41,8 @@ export class KeepingTable extends LogTable {
 
   override serves(wanted: Wanted): boolean {
     if (this.#reused === undefined) return super.serves(wanted);
-    return wanted.signature === this.#chosenSignature && hasRowsFor(this.#reused, this.scopeOf(wanted), wanted);
+    const choice = `${wanted.signature} ${surplusOf(this.#reused, wanted)}`;
+return choice === this.#choice && hasRowsFor(this.#reused, this.scopeOf(wanted), wanted);
   }
 
   override async read(want: () => Wanted): Promise<void> {
@@ -50,14 +53,19 @@ export class KeepingTable extends LogTable {
     await this.#reads.drop((read) => read.table === table && !stillHolds(read, state));
     if (state === undefined) return super.read(want);
     const kept = this.#find(want, state);
-    return kept === undefined ? this.#readAnew(want, state) : this.#reuse(kept, want, state);
+    if (kept === undefined) return this.#readAnew(want, state);
+    return this.#reads.lend(kept, () => this.#reuse(kept, want, state));
   }
 
   override async drop(): Promise<void> {
-    const pinned = this.#pinned;
-    this.#pinned = undefined;
     this.#reused = undefined;
     await super.drop();
+    await this.#unpin();
+  }
+
+  async #unpin(): Promise<void> {
+    const pinned = this.#pinned;
+    this.#pinned = undefined;
     await pinned?.release();
   }
 
@@ -105,7 +113,7 @@ export class KeepingTable extends LogTable {
     if (stored === undefined || this.gaps.length > 0 || reader.hasTooManyFields) return;
     const wanted = wantMore();
     this.#history = undefined;
-    await this.#keep(stored.relation, {
+    await this.#keep({
       table: this.inMemory.name,
       version: state.version,
       settings: this.#settings,
@@ -125,7 +133,6 @@ export class KeepingTable extends LogTable {
   /** Adds the new records to a kept read. If they change a column or leave a gap, the caller has to read again. */
   async #reuse(kept: KeptRead, want: () => Wanted, { topicId, starts }: LogState): Promise<void> {
     const { reader } = this;
-    this.#reads.take(kept);
     this.reader = kept.reader.clone();
     const givesUp = (): boolean => this.reader.digest !== kept.history.last;
     const found = await this.fill(() => kept.wanted, kept.scope, { givesUp, resumed: { ...kept, topicId } }).catch(
@@ -143,14 +150,14 @@ export class KeepingTable extends LogTable {
     this.#reused = longer;
     const wanted = want();
     const scope = this.scopeOf(wanted);
-    this.#chosenSignature = wanted.signature;
     this.undecoded = longer.undecoded.within(scope.range);
-    await this.#keep(chosenFrom(kept.stored.relation, scope, wanted), longer);
+    await this.#keep(longer);
     // New records that cannot be decoded may lie outside the statement's scope.
     if (!hasTypesFor(longer, scope, reader.digest)) {
       this.reader = reader;
       return this.drop();
     }
+    await this.#choose(longer, wanted);
     await this.checkCount({
       ...found,
       count: recordCount,
@@ -158,8 +165,19 @@ export class KeepingTable extends LogTable {
     });
   }
 
-  #keep(relation: string, read: KeptRead): Promise<void> {
-    this.#pinned = { relation, bytes: this.bytes, release: this.#options.fork.snapshots.pin(read.stored.relation) };
+  /** Copies the wanted rows and columns, so that the others can give way while the statement's result is open. */
+  async #choose(kept: KeptRead, wanted: Wanted): Promise<void> {
+    const surplus = surplusOf(kept, wanted);
+    this.stored = new StoredRows(this.#options.fork.snapshots);
+    await this.stored.copy(chosenFrom(this.#pinned!.relation, this.scopeOf(wanted), wanted, surplus)).catch(failInSql);
+    for (const name of surplus) this.skipped.add(name);
+    this.#choice = `${wanted.signature} ${surplus}`;
+    await this.#unpin();
+  }
+
+  #keep(read: KeptRead): Promise<void> {
+    const { relation } = read.stored;
+    this.#pinned = { relation, bytes: this.bytes, release: this.#options.fork.snapshots.pin(relation) };
     this.stored = undefined;
     return this.#reads.add(read);
   }

@@ -74,17 +74,25 @@ export function hasRowsFor(kept: KeptRead, scope: Scope, wanted: Wanted): boolea
   return `${flagSigns(kept.scope)}` === `${flagSigns(scope)}` && implies(wanted.term, term);
 }
 
-/**
- * Returns the SQL for the wanted rows among the kept ones. OFFSET keeps DuckDB from evaluating the statement's
- * expressions on other rows, where they might fail.
- */
-export function chosenFrom(relation: string, scope: Scope, { filter, page }: Wanted): string {
+/** Lists the stored names of the kept columns and paths that a statement does not need. */
+export function surplusOf({ reader, wanted: kept }: KeptRead, { storedNames, paths }: Wanted): string[] {
+  const needed = new Set([...storedNames, ...paths.map(({ storedName }) => storedName)]);
+  const whole = reader.columns.filter(
+    ({ name, storedName }) => kept.storedNames.has(storedName) && !paths.some(({ column }) => column === name),
+  );
+  return [...whole, ...kept.paths].map(({ storedName }) => storedName).filter((name) => !needed.has(name));
+}
+
+/** Returns the query for the wanted rows among the kept ones, without the `surplus` columns. */
+export function chosenFrom(relation: string, scope: Scope, { filter, page }: Wanted, surplus: string[]): string {
   // The kept read had flags on the same sides, so it has already judged the records whose timestamp is NULL.
   const bounds = flagSigns(scope).map((sign) => {
     const ms = scope.flagRange![sign === '<' ? 'untilMs' : 'sinceMs'];
     return `(epoch_ms(_timestamp) ${sign} ${ms}) is not false`;
   });
-  return `(from ${relation} where ${[filter, ...bounds].join(' and ')}${page ? limitOf(page) : ''} offset 0)`;
+  // A table needs at least one column.
+  const columns = surplus.length > 0 ? `true as chosen, * exclude (${surplus})` : '*';
+  return `select ${columns} from ${relation} where ${[filter, ...bounds].join(' and ')}${page ? limitOf(page) : ''}`;
 }
 
 function flagSigns({ flagRange }: Scope): string[] {

@@ -15,6 +15,7 @@ const usedShareMax = 1 / 2;
 export class KeptReads {
   /** Holds each read with the function that cancels its expiry, the least recently used one first. */
   readonly #reads = new Map<KeptRead, () => void>();
+  readonly #loans = new Set<Promise<void>>();
   readonly #bytesMax: number;
   readonly #clock: Clock;
   #spendingCount = 0;
@@ -27,7 +28,7 @@ export class KeptReads {
   }
 
   get isEmpty(): boolean {
-    return this.#reads.size === 0;
+    return this.#reads.size + this.#loans.size === 0;
   }
 
   /** Lists the reads of a table, the most recently used one first. */
@@ -41,7 +42,7 @@ export class KeptReads {
       (await read.stored.instanceBytes().catch(() => this.#bytesMax)) > this.#bytesMax * usedShareMax;
     this.noteSpending();
     while ((await isCrowded()) || this.#reads.size >= readsMax) {
-      if (this.isEmpty) return free(read);
+      if (this.#reads.size === 0) return free(read);
       const [oldest] = this.#reads.keys();
       await this.drop((each) => each === oldest);
     }
@@ -49,8 +50,15 @@ export class KeptReads {
     this.#reads.set(read, this.#clock.after(keptForMs, expire));
   }
 
-  /** Hands a read's rows to the caller. */
-  take(read: KeptRead): void {
+  /** Hands a read's rows to `use`, which must add them again or drop them, and must not leave them pinned. */
+  lend(read: KeptRead, use: () => Promise<void>): Promise<void> {
+    this.#take(read);
+    const loan = use().finally(() => this.#loans.delete(loan));
+    this.#loans.add(loan);
+    return loan;
+  }
+
+  #take(read: KeptRead): void {
     this.#reads.get(read)!();
     this.#reads.delete(read);
   }
@@ -58,7 +66,7 @@ export class KeptReads {
   /** Drops the chosen reads, and waits also for those that others are dropping. Never rejects. */
   async drop(isChosen: (read: KeptRead) => boolean): Promise<void> {
     for (const read of [...this.#reads.keys()].filter(isChosen)) {
-      this.take(read);
+      this.#take(read);
       this.#dropping = this.#dropping.then(() => free(read));
     }
     await this.#dropping;
@@ -76,7 +84,10 @@ export class KeptReads {
       return await work();
     } catch (error) {
       if (!isOutOfMemory(error) || this.#spendingCount === countIfInnocent) throw error;
-      await this.drop(() => true);
+      do {
+        await Promise.allSettled(this.#loans);
+        await this.drop(() => true);
+      } while (this.#loans.size > 0);
       return again();
     }
   }

@@ -58,7 +58,7 @@ export class LogTable {
   /** The signature by which the stored rows were chosen. It is undefined while there are no valid rows. */
   #signature: string | undefined;
   /** The stored names of the columns whose values are missing from some stored rows. */
-  readonly #skipped = new Set<string>();
+  protected readonly skipped = new Set<string>();
   #isOvertaken = false;
 
   constructor(options: LogTableOptions) {
@@ -86,8 +86,8 @@ export class LogTable {
   /** The table as DuckDB has it after a read. */
   get asStored(): CopiedTable {
     const { table } = this;
-    const storedNames = table.storedNames.map((name) => (this.#skipped.has(name) ? absentName : name));
-    const paths = this.reader.storedPaths.filter(({ storedName }) => !this.#skipped.has(storedName));
+    const storedNames = table.storedNames.map((name) => (this.skipped.has(name) ? absentName : name));
+    const paths = this.reader.storedPaths.filter(({ storedName }) => !this.skipped.has(storedName));
     return { ...table, storedNames, paths };
   }
 
@@ -119,8 +119,8 @@ export class LogTable {
   serves({ signature, storedNames, paths }: Wanted): boolean {
     const { pathColumns } = this.reader;
     if (!paths.every((path) => pathColumns.some(({ storedName }) => storedName === path.storedName))) return false;
-    if (paths.some(({ storedName, onlyChooses }) => !onlyChooses && this.#skipped.has(storedName))) return false;
-    return signature === this.#signature && ![...storedNames].some((name) => this.#skipped.has(name));
+    if (paths.some(({ storedName, onlyChooses }) => !onlyChooses && this.skipped.has(storedName))) return false;
+    return signature === this.#signature && ![...storedNames].some((name) => this.skipped.has(name));
   }
 
   /**
@@ -162,7 +162,7 @@ export class LogTable {
     this.stored = stored;
     this.undecoded = resumed?.undecoded.within(allTime) ?? new UndecodedRecords();
     this.#signature = wanted.signature;
-    this.#skipped.clear();
+    this.skipped.clear();
     this.#keepOnly(wanted);
     reader.bufferPaths(wanted.paths);
     reader.hasLostCells = false;
@@ -181,7 +181,7 @@ export class LogTable {
       if (givesUp?.(batch)) return void (await this.drop());
       // Once the rows are invalid, the rest of the log is only parsed, so that the next read knows all types.
       if (this.stored === undefined) continue;
-      for (const { storedName, cells } of reader.columns) if (!cells.isWanted) this.#skipped.add(storedName);
+      for (const { storedName, cells } of reader.columns) if (!cells.isWanted) this.skipped.add(storedName);
       wanted = want();
       if (reader.hasLostCells || !this.serves(wanted)) {
         await this.drop();
@@ -296,7 +296,7 @@ export class LogTable {
 
   #keepOnly({ storedNames }: Wanted): void {
     const { reader } = this;
-    for (const { storedName } of reader.columns) if (!storedNames.has(storedName)) this.#skipped.add(storedName);
+    for (const { storedName } of reader.columns) if (!storedNames.has(storedName)) this.skipped.add(storedName);
     reader.bufferOnly(({ storedName }) => storedNames.has(storedName));
   }
 
@@ -306,7 +306,7 @@ export class LogTable {
     const { reader } = this;
     const columns = [...reader.columns.filter(({ storedName }) => storedNames.has(storedName)), ...reader.pathColumns];
     const choosing = paths.flatMap(({ storedName, onlyChooses }) => (onlyChooses ? storedName : []));
-    for (const name of choosing) this.#skipped.add(name);
+    for (const name of choosing) this.skipped.add(name);
     // The marks of errors stay, because a page does not count their rows.
     const emptied = choosing.map((name) => `case when ${isFault(name)} then ${name} end as ${name}`);
     const kept = emptied.length > 0 ? `select * replace (${emptied}) ` : '';
@@ -316,7 +316,7 @@ export class LogTable {
       this.#clearCells();
       if (waits) await stored.written();
     } catch (error) {
-      throw isOutOfMemory(error) ? error : sqlErrorOf(error);
+      failInSql(error);
     }
   }
 
@@ -324,6 +324,11 @@ export class LogTable {
     const { columns, pathColumns } = this.reader;
     for (const { cells } of [...columns, ...pathColumns]) cells.clear();
   }
+}
+
+/** Throws an error of DuckDB as the statement's own, unless more memory would help. */
+export function failInSql(error: unknown): never {
+  throw isOutOfMemory(error) ? error : sqlErrorOf(error);
 }
 
 async function fills(stored: StoredRows, { count, counted }: Page): Promise<boolean> {

@@ -182,6 +182,12 @@ describe('SQL statements that reuse a read of the log', function () {
     ]);
   });
 
+  it('takes some of the kept paths, or no column at all', async () => {
+    const count = (what: string) => reuses(`select count(${what}) from T`);
+    expect(await count(`concat(data->>'user', data->>'other', id)`)).to.equal(false);
+    for (const what of [`data->>'user'`, 'id', '*']) expect(await count(what), what).to.equal(true);
+  });
+
   it('takes a page only for the same page', async () => {
     const page = (condition: string) => reuses(`select id from T where ${condition} order by id limit 3`);
     expect([await page('n > 1'), await page('n > 1'), await page('n > 4')]).to.deep.equal([false, true, false]);
@@ -242,6 +248,7 @@ describe('SQL statements that reuse a read of the log', function () {
       `select data->>'user', sum(id) from T where W group by 1 order by 1`,
       'select id from T where W order by n desc, id limit 5',
       'select max(_record_key) from T where W',
+      'select count(*) from T where W',
     ];
     let start = 2;
     const changes = [

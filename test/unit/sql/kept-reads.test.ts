@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import type { KeptRead } from '../../../src/sql/log/kept-read.ts';
 import { KeptReads, keptForMs } from '../../../src/sql/log/kept-reads.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
-import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { FakeClock, settled } from '../../support/fakes/fake-clock.ts';
 
 describe('the memory of kept reads of the log', () => {
   const clock = new FakeClock();
@@ -38,6 +38,13 @@ describe('the memory of kept reads of the log', () => {
     const keeping = Promise.resolve().then(() => keep(40));
     const run = () => reads.givingWay(() => keeping.then(() => need(80)));
     expect(await Promise.all([run(), run()])).to.deep.equal(['done', 'done']);
+  });
+
+  it('goes to a statement that lacks memory while another one is adding to a read', async () => {
+    await keep(40);
+    const read = reads.of('t')[0]!;
+    void reads.lend(read, () => settled().then(() => reads.add(read)));
+    expect(await reads.givingWay(() => need(80))).to.equal('done');
   });
 
   it('lets no statement run twice while nothing is kept', async () => {

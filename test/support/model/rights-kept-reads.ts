@@ -1,0 +1,53 @@
+import { Random } from '../protocol/mutations.ts';
+import { Cluster } from './cluster.ts';
+import type { Stage } from './stage.ts';
+import { Topic } from './topic.ts';
+
+/** All tokens but `app` may read the same records, and so share a SQL process. */
+const rights = {
+  app: ['admin'],
+  part: ['sql', 'read:events/a', 'history:events/a'],
+  wider: ['sql', 'read:events/a', 'history:events'],
+  narrower: ['sql', 'read:events/a', 'history:events/a1'],
+  reader: ['sql', 'read:events/a'],
+};
+const settings = `SET bitacora.records = 'complete'; SET bitacora.consistency = 'linearizable'`;
+
+/** Lets all tokens run ever narrower statements over a growing log, and returns all faults that they show. */
+export async function runKeptReads(stage: Stage, _: object, seed: number): Promise<readonly string[]> {
+  const random = new Random(seed);
+  const topic = await Topic.create(stage, `kept-reads-${seed}`, 1, { 'cleanup.policy': 'delete' });
+  const cluster = new Cluster({ size: 1, shard: false, environment: { BROKER_LIST: stage.broker.brokerList }, rights });
+  const rows: { key: string; n: number }[] = [];
+  const faults: string[] = [];
+  /** Only foreign records have fractions, which would change the type of the column. */
+  const append = async (): Promise<void> => {
+    const added = ['a1', 'a2', 'b'].map((key) => ({ key, n: 1 + random.below(9) + (key === 'b' ? 0.5 : 0) }));
+    rows.push(...added);
+    await topic.produce(added.map(({ key, n }) => ({ key, value: JSON.stringify({ n, pad: 'x'.repeat(50_000) }) })));
+  };
+  const expectedFor = (token: string, least: number): string => {
+    if (token === 'narrower' || token === 'reader') return 'E ERROR 42501';
+    const own = rows.filter(({ key, n }) => n >= least && (token === 'app' || key !== 'b'));
+    return `D ${own.map(({ n }) => n.toFixed(token === 'app' ? 1 : 0))}.`;
+  };
+  try {
+    for (let i = 0; i < 10; i += 1) await append();
+    cluster.set(cluster.configFile({ tables: { events: { topic: topic.name, rows: 'records', memoryMax: '1MiB' } } }));
+    await cluster.start([0]);
+    for (const least of [1, 3, 5]) {
+      const text = `SELECT string_agg(n::text, ',' ORDER BY _offset) || '.' FROM events WHERE n >= ${least}`;
+      for (const token of Object.keys(rights)) {
+        const lines = await cluster.doors(0, token).sql(`${settings}; ${text}`);
+        const expected = expectedFor(token, least);
+        if (lines.some((line) => line.startsWith(expected))) continue;
+        faults.push(`FAULT the result is wrong: token "${token}": ${text}\n${lines}, not ${expected}`);
+      }
+      await append();
+    }
+  } finally {
+    await cluster.remove();
+    await topic.remove();
+  }
+  return [...faults, ...cluster.failures];
+}
