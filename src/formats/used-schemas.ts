@@ -33,6 +33,8 @@ const askedAtOnceMax = 20;
 export class UsedSchemas {
   /** Counts the changes, for users that end too soon to listen for them. */
   changes = 0;
+  /** Counts how often decoding has needed a schema id for which the registry has given no schema. */
+  misses = 0;
   readonly #registry: SchemaRegistry;
   /**
    * The schemas that were needed to decode the table's keys or values. The map's key is the schema's URL path in the
@@ -71,6 +73,8 @@ export class UsedSchemas {
    */
   known(path: string): Answer {
     const answer = this.#registry.known(path);
+    const isMissed = !('codec' in answer) && this.#registry.stateOf(path) !== 'unasked';
+    if (isMissed && subjectOfLatest(path) === undefined) this.misses += 1;
     if (!this.#uses.has(path)) this.#note(path, fingerprintOf(path, answer));
     return answer;
   }

@@ -56,7 +56,7 @@ export function logLimitsOf(
     allowance: memory.working.log,
     isLagging: () => isLagging(tables),
     usesMainThread,
-    excerpts: asksOnce ? undefined : new Excerpts(memory),
+    excerpts: asksOnce ? undefined : new Excerpts(memory, clock),
     clock,
   });
 }

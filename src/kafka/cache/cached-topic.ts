@@ -134,7 +134,9 @@ export class CachedTopic extends TopicAdmin {
     const verdicts = await Promise.all(
       own.map(
         ({ partition, from, witness, fetchedMs }) =>
- isYounger(fetchedMs, copyAgeMsMax.onDisk, clock) &&          from >= (ends[partition]?.earliest ?? 0) && holds(partition, witness).catch(() => 'unknown' as const),
+          isYounger(fetchedMs, copyAgeMsMax.onDisk, clock) &&
+          from >= (ends[partition]?.earliest ?? 0) &&
+          holds(partition, witness).catch(() => 'unknown' as const),
       ),
     );
     const files = ends.map((): BatchFile[] => []);

@@ -82,7 +82,7 @@ export class LogAnswers {
   async #state(name: string): Promise<LogState | undefined> {
     const { logLimits } = this.#client;
     const { feeds } = await this.#client.table(name, this.#signal);
-    return logLimits && logStateOf(feeds.logSource(), logLimits.options.clock);
+    return logLimits && logStateOf(feeds.logSource(), logLimits);
   }
 
   async #open(name: string, selection: LogSelection): Promise<void> {

@@ -3,7 +3,15 @@ import type { LogBatch } from '../../table/api/table-api.ts';
 import type { CopiedTable } from '../copy/shape.ts';
 import { StoredRows } from '../copy/stored-rows.ts';
 import { ColumnHistory } from './column-history.ts';
-import { chosenFrom, hasRowsFor, hasSameRecords, hasTypesFor, type KeptRead, stillHolds, surplusOf } from './kept-read.ts';
+import {
+  chosenFrom,
+  hasRowsFor,
+  hasSameRecords,
+  hasTypesFor,
+  type KeptRead,
+  stillHolds,
+  surplusOf,
+} from './kept-read.ts';
 import type { KeptReads } from './kept-reads.ts';
 import { failInSql, LogFailure, LogTable, type LogTableOptions } from './log-table.ts';
 import type { Wanted } from './wanted.ts';
@@ -42,7 +50,7 @@ export class KeepingTable extends LogTable {
   override serves(wanted: Wanted): boolean {
     if (this.#reused === undefined) return super.serves(wanted);
     const choice = `${wanted.signature} ${surplusOf(this.#reused, wanted)}`;
-return choice === this.#choice && hasRowsFor(this.#reused, this.scopeOf(wanted), wanted);
+    return choice === this.#choice && hasRowsFor(this.#reused, this.scopeOf(wanted), wanted);
   }
 
   override async read(want: () => Wanted): Promise<void> {

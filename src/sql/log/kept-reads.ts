@@ -3,7 +3,7 @@ import { isOutOfMemory } from '../sql-error.ts';
 import type { KeptRead } from './kept-read.ts';
 
 const readsMax = 8;
-/** Only a use notices that Kafka has erased records, so an unused read must not stay for long. */
+/** This process learns of erased records only at a use, so an unused read must not stay for long. */
 export const keptForMs = 10 * 60_000;
 /** Reads are kept only while DuckDB uses no more than this share of its memory. */
 const usedShareMax = 1 / 2;

@@ -1,7 +1,6 @@
-import { lastingIdentityOf } from '../../kafka/read/lasting.ts';
-import { type Clock, withDeadline } from '../../runtime/clock.ts';
+import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { LogSource } from '../log/log-query.ts';
+import type { LogLimits, LogSource } from '../log/log-query.ts';
 
 /** The facts by which a reader that has kept rows of a `LogFeed` tells whether they still hold. */
 export interface LogState {
@@ -15,10 +14,11 @@ export interface LogState {
 
 const answerWithinMs = 5_000;
 
-/** Asks Kafka. Returns undefined if no rows may be kept, or if Kafka does not confirm that they may. */
-export async function logStateOf(source: LogSource, clock: Clock): Promise<LogState | undefined> {
+/** Asks Kafka, and returns undefined unless it confirms that rows may be kept. They share the lease of excerpts. */
+export async function logStateOf(source: LogSource, limits: LogLimits): Promise<LogState | undefined> {
   const { log, view, format, reading } = source;
-  if (reading === undefined) return undefined;
+  const { excerpts, clock } = limits.options;
+  if (reading === undefined || excerpts === undefined) return undefined;
   // Only old records may use a subject, and then nothing else asks whether it has a newer schema.
   const schemas = format.value.schemas ?? format.key.schemas;
   const asked = Promise.all([log.describe(), log.ends(), log.checkReadable?.(), schemas?.refresh(schemas.subjects)]);
@@ -26,14 +26,15 @@ export async function logStateOf(source: LogSource, clock: Clock): Promise<LogSt
     // The read that follows reports the cause.
     if (!(error instanceof BitacoraError)) throw error;
   });
-  if (answers === undefined) return undefined;
-  const [topic, partitions] = answers;
-  const identity = topic && lastingIdentityOf(topic);
-  const epochs = partitions.map(({ leaderEpoch = -1 }) => leaderEpoch);
-  if (identity === undefined || epochs.includes(-1)) return undefined;
+  const [description, partitions = []] = answers ?? [];
+  if (description === undefined && source.topic !== undefined) excerpts.forget(source.topic);
+  const shelf = description && excerpts.check({ log, description, ends: partitions });
+  if (shelf === undefined) return undefined;
+  // A read that misses a schema outdates itself, because only a fresh read asks for that schema again.
+  const misses = [format.key, format.value].map((each) => each.schemas?.misses);
   return {
-    version: JSON.stringify([identity, epochs, reading(), view?.name]),
-    topicId: topic!.topicId!,
+    version: JSON.stringify([shelf.lease.id, reading(), misses, view?.name]),
+    topicId: description!.topicId!,
     starts: partitions.map(({ earliest }) => earliest),
     ends: partitions.map(({ end }) => end),
   };

@@ -92,6 +92,8 @@ export function outOfMemory(): BitacoraError {
 /** Counts the bytes that one query fetches, and delays its fetches as the limits demand. */
 export class Meter {
   bytes = 0;
+  /** Whether so much comes from disk that the rest should stay far below the limit on bytes. */
+  isSparedByDisk = false;
   /** Fetches the query's pieces. It is closed when the signal aborts. */
   readonly ahead: ReadAhead;
   /** The memory that the query sets aside for fetched bytes and waiting matches. */
@@ -147,7 +149,8 @@ export class Meter {
     const sharedBytes = options.allowance.poolBytes / 2;
     const freeBytes = Math.max(0, sharedBytes - borrowed.bytes + this.#borrowedBytes);
     const memoryBytes = this.roomBytes / 2 + Math.min(freeBytes, sharedBytes / runningCount);
-    return Math.max(1, Math.min(this.#windowBytesMax, memoryBytes, (options.bytesMax - this.bytes) / 2));
+    const leftBytes = this.isSparedByDisk ? Number.POSITIVE_INFINITY : options.bytesMax - this.bytes;
+    return Math.max(1, Math.min(this.#windowBytesMax, memoryBytes, leftBytes / 2));
   }
 
   get #borrowedBytes(): number {

@@ -254,6 +254,8 @@ class LogRun {
   #choose(mostUrgent: Lane): Lane | undefined {
     const { ahead, isSpent, roomBytes } = this.#meter;
     const readable = this.#lanes.filter((lane) => this.#mayRead(lane));
+    const isOnDisk = this.#topics.every(({ isMostlyOnDisk }) => isMostlyOnDisk);
+    this.#meter.isSparedByDisk = isOnDisk && !this.#mayBeCut && 2 * this.#meter.bytes < this.#meter.bytesMax;
     // Beyond the limit on bytes, the window lets only one piece through at a time.
     this.#pieceBytes = isSpent ? roomBytes / 4 : ahead.pieceBytesFor(readable.length);
     // A piece that cannot be read would hold its room in the window.

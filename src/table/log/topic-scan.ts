@@ -77,6 +77,11 @@ export class TopicScan {
     return offsets === 0 ? 0 : (this.#seen.bytes / this.#seen.offsets) * offsets;
   }
 
+  /** Whether the disk has nine tenths of the offsets, and the size of the others can be estimated. */
+  get isMostlyOnDisk(): boolean {
+    return this.#offsetsOnDisk >= 0.9 * this.offsetsTotal && !Number.isNaN(this.bytesEstimate);
+  }
+
   /** Opens the topic, and finds the offsets to read, unless `continued` has them from an earlier page. */
   async open(
     { request, meter, blocks, clock, nowMs, signal, row, sink, user }: TopicScanParts,
@@ -107,7 +112,7 @@ export class TopicScan {
     // A sort that descends is mostly by time, and then finds its page first.
     const isBackward = goesByTime || (!request.isStream && query.order.fields[0]?.isDescending === true);
     const own = new Leader(user, query.filter.json, isBackward, clock);
-    const shelf = source.reading && this.#excerpts?.enter(topic, ends, own);
+    const shelf = source.reading && this.#excerpts?.enter({ log: opened.log, description: topic, ends }, own);
     this.#leave = shelf && (() => this.#excerpts!.leave(shelf, own));
     // An error of another topic may end the query while this one is being opened.
     if (this.#leave !== undefined) signal.addEventListener('abort', this.#leave, { once: true });

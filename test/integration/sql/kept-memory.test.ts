@@ -14,13 +14,13 @@ describe('an open result from a kept read of the log', function () {
   // DuckDB gets 240 MiB, which is enough for either topic, but not for both.
   before(async () => {
     stage = await Stage.start();
-for (const [name, megabytes] of Object.entries({ a: 90, b: 165 })) {
-const topic = await Topic.create(stage, name, 1, { 'cleanup.policy': 'delete' });
-topics.push(topic);
-for (let n = 0; n < megabytes; n += 1) {
-await topic.produce(Array(100).fill({ value: JSON.stringify({ n, pad: 'x'.repeat(10_000) }) }));
-}
-}
+    for (const [name, megabytes] of Object.entries({ a: 90, b: 165 })) {
+      const topic = await Topic.create(stage, name, 1, { 'cleanup.policy': 'delete' });
+      topics.push(topic);
+      for (let n = 0; n < megabytes; n += 1) {
+        await topic.produce(Array(100).fill({ value: JSON.stringify({ n, pad: 'x'.repeat(10_000) }) }));
+      }
+    }
     const environment = { BROKER_LIST: stage.broker.brokerList, BITACORA_SQL_MEMORY_MAX: '768MiB' };
     const [a, b] = topics.map(({ name }) => ({ topic: name, rows: 'records', memoryMax: '1MiB' }));
     cluster = new Cluster({ size: 1, shard: false, environment });

@@ -1,12 +1,17 @@
 import { randomUUID } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import avsc from 'avsc';
 import { SchemaRegistry } from '../../../src/formats/registry.ts';
+import { KafkaClient } from '../../../src/kafka/client.ts';
 import type { NewRecord } from '../../../src/kafka/protocol/record-batch.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { topicLogOf } from '../../../src/server/table-log.ts';
 import { Excerpts, type LogSource } from '../../../src/table/log/log-query.ts';
 import { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
 import { View } from '../../../src/table/view.ts';
+import { FakeClock } from '../fakes/fake-clock.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../fakes/scripted-registry.ts';
 import type { Random } from '../protocol/mutations.ts';
 import { silentLogger } from './kafka-log.ts';
@@ -22,6 +27,8 @@ const avro = avsc.Type.forSchema(schema as never);
 export class ExcerptRig {
   readonly name = 'scripted';
   readonly topic: ScriptedTopic;
+  /** The clock by which excerpts age. */
+  readonly clock = new FakeClock();
   readonly memory: MemoryBudget;
   readonly excerpts: Excerpts;
   readonly limits: ReturnType<typeof logLimits>;
@@ -34,6 +41,7 @@ export class ExcerptRig {
   readonly #server: ScriptedRegistry;
   readonly #registry: SchemaRegistry;
   #lastId = 1;
+  #cached: { readonly client: KafkaClient; readonly folder: string } | undefined;
 
   static async start(random: Random, memoryMax = 2 ** 30): Promise<ExcerptRig> {
     const server = await scriptedRegistry({ 'schemas/ids/1': registered(schema) });
@@ -46,14 +54,26 @@ export class ExcerptRig {
     this.#server = server;
     this.#registry = new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: silentLogger });
     this.memory = memory;
-    this.excerpts = new Excerpts(memory);
+    this.excerpts = new Excerpts(memory, this.clock);
     this.limits = logLimits({ excerpts: this.excerpts });
     topic.cluster.configs['cleanup.policy'] = 'delete';
     this.registerDefault('info');
   }
 
+  /** Lets `ask` read through a cache on disk, and returns its folder. */
+  useDisk(): string {
+    const folder = mkdtempSync(join(tmpdir(), 'bitacora-cache-'));
+    const brokers = [this.topic.cluster.brokers[0]!.hostPort];
+    const connection = { brokers, clientId: 'cached', tls: undefined, sasl: undefined };
+    const cache = { folder, bytesMax: 2 ** 21, note: () => {} };
+    const client = new KafkaClient({ connection, writeTimeoutMs: 0, clock: systemClock, logger: silentLogger, cache });
+    this.#cached = { client, folder };
+    return folder;
+  }
+
   open(): LogSource {
-    const parts = { kafka: { topic: () => this.topic.log } as never, registry: this.#registry, schemaFiles: undefined };
+    const log = this.#cached?.client.topic(this.name) ?? this.topic.log;
+    const parts = { kafka: { topic: () => log } as never, registry: this.#registry, schemaFiles: undefined };
     const usual = { topic: this.name, rows: 'records', keyFormat: 'auto', valueFormat: 'auto' } as const;
     return { ...topicLogOf(parts, { ...usual, ...this.settings }), view: this.view };
   }
@@ -63,7 +83,8 @@ export class ExcerptRig {
   }
 
   askAfresh(question: Question) {
-    return this.ask(question, { limits: logLimits() });
+    const open = (): LogSource => ({ ...this.open(), log: this.topic.log });
+    return askLog([{ name: this.name, open }], question, { nowMs: this.nowMs });
   }
 
   /** Appends batches of 20 events to the partitions in turn. Some are in transactions, and some of those abort. */
@@ -90,7 +111,11 @@ export class ExcerptRig {
       lost += partition.batches.splice(Math.floor(partition.batches.length * (1 - share))).length;
       partition.startOffset = Math.min(partition.startOffset, partition.endOffset);
       partition.stableOffset = undefined;
-      if (by === 'election') partition.leaderEpoch += 1;
+      if (by === 'election') {
+        const { endOffset } = partition;
+        const former = partition.leaderEpoch++;
+        partition.endOfEpoch = () => ({ leaderEpoch: former, endOffset });
+      }
       this.topic.forgetTimesFrom(number, partition.endOffset);
     }
     await this.append(lost + 2);
@@ -106,6 +131,8 @@ export class ExcerptRig {
 
   async stop(): Promise<void> {
     this.#registry.stop();
+    await this.#cached?.client.stop();
+    if (this.#cached !== undefined) rmSync(this.#cached.folder, { recursive: true, force: true });
     await Promise.all([this.topic.stop(), this.#server.stop()]);
   }
 

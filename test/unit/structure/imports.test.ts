@@ -99,7 +99,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'read/single-fetch.ts',
     'read/stretch.ts',
     'read/all-keys.ts',
-    'read/lasting.ts',
+    'read/lease.ts',
     'read/partition-reader.ts',
     'read/patience.ts',
     'read/read-ahead.ts',

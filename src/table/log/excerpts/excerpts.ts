@@ -1,13 +1,14 @@
-import type { PartitionEnds, TopicDescription } from '../../../kafka/log.ts';
-import { lastingIdentityOf } from '../../../kafka/read/lasting.ts';
+import type { PartitionEnds } from '../../../kafka/log.ts';
+import { Lease, type SeenTopic } from '../../../kafka/read/lease.ts';
+import type { Clock } from '../../../runtime/clock.ts';
 import type { Cache, MemoryBudget } from '../../memory/memory-budget.ts';
 import { bytesOf, type Cutting, type Excerpt } from './excerpt.ts';
 import type { Leader } from './leader.ts';
 
-/** The excerpts of one topic, for as long as it has the same identity and the same leaders. */
+/** The excerpts of one topic, for as long as its lease holds. */
 export interface Shelf {
   readonly topic: string;
-  readonly identity: string;
+  readonly lease: Lease;
   readonly excerpts: Set<Excerpt>;
   /** The queries that read the topic now, the oldest first. */
   readonly readers: Set<Leader>;
@@ -28,47 +29,51 @@ export class Excerpts implements Cache {
   /** The budget takes excerpts back before any other cache. */
   readonly oldestUseMs = Number.NEGATIVE_INFINITY;
   readonly #memory: MemoryBudget;
+  readonly #clock: Clock;
   readonly #shelves = new Map<string, Shelf>();
   /** Has all excerpts, the least recently used first. */
   readonly #byUse = new Map<Excerpt, Shelf>();
 
-  constructor(memory: MemoryBudget) {
+  constructor(memory: MemoryBudget, clock: Clock) {
+    this.#clock = clock;
     this.#memory = memory;
   }
 
-  /**
-   * Drops what Kafka's answers do not confirm, and adds the reader to the topic's shelf until `leave`. Returns
-   * undefined if nothing of the topic may be kept.
-   */
-  enter(description: TopicDescription, ends: readonly PartitionEnds[], reader: Leader): Shelf | undefined {
-    const { topic } = description;
-    const epochs = ends.map(({ leaderEpoch = -1 }) => leaderEpoch);
-    const lasting = epochs.includes(-1) ? undefined : lastingIdentityOf(description);
-    const identity = lasting && `${lasting} ${epochs}`;
+  /** Drops what Kafka's answers do not confirm. Returns the topic's shelf, unless nothing of it may be kept. */
+  check(seen: SeenTopic): Shelf | undefined {
+    const { ends } = seen;
+    const { topic } = seen.description;
     const known = this.#shelves.get(topic);
-    if (known !== undefined && (known.identity !== identity || reachesBeyond(known, ends))) this.forget(topic);
-    if (identity === undefined) return undefined;
-    const empty: Shelf = { topic, identity, ends, excerpts: new Set(), readers: new Set(), subjects: new Set() };
+    if (known !== undefined && (!known.lease.holdsFor(seen) || reachesBeyond(known, ends))) this.forget(topic);
+    const lease = this.#shelves.get(topic)?.lease ?? Lease.of(seen, this.#clock, () => this.forget(topic));
+    if (lease === undefined) return undefined;
+    const empty: Shelf = { topic, lease, ends, excerpts: new Set(), readers: new Set(), subjects: new Set() };
     const shelf = this.#shelves.get(topic) ?? empty;
     for (const { partition, earliest } of ends) {
       if (earliest === shelf.ends[partition]!.earliest) continue;
       for (const each of shelf.excerpts) this.#change(each, () => each.replace(partition, { from: 0, to: earliest }));
     }
     shelf.ends = ends;
-    shelf.readers.add(reader);
     this.#shelves.set(topic, shelf);
+    return shelf;
+  }
+
+  /** Checks the topic, and adds the reader to its shelf until `leave`. */
+  enter(seen: SeenTopic, reader: Leader): Shelf | undefined {
+    const shelf = this.check(seen);
+    shelf?.readers.add(reader);
     return shelf;
   }
 
   leave(shelf: Shelf, reader: Leader): void {
     shelf.readers.delete(reader);
     reader.resign();
-    this.#dropIfEmpty(shelf);
   }
 
-  /** Drops a topic's excerpts. Queries that are running keep nothing more of it. */
+  /** Drops a topic's excerpts, and ends its lease. Queries that are running keep nothing more of it. */
   forget(topic: string): void {
     for (const excerpt of this.#shelves.get(topic)?.excerpts ?? []) this.#drop(excerpt);
+    this.#shelves.get(topic)?.lease.end();
     this.#shelves.delete(topic);
   }
 
@@ -81,8 +86,6 @@ export class Excerpts implements Cache {
     if (ownBytes > 0 && shelf.excerpts.size >= perTopicMax) {
       this.#drop([...this.#byUse.keys()].find((each) => shelf.excerpts.has(each))!);
     }
-    // If the query has been cancelled, the shelf may have gone with the last excerpt that made room.
-    this.#shelves.set(shelf.topic, shelf);
     this.bytes += ownBytes;
     shelf.excerpts.add(excerpt);
     this.#memory.caches.add(this);
@@ -127,13 +130,7 @@ export class Excerpts implements Cache {
     excerpt.clear();
     shelf.excerpts.delete(excerpt);
     this.#byUse.delete(excerpt);
-    this.#dropIfEmpty(shelf);
     if (this.#byUse.size === 0) this.#memory.caches.delete(this);
-  }
-
-  #dropIfEmpty(shelf: Shelf): void {
-    const { topic, excerpts, readers } = shelf;
-    if (excerpts.size + readers.size === 0 && this.#shelves.get(topic) === shelf) this.#shelves.delete(topic);
   }
 }
 

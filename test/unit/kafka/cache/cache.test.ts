@@ -45,6 +45,19 @@ describe('the cache on disk', () => {
     expect(report).to.include({ complete: true, matches: 2_000, bytes: 0, bytesEstimate: 0 });
   });
 
+  it('reads pieces of the usual size from disk under a small limit on bytes', async () => {
+    const readsUnder = async (bytesMax: number): Promise<number> => {
+      let count = 0;
+      rig.onOpen = () => {
+        count += 1;
+      };
+      await rig.ask(rig.cached(), all, { limits: logLimits({ bytesMax }) });
+      return count;
+    };
+    await ask();
+    expect(await readsUnder(65_536)).to.equal(await readsUnder(2 ** 40));
+  });
+
   it('keeps its files after an election, and asks about all partitions in one request', async () => {
     await ask();
     for (const partition of rig.cluster.partitions) rig.elect(partition);

@@ -1,8 +1,10 @@
+import { truncateSync } from 'node:fs';
 import { expect } from 'chai';
 import { View } from '../../../../src/table/view.ts';
 import { runCount, testCount } from '../../../support/generators/counts.ts';
 import { testSeed } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
+import { filesUnder } from '../../../support/rigs/cache-rig.ts';
 import { ExcerptRig, type Question } from '../../../support/rigs/excerpt-rig.ts';
 import { startMs } from '../../../support/rigs/log-rig.ts';
 
@@ -84,7 +86,9 @@ describe('a chain of questions to a topic that changes', () => {
       const random = new Random(seed);
       const rig = await ExcerptRig.start(random, seed % 2 === 0 ? 2 ** 30 : 2 ** 20);
       const story: string[] = [];
+      const folder = seed % 3 > 0 ? rig.useDisk() : undefined;
       let reused = 0;
+      let damaged = 0;
       try {
         rig.isUntidy = true;
         rig.settings = { newestSchema: true };
@@ -92,6 +96,10 @@ describe('a chain of questions to a topic that changes', () => {
         for (let round = 0; round < 48; round += 1) {
           const [name, change] = random.pick(Object.entries(changesOf(rig, random)));
           if (round % 2 === 1) await change();
+          for (const path of folder && round % 5 === 4 ? filesUnder(folder).slice(0, 2) : []) {
+            truncateSync(path, 100);
+            damaged += 1;
+          }
           const theme = 3 * seed + Math.floor(round / 16);
           const questions = Array.from({ length: 1 + random.below(2) }, () => questionOf(rig, random, theme));
           story.push(`${round % 2 === 1 ? name : ''} ${JSON.stringify(questions)}`);
@@ -104,6 +112,7 @@ describe('a chain of questions to a topic that changes', () => {
           expect(rig.excerpts.bytes).to.be.at.most(rig.memory.bytesMax / 4);
         }
         expect(reused).to.be.above(0);
+        expect(damaged > 0).to.equal(folder !== undefined);
         rig.excerpts.forget(rig.name);
         expect([rig.excerpts.bytes, rig.memory.caches.size]).to.deep.equal([0, 0]);
       } finally {
