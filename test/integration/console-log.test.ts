@@ -287,6 +287,84 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     }
   });
 
+  it('goes on with a count and a card that the limit on bytes has cut, until they are whole', async () => {
+    const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
+      BITACORA_LOG_BYTES_MAX: '5MiB',
+    });
+    try {
+      // The newest records fill the page of rows, so the limit does not cut that.
+      const filter = encodeURIComponent('level=error or id^=ORD-99');
+      await page.goto(`${limited.process.stdout.trim()}&open=/keys/orders?q=${filter}&columns=level`);
+      await button('Search the whole log').click();
+      const whole = page.getByText('This result is from the log');
+      for (let clicks = 0; clicks < 10; clicks += 1) {
+        await button('Go on').or(whole).waitFor();
+        if (await whole.isVisible()) break;
+        await button('Go on').click();
+      }
+      await hasRows('359 rows');
+      await page.locator('#cards').getByText('250').waitFor();
+      expect(await page.locator('main').innerText()).to.not.include('limit on bytes');
+    } finally {
+      limited.process.child.kill('SIGKILL');
+    }
+  });
+
+  for (const [view, start] of [
+    ['/keys/orders?sort=id', 'Search the whole log'],
+    ['/search/?topics=orders&sort=id', 'Search'],
+  ] as const) {
+    it(`replaces a sorted page that was cut, until that gets no further, at ${view}`, async () => {
+      const respondWithRow = (offset: number, result: object) =>
+        respondWith(
+          {
+            entry: {
+              table: 'orders',
+              key: `0:${offset}`,
+              value: { id: `ORD-${offset}` },
+              partition: 0,
+              offset,
+              timestamp: 0,
+            },
+          },
+          { result: { offsetsTotal: 9, matches: 9, ...result } },
+        );
+      const gaps = [{ code: 'bytes_limit', message: 'The read was cut.' }];
+      await respondWithRow(1, { offsetsDone: 9, complete: true, gaps: [], after: 'next' });
+      await explore(view);
+      await button(start).click();
+      await button('Find more').waitFor();
+      await respondWithRow(3, { offsetsDone: 4, gaps });
+      await button('Find more').click();
+      await shows('ORD-3');
+      await respondWithRow(2, { offsetsDone: 4, gaps });
+      await button('Go on').click();
+      await shows('Going on has read no further');
+      expect((await page.locator('#data').innerText()).match(/ORD-\d+/g)).to.deep.equal(['ORD-1', 'ORD-2']);
+      expect(await button('Go on').or(button('Find more')).count()).to.equal(0);
+    });
+  }
+
+  it('cancels a download on Stop', async () => {
+    await page.route('**/rpc/log', () => {});
+    await explore('/keys/orders');
+    await button('Search the whole log').click();
+    await button('Stop').waitFor();
+    await button('Download CSV').click();
+    await button('Cancel the download').waitFor();
+    await button('Stop').click();
+    await button('Go on').waitFor();
+    expect(await button('Cancel the download').count()).to.equal(0);
+  });
+
+  it('begins each surrounding record with the fields of the filter, whether it matches or not', async () => {
+    await explore('/keys/orders?q=level%3Derror');
+    await button('Surrounding records').first().click();
+    await page.locator('#around tr').nth(21).waitFor();
+    const names = await page.locator('#around .content > :first-child').allTextContents();
+    expect([...new Set(names)]).to.deep.equal(['level ']);
+  });
+
   it('follows an id through topics on one time line, and opens none of them', async () => {
     await explore('/');
     await page.getByRole('link', { name: 'Search in all topics' }).click();

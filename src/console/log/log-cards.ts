@@ -18,6 +18,8 @@ export class LogCards {
   readonly page: PageWithLogCards;
   /** The card that is being counted, with its present read. */
   current: { field: string; stop: AbortController; read: LogRead } | undefined;
+  /** The cards whose reads a limit has cut. */
+  readonly cut = new WeakSet<Card>();
 
   constructor(page: PageWithLogCards) {
     this.page = page;
@@ -48,6 +50,7 @@ export class LogCards {
     const gaps = new Map<string, string>();
     const askLog: Ask = async (members, also) => {
       await read.demand((own) => bodyOf(own, also), members, signal);
+      if (read.wasCut) this.cut.add(card);
       for (const { code, table, message } of read.gaps) gaps.set(`${code} ${table}`, message);
       return { groups: read.groups ?? [], hasMore: read.result?.after !== undefined, note: undefined };
     };
@@ -75,9 +78,9 @@ export class LogCards {
     for (const [field] of this.waiting()) this.page.cards.set(field, { problem });
   }
 
-  /** Lets the next load count the cards that were stopped or have failed. */
+  /** Lets the next load count the cards that were stopped or cut, or have failed. */
   retry() {
-    for (const [field, { problem }] of this.page.cards) if (problem) this.page.cards.delete(field);
+    for (const [field, card] of this.page.cards) if (card.problem || this.cut.has(card)) this.page.cards.delete(field);
   }
 
   /** Forgets the counts, which belong to another question or to memory. */

@@ -3,6 +3,9 @@
 import { button, bytes, count, h } from '../base/dom.ts';
 import type { Gap, LogRead } from './read.ts';
 
+const stuckAdvice =
+  'Going on has read no further, because the matches could not be kept. Narrow the range of time, or raise BITACORA_LOG_BYTES_MAX.';
+
 export function progressView({ progress, isQueued }: Pick<LogRead, 'progress' | 'isQueued'>) {
   const { offsetsDone = 0, offsetsTotal = 0, bytes: fetched, bytesEstimate, paused } = progress ?? {};
   const parts = [
@@ -29,6 +32,7 @@ export function gapsView(reads: LogRead[], readToEnd?: () => void) {
     { id: 'gaps' },
     reads.map(({ problem }) => problem && h('p.problem', { role: 'alert' }, problem.message)),
     [...gaps.values()].map((gap) => h('p', { class: 'problem advice' }, gap.message, cure(gap))),
+    reads.some(({ isStuck }) => isStuck) && h('p', { class: 'problem advice' }, stuckAdvice),
   );
 }
 

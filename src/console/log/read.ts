@@ -17,6 +17,7 @@ export interface LogRow extends Row {
 interface Progress {
   offsetsDone: number;
   offsetsTotal: number;
+  offsetsKept?: number;
   matches: number;
   bytes?: number;
   bytesEstimate?: number;
@@ -70,7 +71,7 @@ function boundOf(time: string, { zone }: Context) {
 /** One request to `/rpc/log` at a time, with its progress and its outcome. */
 export class LogRead {
   readonly onChange: () => void;
-  /** The rows that have been found, by `idOf`. A page that is read again after a stop thus adds no row twice. */
+  /** The rows that have been found, by `idOf`. */
   rows: Map<string, LogRow> = new Map();
   /** The length of all entries that have arrived. */
   characters = 0;
@@ -87,6 +88,10 @@ export class LogRead {
   lasting: Gap[] = [];
   /** The cursor of the next page. */
   after: string | undefined;
+  /** The numbers of rows and of lasting gaps that lie before the cursor. */
+  settled = { rows: 0, gaps: 0 };
+  /** The last request that the limit on bytes has cut. A repeat gets further if the node has kept the matches. */
+  lastCut: { body: string; offsetsDone: number; isStuck: boolean } | undefined;
   /** Whether the request waits because the process runs too many queries over the log. */
   isQueued = false;
   running: AbortController | undefined;
@@ -102,6 +107,11 @@ export class LogRead {
   /** Whether a limit or a shutdown has ended the last request. */
   get wasCut() {
     return this.result?.gaps.some(isCut) === true;
+  }
+
+  /** Whether the last request has repeated one that was cut, and has read no further. */
+  get isStuck() {
+    return this.wasCut && this.lastCut?.isStuck === true;
   }
 
   /** Whether the first request has failed before it read anything. */
@@ -127,8 +137,9 @@ export class LogRead {
 
   /** Reads the next page of rows, or the last one again if it did not end. */
   readPage(bodyOf: BodyOf, members?: object) {
-    // Without a cursor, the read begins at new ends, and newer rows would otherwise come behind the earlier ones.
-    if (this.after === undefined) this.rows.clear();
+    // A page that is read again may find rows that belong before those of its last try.
+    this.rows = new Map([...this.rows].slice(0, this.settled.rows));
+    this.lasting.length = this.settled.gaps;
     return this.run(bodyOf, { limit: pageRows, after: this.after, ...members });
   }
 
@@ -205,6 +216,12 @@ export class LogRead {
     if (this.after === undefined) this.tables = result.tables ?? [];
     this.after = result.after ?? this.after;
     this.lasting.push(...result.gaps.filter((gap) => !isCut(gap)));
+    if (result.after !== undefined) this.settled = { rows: this.rows.size, gaps: this.lasting.length };
+    if (result.gaps.some(({ code }) => code === 'bytes_limit')) {
+      const { body, lastCut } = this;
+      const { offsetsDone } = result;
+      this.lastCut = { body, offsetsDone, isStuck: lastCut?.body === body && offsetsDone <= lastCut.offsetsDone };
+    }
   }
 }
 

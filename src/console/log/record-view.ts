@@ -34,14 +34,14 @@ export function keyAndContent(row: LogRow, sought: Sought[]) {
   ];
 }
 
-/** Shows the first fields of a record in one line: a dead letter's reason, the matches, a message, and the others. */
+/** Shows a record's first fields in one line: a dead letter's reason, the sought ones, a message, and the others. */
 function contentOf(row: LogRow, all: Sought[]) {
   return [...cellsOf(row)]
     .filter(([name, { json, isParent }]) => !isParent && json !== 'null' && name !== recordKey)
     .map(([name, { json }]) => {
       const sought = soughtFor(all, name);
-      const isMatch = matchesIn(textOf(json), sought).length > 0;
-      return { name, json, sought, rank: Math.max(prominence(name), isMatch ? 1.5 : 0) };
+      const isSought = sought.some(({ field }) => field === name) || matchesIn(textOf(json), sought).length > 0;
+      return { name, json, sought, rank: Math.max(prominence(name), isSought ? 1.5 : 0) };
     })
     .filter(({ name, rank }) => !name.startsWith('$record') || name === '$record.value' || rank > 0)
     .sort((a, b) => b.rank - a.rank)

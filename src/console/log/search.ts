@@ -305,8 +305,8 @@ export class SearchPage {
     else if (this.sort && found.result?.after) {
       state = `These are the first of ${count(found.result.matches)} in this order.`;
     }
-    // A sort has no cursor within the log, so after a cut it would only read the same records again.
-    const mayGoOn = !found.isAtEnd && !(this.sort && found.wasCut);
+    const mayGoOn = !found.isAtEnd && !found.isStuck;
+    const action = found.result && !found.wasCut ? 'Find more' : 'Go on';
     return [
       (!hasFailed || this.sort !== undefined) &&
         h(
@@ -321,7 +321,7 @@ export class SearchPage {
           running && progressView(running),
           running
             ? button('Stop', stop, { id: 'log-action' })
-            : mayGoOn && button(found.result ? 'Find more' : 'Go on', () => this.readPage(found), { id: 'log-action' }),
+            : mayGoOn && button(action, () => this.readPage(found), { id: 'log-action' }),
           this.toolsView(found),
         ),
       this.download.problem && h('p.problem', { role: 'alert' }, this.download.problem),

@@ -8,6 +8,7 @@ import type { Host } from '../base/host.ts';
 import { mayName } from '../base/rights.ts';
 import type { Card } from '../rows/cards/cards.ts';
 import type { Saving } from '../rows/download.ts';
+import { cancelDownload, type Download } from '../rows/download-button.ts';
 import { soughtAt } from '../rows/filter/highlight.ts';
 import { newestFirst, type Page, timeFieldOf } from '../rows/query.ts';
 import { questionOf, type Timeline } from '../rows/timeline/timeline.ts';
@@ -32,6 +33,7 @@ interface PageWithLog {
   place: Place;
   timeline: Timeline;
   cards: Map<string, Card>;
+  download: Download;
   readsLog: boolean;
   logEnds: LogEnds | undefined;
   address: (change: Partial<Place>) => string;
@@ -108,7 +110,7 @@ export class TableLog {
     return absenceOf(this.found, 'row');
   }
 
-  /** Begins the reads, or takes up those that were stopped. */
+  /** Begins the reads, or takes up those that were stopped or cut. */
   start() {
     const { result, wasCut } = this.found;
     if (result === undefined || wasCut) this.rowsRead = this.found.readPage(this.bodyOf, { sort: this.sort });
@@ -162,7 +164,7 @@ export class TableLog {
     timeline.hints = [];
     if (place.split !== timeline.colors.split) timeline.colors = { split: place.split, owners: new Map() };
     this.counted.stop();
-    this.counted = new LogRead(() => this.update());
+    this.counted = Object.assign(new LogRead(() => this.update()), { lastCut: this.counted.lastCut });
     Object.assign(this, { plan: undefined, chartNote: undefined });
     const context = host.context();
     const field = timeFieldOf(place, context.table) ?? recordTime;
@@ -255,6 +257,7 @@ export class TableLog {
     const stop = () => {
       this.stop();
       this.cards.stop();
+      cancelDownload(page);
       host.render();
     };
     const readToEnd = () => {
@@ -266,15 +269,18 @@ export class TableLog {
       this.start();
     };
     const field = timeFieldOf(place, host.table());
-    // A count or a sort has no cursor, so after a cut it would only read the same records again.
-    const isCut = (counted.result !== undefined && !counted.isAtEnd) || (found.wasCut && this.sort !== undefined);
+    const hasTooManyBars = counted.result?.after !== undefined;
+    const mayGoOn = !isDone && !found.isStuck && (found.wasCut || !(counted.isStuck || hasTooManyBars));
+    const { offsetsKept = 0, offsetsTotal = 0 } = found.progress ?? {};
+    const skipsLittle = !isDone && offsetsKept < offsetsTotal / 2;
     const outcome = isDone ? 'This result is from the log in Kafka.' : 'Only a part of the log was read.';
     const notes = [
       isRunning && this.sort && found.running && 'Sorted rows appear when all records are read.',
-      place.from + place.to !== '' &&
+      skipsLittle &&
+        place.from + place.to !== '' &&
         field !== recordTime &&
         mayName(host.table(), recordTime) &&
-        `Choose ${recordTime} instead of ${field} to read only a part of the topic.`,
+        `The first range on ${field} may read the whole topic. One on ${recordTime} reads only its part.`,
       !this.sort &&
         !place.sort.startsWith(encodeURIComponent(`-${recordTime},`)) &&
         'The last written rows come first.',
@@ -292,7 +298,7 @@ export class TableLog {
       ),
       isRunning
         ? button('Stop', stop, { id: 'log-action' })
-        : !isDone && !isCut && button('Go on', () => this.start(), { id: 'log-action', class: 'primary' }),
+        : mayGoOn && button('Go on', () => this.start(), { id: 'log-action', class: 'primary' }),
       h('a', { href: page.address({ log: '', key: '' }) }, 'Back to memory'),
       gapsView([found, this.ends.problem && !found.problem ? this.ends : counted], readToEnd),
     ];
@@ -310,7 +316,7 @@ export class TableLog {
         'div.pages',
         { id: 'more-rows', tabindex: -1, 'data-keeps-focus': true },
         h('span', `${count(found.rows.size)} shown`),
-        !found.isAtEnd && button('Find more', more, { 'aria-disabled': found.running && 'true' }),
+        !found.isAtEnd && !found.isStuck && button('Find more', more, { 'aria-disabled': found.running && 'true' }),
       )
     );
   }

@@ -19,7 +19,7 @@ const listedMax = 300;
 const none = '%2C';
 /** Matches the headers in which Kafka Connect and Spring say why a record is a dead letter. */
 const reasonHeader = /^\$record\.headers\.(__connect\.errors\.exception\.|(kafka_dlt-|kafka_|x-)exception-)message$/;
-const messageField = /^(@?message|msg|log)$/i;
+const messageField = /^(@?message|msg|log|body|content)$/i;
 
 /** Returns 2 for the reason of a dead letter, 1 for the message of a log, and 0 for any other column. */
 export function prominence(name: string) {
