@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { fieldReading } from '../../formats/fields/row-fields.ts';
 import type { Format } from '../../formats/format.ts';
 import { valueByteOf } from '../../formats/records/record-marks.ts';
@@ -42,8 +43,7 @@ export class BlockDecoder {
     if (decoded?.chosen.length !== chosen.length) return [];
     const { decoderId, plan, parts } = decoded;
     if (decoderId !== undefined && (decoderId !== this.#decoder?.id || !this.#isCurrent(plan))) return [];
-    for (let done = 0; done < chosen.length; done += 1) if (decoded.chosen[done] !== chosen[done]) return [];
-    return this.#areOfThread(parts, slices, chosen) ? parts : [];
+    return isDeepStrictEqual(decoded.chosen, chosen) && this.#areOfThread(parts, slices, chosen) ? parts : [];
   }
 
   #isCurrent(plan: VectorPlan): boolean {

@@ -7,6 +7,7 @@ import { searchBytesPerTurn } from '../../query/filter.ts';
 import type { Groups } from '../../query/groups/groups.ts';
 import { columnsMax } from '../../query/index-list.ts';
 import { isValueField } from '../../query/undecoded.ts';
+import { firstWhere } from '../../runtime/first-where.ts';
 import { everyOffset, pageRows } from '../columns/column.ts';
 import { chunkBytes } from '../columns/dictionary.ts';
 import { type Batch, type Filler, fillersOf } from '../columns/fillers.ts';
@@ -64,7 +65,7 @@ export class BlockQuery {
   readonly #groups: Groups | undefined;
   readonly #groupCells: GroupCells | undefined;
   readonly #isAfterPage: ((row: number) => boolean) | undefined;
-  readonly #declined = new Uint8Array(pageRows);
+  readonly #declined = Buffer.alloc(pageRows);
   #batch: Batch | undefined;
 
   /** `paths` is the result of `blockPathsOf`. */
@@ -117,7 +118,7 @@ export class BlockQuery {
   /** Rejects with `too_many_groups`. */
   async take(block: LogBlock, pacer: Pacer): Promise<Taken> {
     const { rows } = block;
-    const declined = this.#declined;
+    const declined = this.#declined.fill(0);
     let matches = 0;
     this.#batch = batchOf(block, declined);
     for (let from = 0; from < rows.length; ) {
@@ -128,7 +129,7 @@ export class BlockQuery {
     }
     this.#batch = undefined;
     const left: number[] = [];
-    for (let i = 0; i < rows.length; i += 1) if (declined[rows[i]!] === 1) left.push(rows[i]!);
+    for (let row = declined.indexOf(1); row >= 0; row = declined.indexOf(1, row + 1)) left.push(row);
     return { matches, left };
   }
 
@@ -138,6 +139,18 @@ export class BlockQuery {
     const { vectors, sourceNumbers } = block.decoded;
     const { filter, grouping } = this.query;
     const passes = filter.passes + (grouping?.values.length ?? 0);
+    // Mostly, rows follow each other and all are decoded. Their work is then known without a look at each.
+    const start = rows[from]!;
+    const last = rows.at(-1)!;
+    if (!this.#hasLabels && last - start === rows.length - 1 - from) {
+      const workUpTo = (row: number): number =>
+        passes * vectors.reduce((sum, { offsets }) => sum + offsets[row]! - offsets[start]!, cellBytes * (row - start));
+      const count = firstWhere(rows.subarray(from), (row) => workUpTo(row + 1) > stepBytesMax);
+      if (count > 0 && (vectors.length === 0 || !sourceNumbers.subarray(start, start + count).includes(0))) {
+        stepRows.set(rows.subarray(from, from + count));
+        return { end: from + count, count, work: workUpTo(start + count) };
+      }
+    }
     let count = 0;
     let work = 0;
     let end = from;
@@ -159,8 +172,9 @@ export class BlockQuery {
   #step(listed: number, { onMatch }: LogBlock): number {
     const declined = this.#declined;
     this.#fill(listed, true);
-    let count = 0;
-    for (let i = 0; i < listed; i += 1) if (declined[stepRows[i]!] === 0) stepRows[count++] = stepRows[i]!;
+    // Only the filler of a key or a header declines rows.
+    let count = this.#hasLabels ? 0 : listed;
+    for (let i = count; i < listed; i += 1) if (declined[stepRows[i]!] === 0) stepRows[count++] = stepRows[i]!;
     if (count > 0) count = this.#selector.select(0, stepRows, count);
     if (onMatch !== undefined) for (let i = 0; i < count; i += 1) onMatch(stepRows[i]!);
     if (count === 0 || this.query.isCount) return count;

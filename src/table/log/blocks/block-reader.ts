@@ -30,7 +30,7 @@ interface Started {
 }
 
 const mebibyte = 1024 * 1024;
-/** A read uses threads once its blocks add up to this size. Until then, starting one would cost more than it saves. */
+/** A read starts threads once its blocks add up to this size. Until then, one would cost more than it saves. */
 const largeReadBytes = 16 * mebibyte;
 /** The main thread of a node unpacks at most this much at once. */
 const briefBytesMax = 1.25 * mebibyte;
@@ -60,7 +60,8 @@ export class BlockReader {
 
   /** The size at which joined batches should unpack. */
   get blockBytes(): number {
-    return Math.min(this.#roomBytes / 8, this.#usesMainThread || this.#usesThreads ? mebibyte : mebibyte / 4);
+    const aloneBytes = this.#usesMainThread ? mebibyte : mebibyte / 4;
+    return Math.min(this.#roomBytes / 8, this.#usesThreads ? 2 * mebibyte : aloneBytes);
   }
 
   /**
@@ -134,7 +135,7 @@ export class BlockReader {
   }
 
   get #usesThreads(): boolean {
-    return this.#readBytes >= largeReadBytes && this.#threads.size > 0;
+    return this.#readBytes >= (this.#threads.runningCount > 0 ? mebibyte : largeReadBytes) && this.#threads.size > 0;
   }
 
   /** The blocks of all queries together may take half as much as their pool has. */

@@ -110,7 +110,7 @@ export class ExcerptReader extends PartitionReader {
     return {
       from: Math.max(range.from, cuttings[0]!.from),
       to: Math.min(range.to, cuttings.at(-1)!.to),
-      batches: cuttings.flatMap(({ batch }) => (batch ? batchIn(batch, this.#offers.topic, partition) : [])),
+      batches: cuttings.filter(({ batch }) => batch).map(({ batch }) => batchIn(batch!, this.#offers.topic, partition)),
       cuttings,
       bytes,
       hasHoles: false,
