@@ -226,6 +226,8 @@ export interface StretchBatch {
   readonly nextOffset: number;
   readonly count: number;
   readonly maxTimestampMs: number;
+  /** Whether the batch was sound when it was kept, and is known to be unchanged, so that it needs no checksum. */
+  readonly isSound?: boolean;
   /** The unchecked batch as Kafka stores it, for a reader that unpacks it itself. After `free`, it cannot be read. */
   readonly stored?: { readonly bytes: Buffer; readonly start: number; readonly end: number; free(): void };
   /**

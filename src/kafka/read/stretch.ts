@@ -15,6 +15,7 @@ interface Origin {
   readonly topic: string;
   readonly partition: number;
   readonly bytes: Buffer;
+  readonly isSound?: boolean;
   /** The number of batches that still need the bytes. */
   users: number;
   release(): void;
@@ -65,14 +66,14 @@ export async function fetchStretch(
   return { ...stretch, witness: witness.leaderEpoch < 0 ? undefined : witness };
 }
 
-/** Makes a stretch of bytes that have only committed batches, and all of those that the request asks for. */
+/** Makes a stretch of bytes that have only sound, committed batches, and all of those that the request asks for. */
 export function keptStretch(
   topic: string,
   { partition, from, to, bytesMax }: StretchRequest & { readonly bytesMax: number },
   kept: Buffer,
   release: () => void,
 ): Stretch {
-  const origin: Origin = { topic, partition, bytes: kept, users: 0, release };
+  const origin: Origin = { topic, partition, bytes: kept, isSound: true, users: 0, release };
   const batches: StretchBatch[] = [];
   let next = to;
   let bytes = 0;
@@ -90,9 +91,10 @@ export function keptStretch(
   return { first, next, batches, bytes, fetchedBytes: 0, hasHoles: false };
 }
 
-/** Returns the one batch that a buffer has. Freeing the batch leaves the buffer as it is. */
+/** Returns the one sound batch that a buffer has. Freeing the batch leaves the buffer as it is. */
 export function batchIn(bytes: Buffer, topic: string, partition: number): StretchBatch {
-  return new PackedBatch({ topic, partition, bytes, users: 0, release: () => {} }, 0, readHeader(bytes));
+  const origin: Origin = { topic, partition, bytes, isSound: true, users: 0, release: () => {} };
+  return new PackedBatch(origin, 0, readHeader(bytes));
 }
 
 class PackedBatch implements StretchBatch {
@@ -100,6 +102,7 @@ class PackedBatch implements StretchBatch {
   readonly nextOffset: number;
   readonly count: number;
   readonly maxTimestampMs: number;
+  readonly isSound: boolean;
   readonly stored = this;
   readonly bytes: Buffer;
   readonly start: number;
@@ -113,6 +116,7 @@ class PackedBatch implements StretchBatch {
     this.nextOffset = header.lastOffset + 1;
     this.count = header.count;
     this.maxTimestampMs = header.maxTimestampMs;
+    this.isSound = origin.isSound ?? false;
     this.#origin = origin;
     origin.users += 1;
     this.bytes = origin.bytes;

@@ -170,7 +170,8 @@ export class BlockReader {
     const buffer = this.#bufferOf(Math.min(blockBytesMax, bufferBytesFor(order)));
     const usualBytesMax = Math.max(briefBytesMax, inThread || this.#usesMainThread ? buffer.byteLength : 0);
     const bytesMax = givenBytesMax ?? usualBytesMax;
-    const job = { ...topic.wishes(), packed: packedPartsOf(run), range: run.range, bytesMax, buffer };
+    const isSound = run.batches.every((batch) => batch.isSound);
+    const job = { ...topic.wishes(), packed: packedPartsOf(run), isSound, range: run.range, bytesMax, buffer };
     const started: Started = { plan: job.plan, running: undefined, block: undefined, bytes: 0 };
     this.#started.set(run, started);
     this.#resize(started, buffer.byteLength);

@@ -21,6 +21,8 @@ export interface BlockWishes {
 export interface BlockJob extends BlockWishes {
   /** Each item has one or more whole batches, as Kafka stores them. */
   readonly packed: readonly Uint8Array[];
+  /** Whether all batches are known to have the right checksums. */
+  readonly isSound?: boolean;
   readonly range: OffsetRange;
   /** The job is declined if the batches unpack to more than this. */
   readonly bytesMax: number;

@@ -14,7 +14,7 @@ export async function readBlock(job: BlockJob): Promise<Block | undefined> {
     const run = Buffer.from(buffer, byteOffset, length);
     for (let at = 0; at < length; ) {
       const header = readHeader(run, at);
-      if (header.bytes > roomBytes || !hasSoundCrc(run, at, header.bytes)) return undefined;
+      if (header.bytes > roomBytes || !(job.isSound || hasSoundCrc(run, at, header.bytes))) return undefined;
       const { codec } = header;
       const packed = run.subarray(at + batchHeaderBytes, at + header.bytes);
       const needsLibrary = codec !== undefined && codec !== 'lz4';
