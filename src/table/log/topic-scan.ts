@@ -73,7 +73,8 @@ export class TopicScan {
   /** Estimates the bytes of all offsets to fetch. It is NaN until a piece has arrived. */
   get bytesEstimate(): number {
     const offsets = this.error === undefined ? this.offsetsTotal - Math.max(this.offsetsKept, this.#offsetsOnDisk) : 0;
-    if (this.#hasUsedExcerpts && this.#seen.offsets === 0) return 0;
+    const hasFetchedNothing = this.#hasUsedExcerpts && this.#seen.offsets === 0;
+    if (hasFetchedNothing && this.partitions.every(({ isExamined }) => isExamined)) return 0;
     return offsets === 0 ? 0 : (this.#seen.bytes / this.#seen.offsets) * offsets;
   }
 
