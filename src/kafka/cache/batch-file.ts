@@ -12,7 +12,7 @@ export interface BatchFile extends OffsetRange {
   readonly partition: number;
   readonly witness: Witness;
   readonly newestMs: number;
-  /** The beginning of the hour in which the batches were fetched. */
+  /** The beginning of the hour in which the batches were fetched. A name without it stands for 0, and has expired. */
   readonly fetchedMs: number;
   /** The size of the batches. */
   readonly bytes: number;
@@ -32,7 +32,8 @@ const chunkBytesMin = 32 * 1024;
 const diskBlockBytes = 4096;
 
 export function pathOf({ folder, partition, from, to, witness, newestMs, bytes, fetchedMs }: BatchFile): string {
-  const numbers = [partition, from, to, witness.leaderEpoch, witness.end, newestMs, bytes, fetchedMs];
+  const numbers = [partition, from, to, witness.leaderEpoch, witness.end, newestMs, bytes];
+  if (fetchedMs > 0) numbers.push(fetchedMs);
   return `${folder}/${numbers.join('-')}.batches`;
 }
 

@@ -142,6 +142,14 @@ describe('the cache on disk', () => {
     expect(rig.idsOnDisk.filter((id) => rig.isErased(id))).to.deep.equal([]);
   });
 
+  it('deletes files whose names lack the time of their fetch', async () => {
+    await ask();
+    for (const path of rig.files) renameSync(path, path.replace(/-\d+\.batches$/, '.batches'));
+    const undated = rig.files;
+    expect(await ask()).to.include({ count: 2_000 });
+    expect(undated.filter(existsSync)).to.deep.equal([]);
+  });
+
   it('makes no check when an open table polls the ends', async () => {
     const client = rig.cached();
     await client.topic(rig.cluster.topic).ends({ isPoll: true });
