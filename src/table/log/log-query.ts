@@ -11,6 +11,7 @@ import { type Collected, type Collector, collectorOf } from './collectors.ts';
 import { badLogCursor, formatLogCursor } from './cursor.ts';
 import type { ScanPiece } from './excerpts/excerpt-reader.ts';
 import type { Excerpts } from './excerpts/excerpts.ts';
+import { Follower } from './excerpts/leader.ts';
 import { olderSchemaHints, sampleHints } from './hints.ts';
 import { type LogClient, type LogLimits, Meter } from './limits.ts';
 import type { LogMatch } from './match.ts';
@@ -207,6 +208,7 @@ class LogRun {
       nowMs: this.#clock.nowMs(),
       signal: this.#signal,
       user: this.#listener.user,
+      follower: new Follower(),
       row: this.#row,
       sink,
     };

@@ -8,7 +8,7 @@ import type { BlockReader } from './blocks/block-reader.ts';
 import type { TopicPlan } from './cursor.ts';
 import { ExcerptReader, type ScanPiece } from './excerpts/excerpt-reader.ts';
 import type { Excerpts, Shelf } from './excerpts/excerpts.ts';
-import { Leader } from './excerpts/leader.ts';
+import { type Follower, Leader } from './excerpts/leader.ts';
 import { TopicExcerpts } from './excerpts/topic-excerpts.ts';
 import type { FlawCounts } from './flaws.ts';
 import type { Meter } from './limits.ts';
@@ -28,6 +28,7 @@ export interface TopicScanParts extends Pick<TopicMatcherOptions, 'row' | 'sink'
   readonly nowMs: number;
   readonly signal: AbortSignal;
   readonly user: User;
+  readonly follower: Follower;
 }
 
 /** These errors say that the topic is gone, or that the login may not read it. */
@@ -85,7 +86,7 @@ export class TopicScan {
 
   /** Opens the topic, and finds the offsets to read, unless `continued` has them from an earlier page. */
   async open(
-    { request, meter, blocks, clock, nowMs, signal, row, sink, user }: TopicScanParts,
+    { request, meter, blocks, clock, nowMs, signal, row, sink, user, follower }: TopicScanParts,
     continued?: TopicPlan,
   ): Promise<void> {
     const opened = await this.#named.open(signal);
@@ -140,7 +141,8 @@ export class TopicScan {
     const futureMs = nowMs + slackMs;
     const matcher = new TopicMatcher({ name: this.name, source, query, ...bounds, row, sink });
     const excerpts =
-      shelf && new TopicExcerpts({ all: this.#excerpts!, shelf, own, source, query: matcher.query, bounds, futureMs });
+      shelf &&
+      new TopicExcerpts({ all: this.#excerpts!, shelf, own, follower, source, query: matcher.query, bounds, futureMs });
     matcher.excerpts = excerpts;
     this.matcher = matcher;
     const isByKey = continued ? continued.isByKey : request.partitioner !== undefined && topic.partitions > 1;

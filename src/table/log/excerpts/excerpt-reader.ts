@@ -6,7 +6,7 @@ import {
 } from '../../../kafka/read/partition-reader.ts';
 import { batchIn } from '../../../kafka/read/stretch.ts';
 import type { Cutting, Excerpt } from './excerpt.ts';
-import type { Leader } from './leader.ts';
+import type { Follower, Leader } from './leader.ts';
 
 /** A piece from Kafka, or one from an excerpt, which has `cuttings` and lacks the records that cannot match. */
 export interface ScanPiece extends Piece {
@@ -17,6 +17,7 @@ export interface ScanPiece extends Piece {
 export interface Offers {
   readonly topic: string;
   readonly own: Leader;
+  readonly follower: Follower;
   /** The excerpts whose subjects fit the query, the sparsest first. */
   readonly excerpts: readonly Excerpt[];
   /** The earlier queries that fill such excerpts. */
@@ -74,7 +75,7 @@ export class ExcerptReader extends PartitionReader {
           leader.question === this.#offers.own.question && distanceTo(unread) >= distanceTo(this.#planned);
         if (distanceTo(unread) < 0 && !catchesUp) continue;
         gap = Math.min(gap, Math.max(0, distanceTo(unread)));
-        if (gap === 0) step ??= leader.nextStep();
+        if (gap === 0) step ??= this.#offers.follower.waitFor(leader);
       }
       const { from, to } = range;
       if (step === undefined) return fetch(isBackward ? { from: to - gap, to } : { from, to: from + gap });

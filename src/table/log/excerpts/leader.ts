@@ -7,6 +7,16 @@ import type { Excerpt } from './excerpt.ts';
 /** A query that keeps nothing for this long may be waiting for its client, so others stop waiting for it. */
 const silenceMsMax = 2_000;
 
+/** One query's waits for earlier ones, in all its topics. */
+export class Follower {
+  /** After one such wait, the query begins no other. Otherwise each topic and each leader could cost it as much. */
+  hasWaitedInVain = false;
+
+  async waitFor(leader: Leader): Promise<void> {
+    if (!(await leader.nextStep())) this.hasWaitedInVain = true;
+  }
+}
+
 /** A running query's read of one topic, for which later queries of its user may wait instead of fetching the same. */
 export class Leader {
   readonly user: User;
@@ -19,7 +29,7 @@ export class Leader {
   readonly unread = new Map<number, OffsetRange>();
   readonly #clock: Clock;
   #step = deferred<true>();
-  #waiting: Promise<void> | undefined;
+  #waiting: Promise<boolean> | undefined;
 
   constructor(user: User, question: string, isBackward: boolean, clock: Clock) {
     this.question = question;
@@ -28,10 +38,11 @@ export class Leader {
     this.#clock = clock;
   }
 
-  /** Resolves when the query has gone on, or leads no more. */
-  nextStep(): Promise<void> {
+  /** Resolves with true when the query has gone on or leads no more, and with false if it stays silent. */
+  nextStep(): Promise<boolean> {
     this.#waiting ??= withDeadline(this.#step.promise, silenceMsMax, this.#clock).then((hasStepped) => {
       if (!hasStepped) this.resign();
+      return hasStepped === true;
     });
     return this.#waiting;
   }

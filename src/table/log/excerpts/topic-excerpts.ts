@@ -11,7 +11,7 @@ import { type Cutting, Excerpt, isWithin, type Subject, type TimeBounds } from '
 import type { Offers } from './excerpt-reader.ts';
 import type { Excerpts, Shelf } from './excerpts.ts';
 import { TimeReader } from './field-times.ts';
-import type { Leader } from './leader.ts';
+import type { Follower, Leader } from './leader.ts';
 import type { Picks } from './picks.ts';
 
 interface Parts extends Pick<SinkTopic, 'source' | 'query'> {
@@ -19,6 +19,7 @@ interface Parts extends Pick<SinkTopic, 'source' | 'query'> {
   readonly shelf: Shelf;
   /** The query itself, as later ones see it. */
   readonly own: Leader;
+  readonly follower: Follower;
   readonly bounds: TimeBounds;
   readonly futureMs: number;
 }
@@ -27,6 +28,7 @@ interface Parts extends Pick<SinkTopic, 'source' | 'query'> {
 export class TopicExcerpts implements Offers {
   readonly topic: string;
   readonly own: Leader;
+  readonly follower: Follower;
   /** It is set while the blocks that the query fetches need their times to be read. */
   timeReader: TimeReader | undefined;
   /** The records that exist for the query, but that it has not had to examine. */
@@ -49,6 +51,7 @@ export class TopicExcerpts implements Offers {
     const { source, query, shelf, own } = parts;
     this.topic = shelf.topic;
     this.own = own;
+    this.follower = parts.follower;
     this.#parts = parts;
     this.#reading = source.reading!();
     this.#scope = JSON.stringify([this.#reading, query.view.name, source.isWrittenByNodes]);
@@ -78,6 +81,7 @@ export class TopicExcerpts implements Offers {
 
   /** A query waits only for earlier ones, so none waits for itself. After its end, it has no leaders. */
   get leaders(): Leader[] {
+    if (this.follower.hasWaitedInVain) return [];
     const { shelf, own } = this.#parts;
     const readers = [...shelf.readers];
     return readers

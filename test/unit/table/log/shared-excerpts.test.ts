@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { type Clock, systemClock } from '../../../../src/runtime/clock.ts';
 import { deferred } from '../../../../src/runtime/promises.ts';
 import type { NamedSource } from '../../../../src/table/log/log-query.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
@@ -47,6 +48,32 @@ describe('queries that share excerpts', () => {
       [0, 1].map((late) => askLog([sourceOf(late, true), sourceOf(1 - late, false)], errors, { limits })),
     );
     expect(answers.map(({ report }) => report.complete)).to.include(true);
+  });
+
+  it('wait in vain only once, however many earlier queries are stuck', async () => {
+    await rig.append(400);
+    let silences = 0;
+    const after: Clock['after'] = (ms, callback) => {
+      if (ms === 2_000) silences += 1;
+      return systemClock.after(ms === 2_000 ? 0 : ms, callback);
+    };
+    const limits = logLimits({ excerpts: rig.excerpts }, { ...systemClock, after });
+    const conditions = [where, { host: 'web-1' }, { n: { $gt: 5 } }];
+    const freed = deferred();
+    const slow: Promise<unknown>[] = [];
+    for (const condition of conditions) {
+      const stuck = deferred();
+      const onMatch = (): Promise<void> => {
+        stuck.resolve();
+        return freed.promise;
+      };
+      slow.push(rig.ask({ where: condition }, { limits, onMatch }));
+      await stuck.promise;
+    }
+    const { report } = await rig.ask({ where: { $and: conditions }, count: true }, { limits });
+    freed.resolve();
+    await Promise.all(slow);
+    expect([report.complete, silences]).to.deep.equal([true, 1]);
   });
 
   it('count an undecoded record on one page only', async () => {
