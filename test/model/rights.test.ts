@@ -32,5 +32,5 @@ describe('two logs that differ only in what a view hides give its client the sam
 });
 
 describe("SQL's kept reads of the log give each token only its own records", () => {
-  forEachSeed({ scenarios: [{ prefixes: true }], run: runKeptReads });
+  forEachSeed({ scenarios: [0, 0.5].map((fraction) => ({ prefixes: true, fraction })), run: runKeptReads });
 });

@@ -3,6 +3,11 @@ import { Cluster } from './cluster.ts';
 import type { Stage } from './stage.ts';
 import { Topic } from './topic.ts';
 
+interface Scenario {
+  /** Foreign records add this to their numbers. A fraction shows leaked types, but only equal types let rows leak. */
+  readonly fraction: number;
+}
+
 /** All tokens but `app` may read the same records, and so share a SQL process. */
 const rights = {
   app: ['admin'],
@@ -14,22 +19,21 @@ const rights = {
 const settings = `SET bitacora.records = 'complete'; SET bitacora.consistency = 'linearizable'`;
 
 /** Lets all tokens run ever narrower statements over a growing log, and returns all faults that they show. */
-export async function runKeptReads(stage: Stage, _: object, seed: number): Promise<readonly string[]> {
+export async function runKeptReads(stage: Stage, { fraction }: Scenario, seed: number): Promise<readonly string[]> {
   const random = new Random(seed);
   const topic = await Topic.create(stage, `kept-reads-${seed}`, 1, { 'cleanup.policy': 'delete' });
   const cluster = new Cluster({ size: 1, shard: false, environment: { BROKER_LIST: stage.broker.brokerList }, rights });
   const rows: { key: string; n: number }[] = [];
   const faults: string[] = [];
-  /** Only foreign records have fractions, which would change the type of the column. */
   const append = async (): Promise<void> => {
-    const added = ['a1', 'a2', 'b'].map((key) => ({ key, n: 1 + random.below(9) + (key === 'b' ? 0.5 : 0) }));
+    const added = ['a1', 'a2', 'b'].map((key) => ({ key, n: 1 + random.below(9) + (key === 'b' ? fraction : 0) }));
     rows.push(...added);
     await topic.produce(added.map(({ key, n }) => ({ key, value: JSON.stringify({ n, pad: 'x'.repeat(50_000) }) })));
   };
   const expectedFor = (token: string, least: number): string => {
     if (token === 'narrower' || token === 'reader') return 'E ERROR 42501';
     const own = rows.filter(({ key, n }) => n >= least && (token === 'app' || key !== 'b'));
-    return `D ${own.map(({ n }) => n.toFixed(token === 'app' ? 1 : 0))}.`;
+    return `D ${own.map(({ n }) => n.toFixed(token === 'app' && fraction > 0 ? 1 : 0))}.`;
   };
   try {
     for (let i = 0; i < 10; i += 1) await append();
