@@ -6,7 +6,7 @@ import { processorCount } from './processors.ts';
 /** One main thread cannot feed more threads than this. */
 const usualSizeMax = 8;
 /** A thread has this many jobs at hand, so that it need not wait while the main thread is busy. */
-export const jobsPerThread = 6;
+export const jobsPerThread = 4;
 const idleMs = 30_000;
 /** After a thread has failed to start, the pool starts none for this long. */
 const restMs = 10_000;

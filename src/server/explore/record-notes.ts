@@ -48,16 +48,17 @@ export class RecordNotes {
 }
 
 function mayWidenKeys(slices: Parameters<Observer>[0], rows: Uint16Array, format: string): boolean {
-  const { buffer, keyStarts, keyLengths, marks } = slices;
+  const { keyStarts, keyLengths, marks } = slices;
   const isText = textFormats.includes(format);
   const isJson = format === 'json';
   const usualLength = integerBytes[format] ?? -1;
   for (let done = 0; done < rows.length; done += 1) {
-    // The bytes are in the cache of another processor, so the mark is much cheaper to read.
+    // The bytes may have to be unpacked again, so the mark is much cheaper to read.
     if (isText && marks !== undefined && marks[rows[done]!]! & hasShortPlainKey) continue;
     const start = keyStarts[rows[done]!]! | 0;
     const length = keyLengths[rows[done]!]! | 0;
     if (length < 0 || length === usualLength) continue;
+    const { buffer } = slices;
     if (!isText && !(isJson && buffer[start] === 0x7b)) return true;
     for (let at = start; at < start + length; at += 1) if (buffer[at]! < 2) return true;
   }

@@ -34,7 +34,7 @@ interface Exports extends KernelMemory, Record<Constant, { readonly value: numbe
 /** The records of a batch, which are unpacked already unless their codec is lz4. */
 export interface KernelBatch {
   readonly header: BatchHeader;
-  readonly bytes: Uint8Array;
+  bytes: Buffer;
 }
 
 /** The host of kernels/block.ts. Each thread has one, which keeps nothing between calls but folded characters. */
@@ -44,16 +44,19 @@ export class BlockKernel {
     const kernel: BlockKernel | undefined = exports && new BlockKernel(exports);
     return { kernel };
   });
+  /** Begins with the records of the last block, until the next `read`. */
+  readonly lastRecords: Buffer;
   readonly #exports: Exports;
   readonly #memory: Buffer;
 
   private constructor(exports: Exports) {
     this.#exports = exports;
     this.#memory = Buffer.from(exports.memory.buffer);
+    this.lastRecords = this.#memory.subarray(exports.records.value);
   }
 
   /** Returns undefined if a batch is damaged or unusual, or if the block would be too large. */
-  read(batches: readonly KernelBatch[], job: BlockJob): Block | undefined {
+  read(batches: readonly KernelBatch[], job: BlockJob, omitsRecords: boolean): Block | undefined {
     const { records, bytesMax, rowsMax, typeNames, split } = this.#exports;
     if (batches.reduce((sum, { header }) => sum + header.count, 0) > rowsMax.value) return undefined;
     const names = job.typeNames.map((name) => String.fromCharCode(name.length) + name);
@@ -73,7 +76,7 @@ export class BlockKernel {
       rows += count;
     }
     for (const [number, patterns] of job.sieves.entries()) this.#sieve(rows, start, number, patterns);
-    return this.#copyOut(rows, start - records.value, job.buffer);
+    return this.#copyOut(rows, start - records.value, !omitsRecords, job.buffer);
   }
 
   /** Returns where the unpacked records end, or 0. */
@@ -94,7 +97,7 @@ export class BlockKernel {
     sieve(count, end, number, Number(isInField));
   }
 
-  #copyOut(count: number, recordBytes: number, given: ArrayBuffer): Block {
+  #copyOut(count: number, recordBytes: number, hasRecords: boolean, given: ArrayBuffer): Block {
     const size = columnBytesPerRow * count + recordBytes;
     const target = size <= given.byteLength ? Buffer.from(given) : Buffer.allocUnsafeSlow(size);
     let at = 0;
@@ -104,11 +107,18 @@ export class BlockKernel {
     };
     for (const name of wideColumns) append(name, 8 * count);
     for (const name of narrowColumns) append(name, 4 * count);
-    append('records', recordBytes);
+    if (hasRecords) append('records', recordBytes);
     const headerLengths = new Int32Array(this.#memory.buffer, this.#exports.headerLengths.value, count);
     let row = 0;
     while (row < count && headerLengths[row] === 0) row += 1;
-    return { buffer: target.buffer as ArrayBuffer, count, recordBytes, hasHeaders: row < count, decoded: [] };
+    return {
+      buffer: target.buffer as ArrayBuffer,
+      count,
+      recordBytes,
+      hasRecords,
+      hasHeaders: row < count,
+      decoded: [],
+    };
   }
 
   #fold(code: number): void {

@@ -1,4 +1,4 @@
-import type { VectorPlan } from '../../../formats/vectors/vectors.ts';
+import { onDemand } from '../../../runtime/on-demand.ts';
 import { jobsPerThread, logThreads, type ThreadPool } from '../../../runtime/thread-pool.ts';
 import { nextQueryTurn } from '../../../runtime/turns.ts';
 import type { LogLimits } from '../limits.ts';
@@ -6,7 +6,7 @@ import { type BatchRun, packedPartsOf } from './batch-run.ts';
 import { type Block, type BlockJob, type BlockWishes, buffersOf, columnBytesPerRow } from './block.ts';
 import { BlockKernel } from './block-kernel.ts';
 import { type MarkedSlices, slicesOf } from './marked-slices.ts';
-import { readBlock } from './read-block.ts';
+import { readBlock, recordsOf } from './read-block.ts';
 
 export interface BlockOrder {
   readonly run: BatchRun;
@@ -21,7 +21,7 @@ export interface BlockTopic {
 
 /** A block that is being read, or that waits to be examined. */
 interface Started {
-  readonly plan: VectorPlan | undefined;
+  readonly job: BlockJob;
   /** It is undefined once the job has ended. */
   running: Promise<void> | undefined;
   block: Block | undefined;
@@ -35,6 +35,8 @@ const largeReadBytes = 16 * mebibyte;
 /** The main thread of a node unpacks at most this much at once. */
 const briefBytesMax = 1.25 * mebibyte;
 const blockBytesMax = 16 * mebibyte;
+/** For each block whose omitted records the query needs after all, this many later ones keep theirs. */
+const wholeBlocksPerMiss = 32;
 
 /**
  * Turns the batches of one query into blocks. In a large read, threads do that ahead of the query, within a share of
@@ -50,6 +52,7 @@ export class BlockReader {
   #startedBytes = 0;
   #columnBytes = 0;
   #readBytes = 0;
+  #wholeBlocksLeft = 0;
   #upcoming: () => Iterable<BlockOrder> = () => [];
 
   constructor(limits: LogLimits) {
@@ -89,13 +92,17 @@ export class BlockReader {
       started = this.#start(order, !this.#usesMainThread, blockBytesMax);
       await started.running;
     }
-    const { block, plan } = started;
+    const { block, job } = started;
     // A declined block may have been too large, or merely damaged.
     const guessedBytes = Math.min(blockBytesMax, 2 * bufferBytesFor(order));
     const size = block === undefined ? guessedBytes : block.recordBytes + columnBytesPerRow * block.count;
     topic.growth = size / run.packedBytes;
     this.#readBytes += size;
-    return block && slicesOf(block, run.partition, plan);
+    const records = onDemand(() => {
+      this.#wholeBlocksLeft += wholeBlocksPerMiss;
+      return recordsOf(job);
+    });
+    return block && slicesOf(block, run.partition, job.plan, records);
   }
 
   /** Starts a thread ahead of need, if the read will probably fetch many more bytes than make it large. */
@@ -171,8 +178,15 @@ export class BlockReader {
     const usualBytesMax = Math.max(briefBytesMax, inThread || this.#usesMainThread ? buffer.byteLength : 0);
     const bytesMax = givenBytesMax ?? usualBytesMax;
     const isSound = run.batches.every((batch) => batch.isSound);
-    const job = { ...topic.wishes(), packed: packedPartsOf(run), isSound, range: run.range, bytesMax, buffer };
-    const started: Started = { plan: job.plan, running: undefined, block: undefined, bytes: 0 };
+    const sharesWork = this.#usesMainThread && this.#usesThreads;
+    // Excerpts take a record from each block.
+    const omitsRecords = sharesWork && this.#wholeBlocksLeft === 0 && this.#limits.options.excerpts === undefined;
+    this.#wholeBlocksLeft = Math.max(0, this.#wholeBlocksLeft - 1);
+    const packed = packedPartsOf(run);
+    const job = { ...topic.wishes(), packed, isSound, omitsRecords, range: run.range, bytesMax, buffer };
+    // The main thread decodes later, with pauses. But if it shares the work, it would then take too many blocks.
+    if (!inThread && !sharesWork) job.plan = undefined;
+    const started: Started = { job, running: undefined, block: undefined, bytes: 0 };
     this.#started.set(run, started);
     this.#resize(started, buffer.byteLength);
     started.running = (inThread ? this.#readInThread(job) : readBlock(job)).then((block) => {
@@ -196,10 +210,12 @@ export class BlockReader {
     }
     const sent = { ...job, packed: [copy.subarray(0, size)] };
     const result = await this.#threads.run<{ block: Block | undefined }>(sent, [job.buffer]);
-    return result === undefined ? readBlock(job) : result.block;
+    return result === undefined ? readBlock({ ...job, plan: undefined }) : result.block;
   }
 
-  #bufferOf(bytes: number): ArrayBuffer {
+  /** In a large read, each buffer fits a usual block, so that the short block at a piece's end wastes none. */
+  #bufferOf(neededBytes: number): ArrayBuffer {
+    const bytes = Math.max(neededBytes, this.#usesThreads ? 1.125 * this.blockBytes : 0);
     for (let spare = this.#spare.pop(); spare !== undefined; spare = this.#spare.pop()) {
       this.#limits.unpacked.add(-spare.byteLength);
       if (spare.byteLength >= bytes && spare.byteLength <= 2 * Math.max(bytes, mebibyte)) return spare;

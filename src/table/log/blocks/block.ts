@@ -23,6 +23,8 @@ export interface BlockJob extends BlockWishes {
   readonly packed: readonly Uint8Array[];
   /** Whether all batches are known to have the right checksums. */
   readonly isSound?: boolean;
+  /** Whether the block may lack its records, because the query will probably need only its marks and vectors. */
+  readonly omitsRecords?: boolean;
   readonly range: OffsetRange;
   /** The job is declined if the batches unpack to more than this. */
   readonly bytesMax: number;
@@ -60,6 +62,7 @@ export interface Block {
   readonly buffer: ArrayBuffer;
   readonly count: number;
   readonly recordBytes: number;
+  readonly hasRecords: boolean;
   readonly hasHeaders: boolean;
   /** Has an item for each step, if the job had a plan. */
   readonly decoded: readonly DecodedStep[];
@@ -95,13 +98,13 @@ export function rowsWithin(
 }
 
 /** Returns the columns of the rows from `first` up to `end`. */
-export function columnsOf({ buffer, count, recordBytes }: Block, first = 0, end = count): BlockColumns {
+export function columnsOf({ buffer, count, recordBytes, hasRecords }: Block, first = 0, end = count): BlockColumns {
   const wide = (place: number) => new Float64Array(buffer, 8 * (place * count + first), end - first);
   const narrow = (place: number) =>
     new Int32Array(buffer, 8 * wideColumns.length * count + 4 * (place * count + first), end - first);
   return {
     count: end - first,
-    buffer: Buffer.from(buffer, columnBytesPerRow * count, recordBytes),
+    buffer: Buffer.from(buffer, columnBytesPerRow * count, hasRecords ? recordBytes : 0),
     offsets: wide(0),
     timestampsMs: wide(1),
     keyStarts: wide(2),

@@ -20,18 +20,19 @@ const decoders = new Map<string, VectorDecoder>();
 /**
  * Decodes the records that the query will probably choose, by the job's programs or else as JSON. A thread knows
  * neither formats nor rights, so the query takes the vectors only if it would have chosen and read the records alike.
+ * `buffer` has the block's records.
  */
-export function decodeAhead(block: Block, job: BlockJob, plan: VectorPlan): DecodedStep[] {
+export function decodeAhead(block: Block, buffer: Buffer, job: BlockJob, plan: VectorPlan): DecodedStep[] {
   if (decoders.size > decodersMax) decoders.clear();
   const { programs: shared } = job;
   const key = JSON.stringify([plan, shared?.decoderId, shared?.programs.length]);
   const decoder = getOrAdd(decoders, key, () => new VectorDecoder(plan, undefined, shared));
-  const headers = shared && block.hasHeaders ? new BlockHeaders(columnsOf(block)) : undefined;
+  const headers = shared && block.hasHeaders ? new BlockHeaders({ ...columnsOf(block), buffer }) : undefined;
   const steps: DecodedStep[] = [];
   let roomBytes = job.bytesMax;
   for (const { first, columns } of stepsOf(block)) {
     const { chosen, valueLengths } = choose(columns, job);
-    const { count, buffer, valueStarts } = columns;
+    const { count, valueStarts } = columns;
     const contentTypes = headers && Array.from({ length: count }, (_, i) => headers.typeAt(first + i));
     const spans = { count, buffer, valueStarts, valueLengths, contentTypes };
     const parts: Vectors[] = [];
@@ -50,6 +51,7 @@ export function decodeAhead(block: Block, job: BlockJob, plan: VectorPlan): Deco
 function choose(columns: BlockColumns, job: BlockJob) {
   const { count, marks } = columns;
   const chosen = rowsWithin(columns, 0, count, job);
+  if (chosen.length === count && job.sieves.length === 0) return { chosen, valueLengths: columns.valueLengths };
   const valueLengths = new Int32Array(count).fill(-1);
   const { programs, idleMarks = 0 } = job;
   let size = 0;

@@ -20,18 +20,43 @@ export function contentTypeAt({ headers, typeAt }: MarkedSlices, i: number): str
   return own && contentTypeOf(own);
 }
 
-/** Returns the steps of a block. `plan` is that of its job. */
-export function slicesOf(block: Block, partition: number, plan: VectorPlan | undefined): MarkedSlices[] {
-  const headers = new BlockHeaders(columnsOf(block));
-  return [...stepsOf(block)].map(({ first, columns }, step) => ({
-    partition,
-    nextOffset: columns.offsets.at(-1)! + 1,
-    leaderEpoch: -1,
-    headers: block.hasHeaders ? { get: (i) => headers.at(first + i) } : undefined,
-    typeAt: (i) => headers.typeAt(first + i),
-    decoded: block.decoded[step] && { plan: plan!, ...block.decoded[step] },
-    ...columns,
-  }));
+/** Returns the steps of a block. `plan` is that of its job, and `records` gives the records if it lacks them. */
+export function slicesOf(
+  block: Block,
+  partition: number,
+  plan: VectorPlan | undefined,
+  records?: () => Buffer,
+): MarkedSlices[] {
+  const whole = <Columns extends BlockColumns>(columns: Columns) => {
+    if (block.hasRecords) return columns;
+    const { buffer: _, ...others } = columns;
+    return Object.assign(new LateRecords(records!), others);
+  };
+  const headers = new BlockHeaders(whole(columnsOf(block)));
+  return [...stepsOf(block)].map(({ first, columns }, step) =>
+    whole({
+      partition,
+      nextOffset: columns.offsets.at(-1)! + 1,
+      leaderEpoch: -1,
+      headers: block.hasHeaders ? { get: (i: number) => headers.at(first + i) } : undefined,
+      typeAt: (i: number) => headers.typeAt(first + i),
+      decoded: block.decoded[step] && { plan: plan!, ...block.decoded[step] },
+      ...columns,
+    }),
+  );
+}
+
+/** A getter in a class keeps the object's other members fast, which one in an object literal does not. */
+class LateRecords {
+  readonly #records: () => Buffer;
+
+  constructor(records: () => Buffer) {
+    this.#records = records;
+  }
+
+  get buffer(): Buffer {
+    return this.#records();
+  }
 }
 
 /** Parses headers only when they are asked for. Records with the same headers in a row get the same object. */
