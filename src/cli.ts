@@ -31,6 +31,11 @@ async function commandsFor(word: string | undefined) {
   if (word === 'search') return asReader((await import('./cli/data/search/search-command.ts')).searchCommand);
   if (word === 'query') return asReader((await import('./cli/data/query/query-command.ts')).queryCommand);
   if (word === 'sql') return asReader((await import('./cli/data/sql/sql-command.ts')).sqlCommand);
+  if (word === 'explore') {
+    const { exploreCommand } = await import('./cli/data/explore-command.ts');
+    optimizeOnlyHotCode();
+    return [exploreCommand];
+  }
   const { lightCommands } = await import('./cli/light-commands.ts');
   if (lightCommands.some(({ path }) => path[0] === word)) return lightCommands;
   return (await import('./cli/commands.ts')).commands;

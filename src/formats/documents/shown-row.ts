@@ -50,6 +50,8 @@ export class ShownRow {
   #parts: readonly ShownPart[] | undefined;
   #documents: (Document | undefined)[] | undefined;
   #document: Document | undefined;
+  /** A query asks for its text before it applies its filter, which asks again. */
+  #lastFound: Sought | undefined;
 
   /** Makes a row from a copy of the bytes, so that it stays valid. `key` has one character for each byte. */
   static of(format: RowFormat, key: string, { latin1, contentType }: Bytes): ShownRow {
@@ -91,11 +93,14 @@ export class ShownRow {
   }
 
   has(sought: Sought): boolean {
+    if (sought === this.#lastFound) return true;
     const parts = this.#allParts();
     for (let i = 0; i < parts.length; i += 1) {
       const { bytes, start, end, isVerbatim } = parts[i]!;
       const document = isVerbatim && !sought.mayBeIn(bytes, start, end) ? undefined : this.#read(i);
-      if (document !== undefined && hasValueWith(document, sought)) return true;
+      if (document === undefined || !hasValueWith(document, sought)) continue;
+      this.#lastFound = sought;
+      return true;
     }
     return false;
   }

@@ -23,6 +23,9 @@ interface ScanParts {
   readonly isBackward: boolean;
   /** Whether partitions advance by the times of their records, and not by equal shares of their offsets. */
   readonly goesByTime: boolean;
+  readonly isStream: boolean;
+  /** Whether the first piece has the full size, because the query needs all offsets and has to fetch few. */
+  readonly startsLarge: boolean;
   readonly futureMs: number;
   readonly blocks: BlockReader;
   readonly topic: BlockTopic & { readonly ofExcerpts: BlockTopic };
@@ -42,10 +45,11 @@ export class PartitionScan {
   hasHoles = false;
   readonly #reader: PartitionReader;
   readonly #goesByTime: boolean;
+  readonly #ranksByTime: boolean;
   readonly #flaws = new Flaws();
   /** A timestamp from this one on comes from a wrong clock, and says nothing about the record's place. */
   readonly #futureMs: number;
-  #pieceBytes = firstPieceBytes;
+  #pieceBytes: number;
   /** Whether the matches of the last piece have left room for those of a larger one. */
   #mayGrow = true;
   readonly #blocks: BlockReader;
@@ -70,6 +74,8 @@ export class PartitionScan {
     this.planned = planned;
     this.isBackward = isBackward;
     this.#goesByTime = goesByTime;
+    this.#ranksByTime = isBackward && parts.isStream;
+    this.#pieceBytes = parts.startsLarge ? Number.POSITIVE_INFINITY : firstPieceBytes;
     this.from = planned.from;
     this.to = planned.to;
     this.#unseen = planned;
@@ -187,7 +193,7 @@ export class PartitionScan {
     this.#arrived = undefined;
     this.hasHoles ||= piece.hasHoles;
     if (piece.isLost) this.#flaws.add({ kind: 'lost', offset: piece.from, count: piece.to - piece.from });
-    if (!this.isBackward) return orders;
+    if (!this.#ranksByTime) return orders;
     let latestMs = Number.NEGATIVE_INFINITY;
     const marks = piece.cuttings?.flatMap((cutting) => cutting.marks) ?? piece.batches;
     this.#earlier = marks.map(({ nextOffset, maxTimestampMs }) => {

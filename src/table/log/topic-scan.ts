@@ -152,8 +152,12 @@ export class TopicScan {
       const reader = excerpts
         ? new ExcerptReader(source.log, partition, range, excerpts)
         : new PartitionReader(source.log, partition);
-      this.offsetsKept += excerpts?.offsetsIn(partition, range) ?? 0;
-      return new PartitionScan(reader, range, { isBackward, goesByTime, futureMs, blocks, topic: matcher });
+      const offsetsKept = excerpts?.offsetsIn(partition, range) ?? 0;
+      this.offsetsKept += offsetsKept;
+      const { isStream } = request;
+      const startsLarge = !isStream && offsetsKept > (to - from) / 2;
+      const parts = { isBackward, goesByTime, isStream, startsLarge, futureMs, blocks, topic: matcher };
+      return new PartitionScan(reader, range, parts);
     });
   }
 
