@@ -132,17 +132,20 @@ export class Duck {
   run(run: DuckRun, task: Task): Promise<DuckResult> {
     const own = { ...run };
     const running =
-      run.statement.records === undefined ? this.#trying(own, () => this.#run(own, task)) : this.#runWithLog(own, task);
+      run.statement.records === undefined
+        ? this.#trying(own, task, () => this.#run(own, task))
+        : this.#runWithLog(own, task);
     return running.catch(this.#fail);
   }
 
   /** Calls `run` again if others could give it memory, or with all columns if `reading.part` has lacked one. */
   #trying(
     reading: { part?: Part | undefined; keepsNoReads?: boolean },
+    { signal }: Task,
     run: () => Promise<DuckResult>,
   ): Promise<DuckResult> {
     const work = (): Promise<DuckResult> =>
-      this.#kept.givingWay(run, () => {
+      this.#kept.givingWay(signal, run, () => {
         reading.keepsNoReads = true;
         return run();
       });
@@ -172,7 +175,8 @@ export class Duck {
       snapshots: copies.snapshots,
       keptReads: () => (run.keepsNoReads ? undefined : this.#kept),
       dropCopies: (kept) => copies.dropIdle(kept),
-      run: (statement, definer, open) => this.#trying(run, () => this.#run({ ...run, statement, definer }, task, open)),
+      run: (statement, definer, open) =>
+        this.#trying(run, task, () => this.#run({ ...run, statement, definer }, task, open)),
     });
   }
 
@@ -181,7 +185,7 @@ export class Duck {
     const { signal } = task;
     const open = (ask: Ask) => pinned?.open(copies, tables, ask, signal) ?? copies.open(tables, ask, part, signal);
     return this.#results
-      .withRoom(() => this.#kept.givingWay(() => copying(task, tables, open)))
+      .withRoom(() => this.#kept.givingWay(signal, () => copying(task, tables, open)))
       .catch((error: unknown) => {
         if (isOutOfMemory(error)) this.#options.onUnwell('full');
         throw error;

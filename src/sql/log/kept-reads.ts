@@ -1,4 +1,4 @@
-import type { Clock } from '../../runtime/clock.ts';
+import { type Clock, unlessAborted } from '../../runtime/clock.ts';
 import { isOutOfMemory } from '../sql-error.ts';
 import type { KeptRead } from './kept-read.ts';
 
@@ -78,14 +78,15 @@ export class KeptReads {
   }
 
   /** Runs `work`. If kept reads may have made it run out of memory, drops them all, and runs `again`. */
-  async givingWay<T>(work: () => Promise<T>, again = work): Promise<T> {
+  async givingWay<T>(signal: AbortSignal, work: () => Promise<T>, again = work): Promise<T> {
     const countIfInnocent = this.isEmpty ? this.#spendingCount : undefined;
     try {
       return await work();
     } catch (error) {
       if (!isOutOfMemory(error) || this.#spendingCount === countIfInnocent) throw error;
       do {
-        await Promise.allSettled(this.#loans);
+        await unlessAborted(Promise.allSettled(this.#loans), signal);
+        signal.throwIfAborted();
         await this.drop(() => true);
       } while (this.#loans.size > 0);
       return again();

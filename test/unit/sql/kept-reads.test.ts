@@ -6,6 +6,7 @@ import { FakeClock, settled } from '../../support/fakes/fake-clock.ts';
 
 describe('the memory of kept reads of the log', () => {
   const clock = new FakeClock();
+  const { signal } = new AbortController();
   let reads: KeptReads;
   let usedBytes: number;
 
@@ -36,7 +37,7 @@ describe('the memory of kept reads of the log', () => {
 
   it('goes to all statements that lack memory, even if it was taken after they began', async () => {
     const keeping = Promise.resolve().then(() => keep(40));
-    const run = () => reads.givingWay(() => keeping.then(() => need(80)));
+    const run = () => reads.givingWay(signal, () => keeping.then(() => need(80)));
     expect(await Promise.all([run(), run()])).to.deep.equal(['done', 'done']);
   });
 
@@ -44,11 +45,22 @@ describe('the memory of kept reads of the log', () => {
     await keep(40);
     const read = reads.of('t')[0]!;
     void reads.lend(read, () => settled().then(() => reads.add(read)));
-    expect(await reads.givingWay(() => need(80))).to.equal('done');
+    expect(await reads.givingWay(signal, () => need(80))).to.equal('done');
+  });
+
+  it('is neither awaited nor freed by a canceled statement', async () => {
+    for (const bytes of [20, 20]) await keep(bytes);
+    void reads.lend(reads.of('t')[0]!, () => new Promise(() => {}));
+    const statement = new AbortController();
+    const outcome = reads.givingWay(statement.signal, () => need(80)).catch((reason: unknown) => reason);
+    await settled();
+    statement.abort('canceled');
+    expect([await Promise.race([outcome, settled()]), usedBytes]).to.deep.equal(['canceled', 40]);
   });
 
   it('lets no statement run twice while nothing is kept', async () => {
     const outcome = reads.givingWay(
+      signal,
       () => need(101),
       () => need(0),
     );
