@@ -7,6 +7,7 @@ import { SchemaRegistry } from '../../src/formats/registry.ts';
 import { framingOf, schemaHeader } from '../../src/formats/schema-id.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
 import { newLogWorker, ThreadPool } from '../../src/runtime/thread-pool.ts';
+import { BlockKernel } from '../../src/table/log/blocks/block-kernel.ts';
 import { Allowance } from '../../src/table/memory/allowance.ts';
 import { View } from '../../src/table/view.ts';
 import { registered, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
@@ -35,16 +36,20 @@ describe('the threads of a query over the log', () => {
     return logLimits({ threads, usesMainThread, allowance: new Allowance(2 ** 30) });
   }
 
-  async function expectAsPlain(texts: Parameters<typeof askLog>[1], limits: ReturnType<typeof logLimits>) {
+  async function expectAsPlain(
+    texts: Parameters<typeof askLog>[1],
+    limits: ReturnType<typeof logLimits>,
+    asked = topic,
+  ) {
     const essence = ({ lines, groups, report }: Awaited<ReturnType<typeof askLog>>) => [
       lines,
       groups,
       report.examined,
       report.tables,
     ];
-    const result = await askLog([topic], texts, { limits });
+    const result = await askLog([asked], texts, { limits });
     expect(result.report.matches).to.be.above(0);
-    expect(essence(result)).to.deep.equal(essence(await askLog([withoutBlocks(topic)], texts)));
+    expect(essence(result)).to.deep.equal(essence(await askLog([withoutBlocks(asked)], texts)));
     expect(limits.unpacked.bytes).to.equal(0);
   }
 
@@ -86,6 +91,44 @@ describe('the threads of a query over the log', () => {
       expect(results).to.be.above(0);
     });
   }
+
+  it('omit the records of a command, which still gets its matches, headers and declined rows', async () => {
+    const traced = await ScriptedTopic.start('traced', 2);
+    const { read } = BlockKernel.prototype;
+    let rereads = 0;
+    BlockKernel.prototype.read = function (batches, job, omitsRecords) {
+      if (job.omitsRecords && !omitsRecords) rereads += 1;
+      return read.call(this, batches, job, omitsRecords);
+    };
+    try {
+      for (let batch = 0, n = 0; batch < 80; batch += 1) {
+        const records = Array.from({ length: 50 }, () => {
+          n += 1;
+          const value = { n, kind: `kind ${n % 7}`, city: n % 47 === 0 ? 'Zürich' : 'Lyon', pad: 'x'.repeat(4_000) };
+          const headers = [['trace', Buffer.from(`t${n % 43}`)] as const];
+          return { ...recordOf(n % 49 === 0 ? '{"n":' : value, startMs + n, `k${n}`), headers };
+        });
+        await traced.append(batch % 2, { records }, batch % 3 === 0 ? undefined : 'lz4');
+      }
+      const limits = limitsWith(newLogWorker, true);
+      await until(() => limits.options.threads!.seekRoom());
+      await expectAsPlain({ count: true }, limits, traced);
+      expect(rereads).to.equal(0);
+      for (const texts of [
+        { where: search.where, limit: 1000 },
+        { where: { '$record.headers.trace': 't5' }, group },
+        { where: { n: { $gt: 5 } }, sort: ['kind', 'n'], limit: 50 },
+        { group },
+      ]) {
+        rereads = 0;
+        await expectAsPlain(texts, limits, traced);
+        expect(rereads, JSON.stringify(texts)).to.be.above(0);
+      }
+    } finally {
+      BlockKernel.prototype.read = read;
+      await traced.stop();
+    }
+  });
 
   it('decode records for the main thread', async () => {
     const before = fieldReading.taken;

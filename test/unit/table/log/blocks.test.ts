@@ -17,7 +17,7 @@ import { crc32c } from '../../../../src/runtime/crc32c.ts';
 import { RecordNotes } from '../../../../src/server/explore/record-notes.ts';
 import type { BlockJob } from '../../../../src/table/log/blocks/block.ts';
 import { contentTypeAt, type MarkedSlices, slicesOf } from '../../../../src/table/log/blocks/marked-slices.ts';
-import { readBlock } from '../../../../src/table/log/blocks/read-block.ts';
+import { readBlock, recordsOf } from '../../../../src/table/log/blocks/read-block.ts';
 import { typeHeaderPrefixes } from '../../../../src/table/protocol/records.ts';
 import { runCount } from '../../../support/generators/counts.ts';
 import { testSeed } from '../../../support/generators/seeds.ts';
@@ -66,16 +66,13 @@ function untidyRecord(random: Random, i: number): NewRecord {
   };
 }
 
-async function read(packed: Buffer[], more: Partial<BlockJob> = {}): Promise<MarkedSlices[] | undefined> {
+function jobOf(packed: Buffer[], more: Partial<BlockJob>): BlockJob {
   const unused = { plan: undefined, range: { from: 0, to: 0 }, sinceMs: 0, untilMs: 0, buffer: new ArrayBuffer(0) };
-  const block = await readBlock({
-    ...unused,
-    packed,
-    sieves: [],
-    typeNames: typeHeaderPrefixes,
-    bytesMax: 2 ** 24,
-    ...more,
-  });
+  return { ...unused, packed, sieves: [], typeNames: typeHeaderPrefixes, bytesMax: 2 ** 24, ...more };
+}
+
+async function read(packed: Buffer[], more: Partial<BlockJob> = {}): Promise<MarkedSlices[] | undefined> {
+  const block = await readBlock(jobOf(packed, more));
   return block && slicesOf(block, 0, undefined);
 }
 
@@ -164,6 +161,27 @@ describe('a block of the log', () => {
         }
       }
       expect(declined).to.be.within(100, 1_100);
+    });
+
+    it(`gets its omitted records back, whatever the kernel reads before or after that ${replay}`, async () => {
+      const random = new Random(seed);
+      const batchOf = (): Buffer => {
+        const records = some(300, (i) => untidyRecord(random, i));
+        return writeBatch({
+          records: records.filter(({ headers }) => headers!.every(([, value]) => (value?.length ?? 0) < 200)),
+        });
+      };
+      for (const codec of ['lz4', 'gzip'] as const) {
+        const packed = [batchOf(), await compressedBatch(batchOf(), codec)];
+        const job = jobOf(packed, { omitsRecords: true, sieves: [patternsOf(new Sought('ab'))] });
+        const block = (await readBlock(job))!;
+        expect(block.hasRecords).to.equal(codec === 'gzip');
+        await read([batchOf()]);
+        const records = block.hasRecords ? undefined : recordsOf(job);
+        await read([batchOf()]);
+        const expected = [...(await plainLinesOf(packed[0]!)), ...(await plainLinesOf(packed[1]!))];
+        expect(slicesOf(block, 0, undefined, () => records!).flatMap(linesOf)).to.deep.equal(expected);
+      }
     });
 
     it(`never marks a text as lacking, however it is written ${replay}`, async () => {
