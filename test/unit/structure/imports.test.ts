@@ -176,6 +176,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'dispatch.ts',
     'commands.ts',
     'demo/demo-command.ts',
+    'data/explore-command.ts',
     'data/query/query-command.ts',
     'data/search/search-command.ts',
     'data/sql/sql-command.ts',
