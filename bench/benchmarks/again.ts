@@ -133,8 +133,8 @@ async function onDisk(stage: Stage, { name, group }: OrderTopic): Promise<Figure
         (result) => checkRows(result.getRowsJson(), group),
       ),
   };
-  const rounds = await stage.alternate(programs, 1);
-  const bytes = { bitacora: [link.bytes - firstBytes], 'the first answer': [firstBytes] };
+  const rounds = await stage.alternate(programs);
+  const bytes = { bitacora: [(link.bytes - firstBytes) / rounds.bitacora.length], 'the first answer': [firstBytes] };
   return [
     { what: 'A group of all records, in a new command with `--cache`', unit: 'ms', rounds },
     { what: 'The bytes that this command fetches', unit: 'bytes', rounds: bytes },

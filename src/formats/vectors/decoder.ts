@@ -96,11 +96,16 @@ export class VectorDecoder {
     const shapes: Shape[] = [];
     let last: Shape | undefined;
     let source = 0;
-    let count = 0;
-    let offered = 0;
+    const isAllJson = documents === undefined && programs.length === 0 && buffers === undefined;
+    let count = isAllJson ? kernel.addRun(spans, from, Math.min(rowsMax, spans.count - from), bytesMax) : 0;
+    let offered = count;
     let missed = 0;
     let work = 0;
-    for (let i = from; i < spans.count && count < rowsMax && kernel.size + work < bytesMax; i += 1, count += 1) {
+    for (
+      let i = from + count;
+      i < spans.count && count < rowsMax && kernel.size + work < bytesMax;
+      i += 1, count += 1
+    ) {
       if (valueLengths[i]! < 0) continue;
       offered += 1;
       const bytes = buffers === undefined ? buffer : buffers[i]!;

@@ -4,6 +4,7 @@ import { isSameNumber } from '../numbers.ts';
 import { programHost } from '../programs/host.ts';
 import type { Program } from '../programs/program.ts';
 import type { PathTree } from './path-tree.ts';
+import type { Spans } from './spans.ts';
 import type { FieldSummary, Summary } from './summary.ts';
 import { type PrintDouble, Tape } from './tape.ts';
 import { type Vector, valueKinds } from './vectors.ts';
@@ -118,6 +119,34 @@ export class JsonKernel {
     this.size += end - this.#runEnd;
     this.#runEnd = end;
     this.#place(row, source, this.size - (end - start));
+  }
+
+  /**
+   * Offers the first rows of a batch as stored JSON, as `add` does, for as long as they follow each other closely in
+   * one buffer. Returns how many it has taken.
+   */
+  addRun({ buffer, valueStarts, valueLengths }: Spans, from: number, countMax: number, bytesMax: number): number {
+    const words = this.#words;
+    const spansAt = this.#at.spans >> 2;
+    const first = valueStarts[from]! | 0;
+    const sizeMax = Math.min(bytesMax, this.#at.inputBytesMax - gapBytesMax) | 0;
+    let size = 0;
+    let count = 0;
+    for (; count < countMax; count += 1) {
+      const start = (valueStarts[from + count]! | 0) - first;
+      const end = start + valueLengths[from + count]!;
+      if (start < size || start > size + gapBytesMax || end < start || end > sizeMax) break;
+      words[spansAt + 2 * count] = start;
+      words[spansAt + 2 * count + 1] = end;
+      size = end;
+    }
+    if (count === 0) return 0;
+    this.sources.fill(1, 0, count);
+    this.size = size;
+    this.#run = buffer;
+    this.#runStart = first;
+    this.#runEnd = first + size;
+    return count;
   }
 
   /** Returns the tape, ready for a row. */

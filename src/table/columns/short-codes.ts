@@ -19,10 +19,10 @@ export function cachedCodeAt(
 ): number {
   const last = end - at - 4;
   if (last < 0 || last > 12) return dictionary.codeAt(view, at, end, depth, isTyped);
-  const third = ((last + 1) / 3) | 0;
+  // The first and the last word cover up to 8 bytes.
   const a = view.getInt32(at, true);
-  const b = view.getInt32(at + third, true);
-  const c = view.getInt32(at + last - third, true);
+  const b = last > 4 ? view.getInt32(at + 4, true) : 0;
+  const c = last > 4 ? view.getInt32(at + last - 4, true) : 0;
   const d = view.getInt32(at + last, true);
   const head = (depth << 5) | (isTyped ? 16 : 0) | last;
   const hash = Math.imul(a ^ Math.imul(b, 0x2c1b3c6d) ^ Math.imul(c, 0x297a2d39) ^ d, 0x61c88647);
