@@ -81,6 +81,11 @@ export class WriteApi extends ApiGroup {
     }
   }
 
+  /** Writes as `one` does, and calls `onEnded` exactly once, possibly at once. `onEnded` must not throw. */
+  start(write: Write, wait: Wait, onEnded: (outcome: Written | Error) => void): void {
+    this.one(write, wait).then(onEnded, onEnded);
+  }
+
   /**
    * Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong
    * to one partition.
