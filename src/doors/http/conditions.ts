@@ -1,7 +1,7 @@
-import type { IncomingMessage } from 'node:http';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Condition } from '../../table/table.ts';
 import { foreignVersion, isOtherTopic, type TableNames } from '../topic-in-positions.ts';
+import type { RequestHead } from './request-head.ts';
 import { topicSuffix } from './session-position.ts';
 
 /**
@@ -15,19 +15,19 @@ const versions = /^ *"(\d{1,9})-(\d{1,16})(?:-[^"@]*)?(?:@([\w.-]{1,249}))?" *$/
  * Returns the condition in the request's headers. Throws for an unsupported condition, because ignoring it could
  * overwrite a value.
  */
-export function conditionOf({ headers }: Pick<IncomingMessage, 'headers'>, table: TableNames): Condition | undefined {
+export function conditionOf({ headers }: Pick<RequestHead, 'headers'>, table: TableNames): Condition | undefined {
   if (headers['if-unmodified-since'] !== undefined) throw unsupported();
   return conditionFrom(headers['if-match'], headers['if-none-match'], table);
 }
 
 /** Whether the request's If-Match is a version of another topic. */
-export function hasForeignVersion({ headers }: Pick<IncomingMessage, 'headers'>, table: TableNames): boolean {
+export function hasForeignVersion({ headers }: Pick<RequestHead, 'headers'>, table: TableNames): boolean {
   const version = versions.exec(headers['if-match'] ?? '');
   return version !== null && isOtherTopic(version[3], table);
 }
 
 /** Throws if the request's headers have a condition. A batch takes its conditions in the body. */
-export function refuseCondition({ headers }: Pick<IncomingMessage, 'headers'>): void {
+export function refuseCondition({ headers }: Pick<RequestHead, 'headers'>): void {
   if ((headers['if-match'] ?? headers['if-none-match'] ?? headers['if-unmodified-since']) === undefined) return;
   const detail =
     'A batch takes conditions as "ifMatch" or "ifNoneMatch" of each write, not as headers. Nothing was written.';

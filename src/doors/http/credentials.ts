@@ -1,15 +1,15 @@
-import type { IncomingMessage } from 'node:http';
 import { signatureScheme } from '../../cluster/signature.ts';
 import type { Credentials } from '../../node/access.ts';
 import { tokenOf } from '../../runtime/logins/logins.ts';
 import { certificateOf } from '../tls.ts';
+import type { RequestHead } from './request-head.ts';
 
 /**
  * Returns the credentials in `Authorization`, or else the client's certificate. Returns undefined if there is neither,
  * or the scheme is unknown.
  */
 export function credentialsOf(
-  { headers, url = '', socket }: Pick<IncomingMessage, 'headers' | 'url' | 'socket'>,
+  { headers, url = '', socket }: RequestHead,
   authorization = headers.authorization,
 ): Credentials | undefined {
   if (authorization === undefined) return certificateOf(socket);

@@ -4,8 +4,10 @@ import type { Exchange } from './exchange.ts';
 import type { ApiContext, Route } from './operation.ts';
 import { basicChallenge, problemOf } from './problem.ts';
 import { bearerChallenge } from './protected-resource.ts';
+import type { RequestHead } from './request-head.ts';
 import { tableProblem } from './table-problem.ts';
 import { closeAfter } from './transport/malformed.ts';
+import { PlainResponse, type Reply } from './transport/plain-response.ts';
 
 /** The error for a method that the route does not have. Its response lists the route's methods in `Allow`. */
 export class MethodNotAllowedError extends BitacoraError {
@@ -18,6 +20,12 @@ export class MethodNotAllowedError extends BitacoraError {
   }
 }
 
+/** A request on either way, as far as its error response needs it. */
+interface Refused extends Pick<Exchange, 'path' | 'table' | 'methodLabel' | 'webSocket'> {
+  readonly request: RequestHead;
+  readonly response: Reply;
+}
+
 /** Turns the error of any step of a request into the response, and logs it if an operator has to know. */
 export class ErrorResponses {
   readonly #api: ApiContext;
@@ -27,7 +35,7 @@ export class ErrorResponses {
     this.#api = api;
   }
 
-  send(exchange: Exchange, error: unknown): void {
+  send(exchange: Refused, error: unknown): void {
     const { request, response, path, table, webSocket } = exchange;
     const known = error instanceof BitacoraError ? error : undefined;
     if (known === undefined) {
@@ -38,7 +46,7 @@ export class ErrorResponses {
       response.destroy();
       return;
     }
-    if (error instanceof BodyTooLargeError) closeAfter(response);
+    if (error instanceof BodyTooLargeError && !(response instanceof PlainResponse)) closeAfter(response);
     const problem =
       known === undefined ? problemOf('internal', 'See the log of the node.') : tableProblem(known, request, table);
     if (webSocket !== undefined) {
@@ -59,7 +67,7 @@ export class ErrorResponses {
    * Logs a request that was refused for its origin, because the browser hides the reason from the web page. Any web
    * page can cause such a request, so at most one is logged per minute.
    */
-  #logOrigin({ request }: Exchange, { detail }: BitacoraError): void {
+  #logOrigin({ request }: Refused, { detail }: BitacoraError): void {
     const { clock, logger } = this.#api;
     if (clock.monotonicMs() < this.#nextOriginLineMs) return;
     this.#nextOriginLineMs = clock.monotonicMs() + 60_000;

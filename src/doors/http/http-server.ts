@@ -25,8 +25,8 @@ export interface Variant {
   readonly routes: Routes;
   /** The largest value. A node takes this limit from its first table, but `explore` starts without tables. */
   readonly valueBytesMax: number;
-  /** Whether simple reads may skip node:http, and with it `routes`. */
-  readonly hasPlainReads: boolean;
+  /** Whether plain requests may skip node:http. Reads then also skip `routes`. */
+  readonly hasShortWay: boolean;
 }
 
 export interface HttpServerOptions extends ListenOptions {
@@ -64,7 +64,7 @@ export class HttpServer implements Service {
 
   constructor(options: HttpServerOptions) {
     const { tables, access, cluster, identity, anyHost, allowedOrigins, facts, clock, logger, metrics } = options;
-    const { mode, routes, valueBytesMax, hasPlainReads } = options.variant ?? nodeVariant(tables);
+    const { mode, routes, valueBytesMax, hasShortWay } = options.variant ?? nodeVariant(tables);
     const { idleTimeoutMs = keepAliveTimeoutMs } = options;
     const responses = new ResponseWriter({ clock, keepAliveTimeoutMs: idleTimeoutMs });
     this.#port = options.port;
@@ -98,7 +98,7 @@ export class HttpServer implements Service {
       access,
       requestMetrics,
     });
-    const plainReads = hasPlainReads ? new PlainReads({ guard, responses, ...plainAnswers(api, access) }) : undefined;
+    const plainReads = hasShortWay ? new PlainReads({ guard, responses, ...plainAnswers(api, access) }) : undefined;
     this.#connections = new Connections({ ...options, idleTimeoutMs, handler, plainReads, requestMetrics });
   }
 
@@ -139,6 +139,6 @@ export class HttpServer implements Service {
   }
 }
 
-function nodeVariant(tables: Tables): Variant {
-  return { mode: undefined, routes: nodeRoutes, valueBytesMax: tables.first.valueBytesMax, hasPlainReads: true };
+export function nodeVariant(tables: Tables): Variant {
+  return { mode: undefined, routes: nodeRoutes, valueBytesMax: tables.first.valueBytesMax, hasShortWay: true };
 }

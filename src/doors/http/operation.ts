@@ -13,8 +13,10 @@ import type { LiveResults, TableApi } from '../../table/api/table-api.ts';
 import type { MemoryBudget } from '../../table/memory/memory-budget.ts';
 import type { Watchers } from './handlers/watchers.ts';
 import type { Parameter, Parameters, Query, ValuesOf } from './parameters.ts';
+import type { RequestHead } from './request-head.ts';
 import type { ConnectionMemory } from './transport/connection-memory.ts';
 import type { LiveSocket } from './transport/live-socket.ts';
+import type { Reply } from './transport/plain-response.ts';
 import type { ResponseWriter } from './transport/response-writer.ts';
 
 export interface NodeIdentity {
@@ -78,6 +80,14 @@ export interface Call<Values = unknown> {
 export interface TableCall<Values = unknown> extends Call<Values> {
   /** The table that the parameter `table` names, with the client's rights. */
   readonly table: TableApi;
+}
+
+/** A request for one key, which may have taken the short way. */
+export interface KeyCall<Values = unknown> extends Pick<TableCall<Values>, 'api' | 'table' | 'values' | 'body'> {
+  readonly request: RequestHead;
+  readonly response: Reply;
+  /** Sends an error. If it is given, the handler may respond later without returning a promise. */
+  readonly refuse?: (error: unknown) => void;
 }
 
 export type BodyKind =
@@ -152,6 +162,8 @@ export interface Operation {
   findTable?(tables: ClientTables, values: unknown): TableApi;
   /** Sends the response. If it throws or rejects instead, it must not have sent anything. */
   handle(call: Call | TableCall): void | Promise<void>;
+  /** Only a `keyOperation` has this method, which is its `handle`. */
+  handlePlain?(call: KeyCall): void | Promise<void>;
 }
 
 export type Route = Readonly<Partial<Record<'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE', Operation>>>;
@@ -178,4 +190,11 @@ export function tableOperation<P extends Parameters & { readonly table: Paramete
   const findTable = (tables: ClientTables, { table }: { readonly table: string | undefined }): TableApi =>
     tables.named(table, needs, isForPeers);
   return { ...description, findTable };
+}
+
+/** Makes a `tableOperation` whose requests may take the short way. */
+export function keyOperation<P extends Parameters & { readonly table: Parameter<string | undefined> }>(
+  description: Description<P, KeyCall<ValuesOf<P>>>,
+): Operation {
+  return { ...tableOperation<P>(description), handlePlain: description.handle };
 }

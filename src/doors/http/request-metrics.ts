@@ -30,6 +30,8 @@ export function addDuration(durations: Durations, seconds: number): void {
  * converted to metrics only on a scrape.
  */
 export class RequestMetrics {
+  /** The number of requests that node:http has parsed. */
+  parsed = 0;
   readonly #counts = new Map<string, Count>();
   readonly #others: Durations[] = [];
   /**
@@ -46,6 +48,11 @@ export class RequestMetrics {
       'route',
       'method',
       'status',
+    );
+    metrics.counter(
+      'bitacora_http_parsed_requests_total',
+      'HTTP requests that have not taken the short way.',
+      () => this.parsed,
     );
     metrics.histogram({
       name: 'bitacora_http_request_duration_seconds',

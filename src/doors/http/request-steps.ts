@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Access } from '../../node/access.ts';
+import type { Access, Credentials } from '../../node/access.ts';
 import { audited } from '../../node/audit.ts';
-import type { ClientTables } from '../../node/tables.ts';
+import type { ClientTables, Need } from '../../node/tables.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { describeRequest, isTracing, type RequestSpan, startRequest } from '../../runtime/tracing.ts';
 import { stalledMs } from '../../runtime/working-memory.ts';
@@ -12,12 +12,15 @@ import { ErrorResponses, MethodNotAllowedError } from './error-responses.ts';
 import { Exchange } from './exchange.ts';
 import { type ApiContext, type BodyKind, isAudited, type Operation, type Route } from './operation.ts';
 import { originOf } from './protected-resource.ts';
+import type { RequestHead } from './request-head.ts';
 import type { RequestMetrics } from './request-metrics.ts';
 import { excuseWait } from './transport/arrival-time.ts';
 import { countedBytesMin } from './transport/connection-memory.ts';
 import type { RequestHandler } from './transport/connections.ts';
 import { LiveSocket } from './transport/live-socket.ts';
 import { checkFraming, checkTarget } from './transport/malformed.ts';
+import type { PlainResponse } from './transport/plain-response.ts';
+import type { PlainRequest } from './transport/recognizer.ts';
 import type { WebGuard } from './web-guard.ts';
 
 /** The kinds of bodies that may hold writes. */
@@ -26,6 +29,8 @@ const writtenBodies: readonly BodyKind[] = ['value', 'patch', 'row', 'batch', 'g
 const parsedBodyFactor = 3;
 /** Only clients' requests for data wait for working memory. Nodes that made each other wait could deadlock. */
 const slowedPaths = /^\/(mcp|rpc(?!\/cluster))/;
+
+type Login = ClientTables | Promise<ClientTables | 'client left'>;
 
 export interface RequestStepsOptions {
   readonly api: ApiContext;
@@ -108,6 +113,37 @@ export class RequestSteps implements RequestHandler {
     }
   }
 
+  /** Spans, waits for memory and the refusal of a body need node:http. */
+  takes({ path, method, bytes, headBytes }: PlainRequest): boolean {
+    const { api, routes, bodyLimits } = this.#options;
+    const operation = routes.get(path)?.[method];
+    if (operation?.handlePlain === undefined || isTracing() || api.memory.isFull) return false;
+    return bytes - headBytes <= (operation.body === undefined ? 0 : bodyLimits[operation.body].bytesMax);
+  }
+
+  /** Takes those of the steps that can apply to a request on the short way, in the same order. */
+  respondPlainly(request: PlainRequest, body: Buffer | undefined, response: PlainResponse): void {
+    const { api, routes, guard } = this.#options;
+    const { path, method, url, credentials } = request;
+    const operation = routes.get(path)![method]!;
+    let table: TableApi | undefined;
+    const refuse = (error: unknown): void =>
+      this.#errors.send({ request, response, path, table, methodLabel: method, webSocket: undefined }, error);
+    try {
+      guard.admit(request);
+      const pending = andThen(this.#enter(request, credentials, operation.needs), (tables) => {
+        if (tables === 'client left') return;
+        const values = operation.query.read(url, path.length);
+        table = operation.findTable!(tables, values);
+        const handled = operation.handlePlain!({ api, table, values, body, request, response, refuse });
+        return andThen(handled, () => api.memory.countUnsent(request, tables.client?.entry.name));
+      });
+      pending?.catch(refuse);
+    } catch (error) {
+      refuse(error);
+    }
+  }
+
   bodyLimitOf(request: IncomingMessage, response: ServerResponse): BodyLimit {
     const { routes, bodyLimits } = this.#options;
     return bodyLimits[new Exchange(request, response, routes).operation?.body ?? 'value'];
@@ -129,13 +165,16 @@ export class RequestSteps implements RequestHandler {
   }
 
   /** Returns the tables with the client's rights. It waits only for a WebSocket's first message, or to verify a JWT. */
-  #logIn(exchange: Exchange, isFree = false): ClientTables | Promise<ClientTables | 'client left'> {
+  #logIn(exchange: Exchange, isFree = false): Login {
     const { request, operation, isHandshake, webSocket } = exchange;
     if (isHandshake && webSocket === undefined) return this.#openWebSocket(exchange).then(() => this.#logIn(exchange));
+    const credentials = this.#options.access && credentialsOf(request, webSocket?.authorization);
+    return this.#enter(request, credentials, operation?.needs ?? 'login', isFree);
+  }
+
+  #enter(request: RequestHead, credentials: Credentials | undefined, need: Need, isFree = false): Login {
     const { api, access } = this.#options;
     if (access === undefined) return api.tables;
-    const need = operation?.needs ?? 'login';
-    const credentials = credentialsOf(request, webSocket?.authorization);
     const entrance = { credentials, need, address: request.socket.remoteAddress, isFree };
     const verifying = need === 'nothing' ? undefined : access.verify(credentials);
     if (verifying === undefined) return access.enter(entrance);

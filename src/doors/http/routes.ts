@@ -17,7 +17,7 @@ import { listSqlTables, runSql, sqlBodyLimit } from './handlers/sql.ts';
 import { pages } from './handlers/status-pages.ts';
 import { watchKeys } from './handlers/watch.ts';
 import { deleteKey, insertRow, patchKey, putKey } from './handlers/write.ts';
-import { type BodyKind, operation, type Routes, tableOperation } from './operation.ts';
+import { type BodyKind, keyOperation, operation, type Routes, tableOperation } from './operation.ts';
 import {
   after,
   asOf,
@@ -113,7 +113,7 @@ const sqlErrors = [
  */
 export const routes: Routes = {
   '/rpc': {
-    GET: tableOperation({
+    GET: keyOperation({
       id: 'get',
       headId: 'head',
       summary: 'Reads a key.',
@@ -131,8 +131,8 @@ export const routes: Routes = {
       ],
       handle: readKey,
     }),
-    PUT: tableOperation({ id: 'put', ...put }),
-    POST: tableOperation({
+    PUT: keyOperation({ id: 'put', ...put }),
+    POST: keyOperation({
       id: 'putBytes',
       ...put,
       summary: 'Sets a key, as PUT does. Generated clients use it to send raw bytes.',
@@ -155,7 +155,7 @@ export const routes: Routes = {
       ],
       handle: patchKey,
     }),
-    DELETE: tableOperation({
+    DELETE: keyOperation({
       id: 'delete',
       summary: 'Deletes a key. Deleting a key that does not exist is an error only through a view.',
       needs: 'write',

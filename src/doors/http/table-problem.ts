@@ -1,8 +1,8 @@
-import type { IncomingMessage } from 'node:http';
 import type { BitacoraError } from '../../runtime/errors.ts';
 import { explainPosition, explainVersion, namedTopic, type TableNames } from '../topic-in-positions.ts';
 import { hasForeignVersion, versionTag } from './conditions.ts';
 import { problemOf } from './problem.ts';
+import type { RequestHead } from './request-head.ts';
 import { formatPositions, hasForeignPosition, positionField } from './session-position.ts';
 
 /**
@@ -11,7 +11,7 @@ import { formatPositions, hasForeignPosition, positionField } from './session-po
  */
 export function tableProblem(
   error: BitacoraError,
-  request: IncomingMessage,
+  request: RequestHead,
   table: TableNames | undefined,
 ): ReturnType<typeof problemOf> {
   const { code, detail, ends, current } = table === undefined ? error : explained(error, request, table);
@@ -25,7 +25,7 @@ export function tableProblem(
  * Rewrites the error to name the real reason if the request's headers have a version or position from another topic, as
  * happens after a swap.
  */
-export function explained(error: BitacoraError, request: IncomingMessage, table: TableNames): BitacoraError {
+export function explained(error: BitacoraError, request: RequestHead, table: TableNames): BitacoraError {
   if (error.code === 'condition_failed' && hasForeignVersion(request, table)) return explainVersion(error, table);
   const positions = request.headers['bitacora-position'];
   return positions !== undefined && hasForeignPosition(String(positions), table)

@@ -43,7 +43,7 @@ export function exploreVariant(parts: RouteParts, valueBytesMax: number): Varian
   ]);
   const routes = { ...Object.fromEntries(adapted), ...exploreRoutes(parts) };
   // Plain reads are off, because they would use a table without telling `open`.
-  return { mode: 'explore', routes, valueBytesMax, hasPlainReads: false };
+  return { mode: 'explore', routes, valueBytesMax, hasShortWay: false };
 }
 
 /** Returns a node's operation as `explore` serves it. */

@@ -1,5 +1,5 @@
 import type { LogFn } from 'pino';
-import { HttpServer } from '../../../src/doors/http/http-server.ts';
+import { HttpServer, nodeVariant } from '../../../src/doors/http/http-server.ts';
 import type { ServerTls } from '../../../src/doors/tls.ts';
 import { plain, type TableFormat } from '../../../src/formats/format.ts';
 import type {
@@ -125,6 +125,7 @@ export interface NodeOptions {
   host?: string;
   /** true by default. */
   anyHost?: boolean;
+  hasShortWay?: boolean;
   allowedOrigins?: readonly string[];
   accessFile?: string;
   /** Give the `TestIssuer` the time of the node's clock. */
@@ -195,7 +196,8 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   const { accessFile: path, issuers } = options;
   const access =
     path === undefined ? undefined : new Access({ ...parts, path, issuers, clusterSecret, nodeId: self.id });
-  const http = new HttpServer({ ...parts, access, tls: options.tls, host, port, anyHost, allowedOrigins });
+  const variant = { ...nodeVariant(tables), hasShortWay: options.hasShortWay ?? true };
+  const http = new HttpServer({ ...parts, variant, access, tls: options.tls, host, port, anyHost, allowedOrigins });
   const peers = { name: 'peers', run: async () => {}, stop: () => cluster.stop() };
   const services = new Services([table, peers, ...(access === undefined ? [] : [access]), http], logger);
   try {

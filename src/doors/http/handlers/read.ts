@@ -3,14 +3,16 @@ import { crc32 } from 'node:zlib';
 import { answerFields, readingFields } from '../../../cluster/peer-answer.ts';
 import { plain, type TableFormat } from '../../../formats/format.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
+import { getOrAdd } from '../../../runtime/maps.ts';
 import { packageOnDemand } from '../../../runtime/on-demand.ts';
 import type { FoundIncluding } from '../../../table/api/table-api.ts';
 import type { Consistency, HeaderList, Reading, StoredValue } from '../../../table/table.ts';
 import { namedTopic, type TableNames } from '../../topic-in-positions.ts';
 import { includedMembers, positionsMember } from '../included.ts';
 import { hintsMember, jsonEntry, prepareEntries, versionText } from '../json.ts';
-import type { TableCall } from '../operation.ts';
+import type { KeyCall } from '../operation.ts';
 import { problemOf } from '../problem.ts';
+import type { RequestHead } from '../request-head.ts';
 import { ageFields, formatPosition, parsePositions, topicSuffix, viewField } from '../session-position.ts';
 import type { FieldText } from '../transport/response-writer.ts';
 
@@ -40,7 +42,7 @@ interface Showing {
  * Serves `GET /rpc`, which reads a key. If the value is in memory, the response is usually sent synchronously, without
  * a promise.
  */
-export function readKey(call: TableCall<ReadValues>): void | Promise<void> {
+export function readKey(call: KeyCall<ReadValues>): void | Promise<void> {
   const { table, request, values } = call;
   const { key, headers, include } = values;
   const consistency = consistencyOf(values.consistency, request, table);
@@ -57,7 +59,7 @@ export function readKey(call: TableCall<ReadValues>): void | Promise<void> {
 }
 
 async function readWithHeaders(
-  call: TableCall<ReadValues>,
+  call: KeyCall<ReadValues>,
   read: (wanted: Consistency) => FoundIncluding | Promise<FoundIncluding>,
   consistency: Consistency,
 ): Promise<void> {
@@ -74,7 +76,7 @@ async function readWithHeaders(
   throw new BitacoraError('headers_gone', detail);
 }
 
-function showReading(call: TableCall<ReadValues>, found: FoundIncluding, headers?: HeaderList): void | Promise<void> {
+function showReading(call: KeyCall<ReadValues>, found: FoundIncluding, headers?: HeaderList): void | Promise<void> {
   const { key, reading } = found;
   const { table, request } = call;
   const format = call.values.asWritten ? table.formatAsWritten : table.format;
@@ -95,7 +97,7 @@ export function moreOf({ included, tables, hints }: FoundIncluding): string | un
  * `GET /rpc/cluster`: returns this node's value of a key to a peer, with headers that say how current it is. Keys and
  * values are raw bytes.
  */
-export function peekKey(call: TableCall<{ key: Buffer }>): void {
+export function peekKey(call: KeyCall<{ key: Buffer }>): void {
   const { key } = call.values;
   const reading = call.table.peers.peek(key);
   const representation = representationOf(call.request);
@@ -106,11 +108,7 @@ function fieldsOf(reading: Reading, topic: string | undefined): FieldText {
   return readingFields(reading, formatPosition(reading.partition, reading.position, topic));
 }
 
-export function consistencyOf(
-  level: Consistency['level'],
-  { headers }: IncomingMessage,
-  table: TableNames,
-): Consistency {
+export function consistencyOf(level: Consistency['level'], { headers }: RequestHead, table: TableNames): Consistency {
   if (level !== 'session') return { level };
   const positions = headers['bitacora-position'];
   if (positions !== undefined) return { level, positions: parsePositions(String(positions), table) };
@@ -127,7 +125,7 @@ export function consistencyOf(
 const notFound = problemOf('key_not_found', 'No value is stored under this key.');
 
 function sendReading(
-  { api, request, response }: TableCall,
+  { api, request, response }: KeyCall,
   key: Buffer,
   { found, source }: Reading,
   showing: Showing,
@@ -211,16 +209,25 @@ const accepts = packageOnDemand<typeof import('accepts')>('accepts');
  * the event loop for 100 ms.
  */
 const acceptLengthMax = 1_024;
+/** Caches the choices for the last few headers, because parsing one takes longer than the read. */
+const choices = new Map<string, Representation>();
+const choicesMax = 32;
 
 /**
  * Chooses JSON unless the client prefers raw bytes or text. It also chooses JSON if Accept is too long or allows
  * nothing (RFC 9110, 12.4.1).
  */
-export function representationOf(request: Pick<IncomingMessage, 'headers'>): Representation {
+export function representationOf(request: Pick<RequestHead, 'headers'>): Representation {
   const { accept } = request.headers;
   if (accept === undefined || accept === '*/*' || accept === 'application/json') return 'json';
   if (accept.length > acceptLengthMax) return 'json';
-  switch (accepts()(request as IncomingMessage).type(['application/json', 'application/octet-stream', 'text/plain'])) {
+  if (choices.size > choicesMax) choices.clear();
+  return getOrAdd(choices, accept, () => preferredIn(accept));
+}
+
+function preferredIn(accept: string): Representation {
+  const request = { headers: { accept } } as IncomingMessage;
+  switch (accepts()(request).type(['application/json', 'application/octet-stream', 'text/plain'])) {
     case 'application/octet-stream':
       return 'bytes';
     case 'text/plain':

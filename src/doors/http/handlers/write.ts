@@ -4,7 +4,7 @@ import type { HeaderList, Wait, Written } from '../../../table/table.ts';
 import { namedTopic } from '../../topic-in-positions.ts';
 import { conditionOf, versionTag } from '../conditions.ts';
 import { isJson, topicMember } from '../json.ts';
-import type { TableCall } from '../operation.ts';
+import type { KeyCall, TableCall } from '../operation.ts';
 import { formatPosition } from '../session-position.ts';
 
 /** curl's default Content-Type. It says nothing about the value, so the node does not store it. */
@@ -25,7 +25,7 @@ interface PutValues extends DeleteValues {
 }
 
 /** Serves `PUT` and `POST /rpc`. */
-export async function putKey(call: TableCall<PutValues>): Promise<void> {
+export function putKey(call: KeyCall<PutValues>): void | Promise<void> {
   const { value: parameter, wait, ttlMs, headers, keepHeaders } = call.values;
   const { body, table, request } = call;
   if (parameter !== undefined && body !== undefined && body.length > 0) {
@@ -57,7 +57,20 @@ export async function putKey(call: TableCall<PutValues>): Promise<void> {
     headers,
     keepsHeaders: keepHeaders,
   };
-  sendWritten(call, await table.writes.one(write, wait));
+  return writeOne(call, write, wait);
+}
+
+function writeOne(call: KeyCall, write: Write, wait: Wait): void | Promise<void> {
+  const { table, refuse } = call;
+  if (refuse === undefined) return table.writes.one(write, wait).then((written) => sendWritten(call, written));
+  table.writes.start(write, wait, (outcome) => {
+    try {
+      if (outcome instanceof Error) refuse(outcome);
+      else sendWritten(call, outcome);
+    } catch (error) {
+      refuse(error);
+    }
+  });
 }
 
 /**
@@ -93,11 +106,12 @@ function checkedPatch(body: Buffer, { request }: TableCall): Buffer {
 }
 
 /** Serves `DELETE /rpc`. */
-export async function deleteKey(call: TableCall<DeleteValues>): Promise<void> {
+export function deleteKey(call: KeyCall<DeleteValues>): void | Promise<void> {
   const { key: text, wait, headers, keepHeaders: keepsHeaders } = call.values;
   const write = { key: { text }, value: null, onlyIf: conditionOf(call.request, call.table), headers, keepsHeaders };
   const { table } = call;
-  sendWritten(call, await (table.view ? table.viewWrites.delete(write) : table.writes.one(write, wait)));
+  if (table.view === undefined) return writeOne(call, write, wait);
+  return table.viewWrites.delete(write).then((written) => sendWritten(call, written));
 }
 
 /** Whether the body is to be stored as it is, without the table's format. */
@@ -108,7 +122,7 @@ function isRaw(contentType: string | undefined): boolean {
 /**
  * Sends the response to a write. `Bitacora-Topic` tells a client that names no table which views must show the write.
  */
-function sendWritten({ api, table, request, response }: TableCall, written: Written, more = ''): void {
+function sendWritten({ api, table, request, response }: KeyCall, written: Written, more = ''): void {
   const { partition, offset, timestampMs } = written;
   const topic = namedTopic(table);
   const fields =

@@ -9,11 +9,9 @@ import { listen } from '../../../runtime/port.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
 import type { ServerTls } from '../../tls.ts';
 import { announcesTooMuch, type BodyLimit, BodyTooLargeError } from '../body.ts';
-import type { RequestMetrics } from '../request-metrics.ts';
 import { refuseIfLate } from './arrival-time.ts';
+import { ConnectionInput, type InputOptions, type PlainHandler } from './connection-input.ts';
 import { headerBytesMax, headersMax, refuseMalformed } from './malformed.ts';
-import type { PlainReads } from './plain-reads.ts';
-import { RequestBorder } from './request-border.ts';
 import { RequestTurns } from './request-turns.ts';
 import { StalledConnections } from './stalled-connections.ts';
 
@@ -29,20 +27,16 @@ export interface ListenOptions {
   readonly logger: Logger;
 }
 
-/** The receiver of the requests that node:http has parsed. */
-export interface RequestHandler {
-  /** Responds to a request. If `refusal` is given, the response is that error. */
+/** The receiver of a server's requests. */
+export interface RequestHandler extends PlainHandler {
+  /** Responds to a request of node:http. If `refusal` is given, the response is that error. */
   respond(request: IncomingMessage, response: ServerResponse, refusal?: BitacoraError): void;
   /** Returns the limit for a request that asks with `Expect` whether it may send its body. */
   bodyLimitOf(request: IncomingMessage, response: ServerResponse): BodyLimit;
 }
 
-export interface ConnectionsOptions extends ListenOptions {
-  readonly idleTimeoutMs: number;
+export interface ConnectionsOptions extends ListenOptions, InputOptions {
   readonly handler: RequestHandler;
-  /** Answers simple requests before node:http parses them. If it is undefined, `handler` gets every request. */
-  readonly plainReads: PlainReads | undefined;
-  readonly requestMetrics: RequestMetrics;
 }
 
 export const headersTimeoutMs = 10_000;
@@ -54,7 +48,7 @@ const drainCheckMs = 20;
 export class Connections {
   readonly #options: ConnectionsOptions;
   readonly #server: Server;
-  readonly #borders = new WeakMap<Socket, RequestBorder>();
+  readonly #inputs = new WeakMap<Socket, ConnectionInput>();
   readonly #sockets = new Set<Socket>();
   readonly #stalled: StalledConnections;
   readonly #turns: RequestTurns;
@@ -120,11 +114,20 @@ export class Connections {
     // Close connections that have sent nothing. `closeIdleConnections` would miss them, because node:http does not
     // count them as idle.
     for (const socket of this.#sockets) if (socket.bytesRead === 0) socket.destroy();
+    for (const socket of this.#sockets) this.#inputs.get(socket)!.closeShortWay();
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + drainWithinMs;
     while (this.#sockets.size > 0 && clock.monotonicMs() < deadlineMs) {
-      if (!this.#isSending()) this.#server.closeIdleConnections();
+      if (!this.#isSending()) this.#closeIdle();
       await pause(clock, drainCheckMs);
+    }
+  }
+
+  #closeIdle(): void {
+    this.#server.closeIdleConnections();
+    for (const socket of this.#sockets) {
+      const { isUnseen, isIdle } = this.#inputs.get(socket)!;
+      if (isUnseen && isIdle) socket.destroy();
     }
   }
 
@@ -151,7 +154,9 @@ export class Connections {
       socket.allowHalfOpen = true;
       this.#sockets.add(socket);
       socket.once('close', () => this.#sockets.delete(socket));
-      this.#respondEarly(socket);
+      const input = new ConnectionInput(socket, this.#options);
+      this.#inputs.set(socket, input);
+      if (this.#draining) input.closeShortWay();
     });
     this.#server.on('request', (request, response) => {
       this.#trackRequest(request, response);
@@ -174,8 +179,8 @@ export class Connections {
     });
     this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Socket) => {
       const refuse = (): void => refuseMalformed(error, socket);
-      if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') refuseIfLate(socket, this.#options.clock, refuse);
-      else refuse();
+      if (error.code !== 'ERR_HTTP_REQUEST_TIMEOUT') refuse();
+      else if (!this.#inputs.get(socket)?.isUnseen) refuseIfLate(socket, this.#options.clock, refuse);
     });
   }
 
@@ -186,48 +191,11 @@ export class Connections {
     this.#options.handler.respond(request, response, refusal);
   }
 
-  /**
-   * Intercepts the socket's data, so that `PlainReads` can answer simple requests before node:http parses them. On a
-   * connection from a reader thread, nothing is answered here, because that thread has already tried.
-   */
-  #respondEarly(socket: Socket): void {
-    const { plainReads, requestMetrics, clock } = this.#options;
-    const border = new RequestBorder(socket);
-    this.#borders.set(socket, border);
-    const isTunnel = Tunnel.of(socket) !== undefined;
-    const respond = isTunnel ? undefined : plainReads?.responder(socket);
-    const [parse] = socket.listeners('data') as ((bytes: Buffer) => void)[];
-    if (parse === undefined) return;
-    socket.off('data', parse);
-    socket.on('data', (bytes: Buffer) => {
-      const startedMs = clock.monotonicMs();
-      const answered = border.isReached && !this.#draining ? respond?.(bytes) : undefined;
-      if (answered !== undefined) {
-        requestMetrics.count(answered.route, answered.method, answered.statusCode, clock.monotonicMs() - startedMs);
-        return;
-      }
-      // Restore the idle timeout, which `#returnToReaderThread` switched off. Otherwise a client that sends only a line
-      // break would stay connected forever.
-      if (isTunnel && border.isReached) socket.setTimeout(this.#options.idleTimeoutMs);
-      border.pass(bytes, (piece) => parse.call(socket, piece));
-      this.#returnToReaderThread(socket);
-    });
-  }
-
   #trackRequest(request: IncomingMessage, response: ServerResponse): void {
     const { socket } = request;
-    this.#borders.get(socket)?.saw(request);
-    if (Tunnel.of(socket) !== undefined) response.once('finish', () => this.#returnToReaderThread(socket));
-  }
-
-  /**
-   * Hands an idle connection back to its reader thread. That thread may then answer plain reads again, and enforces the
-   * idle timeout.
-   */
-  #returnToReaderThread(socket: Socket): void {
-    const tunnel = Tunnel.of(socket);
-    if (tunnel === undefined || !this.#borders.get(socket)?.isReached) return;
-    socket.setTimeout(0);
-    tunnel.settled();
+    const input = this.#inputs.get(socket)!;
+    input.saw(request);
+    this.#options.requestMetrics.parsed += 1;
+    if (Tunnel.of(socket) !== undefined) response.once('finish', () => input.returnToReaderThread());
   }
 }

@@ -33,20 +33,23 @@ function lacksChunks({ headers, rawTrailers }: IncomingMessage, bytes: Buffer): 
   return rawTrailers.length === 0 && !/\n0+(;.*)?\r\n\r\n$/.test(bytes.toString('latin1'));
 }
 
+function endsWithBlankLine(bytes: Buffer): boolean {
+  return bytes.toString('latin1', bytes.length - blankLine.length) === blankLine;
+}
+
 /**
  * Tracks whether node:http is between two requests of a connection: the last request is complete and answered, and no
- * byte of the next has arrived. Only then may `PlainReads` answer the next request without node:http.
+ * byte of the next has arrived. Only then may the next request take the short way.
  *
- * The class cannot always tell where a request ends, for example if its body is chunked or arrives in pieces.
- * `isReached` then stays false until a request without a body arrives, because a blank line marks the end of such a
- * request.
+ * The class cannot always tell where a request ends, for example if its body is chunked. `isReached` then stays false
+ * until the end of a later request is certain.
  */
 export class RequestBorder {
   readonly #socket: Socket;
   readonly #parser: Parser;
-  #isWhole = false;
-  /** Whether the connection has received no byte yet, so that the next byte begins a request. */
-  #isFresh = true;
+  #isWhole = true;
+  /** Whether node:http has got no byte yet. */
+  isFresh = true;
   /**
    * The request that node:http is reading. It is forgotten once it is complete, so that an idle connection does not
    * keep its URL and headers in memory.
@@ -61,10 +64,7 @@ export class RequestBorder {
     this.#parser.execute = executeAndRemember;
   }
 
-  /**
-   * Whether node:http is between two requests. It is false before the first request, because node:http must see that
-   * request to cancel its timeout for receiving headers.
-   */
+  /** Whether the connection is between two requests. */
   get isReached(): boolean {
     // node:http keeps the current response here.
     const { _httpMessage: response } = this.#socket as { _httpMessage?: ServerResponse | null };
@@ -89,7 +89,7 @@ export class RequestBorder {
       // after any piece, if many requests are waiting. A request that was cut in the middle of its headers would time
       // out during that pause.
       const blankAt = bytes.indexOf(blankLine, at + pieceBytesMin);
-      const end = blankAt < 0 ? bytes.length : blankAt + blankLine.length;
+      const end = blankAt < 0 ? bytes.length - Number(this.#needsLastAlone(bytes, at)) : blankAt + blankLine.length;
       at += this.#passPiece(bytes.subarray(at, end), parse);
       // If node:http has paused the connection because many requests are waiting, put the remaining bytes back until it
       // resumes.
@@ -101,13 +101,21 @@ export class RequestBorder {
   }
 
   /**
+   * Whether the rest of the input may end a body whose beginning is not known. The parser then gets the last byte
+   * alone, which shows whether a request ends with it.
+   */
+  #needsLastAlone(bytes: Buffer, at: number): boolean {
+    return !this.#isWhole && at === 0 && bytes.length > 1 && bytes.length < pieceBytesMin && !endsWithBlankLine(bytes);
+  }
+
+  /**
    * Returns how many bytes of the piece are dealt with. The parser stops at the end of a request with `Upgrade`, and
    * node:http drops the rest of the piece. The caller must pass that rest again. Otherwise the next request would lose
    * its head, and its body would run as a request.
    */
   #passPiece(piece: Buffer, parse: (piece: Buffer) => void): number {
-    const wasWhole = this.#isWhole || this.#isFresh;
-    this.#isFresh = false;
+    const wasWhole = this.#isWhole;
+    this.isFresh = false;
     // Clear `#isWhole` before parsing. node:http may respond during `parse`, and the connection must not appear to be
     // between two requests then.
     this.#isWhole = false;
@@ -127,7 +135,8 @@ export class RequestBorder {
       this.#last!.destroy(new Error('The parser has ignored the Transfer-Encoding.'));
       return piece.length;
     }
-    if (this.#begun > 0) this.#isWhole = this.#endsWithRequest(piece.subarray(0, taken), wasWhole);
+    if (this.#begun > 0) this.#isWhole = isComplete && this.#endsWithRequest(piece.subarray(0, taken), wasWhole);
+    else this.#isWhole = isComplete && piece.length === 1 && taken === 1;
     if (isComplete) this.#last = undefined;
     return taken;
   }
@@ -139,7 +148,7 @@ export class RequestBorder {
     const bodyBytes = Number(headers['content-length'] ?? 0);
     // If the last request that began has no body, a blank line at the end must be the end of its headers, because
     // further text would have begun another request.
-    const endsWithHead = bodyBytes === 0 && bytes.toString('latin1', bytes.length - blankLine.length) === blankLine;
+    const endsWithHead = bodyBytes === 0 && endsWithBlankLine(bytes);
     const isOne = wasWhole && this.#begun === 1 && bytes[0] !== blankLine.charCodeAt(0);
     return endsWithHead || (isOne && bytes.indexOf(blankLine) + blankLine.length + bodyBytes === bytes.length);
   }

@@ -4,6 +4,8 @@ import { piecesOf, wholeLengthMax } from '../../../client/wire/pieces.ts';
 import type { Clock } from '../../../runtime/clock.ts';
 import { resetOnDestroy } from '../../socket-reset.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
+import type { RequestHead } from '../request-head.ts';
+import { PlainResponse, type Reply } from './plain-response.ts';
 
 /**
  * Header fields in wire format, each ending in CRLF, such as `Vary: Accept\r\n`. They are sent without validation, so
@@ -62,6 +64,7 @@ export class ResponseWriter {
   readonly #clock: Clock;
   readonly #keepAlive: FieldText;
   #second = Number.NaN;
+  #date: FieldText = '';
   #lastFields: FieldText = '';
 
   constructor({ clock, keepAliveTimeoutMs }: ResponseWriterOptions) {
@@ -74,17 +77,22 @@ export class ResponseWriter {
    * gets only the body's length.
    */
   send(
-    request: IncomingMessage,
-    response: ServerResponse,
+    request: RequestHead,
+    response: Reply,
     status: number,
     fields: FieldText,
     body: string | Buffer | undefined,
   ): void {
+    if (response instanceof PlainResponse) {
+      if (request.socket.writable) this.sendTo(request.socket, status, fields, body, response.closes);
+      response.finish(status);
+      return;
+    }
     const isHead = request.method === 'HEAD';
     const length = body === undefined ? 0 : Buffer.byteLength(body);
     const caching = cachingOf(response);
     const all = body === undefined ? fields + caching : `${fields}${caching}Content-Length: ${length}\r\n`;
-    const socket = freeSocket(request, response);
+    const socket = freeSocket(response.req, response);
     if (socket === undefined || length > lengthMax) {
       response.writeHead(status, pairsOf(all));
       if (isHead || body === undefined) response.end();
@@ -92,7 +100,7 @@ export class ResponseWriter {
       return;
     }
     response.statusCode = status;
-    this.#write(socket, status, all, isHead ? undefined : body, length);
+    write(socket, this.#headOf(status, all, false), isHead ? undefined : body, length);
     if (socket.writableLength === 0) response.emit('finish');
     else finishWhenWritten(socket, response);
   }
@@ -103,30 +111,31 @@ export class ResponseWriter {
   }
 
   /** Writes a response straight to the socket, for a request that bypassed node:http. */
-  sendTo(socket: Socket, status: number, fields: FieldText, body: string | Buffer): void {
-    const length = Buffer.byteLength(body);
-    this.#write(socket, status, `${fields}${noCache}Content-Length: ${length}\r\n`, body, length);
+  sendTo(socket: Socket, status: number, fields: FieldText, body: string | Buffer | undefined, closes = false): void {
+    const length = body === undefined ? 0 : Buffer.byteLength(body);
+    const all = body === undefined ? fields + noCache : `${fields}${noCache}Content-Length: ${length}\r\n`;
+    const isLarge = length > wholeLengthMax;
+    write(socket, this.#headOf(status, all, closes), isLarge ? undefined : body, length);
+    if (isLarge) for (const piece of piecesOf(body!)) socket.write(piece);
   }
 
-  #write(socket: Socket, status: number, fields: FieldText, body: string | Buffer | undefined, length: number): void {
-    const head = statusLine(status) + fields + this.#connectionFields();
-    if (body === undefined) socket.write(head, 'latin1');
-    else if (typeof body !== 'string') socket.write(head + body.toString('latin1'), 'latin1');
-    else socket.write(head + body, length === body.length ? 'latin1' : 'utf8');
-  }
-
-  /**
-   * Returns the fields that node:http adds to every response, and the blank line that ends the head. The text is cached
-   * for a second.
-   */
-  #connectionFields(): FieldText {
+  /** Adds the fields that node:http gives every response. */
+  #headOf(status: number, fields: FieldText, closes: boolean): string {
     const second = Math.floor(this.#clock.nowMs() / 1_000);
     if (second !== this.#second) {
       this.#second = second;
-      this.#lastFields = `Date: ${new Date(second * 1_000).toUTCString()}\r\n${this.#keepAlive}\r\n`;
+      this.#date = `Date: ${new Date(second * 1_000).toUTCString()}\r\n`;
+      // `join` makes a flat text, which is faster to send than a sum of texts.
+      this.#lastFields = [this.#date, this.#keepAlive, '\r\n'].join('');
     }
-    return this.#lastFields;
+    return statusLine(status) + fields + (closes ? `${this.#date}Connection: close\r\n\r\n` : this.#lastFields);
   }
+}
+
+function write(socket: Socket, head: string, body: string | Buffer | undefined, length: number): void {
+  if (body === undefined) socket.write(head, 'latin1');
+  else if (typeof body !== 'string') socket.write(head + body.toString('latin1'), 'latin1');
+  else socket.write(head + body, length === body.length ? 'latin1' : 'utf8');
 }
 
 /**

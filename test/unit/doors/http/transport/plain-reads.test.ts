@@ -34,18 +34,24 @@ const plain: Readonly<Record<string, string>> = {
   'a proxy': get('/rpc?key=k', 'X-Forwarded-For: 192.0.2.1\r\nX-Request-Id: 7\r\n'),
 };
 
-const others: Readonly<Record<string, string>> = {
+/** These take the short way too, but with all steps. */
+const withSteps: Readonly<Record<string, string>> = {
   'a key without a value': get('/rpc?key=none'),
-  'no key': get('/rpc?'),
   'an empty key': get('/rpc?key='),
   'a key twice': get('/rpc?key=k&key=k'),
   'a misspelt parameter': get('/rpc?key=k&consistancy=local'),
   'a bad escape': get('/rpc?key=%6'),
   'another table': get('/rpc?key=k&table=other'),
   'a linearizable read': get('/rpc?key=k&consistency=linearizable'),
+  'a condition': get('/rpc?key=k', 'If-None-Match: *\r\n'),
+  'a connection to close': get('/rpc?key=k', 'Connection: close\r\n'),
+  'another version': 'GET /rpc?key=k HTTP/1.0\r\nHost: x\r\n\r\n',
+};
+
+const others: Readonly<Record<string, string>> = {
+  'no key': get('/rpc?'),
   'a fragment': get('/rpc?key=k#f'),
   'a space in the target': get('/rpc?key=a b'),
-  'a condition': get('/rpc?key=k', 'If-None-Match: *\r\n'),
   'a field without a colon': get('/rpc?key=k', 'nonsense\r\n'),
   'a space before the colon': get('/rpc?key=k', 'Accept : text/plain\r\n'),
   'a null in a field': get('/rpc?key=k', 'Accept: a\0b\r\n'),
@@ -55,12 +61,10 @@ const others: Readonly<Record<string, string>> = {
   'a folded field': get('/rpc?key=k', 'X-A: b\r\n c\r\n'),
   'no host': 'GET /rpc?key=k HTTP/1.1\r\nAccept: */*\r\n\r\n',
   'two hosts': get('/rpc?key=k', 'Host: y\r\n'),
-  'a connection to close': get('/rpc?key=k', 'Connection: close\r\n'),
   'an upgrade': get('/rpc?key=k', 'Connection: Upgrade\r\nUpgrade: h2c\r\n'),
   'a body': `${get('/rpc?key=k', 'Content-Length: 2\r\n')}ab`,
   'a body in chunks': `${get('/rpc?key=k', 'Transfer-Encoding: chunked\r\n')}0\r\n\r\n`,
   'a page of another site': get('/rpc?key=k', 'Origin: https://example.com\r\n'),
-  'another version': 'GET /rpc?key=k HTTP/1.0\r\nHost: x\r\n\r\n',
   'another method': 'HEAD /rpc?key=k HTTP/1.1\r\nHost: x\r\n\r\n',
   'two requests': get('/rpc?key=k') + get('/rpc?key=typed'),
 };
@@ -84,10 +88,7 @@ describe('a plain read over HTTP', () => {
     await node.stop();
   });
 
-  /**
-   * Everything that the node sends for the bytes, behind a first request if `isEarly`: the first one always reaches
-   * node:http.
-   */
+  /** Returns all that the node sends for the bytes. Without `isEarly`, a line break leads them to node:http. */
   const responseTo = async (bytes: string, isEarly: boolean, at = node) => {
     const socket = await HttpSocket.open(at);
     if (isEarly) {
@@ -95,19 +96,19 @@ describe('a plain read over HTTP', () => {
       await socket.answer();
     }
     seenByNodeHttp = 0;
-    socket.send(bytes);
+    socket.send(isEarly ? bytes : `\r\n${bytes}`);
     socket.end();
     await socket.closed();
     return { text: socket.rest.toString('latin1').replaceAll(/^Date: .*$/gm, 'Date'), seen: seenByNodeHttp };
   };
 
-  for (const [what, request] of Object.entries({ ...plain, ...others })) {
-    const isPlain = what in plain;
+  for (const [what, request] of Object.entries({ ...plain, ...withSteps, ...others })) {
+    const isPlain = !(what in others);
     it(`returns the same ${isPlain ? 'without' : 'as'} node:http for ${what}`, async () => {
       const whole = await responseTo(request, false);
       const early = await responseTo(request, true);
       expect(early.text).to.equal(whole.text);
-      if (isPlain) expect(early.text).to.match(/^HTTP\/1\.1 200 OK\r\nBitacora-Partition: 0\r\n/);
+      if (what in plain) expect(early.text).to.match(/^HTTP\/1\.1 200 OK\r\nBitacora-Partition: 0\r\n/);
       expect(whole.seen - early.seen).to.equal(isPlain ? 1 : 0);
     });
   }
@@ -147,7 +148,7 @@ describe('a plain read over HTTP', () => {
       file.remove();
     });
 
-    it('needs node:http only for the first request of a client that sends nothing but bodies', async () => {
+    it('needs no node:http for a client that sends nothing but bodies', async () => {
       const socket = await HttpSocket.open(own);
       seenByNodeHttp = 0;
       for (let i = 0; i < 3; i += 1) {
@@ -156,7 +157,7 @@ describe('a plain read over HTTP', () => {
       }
       socket.end();
       await socket.closed();
-      expect(seenByNodeHttp).to.equal(1);
+      expect(seenByNodeHttp).to.equal(0);
     });
 
     it('is left to node:http by its work, and not by the time that passes', async () => {
@@ -241,6 +242,7 @@ describe('a plain read over HTTP', () => {
       `${get('/rpc?key=k')}${putWith(100 + inBody.length)}${'b'.repeat(100)}`,
       // Whoever took the first blank line for the end of the head would take this for a whole request.
       `\r\n\r\n${putWith(inBody.length)}`,
+      `\n\r\n\r\n${putWith(inBody.length)}`,
     ];
     for (const beginning of beginnings) {
       const socket = await HttpSocket.open(node);

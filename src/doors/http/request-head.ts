@@ -1,0 +1,34 @@
+import type { Socket } from 'node:net';
+
+/** These header fields can affect a request for one key. The short way skips others, so its steps cannot name them. */
+export const keyFieldNames = [
+  'host',
+  'connection',
+  'upgrade',
+  'content-length',
+  'content-type',
+  'content-range',
+  'accept',
+  'authorization',
+  'if-match',
+  'if-none-match',
+  'if-unmodified-since',
+  'bitacora-position',
+  'origin',
+  'access-control-request-method',
+  'sec-fetch-site',
+  'sec-fetch-mode',
+  'sec-fetch-dest',
+  'x-forwarded-proto',
+  'x-forwarded-prefix',
+] as const;
+
+export type KeyFields = { [Name in (typeof keyFieldNames)[number]]?: string | undefined };
+
+/** The part of a request that both node:http and the short way provide. */
+export interface RequestHead {
+  readonly method?: string | undefined;
+  readonly url?: string | undefined;
+  readonly headers: Readonly<KeyFields>;
+  readonly socket: Socket;
+}
