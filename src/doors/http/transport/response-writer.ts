@@ -116,7 +116,10 @@ export class ResponseWriter {
     const all = body === undefined ? fields + noCache : `${fields}${noCache}Content-Length: ${length}\r\n`;
     const isLarge = length > wholeLengthMax;
     write(socket, this.#headOf(status, all, closes), isLarge ? undefined : body, length);
-    if (isLarge) for (const piece of piecesOf(body!)) socket.write(piece);
+    if (!isLarge) return;
+    socket.cork();
+    for (const piece of piecesOf(body!)) socket.write(piece);
+    socket.uncork();
   }
 
   /** Adds the fields that node:http gives every response. */

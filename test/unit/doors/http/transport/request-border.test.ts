@@ -20,7 +20,7 @@ describe('the border between requests', () => {
   });
 
   it('does not keep the last request of an idle connection in memory', async () => {
-    const node = await startReadyNode();
+    const node = await startReadyNode({ hasShortWay: false });
     const agent = new Agent({ keepAlive: true });
     const seen: { request: WeakRef<object>; socket: Socket }[] = [];
     const watch = (message: unknown) => {
