@@ -445,6 +445,11 @@ export function knownError(error: unknown): BitacoraError {
   throw error;
 }
 
+/** Wraps a thrown value that `instanceof Error` would take for a result, such as an error of another realm. */
+export function asError(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(String(thrown), { cause: thrown });
+}
+
 /** Returns `result`, or throws it if it is a `BitacoraError`. */
 export function orThrow<T>(result: T | BitacoraError): T {
   if (result instanceof BitacoraError) throw result;

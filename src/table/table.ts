@@ -49,9 +49,8 @@ import type { View, ViewedQuery } from './view.ts';
 import type { ChangePage } from './watch/change.ts';
 import { type KeyListener, listenToKeys } from './watch/key-listeners.ts';
 import { changesOfMatches, type WatchRequest, watchSelected } from './watch/watch-filter.ts';
-import { LimitedWrites } from './write/limited-writes.ts';
 import { SizeLimit } from './write/size-limit.ts';
-import type { Writes, WritesOptions } from './write/writes.ts';
+import { Writes, type WritesOptions } from './write/writes.ts';
 
 export type { HeaderList } from '../kafka/log.ts';
 export type { KeyRange, Memory, ScanPage, StoredValue, ValueView } from '../store/store.ts';
@@ -159,7 +158,7 @@ export class Table implements Service {
     const keyIndex = () => this.keys.finder?.index;
     this.sizeLimit = new SizeLimit({ ...parts, keyIndex });
     const writeParts = { ...parts, sizeLimit: this.sizeLimit };
-    this.writes = new LimitedWrites(writeParts, {
+    this.writes = new Writes(writeParts, {
       read: latest,
       keyIndex,
       expire: (tombstone) => this.keys.expire(tombstone),

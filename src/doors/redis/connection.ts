@@ -325,7 +325,7 @@ export class Connection implements Session {
           break;
         }
         if (key !== undefined && this.#addSet(found!, key, request)) continue;
-        if (this.#sets !== undefined) void this.#writeSets();
+        if (this.#sets !== undefined) this.#writeSets();
         // Yield to other connections if the time slice is used up. GET skips this check, because reading the clock
         // would slow it noticeably.
         if (found?.command.name !== 'get' && this.#isTurnOver()) {
@@ -351,7 +351,7 @@ export class Connection implements Session {
     } catch (error) {
       this.#refuse(error);
     }
-    if (this.#sets !== undefined) void this.#writeSets();
+    if (this.#sets !== undefined) this.#writeSets();
     // Send the replies. `sendSoon` delays them briefly, to send them together with those of other connections, and
     // `notify` sends them at once. A client that comes through a reader thread (`#tunnel`) must get them at once. That
     // thread may answer the client's next reads itself, and those answers would overtake delayed replies.
@@ -435,19 +435,24 @@ export class Connection implements Session {
     return true;
   }
 
-  async #writeSets(): Promise<void> {
+  #writeSets(): void {
     const { writes, changes } = this.#sets!;
     this.#sets = undefined;
+    const end = (outcome: object, place = 0): void => {
+      this.#changes.end(changes[place]!, outcome instanceof Error ? this.replyTo(outcome) : ok);
+    };
+    const fail = (error: unknown): void => {
+      const reply = this.replyTo(error);
+      for (const change of changes) this.#changes.end(change, reply);
+    };
     try {
       const table = this.#tableFor('write');
       this.tracking?.begins([]);
-      const outcomes = await table.writes.setEach(writes, 'applied');
-      for (let i = 0; i < changes.length; i += 1) {
-        this.#changes.end(changes[i]!, outcomes[i] instanceof BitacoraError ? this.replyTo(outcomes[i]) : ok);
-      }
+      // With keys by value, `setEach` plans even a lone put in fewer steps.
+      if (writes.length === 1 && !table.facts.hasKeysByValue) table.writes.start(writes[0]!, 'applied', end);
+      else table.writes.setEach(writes, 'applied').then((outcomes) => outcomes.forEach(end), fail);
     } catch (error) {
-      const reply = this.replyTo(error);
-      for (const change of changes) this.#changes.end(change, reply);
+      fail(error);
     }
   }
 

@@ -21,7 +21,8 @@ export interface Change {
 export class SideBySide {
   /** The total size of the arguments of the write commands that are running. */
   bytes = 0;
-  readonly #changes: Change[] = [];
+  #changes: Change[] = [];
+  /** The keys of the changes. It may lack that of the first, so that a lone write needs no entry. */
   readonly #keys = new Set<number>();
   readonly #onEnded: () => void;
   #isWoken = false;
@@ -43,15 +44,16 @@ export class SideBySide {
    * within its limits.
    */
   fits(key: number): boolean {
-    return this.#changes.length < changesMax && this.bytes <= changesBytesMax && !this.#keys.has(key);
+    if (this.#changes[0]?.key === key || this.#keys.has(key)) return false;
+    return this.#changes.length < changesMax && this.bytes <= changesBytesMax;
   }
 
   add(key: number, args: readonly Buffer[]): Change {
     let bytes = 0;
     for (const { length } of args) bytes += length;
     const change: Change = { key, bytes, reply: undefined };
+    if (this.#changes.length > 0) this.#keys.add(key);
     this.#changes.push(change);
-    this.#keys.add(key);
     this.bytes += bytes;
     return change;
   }
@@ -78,8 +80,8 @@ export class SideBySide {
     let ended = 0;
     while (ended < changes.length && changes[ended]!.reply !== undefined) put(changes[ended++]!.reply!);
     if (ended === changes.length) {
-      changes.length = 0;
-      this.#keys.clear();
+      this.#changes = [];
+      if (this.#keys.size > 0) this.#keys.clear();
     } else for (const { key } of changes.splice(0, ended)) if (key !== undefined) this.#keys.delete(key);
   }
 }

@@ -1,6 +1,6 @@
 import { patchText } from '../../formats/edit.ts';
 import { valueReading } from '../../formats/format.ts';
-import { BitacoraError, knownError, orError } from '../../runtime/errors.ts';
+import { asError, BitacoraError, knownError, orError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { DirectPut, FoundRows, RowChange, RowRequest } from '../keys/keys.ts';
 import type { Key, Row } from '../keys/row.ts';
@@ -40,6 +40,8 @@ export interface Failed {
 
 export type OnWritten = (record: Pick<WrittenRecord, 'key' | 'partition' | 'offset'>) => void;
 
+type OnEnded = (outcome: Written | Error) => void;
+
 type Request<T> = Omit<RowRequest<T>, 'view' | 'author' | 'rowRights' | 'check'> &
   Partial<Pick<RowRequest<T>, 'check'>>;
 
@@ -52,7 +54,7 @@ const noKeys: readonly Buffer[] = [];
 const costlyWritesMax = 32;
 
 /**
- * Writes rows. The public methods report errors only through rejected promises, and never throw synchronously. The
+ * Writes rows. The public methods report errors only through rejected promises or callbacks, and never throw. The
  * private methods may do either.
  */
 export class WriteApi extends ApiGroup {
@@ -66,24 +68,30 @@ export class WriteApi extends ApiGroup {
     this.#onWritten = onWritten;
   }
 
-  /**
-   * Sets or deletes a row. Deleting a missing row is a write like any other. The method is not `async`, because that
-   * overhead would be a fifth of its run time.
-   */
+  /** Writes as `start` does, and returns a promise of the outcome. */
   one(write: Write, wait: Wait): Promise<Written> {
-    try {
-      const encoded = encode(this.rights, write);
-      const written =
-        encoded instanceof Promise ? encoded.then((each) => this.#one(each, wait)) : this.#one(encoded, wait);
-      return this.#onWritten === undefined ? written : written.then((each) => this.#reportWritten([each], each));
-    } catch (error) {
-      return Promise.reject(error);
-    }
+    return new Promise((resolve, reject) => {
+      this.start(write, wait, (outcome) => (outcome instanceof Error ? reject(outcome) : resolve(outcome)));
+    });
   }
 
-  /** Writes as `one` does, and calls `onEnded` exactly once, possibly at once. `onEnded` must not throw. */
-  start(write: Write, wait: Wait, onEnded: (outcome: Written | Error) => void): void {
-    this.one(write, wait).then(onEnded, onEnded);
+  /**
+   * Sets or deletes a row. Deleting a missing row is a write like any other. Calls `onEnded` exactly once, possibly at
+   * once. `onEnded` must not throw, and the write's buffers must not change.
+   */
+  start(write: Write, wait: Wait, onEnded: OnEnded): void {
+    const end = this.#onWritten === undefined ? onEnded : this.#reporting(onEnded);
+    const fail = (error: unknown): void => onEnded(asError(error));
+    let record: OwnedWrite | undefined;
+    try {
+      const encoded = encode(this.rights, write);
+      if (encoded instanceof Promise) encoded.then((each) => this.#one(each, wait)).then(end, fail);
+      else if (this.table.keys.areBytes) record = this.#plainRecord(encoded);
+      else this.#one(encoded, wait).then(end, fail);
+    } catch (error) {
+      fail(error);
+    }
+    if (record !== undefined) this.table.writes.start([record], wait, end);
   }
 
   /**
@@ -433,6 +441,10 @@ export class WriteApi extends ApiGroup {
     checkHash(record);
     checkSchema(record, this.rights.schemaTerms, this.table.format);
     return record;
+  }
+
+  #reporting(onEnded: OnEnded): OnEnded {
+    return (outcome) => onEnded(outcome instanceof Error ? outcome : this.#reportWritten([outcome], outcome));
   }
 
   #reportWritten<T>(records: readonly Parameters<OnWritten>[0][], result: T): T {

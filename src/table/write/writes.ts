@@ -2,7 +2,7 @@ import { plain } from '../../formats/format.ts';
 import type { Appended } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import { pause, withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError, type ErrorCode, hasCode, knownError, orThrow } from '../../runtime/errors.ts';
+import { asError, BitacoraError, type ErrorCode, hasCode, knownError, orThrow } from '../../runtime/errors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import { isTracing, traced } from '../../runtime/tracing.ts';
 import { type CallOutcome, type OwnerCall, topicName } from '../peers.ts';
@@ -44,6 +44,7 @@ import { revertOperation } from './revert.ts';
 import { reviveOperation } from './revive.ts';
 import { Router } from './router.ts';
 import { lookEveryMs, SideTopic } from './side-topic.ts';
+import type { Claim } from './size-limit.ts';
 import { viewChangeOperation, viewInsertOperation } from './view-write.ts';
 import { checkGroup, checkWrite, checkWrittenKey } from './write-checks.ts';
 
@@ -82,11 +83,15 @@ interface TableCalls {
   expire(tombstone: OwnedWrite): Promise<unknown>;
 }
 
-/** Receives the outcome of each write of one call. `place` is the write's index in the call. */
+/**
+ * Receives the outcome of each write of one call, possibly before that call returns. `place` is the write's index in
+ * the call. It must not throw, because the partition's queue calls it.
+ */
+type OnEnded = (outcome: Written | Error, place: number) => void;
+
 interface Caller {
   readonly wait: Wait;
-  resolve(written: Written, place: number): void;
-  reject(error: unknown, place: number): void;
+  readonly onEnded: OnEnded;
 }
 
 /**
@@ -255,35 +260,59 @@ export class Writes {
 
   /** Writes one record. Rejects as `Log.append` does, or with `topic_unusable`. */
   write(write: OwnedWrite, wait: Wait): Promise<Written> {
-    return new Promise((resolve, reject) => this.#begin([write], { wait, resolve, reject }));
+    return new Promise((resolve, reject) => {
+      this.start([write], wait, (outcome) => (outcome instanceof Error ? reject(outcome) : resolve(outcome)));
+    });
   }
 
   /**
-   * Performs independent writes with one shared deadline, and returns an outcome for each. An item of `writes` that is
-   * an error is returned as its own outcome. When a write ends, the callback at its index in `onEnded` is called.
+   * Writes as `start` does, and returns all outcomes. When a write ends, the callback at its index in `onEnded` is
+   * called. An unexpected error rejects the whole call.
    */
   writeEach(
     writes: readonly (OwnedWrite | BitacoraError)[],
     wait: Wait,
     onEnded?: readonly (() => void)[],
   ): Promise<WriteOutcome[]> {
-    return new Promise((resolveAll, rejectAll) => {
+    return new Promise((resolve, reject) => {
       const outcomes = new Array<WriteOutcome>(writes.length);
       let left = writes.length;
-      const resolve = (outcome: WriteOutcome, place: number): void => {
-        outcomes[place] = outcome;
+      if (left === 0) return resolve(outcomes);
+      this.start(writes, wait, (outcome, place) => {
+        if (outcome instanceof Error && !(outcome instanceof BitacoraError)) reject(outcome);
+        else outcomes[place] = outcome;
         onEnded?.[place]?.();
         left -= 1;
-        if (left === 0) resolveAll(outcomes);
-      };
-      const reject = (error: unknown, place: number): void => {
-        // An unexpected error rejects the whole call. The write is still resolved, so that its `onEnded` callback runs.
-        if (!(error instanceof BitacoraError)) rejectAll(error);
-        resolve(error as BitacoraError, place);
-      };
-      if (left === 0) resolveAll(outcomes);
-      else this.#begin(writes, { wait, resolve, reject });
+        if (left === 0) resolve(outcomes);
+      });
     });
+  }
+
+  /**
+   * Starts independent writes with one shared deadline, and calls `onEnded` once for each. An item of `writes` that is
+   * an error is its own outcome. The partitions' queues join the writes with those of other calls.
+   */
+  start(writes: readonly (OwnedWrite | BitacoraError)[], wait: Wait, onEnded: OnEnded): void {
+    const claim = this.hasConditions || this.isReadOnly ? undefined : this.#options.sizeLimit?.claim();
+    if (claim === undefined) this.#begin(writes, { wait, onEnded });
+    else this.#beginWithin(claim, writes, { wait, onEnded });
+  }
+
+  /** Applies `sizeMax` to the writes that go straight to Kafka. `OperationBatch` applies it to all others. */
+  #beginWithin(claim: Claim, writes: readonly (OwnedWrite | BitacoraError)[], caller: Caller): void {
+    const judged = writes.map((write) => {
+      if (write instanceof BitacoraError || write.onlyIf !== undefined || write.keepsHeaders) return write;
+      return claim.add([write]) ?? write;
+    });
+    const written: Written[] = [];
+    let left = writes.length;
+    const onEnded: OnEnded = (outcome, place) => {
+      if (!(outcome instanceof Error)) written.push(outcome);
+      left -= 1;
+      if (left === 0) claim.release(written);
+      caller.onEnded(outcome, place);
+    };
+    this.#begin(judged, { wait: caller.wait, onEnded });
   }
 
   /**
@@ -294,7 +323,7 @@ export class Writes {
     let writes = given;
     const refuse = (error: unknown): void => {
       for (const [place, write] of writes.entries()) {
-        caller.reject(write instanceof BitacoraError ? write : error, place);
+        caller.onEnded(write instanceof BitacoraError ? write : asError(error), place);
       }
     };
     let deadlineMs: number;
@@ -315,7 +344,7 @@ export class Writes {
       try {
         this.#send(orThrow(writes[place]!), moment, caller, place);
       } catch (error) {
-        caller.reject(error, place);
+        caller.onEnded(asError(error), place);
       }
     }
   }
@@ -339,7 +368,7 @@ export class Writes {
 
   /**
    * Sends a write through its partition's owner, or straight to Kafka if it needs no owner. The outcome goes to the
-   * callbacks of `caller`. No promise is returned, which saves allocating one for each write.
+   * callback of `caller`. No promise is returned, which saves allocating one for each write.
    */
   #send(write: OwnedWrite, moment: WriteLimits, caller: Caller, place: number, mayFollow = true): void {
     const { log, store, replica, homes } = this.#options;
@@ -358,7 +387,7 @@ export class Writes {
         nowMs,
       );
       log.beginAppend(record, deadlineMs, (outcome) => {
-        if (outcome instanceof Error) caller.reject(outcome, place);
+        if (outcome instanceof Error) caller.onEnded(outcome, place);
         else this.#complete(writtenRecordOf(record, outcome), start, caller, place);
       });
       return;
@@ -377,7 +406,7 @@ export class Writes {
         this.admission.begin();
         this.#send(write, { deadlineMs, nowMs: this.#options.clock.nowMs(), roomBytes: 0 }, caller, place, false);
       } catch (failure) {
-        caller.reject(failure, place);
+        caller.onEnded(asError(failure), place);
       }
     };
     if (homes.agreed === undefined || isTracing()) this.#route(call).then(resolve, reject);
@@ -403,10 +432,10 @@ export class Writes {
     const seen = afterAppend(this.#options, [record], caller.wait, start);
     if (seen instanceof Promise) {
       seen.then(
-        (visibility) => caller.resolve(writtenOf(record, visibility), place),
-        (error: unknown) => caller.reject(error, place),
+        (visibility) => caller.onEnded(writtenOf(record, visibility), place),
+        (error: unknown) => caller.onEnded(asError(error), place),
       );
-    } else caller.resolve(writtenOf(record, seen), place);
+    } else caller.onEnded(writtenOf(record, seen), place);
   }
 
   /**

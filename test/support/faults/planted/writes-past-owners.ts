@@ -24,11 +24,8 @@ function pastOwners<T>(writes: readonly (OwnedWrite | Error)[], begin: () => T):
   }
 }
 
-const { write, writeEach } = Writes.prototype;
-Writes.prototype.write = function (...args) {
-  return pastOwners([args[0]], () => write.apply(this, args));
-};
-Writes.prototype.writeEach = function (...args) {
-  return pastOwners(args[0], () => writeEach.apply(this, args));
+const { start } = Writes.prototype;
+Writes.prototype.start = function (...args) {
+  pastOwners(args[0], () => start.apply(this, args));
 };
 ignoreGaps();

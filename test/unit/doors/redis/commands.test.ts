@@ -123,8 +123,9 @@ describe('Redis commands', () => {
     });
 
     it('say that the fate of a write is unknown, and never that it was made or not', async () => {
-      rig.table.writes.write = () => Promise.reject(outcomeUnknown());
-      rig.table.writes.writeEach = async (writes) => writes.map(() => outcomeUnknown());
+      rig.table.writes.start = (writes, _wait, onEnded) => {
+        for (const place of writes.keys()) onEnded(outcomeUnknown(), place);
+      };
       rig.table.writes.execute = () => Promise.reject(outcomeUnknown());
       const writes = [
         ['SET', 'k', 1],

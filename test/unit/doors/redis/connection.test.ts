@@ -49,10 +49,10 @@ describe('a connection of a Redis client', () => {
     await client.ask('SET', 'first', 1);
     const { writes } = rig.table;
     const calls: string[] = [];
-    const writeEach = writes.writeEach.bind(writes);
-    writes.writeEach = (all, ...rest) => {
+    const start = writes.start.bind(writes);
+    writes.start = (all, ...rest) => {
       calls.push(all.map((each) => ('key' in each ? each.key : '')).join(''));
-      return writeEach(all, ...rest);
+      start(all, ...rest);
     };
     const commands = [
       'SET a 1',

@@ -1,3 +1,4 @@
+import { createHook } from 'node:async_hooks';
 import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
@@ -9,6 +10,7 @@ import { testCount } from '../../../support/generators/counts.ts';
 import { startReadyNode } from '../../../support/nodes/http-node.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { ownerNodes } from '../../../support/rigs/owner-rig.ts';
+import { until } from '../../../support/until.ts';
 
 interface Rig {
   readonly table: Table;
@@ -107,7 +109,37 @@ describe('a batch of writes', () => {
     expect((await valuesIn(api)).slice(0, 2)).to.deep.equal(['new', 'new']);
   });
 
+  it('is joined by single writes that make no promise', async () => {
+    const { api } = await open(kinds['at the owner']!);
+    const write = { key: Buffer.from('"first"'), value: Buffer.from('value') };
+    const first = api.writes.one(write, 'applied');
+    let promises = 0;
+    const init = (_id: number, type: string): void => {
+      if (type === 'PROMISE') promises += 1;
+    };
+    const hook = createHook({ init }).enable();
+    api.writes.start(write, 'applied', () => {});
+    hook.disable();
+    await Promise.all([first, api.writes.one(write, 'applied')]);
+    expect(promises).to.equal(0);
+  });
+
   for (const [name, kind] of Object.entries(kinds)) {
+    it(`stays behind the single writes of its turn, which each end once, ${name}`, async () => {
+      const { api } = await open(kind);
+      const key = spellingsOf(0)[0]!;
+      const put = (text: string): Write => ({ key, value: Buffer.from(text) });
+      const singles = [put('1'), { key, value: badValue }, { ...put('2'), ttlMs: 0 }, { key, value: null }];
+      const outcomes = singles.map((): string[] => []);
+      for (const [i, write] of singles.entries()) {
+        api.writes.start(write, 'applied', (outcome) => outcomes[i]!.push(shown(outcome)));
+      }
+      await api.writes.each([put('last')], 'applied');
+      await until(() => outcomes.every(({ length }) => length > 0));
+      expect(outcomes).to.deep.equal([[`${key} applied`], ['log_rejected'], ['parameter_invalid'], [`${key} applied`]]);
+      expect((await valuesIn(api))[0]).to.equal('last');
+    });
+
     it(`has the outcomes and leaves the values of single writes, ${name}`, async () => {
       const { api: batched } = await open(kind);
       const { api: single } = await open(kind);
