@@ -6,6 +6,8 @@ export interface Figure {
   readonly what: string;
   readonly unit: 'a second' | 'ms' | 'bytes' | 'MiB' | 'round trips';
   readonly rounds: Rounds;
+  /** Other measurements of bitacora from the same rounds, such as an earlier release. They do not count as peers. */
+  readonly baselines?: Readonly<Record<string, readonly number[]>>;
 }
 
 /** One run of one benchmark. */

@@ -9,7 +9,7 @@ import { typeScriptFlags } from '../test/support/typescript/flags.ts';
 import { benchmarks } from './benchmarks/all.ts';
 import type { Report, Task } from './child.ts';
 import { amountOf, type Result } from './figures.ts';
-import { publish, readResults, rowsOf } from './page.ts';
+import { allProgramsOf, publish, readResults, rowsOf } from './page.ts';
 import { startKafka } from './support/kafka-process.ts';
 
 const { positionals: names, values } = parseArgs({
@@ -103,10 +103,11 @@ async function measure(task: Task): Promise<Result | undefined> {
 function print(name: string, result: Result): void {
   console.log(`\n${name} took ${result.seconds} s${values.quick ? ', with sizes too small to mean anything' : ''}:`);
   const rows = rowsOf(name, result);
-  for (const [i, { rounds, unit }] of result.figures.entries()) {
+  for (const [i, { rounds, baselines, unit }] of result.figures.entries()) {
     console.log(rows[i]);
-    for (const [program, all] of Object.entries(rounds)) {
+    for (const [program, all] of Object.entries({ ...rounds, ...baselines })) {
       console.log(`    ${program}: ${all.map((value) => amountOf([value], unit)).join(', ')}`);
     }
   }
+  if (result.figures.some(({ baselines }) => baselines)) console.log(`\n${allProgramsOf(result)}`);
 }

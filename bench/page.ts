@@ -44,7 +44,9 @@ export function pageWith(page: string, benchmarks: readonly Listed[], results: R
   const usual = benchmarks.filter(({ isLarge }) => !isLarge).map(({ name }) => name);
   let text = withGenerated(page, 'Measured:', partOf(usual, results));
   for (const { name, isLarge } of benchmarks) {
-    if (isLarge && name in results) text = withGenerated(text, `Measured by ${name}:`, partOf([name], results));
+    if (!(name in results)) continue;
+    text = withGenerated(text, `All programs of ${name}:`, allProgramsOf(results[name]!));
+    if (isLarge) text = withGenerated(text, `Measured by ${name}:`, partOf([name], results));
   }
   return text;
 }
@@ -72,6 +74,24 @@ function cellsOf(figure: Figure): string[] {
   }
   const { peer, ratios } = comparison;
   return [ours, peer, amountOf(rounds[peer]!, unit), `**${inDigits(median(ratios))}**${rangeOf(ratios, inDigits)}`];
+}
+
+/** Returns a table with a column for each baseline and each peer, which has its figure and bitacora's ratio to it. */
+export function allProgramsOf({ figures }: Result): string {
+  const others = figures.flatMap(({ rounds, baselines }) => Object.keys({ ...baselines, ...rounds }));
+  const programs = [...new Set(['bitacora', ...others])];
+  const cellOf = (figure: Figure, program: string): string => {
+    const values = figure.rounds[program] ?? figure.baselines?.[program];
+    if (values === undefined) return '';
+    const comparison = withFastestPeer({ ...figure, rounds: { bitacora: figure.rounds.bitacora, [program]: values } });
+    return amountOf(values, figure.unit) + (comparison ? ` (**${median(comparison.ratios).toFixed(2)}**)` : '');
+  };
+  const rows = [
+    ['what', ...programs],
+    ['---', ...programs.map(() => '--:')],
+    ...figures.map((figure) => [figure.what, ...programs.map((program) => cellOf(figure, program))]),
+  ];
+  return rows.map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }
 
 function rangeOf(values: readonly number[], format: (value: number) => string): string {

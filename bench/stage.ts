@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -6,13 +6,19 @@ import type { Kafka } from '../test/support/kafka/kafka.ts';
 import { NodeProcess } from '../test/support/nodes/node-process.ts';
 import { patiently, until } from '../test/support/until.ts';
 import type { Figure } from './figures.ts';
+import { type HttpAddress, send } from './support/http-request.ts';
 
 /** Puts a program under load for about this long, and returns the operations in a second. */
 export type Load = (durationMs: number) => Promise<number>;
 
+interface Timing {
+  readonly warmUpMs: number;
+  readonly roundMs: number;
+  readonly rounds: number;
+}
+
 /** V8 needs some seconds to optimize the code that serves a request. */
-const warmUpMs = 4_000;
-const roundMs = 2_000;
+const usualTiming: Timing = { warmUpMs: 4_000, roundMs: 2_000, rounds: 3 };
 const quickRounds = 2;
 const quickMs = 200;
 const quickDivisor = 100;
@@ -55,15 +61,15 @@ export class Stage {
   }
 
   /** Starts `dist/cli.js`, and returns once it is ready. Without `BROKER_PORT`, the node uses the shared Kafka. */
-  async startNode(environment: Record<string, string>): Promise<NodeProcess> {
+  async startNode(environment: Record<string, string>, program?: readonly string[]): Promise<NodeProcess> {
     const broker = 'BROKER_PORT' in environment ? {} : { BROKER_LIST: this.kafka.brokerList };
     const usual = { DATA_DIR: this.file('data'), READ_THREADS: '0', READ_TIMEOUT_MS: '300000' };
-    const node = await NodeProcess.start({ ...broker, ...usual, ...environment });
+    const node = await NodeProcess.start({ ...broker, ...usual, ...environment }, [], { program });
     this.defer(() => node.kill());
     const ended = node.exited.then(() => Promise.reject(new Error(`the node has ended:\n${node.output}`)));
     const isReady = (): Promise<boolean> =>
-      node.fetch('/health/ready', { method: 'HEAD' }).then(
-        ({ ok }) => ok,
+      send(addressOf(node, environment), { method: 'HEAD', path: '/health/ready' }).then(
+        () => true,
         () => false,
       );
     const waiting = { ...patiently, what: 'the node to be ready', pause: () => sleep(readyPollMs) };
@@ -89,13 +95,31 @@ export class Stage {
 
   /** Warms each program up, and then measures their rates in turn. */
   async rates(what: string, loads: Readonly<Record<string, Load>> & { readonly bitacora: Load }): Promise<Figure> {
-    const programs: Record<string, () => Promise<number>> = {};
-    for (const [name, load] of Object.entries(loads)) {
-      await load(this.isQuick ? quickMs : warmUpMs);
-      programs[name] = () => load(this.isQuick ? quickMs : roundMs);
-    }
-    return { what, unit: 'a second', rounds: (await this.alternate(programs)) as Record<'bitacora', number[]> };
+    return (await this.ratesTogether({ [what]: loads }, usualTiming))[0]!;
   }
+
+  /** Measures several figures in the same rounds, so that they can also be compared with each other. */
+  async ratesTogether(figures: Record<string, Record<string, Load>>, timing: Timing): Promise<Figure[]> {
+    const programs: Record<string, () => Promise<number>> = {};
+    for (const [what, loads] of Object.entries(figures)) {
+      for (const [name, load] of Object.entries(loads)) {
+        await load(this.isQuick ? quickMs : timing.warmUpMs);
+        programs[`${what}: ${name}`] = () => load(this.isQuick ? quickMs : timing.roundMs);
+      }
+    }
+    const results = await this.alternate(programs, timing.rounds);
+    return Object.entries(figures).map(([what, loads]) => {
+      const rounds = Object.keys(loads).map((name) => [name, results[`${what}: ${name}`]]);
+      return { what, unit: 'a second', rounds: Object.fromEntries(rounds) };
+    });
+  }
+}
+
+export function addressOf(
+  { url, port }: NodeProcess,
+  { API_TLS_CERT_FILE: cert }: Record<string, string>,
+): HttpAddress {
+  return cert === undefined ? { url } : { url: `https://127.0.0.1:${port}`, ca: readFileSync(cert, 'utf8') };
 }
 
 export async function timed<T>(work: () => Promise<T>): Promise<{ result: T; ms: number }> {

@@ -11,6 +11,7 @@ export interface Benchmark {
 
 /** The benchmarks run in this order, and the page lists them in it. */
 export const benchmarks: readonly Benchmark[] = [
+  { name: 'http', run: async (stage) => (await import('./http.ts')).http(stage) },
   { name: 'look-ups', run: async (stage) => (await import('./look-ups.ts')).lookUps(stage) },
   { name: 'writes', run: async (stage) => (await import('./writes.ts')).writes(stage) },
   { name: 'queries', run: async (stage) => (await import('./queries.ts')).queries(stage) },
@@ -24,6 +25,7 @@ export const benchmarks: readonly Benchmark[] = [
   { name: 'undo', run: async (stage) => (await import('./undo.ts')).undo(stage) },
   { name: 'start', run: async (stage) => (await import('./start.ts')).start(stage) },
   { name: 'broker', run: async (stage) => (await import('./broker.ts')).broker(stage) },
+  { name: 'http-variants', isLarge: true, run: async (stage) => (await import('./http.ts')).httpVariants(stage) },
   { name: 'far', isLarge: true, run: async (stage) => (await import('./far.ts')).far(stage) },
   { name: 'again', isLarge: true, run: async (stage) => (await import('./again.ts')).again(stage) },
   { name: 'log-30m', isLarge: true, run: async (stage) => (await import('./log.ts')).largeLog(stage) },

@@ -3,16 +3,13 @@ import { freePort } from '../../test/support/kafka/ports.ts';
 import type { Figure } from '../figures.ts';
 import type { Load, Stage } from '../stage.ts';
 import { producer, warmUpKafka } from '../support/broker-load.ts';
-import { byteLoop, httpServer } from '../support/byte-loop.ts';
 import { keyAt, randomKey, valueAt } from '../support/keys.ts';
 import { startNats } from '../support/nats.ts';
-import { checkTable, connectClient } from '../support/nodes.ts';
-import { redisBenchmark, redisCommand, redisServer, startRedis, withRedis } from '../support/redis.ts';
+import { connectClient } from '../support/nodes.ts';
+import { logged, redisBenchmark, startRedis, withRedis } from '../support/redis.ts';
 import { flushDisks, newTopic } from '../support/topics.ts';
 
 const writers = 64;
-/** Redis then appends each write to a file, and does not wait for the disk. Kafka does the same. */
-const logged = ['--appendonly', 'yes', '--appendfsync', 'everysec'];
 /** The script sets a key only if it has the given value. The empty text stands for no value. */
 const compareAndSet = `if (redis.call('get', KEYS[1]) or '') ~= ARGV[1] then return redis.error_reply('changed') end
 return redis.call('set', KEYS[1], ARGV[2])`;
@@ -21,24 +18,7 @@ export async function writes(stage: Stage): Promise<Figure[]> {
   // Each writer gets through all of its keys in a round, even on a slow machine.
   const keys = stage.size(100 * writers);
   await warmUpKafka(stage, producer, await newTopic(stage, {}));
-  return [await plain(stage, keys), await conditional(stage, keys), await durable(stage, keys)];
-}
-
-async function plain(stage: Stage, keys: number): Promise<Figure> {
-  const redis = await startRedis(stage, logged);
-  const node = await stage.startNode({ KAFKA_TOPIC: await newTopic(stage) });
-  const fields = 'Host: 127.0.0.1\r\nContent-Type: application/octet-stream\r\nContent-Length: 100';
-  const puts = Array.from({ length: keys }, (_, i) =>
-    Buffer.from(`PUT /rpc?key=${keyAt(i)} HTTP/1.1\r\n${fields}\r\n\r\n${valueAt(i)}`),
-  );
-  const sets = Array.from({ length: keys }, (_, i) => redisCommand('SET', keyAt(i), valueAt(i)));
-  const figure = await stage.rates(`Writes over HTTP, on ${writers} connections`, {
-    bitacora: byteLoop(httpServer(node.port), puts, writers),
-    Redis: byteLoop(redisServer(redis.port, '+OK\r\n'), sets, writers),
-  });
-  await checkTable(node, keys, (i) => [keyAt(i), valueAt(i)]);
-  await Promise.all([node.kill(), redis.stop()]);
-  return figure;
+  return [await conditional(stage, keys), await durable(stage, keys)];
 }
 
 async function conditional(stage: Stage, keys: number): Promise<Figure> {
@@ -92,7 +72,7 @@ async function durable(stage: Stage, keys: number): Promise<Figure> {
   const ports = { BROKER_PORT: String(await freePort()), REDIS_PORT: String(port) };
   await stage.startNode({ ...ports, BROKER_FLUSH: 'acks-all', DATA_DIR: stage.file('durable') });
   flushDisks();
-  const sets = { words: ['SET', randomKey, valueAt(0)], keys, pipeline: 1, roughPerSecond: 8_000 };
+  const sets = { words: ['SET', randomKey, valueAt(0)], keys, connections: 50, pipeline: 1, roughPerSecond: 8_000 };
   const figure = await stage.rates('`SET` on 50 connections, on disk before the response', {
     bitacora: await redisBenchmark(stage, port, sets),
     Redis: await redisBenchmark(stage, redis.port, sets),

@@ -1,16 +1,22 @@
 // Starts the programs that bitacora is compared with. A missing one fails the benchmark, because a slower peer would
 // otherwise pass for the fastest.
 import { type DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
-import { runWell } from '../../test/support/conformance/program.ts';
+import { run } from '../../test/support/conformance/program.ts';
 import { Postgres } from '../../test/support/debezium/postgres.ts';
 import { findPeer, type PeerProgram } from '../../test/support/judges/peer-program.ts';
 import type { Stage } from '../stage.ts';
 
-/** Returns the program's path, and notes its version for the page. */
-export async function requireProgram(stage: Stage, program: PeerProgram, versionFlag = '--version'): Promise<string> {
+export async function pathOf(program: PeerProgram): Promise<string> {
   const path = await findPeer(program);
   if (path === undefined) throw new Error(`This benchmark cannot run without ${program.file}: ${program.howToGet}`);
-  noteVersion(stage, program.name, (await runWell(path, [versionFlag])).stdout);
+  return path;
+}
+
+/** Returns the program's path, and notes its version for the page. */
+export async function requireProgram(stage: Stage, program: PeerProgram, versionFlag = '--version'): Promise<string> {
+  const path = await pathOf(program);
+  // The exit code does not matter, because wrk ends with 1 after it has printed its version.
+  noteVersion(stage, program.name, (await run(path, [versionFlag])).stdout);
   return path;
 }
 

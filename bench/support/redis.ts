@@ -2,13 +2,16 @@ import { Redis } from 'ioredis';
 import { runWell } from '../../test/support/conformance/program.ts';
 import { PeerServer } from '../../test/support/judges/peer-program.ts';
 import type { Load, Stage } from '../stage.ts';
-import type { Server } from './byte-loop.ts';
 import { keyAt, valueAt } from './keys.ts';
 import { commandTimeoutMs } from './nodes.ts';
 import { requireProgram } from './peers.ts';
 
 const keysAtOnce = 1_000;
+/** redis-benchmark also times the opening of its connections, which would dominate a shorter run with TLS. */
+const connectionRequestsMin = 100;
 const howToGet = 'apt-get install redis-server';
+/** Redis then appends each write to a file, and does not wait for the disk. Kafka does the same. */
+export const logged = ['--appendonly', 'yes', '--appendfsync', 'everysec'];
 
 /** Starts a Redis with these further flags, and returns once it has loaded its data. */
 export async function startRedis(stage: Stage, flags: readonly string[] = []): Promise<PeerServer> {
@@ -54,31 +57,16 @@ export function fillRedis(port: number, keys: number): Promise<void> {
   });
 }
 
-export function redisCommand(...words: string[]): Buffer {
-  return Buffer.from(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
-}
-
-/** Each response must have the length and the first byte of `example`. */
-export function redisServer(port: number, example: string): Server {
-  const first = example.charCodeAt(0);
-  return {
-    port,
-    answerEnd(bytes, start, end) {
-      if (bytes[start] !== first) throw new Error(`unexpected response: ${bytes.toString('latin1', start, end)}`);
-      return end - start < example.length ? -1 : start + example.length;
-    },
-  };
-}
-
 export interface RedisLoad {
   readonly words: readonly string[];
   readonly keys: number;
+  readonly connections: number;
   readonly pipeline: number;
   /** redis-benchmark takes a number of requests and no duration, so the first run needs a rough idea of its rate. */
   readonly roughPerSecond: number;
 }
 
-/** Returns a load of redis-benchmark on 50 connections, which fails at the first error. */
+/** Returns a load of redis-benchmark, which fails at the first error. */
 export async function redisBenchmark(stage: Stage, port: number, load: RedisLoad): Promise<Load> {
   const path = await requireProgram(stage, {
     name: 'Redis',
@@ -86,10 +74,23 @@ export async function redisBenchmark(stage: Stage, port: number, load: RedisLoad
     variable: 'REDIS_BENCHMARK',
     howToGet,
   });
+  const requestsMin = stage.size(connectionRequestsMin) * load.connections;
   let perSecond = load.roughPerSecond;
   return async (durationMs) => {
-    const requests = Math.ceil((perSecond * durationMs) / 1_000);
-    const flags = ['-p', port, '-c', 50, '-n', requests, '-r', load.keys, '-P', load.pipeline, '--csv'].map(String);
+    const requests = Math.max(requestsMin, Math.ceil((perSecond * durationMs) / 1_000));
+    const flags = [
+      '-p',
+      port,
+      '-c',
+      load.connections,
+      '-n',
+      requests,
+      '-r',
+      load.keys,
+      '-P',
+      load.pipeline,
+      '--csv',
+    ].map(String);
     const { stdout } = await runWell(path, [...flags, ...load.words], { timeoutMs: commandTimeoutMs });
     // The line after the titles begins with the command and its rate, both in quotes.
     perSecond = Number(/^"[A-Z]+ [^"]*","([\d.]+)"/m.exec(stdout)?.[1]);

@@ -14,7 +14,7 @@ const requestsInFlight = 4;
 const timeoutMs = 120_000;
 const encoder = new BatchEncoder();
 /** The lag keeps Kafka from compacting during a measurement. */
-const compacted = { config: { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '86400000' } };
+export const compacted = { config: { 'cleanup.policy': 'compact', 'min.compaction.lag.ms': '86400000' } };
 
 /** Creates a topic for as long as the benchmark runs. By default, it is compacted and has one partition. */
 export async function newTopic(stage: Stage, options: TopicOptions = compacted): Promise<string> {

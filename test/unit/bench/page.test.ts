@@ -59,6 +59,15 @@ describe('the page of the benchmarks', () => {
     expect(barsOf(benchmarks, results)).to.deep.equal([]);
   });
 
+  it('compares with each program in a table of its own, and takes no baseline for the fastest peer', () => {
+    const rounds = { bitacora: [200], Redis: [100] };
+    const results = { a: resultOf({ what: 'Reads', unit: 'a second', rounds, baselines: { copy: [250] } }) };
+    const text = pageWith(`${page}\n<!-- All programs of a: -->\n<!-- End. -->`, benchmarks, results);
+    expect(text).to.include('| Reads | 200 a second | Redis | 100 a second |');
+    expect(text).to.include('| what | bitacora | copy | Redis |');
+    expect(text).to.include('| Reads | 200 a second | 250 a second (**0.80**) | 100 a second (**2.00**) |');
+  });
+
   it('names each build that it has figures from, and adds the times up', () => {
     const text = pageWith(page, benchmarks, { a: resultOf(reads), b: resultOf(reads, { build: '1.1' }) });
     expect(text).to.include('bitacora 1.0 for `a`; on 2027-01-01 with bitacora 1.1 for `b`, in 3 minutes.');
