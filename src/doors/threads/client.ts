@@ -49,7 +49,7 @@ export class Client {
     // Close the connection if it is idle, or if the client has stopped reading. Node.js counts progress in sending as
     // activity, so unsent bytes at the timeout mean that the client reads nothing. A connection that only waits for the
     // main thread's response stays open.
-    socket.setTimeout(idleTimeoutMs, () => {
+    socket.setTimeout(idleTimeoutMs).on('timeout', () => {
       if (this.#isSettled || socket.writableLength > 0) this.cut();
     });
   }

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import type { Clock } from '../../../runtime/clock.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
 import type { RequestMetrics } from '../request-metrics.ts';
+import { isRefused } from './malformed.ts';
 import type { PlainReads } from './plain-reads.ts';
 import { PlainResponse } from './plain-response.ts';
 import { type PlainRequest, Recognizer } from './recognizer.ts';
@@ -57,6 +58,7 @@ export class ConnectionInput {
   /** node:http must have set up the socket. */
   constructor(socket: Socket, options: InputOptions) {
     const parse = socket.listeners('data')[0] as (bytes: Buffer) => void;
+    const parseEnd = socket.listeners('end').at(-1) as () => void;
     this.#socket = socket;
     this.#options = options;
     this.#border = new RequestBorder(socket);
@@ -64,7 +66,10 @@ export class ConnectionInput {
     this.#parse = parse.bind(socket);
     this.#recognizer = options.plainReads && new Recognizer(socket);
     socket.off('data', parse).on('data', (bytes: Buffer) => this.#take(bytes));
-    socket.prependListener('end', () => this.#handOnBegun());
+    socket.off('end', parseEnd).on('end', () => {
+      this.#handOnBegun();
+      if (!isRefused(socket)) parseEnd();
+    });
   }
 
   /** Whether node:http takes the client for silent, because all its requests have taken the short way. */
@@ -107,9 +112,15 @@ export class ConnectionInput {
       this.#extend(this.#begun, bytes);
     } else {
       const request = this.#border.isReached ? this.#recognizer?.read(bytes) : undefined;
-      if (request === undefined) this.#handOn(bytes);
-      else this.#begin(request, bytes);
+      if (request !== undefined) this.#begin(request, bytes);
+      else if (this.#isPadding(bytes)) this.returnToReaderThread();
+      else this.#handOn(bytes);
     }
+  }
+
+  /** Some clients send a line break after a body. node:http would then wait for a first request, and time out. */
+  #isPadding(bytes: Buffer): boolean {
+    return this.isUnseen && bytes.every((byte) => byte === 0x0d || byte === 0x0a);
   }
 
   #begin(request: PlainRequest, bytes: Buffer): void {

@@ -1,4 +1,4 @@
-import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
+import { type IncomingMessage, ServerResponse, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { BitacoraError, type ErrorCode } from '../../../runtime/errors.ts';
@@ -50,12 +50,28 @@ export function checkTarget(url: string, request: IncomingMessage): void {
   }
 }
 
+const refused = new WeakSet<Socket>();
+
+/** Whether the connection only finishes the responses before a malformed request. Its further input means nothing. */
+export function isRefused(socket: Socket): boolean {
+  return refused.has(socket);
+}
+
 /** Refuses a request that node:http could not parse or did not get in time. Such a request has no response object. */
 export function refuseMalformed(error: NodeJS.ErrnoException, socket: Socket): void {
   // If an earlier request is still in progress, the client would take the error for that request's response. node:http
   // keeps the current response in `_httpMessage`, and checks it for the same reason.
   const { _httpMessage: current } = socket as Socket & { _httpMessage?: ServerResponse | null };
   const isResponding = current != null && (current.req.complete || current.headersSent);
+  // The earlier request may be a write, whose client must learn its outcome. A stream would never finish.
+  const willFinish = current instanceof ServerResponse && (current.writableEnded || !current.headersSent);
+  if (isResponding && willFinish && socket.writable) {
+    refused.add(socket);
+    current.once('finish', () => {
+      if (socket.writable) refuseMalformed(error, socket);
+    });
+    return;
+  }
   // A socket that is still in its TLS handshake cannot carry an HTTP error response, so it is just closed.
   const isSecuring = (socket as TLSSocket & { secureConnecting?: boolean }).secureConnecting === true;
   if (error.code === 'ECONNRESET' || !socket.writable || isResponding || isSecuring) {

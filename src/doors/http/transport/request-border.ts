@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { refuseMalformed } from './malformed.ts';
+import { isRefused, refuseMalformed } from './malformed.ts';
 
 const blankLine = '\r\n\r\n';
 /**
@@ -84,7 +84,7 @@ export class RequestBorder {
    */
   pass(bytes: Buffer, parse: (piece: Buffer) => void): void {
     const socket = this.#socket;
-    for (let at = 0; at < bytes.length && socket.writable; ) {
+    for (let at = 0; at < bytes.length && socket.writable && !isRefused(socket); ) {
       // End the piece after a blank line, which is where a request's headers end. node:http may pause the connection
       // after any piece, if many requests are waiting. A request that was cut in the middle of its headers would time
       // out during that pause.

@@ -159,9 +159,7 @@ describe('the HTTP connection', () => {
       settle?.();
       node.log.appendInstead = undefined;
     }
-    // No answer at all is as good: the client then knows that it does not know.
-    const first = await socket.answer().catch(() => undefined);
-    expect(first?.status ?? 'closed').to.be.oneOf([200, 'closed']);
+    expect([(await socket.answer()).status, (await socket.answer()).status]).to.deep.equal([200, 400]);
   });
 
   it('takes a target in absolute form for the same in origin form (RFC 9112, 3.2.2)', async () => {
