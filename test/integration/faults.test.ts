@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { noteCheckedWrites } from '../support/faults/fault-run.ts';
 import { testSeed } from '../support/generators/seeds.ts';
+import { shortWayShare } from '../support/judges/short-way.ts';
 import { kafkaName, type OwnKafka, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
 import { NodeProcess } from '../support/nodes/node-process.ts';
@@ -73,6 +74,7 @@ describe(`faults of ${kafkaName}`, () => {
     await until(() => countOf(200) >= before + 200, patiently);
     running = false;
     await Promise.all(writers);
+    expect(shortWayShare(await (await node.fetch('/metrics')).text())).to.be.above(0.9);
 
     const statuses = [...new Set(outcomes.values())];
     expect(statuses).to.include(503);

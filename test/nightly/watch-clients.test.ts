@@ -1,27 +1,18 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { ask } from '../support/clients/http-client.ts';
-import { run } from '../support/conformance/program.ts';
+import { startNginx } from '../support/conformance/nginx.ts';
+import { installed } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
-import { findPeer, PeerServer } from '../support/judges/peer-program.ts';
+import type { PeerServer } from '../support/judges/peer-program.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
-import { Unavailable } from '../support/kafka/unavailable.ts';
 import { startReadyNode, type TestNode } from '../support/nodes/http-node.ts';
 import { until } from '../support/until.ts';
 
 const pathOf = (file: string): string => fileURLToPath(new URL(`../support/watch-clients/${file}`, import.meta.url));
-
-async function installed(program: string, ...args: string[]): Promise<string[]> {
-  await run(program, ['--version']).catch(() => {
-    throw new Unavailable(`there is no ${program}`);
-  });
-  return [program, ...args];
-}
 
 /** Each command takes a URL, and prints the lines of the response. */
 const clients: Readonly<Record<string, () => Promise<string[]>>> = {
@@ -39,28 +30,6 @@ const ways: Readonly<Record<string, string | undefined>> = {
   'through nginx with its defaults': '',
   'through nginx with HTTP/1.1': 'proxy_http_version 1.1;',
 };
-
-async function startNginx(node: TestNode, settings: string): Promise<PeerServer> {
-  const program = await findPeer({
-    name: 'nginx',
-    file: 'nginx',
-    variable: 'NGINX',
-    howToGet: 'apt-get install nginx',
-  });
-  if (program === undefined) throw new Unavailable('there is no nginx');
-  return PeerServer.start(
-    program,
-    async ({ port, folder }) => {
-      const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
-      const server = `listen 127.0.0.1:${port}; location / { proxy_pass http://127.0.0.1:${node.port}; ${settings} }`;
-      const http = `access_log off; ${paths.join(' ')} server { ${server} }`;
-      const file = join(folder, 'nginx.conf');
-      await writeFile(file, `daemon off; master_process off; pid pid; error_log stderr; events {} http { ${http} }`);
-      return ['-p', folder, '-c', file];
-    },
-    (port) => ask({ port }, 'GET', '/health/live'),
-  );
-}
 
 for (const [way, settings] of Object.entries(ways)) {
   describe(`a watch, ${way}`, function () {

@@ -53,3 +53,11 @@ export async function requireKcat(): Promise<void> {
     throw new Unavailable('there is no kcat');
   });
 }
+
+/** Returns the command, or rejects with an `Unavailable` if its program is missing. */
+export async function installed(program: string, ...args: string[]): Promise<string[]> {
+  await run(program, ['--version']).catch(() => {
+    throw new Unavailable(`there is no ${program}`);
+  });
+  return [program, ...args];
+}

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { timeHeaders } from '../../../src/store/expiry.ts';
+import { shortWayShare } from '../judges/short-way.ts';
 import type { KafkaCluster } from '../kafka/cluster.ts';
 import { freePort } from '../kafka/ports.ts';
 import { addPartitions, freshTopicName, rawRecords } from '../kafka/topics.ts';
@@ -167,7 +168,7 @@ export class Stage {
   async expectKept(history: readonly Operation[]): Promise<void> {
     const { broken, log } = await this.#check(history);
     noteCheckedWrites(history.filter((each) => isWrite(each) && each.outcome === 'ok').length);
-    if (broken.length === 0) return;
+    if (broken.length === 0) return this.#expectShortWay();
     const folder = await mkdtemp(join(tmpdir(), 'bitacora-broken-'));
     const write = (name: string, values: readonly object[]) =>
       writeFile(join(folder, `${name}.jsonl`), values.map((value) => `${JSON.stringify(value)}\n`).join(''));
@@ -201,6 +202,15 @@ export class Stage {
       broken.push(`the topic has ${records.length - log.length} records that nodes wrote for each other`);
     }
     return { broken, log };
+  }
+
+  /** Throws unless the workload has tested the short way, which real clients take. */
+  async #expectShortWay(): Promise<void> {
+    const { release } = this.#options;
+    const nodes = this.nodes.filter(({ program }) => release === undefined || program !== release.program);
+    const metrics = await Promise.all(nodes.map(async (node) => (await node.fetch('/metrics')).text()));
+    const share = shortWayShare(metrics.join('\n'));
+    if (share < 0.9) throw new Error(`Only ${share} of the requests at /rpc took the short way.`);
   }
 
   async #readLog(): Promise<LogRecord[]> {

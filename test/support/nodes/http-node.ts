@@ -1,5 +1,6 @@
 import type { LogFn } from 'pino';
 import { HttpServer, nodeVariant } from '../../../src/doors/http/http-server.ts';
+import { keepAliveTimeoutMs } from '../../../src/doors/http/transport/response-writer.ts';
 import type { ServerTls } from '../../../src/doors/tls.ts';
 import { plain, type TableFormat } from '../../../src/formats/format.ts';
 import type {
@@ -110,6 +111,7 @@ export interface NodeOptions {
   valueBytesMax?: number;
   readTimeoutMs?: number;
   writeTimeoutMs?: number;
+  idleTimeoutMs?: number;
   /** Other nodes, `host:port`. */
   peers?: readonly string[];
   peerTimeoutMs?: number;
@@ -197,7 +199,17 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   const access =
     path === undefined ? undefined : new Access({ ...parts, path, issuers, clusterSecret, nodeId: self.id });
   const variant = { ...nodeVariant(tables), hasShortWay: options.hasShortWay ?? true };
-  const http = new HttpServer({ ...parts, variant, access, tls: options.tls, host, port, anyHost, allowedOrigins });
+  const http = new HttpServer({
+    ...parts,
+    variant,
+    access,
+    tls: options.tls,
+    idleTimeoutMs: options.idleTimeoutMs ?? keepAliveTimeoutMs,
+    host,
+    port,
+    anyHost,
+    allowedOrigins,
+  });
   const peers = { name: 'peers', run: async () => {}, stop: () => cluster.stop() };
   const services = new Services([table, peers, ...(access === undefined ? [] : [access]), http], logger);
   try {
