@@ -3,7 +3,6 @@ import type { Socket } from 'node:net';
 import type { Clock } from '../../../runtime/clock.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
 import type { RequestMetrics } from '../request-metrics.ts';
-import { isRefused } from './malformed.ts';
 import type { PlainReads } from './plain-reads.ts';
 import { PlainResponse } from './plain-response.ts';
 import { type PlainRequest, Recognizer } from './recognizer.ts';
@@ -68,7 +67,7 @@ export class ConnectionInput {
     socket.off('data', parse).on('data', (bytes: Buffer) => this.#take(bytes));
     socket.off('end', parseEnd).on('end', () => {
       this.#handOnBegun();
-      if (!isRefused(socket)) parseEnd();
+      this.#border.passEnd(parseEnd);
     });
   }
 

@@ -100,6 +100,13 @@ export class RequestBorder {
     }
   }
 
+  /** Passes the end of the input to node:http, which would not notice a cut body in a request with `Upgrade`. */
+  passEnd(parseEnd: () => void): void {
+    if (isRefused(this.#socket)) return;
+    if (this.#last?.complete === false) refuseMalformed(new Error('The input ends inside a body.'), this.#socket);
+    else parseEnd();
+  }
+
   /**
    * Whether the rest of the input may end a body whose beginning is not known. The parser then gets the last byte
    * alone, which shows whether a request ends with it.

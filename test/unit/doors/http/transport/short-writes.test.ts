@@ -58,6 +58,7 @@ for (const transport of transports) {
       ['a malformed request', ['nonsense\r\n\r\n'], [200, 400]],
       ['a write and a malformed request', [`${head}cdnonsense\r\n\r\n`], [200, 200, 400]],
       ['a part of a body', [head, 'c'], [200, 400]],
+      ['only a head with Upgrade', [head.replace('Host', 'Connection: Upgrade\r\nUpgrade: h2c\r\nHost')], [200, 400]],
     ] as const;
     for (const [what, pieces, statuses] of followers) {
       it(`gets its response if the client sends ${what} and ends`, async () => {
