@@ -91,6 +91,8 @@ const idlePauseMs = 50;
  * Fetch for each batch would double the cost of a write.
  */
 const ownPauseMs = 5;
+/** After this many such Fetches in a row, the process seems to be the only writer, and pauses for longer. */
+const soleWriter = { fetchesMin: 200, pauseMs: 20 } as const;
 /**
  * An outage is logged only after this many attempts in a row have failed to reach the partition's leader, because
  * leader changes are routine.
@@ -155,6 +157,7 @@ export class FetchLoop {
   /** Aborting this controller ends the loop's pause. It exists only while the loop may be pausing. */
   #wake: AbortController | undefined;
   #wakes = 0;
+  #ownFetchesInRow = 0;
   #isOver = false;
   /**
    * Whether the latest Fetch failed. Delivering records to the handler normally reports that an outage is over. That
@@ -214,8 +217,14 @@ export class FetchLoop {
     const { ownBatches, clock } = this.#context;
     const isOwn = ({ cursor, records, found }: FetchedPartition): boolean =>
       ownBatches?.areAll(cursor.partition, records, found.count) ?? false;
-    if (partitions.length === 0 || !partitions.every(isOwn)) return;
-    this.#notBeforeMs = Math.max(this.#notBeforeMs, clock.monotonicMs() + ownPauseMs);
+    if (partitions.length === 0) return;
+    if (!partitions.every(isOwn)) {
+      if (partitions.some((each) => each.found.count > 0 && !isOwn(each))) this.#ownFetchesInRow = 0;
+      return;
+    }
+    this.#ownFetchesInRow += 1;
+    const pauseMs = this.#ownFetchesInRow > soleWriter.fetchesMin ? soleWriter.pauseMs : ownPauseMs;
+    this.#notBeforeMs = Math.max(this.#notBeforeMs, clock.monotonicMs() + pauseMs);
   }
 
   /**

@@ -184,6 +184,8 @@ export class GroupCommit {
       else if (wasEmpty) await this.#letOthersPass(composer);
       wasEmpty = isEmpty;
       if (gather !== undefined && this.queued < fewWrites) await gather();
+      // The clients of the last batch now have their responses. After one more turn, their next writes can go too.
+      if (gather !== undefined && this.queued > 0 && this.queued < fewWrites) await gather();
     }
     if (this.queued > 0) writes.rejectQueued(this.#unavailable());
     writes.rest();
