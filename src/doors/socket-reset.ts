@@ -6,6 +6,8 @@ interface ResettableSocket {
   readonly _parent?: ResettableSocket | null;
   /** `resetAndDestroy` sets this flag before it destroys the socket. */
   resetAndClosing?: boolean;
+  /** `getpeername` returns a negative code if the connection is gone. Unlike `remoteAddress`, it has no cache. */
+  readonly _handle?: { getpeername(address: object): number } | null;
 }
 
 /**
@@ -16,4 +18,16 @@ interface ResettableSocket {
 export function resetOnDestroy(socket: Socket, isOn: boolean): void {
   const outer = socket as ResettableSocket;
   (outer._parent ?? outer).resetAndClosing = isOn;
+}
+
+/**
+ * Destroys a TLS socket whose reset looks like an orderly end. Node.js drops the error if the reset meets a write of
+ * TLS itself, such as the session tickets after the handshake. No later write to that socket ever finishes.
+ */
+export function destroyOnHiddenReset(socket: Socket): void {
+  const check = (): void => {
+    if (((socket as ResettableSocket)._handle?.getpeername({}) ?? 0) < 0) socket.destroy();
+  };
+  // `ConnectionInput` takes the last listener for that of node:http.
+  socket.prependOnceListener('end', () => setImmediate(check));
 }

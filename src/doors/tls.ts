@@ -8,6 +8,7 @@ import { WatchedFiles } from '../runtime/file-watch.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Logger } from '../runtime/logger.ts';
 import { type Trouble, trouble } from '../runtime/troubles.ts';
+import { destroyOnHiddenReset } from './socket-reset.ts';
 
 export interface ServerTlsOptions {
   /** The path from API_TLS_CERT_FILE. The next two paths are from API_TLS_KEY_FILE and API_TLS_CLIENT_CA_FILE. */
@@ -85,6 +86,7 @@ export class ServerTls implements Service {
       // Close the socket here, because Node.js keeps it open when the handshake times out.
       socket.destroy();
     });
+    server.on('secureConnection', destroyOnHiddenReset);
     this.#servers.push(server);
     return server;
   }

@@ -26,6 +26,7 @@ export class Exchange {
   user: User;
   /** Counts a large body in working memory until the request is over. */
   heldBody: Holding | undefined;
+  isAbandoned = false;
 
   constructor(request: IncomingMessage, response: ServerResponse, routes: ReadonlyMap<string, Route>) {
     this.request = request;
@@ -37,6 +38,11 @@ export class Exchange {
     this.isHandshake = this.route?.POST?.acceptsWebSocket === true && asksForWebSocket(request);
     const method = request.method === 'HEAD' ? 'GET' : (request.method as keyof Route);
     this.operation = this.isHandshake ? this.route?.POST : this.route?.[method];
+  }
+
+  /** Notes that the client has left before the request began, so there is no response to count. */
+  abandon(): void {
+    this.isAbandoned = true;
   }
 
   /** The method in metrics and logs. A WebSocket that has sent its queries is counted with the POSTs of its route. */

@@ -18,7 +18,7 @@ import { excuseWait } from './transport/arrival-time.ts';
 import { countedBytesMin } from './transport/connection-memory.ts';
 import type { RequestHandler } from './transport/connections.ts';
 import { LiveSocket } from './transport/live-socket.ts';
-import { checkFraming, checkTarget } from './transport/malformed.ts';
+import { checkFraming, checkTarget, refuseBodyOnlyAfter } from './transport/malformed.ts';
 import type { PlainResponse } from './transport/plain-response.ts';
 import type { PlainRequest } from './transport/recognizer.ts';
 import type { WebGuard } from './web-guard.ts';
@@ -60,8 +60,10 @@ export class RequestSteps implements RequestHandler {
     const { api } = this.#options;
     const { request, response } = exchange;
     if (this.#guard(exchange) === 'preflight') return api.responses.send(request, response, 204, '', undefined);
-    return andThen(this.#logIn(exchange), (tables) => {
-      if (tables === 'client left') return;
+    const login = this.#logIn(exchange);
+    if (login instanceof Promise && !exchange.isHandshake) refuseBodyOnlyAfter(login, request);
+    return andThen(login, (tables) => {
+      if (tables === 'client left') return exchange.abandon();
       exchange.user = tables.client?.entry.name;
       const room = api.memory.isFull && slowedPaths.test(exchange.path) && api.memory.room(request, exchange.user);
       if (!room) return this.#serve(exchange, tables);
@@ -69,7 +71,7 @@ export class RequestSteps implements RequestHandler {
       // The client may lose its rights while it waits. The first login has counted the request.
       return room
         .then(() => (request.socket.destroyed ? 'client left' : this.#logIn(exchange, true)))
-        .then((renewed) => (renewed === 'client left' ? undefined : this.#serve(exchange, renewed)));
+        .then((renewed) => (renewed === 'client left' ? exchange.abandon() : this.#serve(exchange, renewed)));
     });
   }
 
@@ -113,7 +115,7 @@ export class RequestSteps implements RequestHandler {
     }
   }
 
-  /** Spans, waits for memory and the refusal of a body need node:http. */
+  /** Spans, a body that waits for memory, and the refusal of a body need node:http. */
   takes({ path, method, bytes, headBytes }: PlainRequest): boolean {
     const { api, routes, bodyLimits } = this.#options;
     const operation = routes.get(path)?.[method];
@@ -129,14 +131,25 @@ export class RequestSteps implements RequestHandler {
     let table: TableApi | undefined;
     const refuse = (error: unknown): void =>
       this.#errors.send({ request, response, path, table, methodLabel: method, webSocket: undefined }, error);
+    const serve = (tables: Awaited<Login>): void | Promise<void> => {
+      if (tables === 'client left') return;
+      const values = operation.query.read(url, path.length);
+      table = operation.findTable!(tables, values);
+      const handled = operation.handlePlain!({ api, table, values, body, request, response, refuse });
+      return andThen(handled, () => api.memory.countUnsent(request, tables.client?.entry.name));
+    };
     try {
       guard.admit(request);
       const pending = andThen(this.#enter(request, credentials, operation.needs), (tables) => {
-        if (tables === 'client left') return;
-        const values = operation.query.read(url, path.length);
-        table = operation.findTable!(tables, values);
-        const handled = operation.handlePlain!({ api, table, values, body, request, response, refuse });
-        return andThen(handled, () => api.memory.countUnsent(request, tables.client?.entry.name));
+        // Working memory may have filled during the check of a JWT.
+        const room =
+          api.memory.isFull && tables !== 'client left' && api.memory.room(request, tables.client?.entry.name);
+        if (!room) return serve(tables);
+        return room
+          .then(() =>
+            request.socket.destroyed ? 'client left' : this.#enter(request, credentials, operation.needs, true),
+          )
+          .then(serve);
       });
       pending?.catch(refuse);
     } catch (error) {
@@ -252,7 +265,9 @@ export class RequestSteps implements RequestHandler {
   }
 
   /** Counts a request whose handler has ended. From now on, only its unsent response takes memory. */
-  #count({ route, path, methodLabel, request, response, user, heldBody }: Exchange, startedMs: number): void {
+  #count(exchange: Exchange, startedMs: number): void {
+    if (exchange.isAbandoned) return;
+    const { route, path, methodLabel, request, response, user, heldBody } = exchange;
     const { api, requestMetrics } = this.#options;
     heldBody?.release();
     api.memory.countUnsent(request, user);

@@ -62,8 +62,6 @@ export function conversation(random: Random, logins: readonly string[]): Piece[]
     while (random.below(5) === 0) send(random.below(unsent.length + 1), random.pick([1, 2, 8]));
     // The rest may share a piece with the next request. The rest of the last request is then never sent.
     if (random.below(8) > 0) send(unsent.length, random.pick([0, 1, 2, 8, 8, 8, 8, 8]));
-    // On either way, the end of a connection within a body would race with the check of a JWT's signature.
-    if (head.includes('Bearer ey') && (left === 0 || unsent.length <= body.length)) send(unsent.length, 0);
   }
   return pieces;
 }

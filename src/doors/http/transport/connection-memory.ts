@@ -5,6 +5,7 @@ import type { Activity, Holding, User, WorkingMemory } from '../../../runtime/wo
 import { connectionHolding } from '../../connection-holding.ts';
 import { roomForRequest } from '../../request-gate.ts';
 import { progressOf } from '../../socket-progress.ts';
+import type { RequestHead } from '../request-head.ts';
 import type { Chunk } from './streams.ts';
 
 /** Fewer bytes are a part of what any connection costs, and are not worth the time to count them. */
@@ -45,8 +46,8 @@ export class ConnectionMemory {
   }
 
   /** Returns a promise if the request has to wait before it starts. */
-  room({ socket, headers }: IncomingMessage, user: User): Promise<void> | undefined {
-    const bytes = headers['transfer-encoding'] ? Number.POSITIVE_INFINITY : Number(headers['content-length'] ?? 0);
+  room({ socket, headers }: RequestHead, user: User): Promise<void> | undefined {
+    const bytes = 'transfer-encoding' in headers ? Number.POSITIVE_INFINITY : Number(headers['content-length'] ?? 0);
     return roomForRequest(this.#account, socket, user, bytes);
   }
 

@@ -51,6 +51,13 @@ export function checkTarget(url: string, request: IncomingMessage): void {
 }
 
 const refused = new WeakSet<Socket>();
+const logins = new WeakMap<object, Promise<unknown>>();
+
+/** Lets the errors of a request's head come before that of a malformed body, however long its login takes. */
+export function refuseBodyOnlyAfter(login: Promise<unknown>, request: IncomingMessage): void {
+  const forget = (): boolean => logins.delete(request);
+  logins.set(request, login.then(forget, forget));
+}
 
 /** Whether the connection only finishes the responses before a malformed request. Its further input means nothing. */
 export function isRefused(socket: Socket): boolean {
@@ -65,11 +72,13 @@ export function refuseMalformed(error: NodeJS.ErrnoException, socket: Socket): v
   const isResponding = current != null && (current.req.complete || current.headersSent);
   // The earlier request may be a write, whose client must learn its outcome. A stream would never finish.
   const willFinish = current instanceof ServerResponse && (current.writableEnded || !current.headersSent);
-  if (isResponding && willFinish && socket.writable) {
+  const login = willFinish && !isResponding ? logins.get(current.req) : undefined;
+  if (willFinish && (isResponding || login !== undefined) && socket.writable) {
     refused.add(socket);
-    current.once('finish', () => {
-      if (socket.writable) refuseMalformed(error, socket);
-    });
+    // The next request's head gets a turn for its steps first.
+    const retry = (): void => void setImmediate(() => socket.writable && refuseMalformed(error, socket));
+    if (login === undefined) current.once('finish', retry);
+    else void login.then(retry);
     return;
   }
   // A socket that is still in its TLS handshake cannot carry an HTTP error response, so it is just closed.

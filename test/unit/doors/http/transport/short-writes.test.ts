@@ -30,8 +30,6 @@ async function startWrite({ node, socket }: ConnectedNode): Promise<() => void> 
     };
     socket.send(`${head}ab`);
   });
-  // The promise resolves while the node is still reading the request, and may be finishing its handshake.
-  await idle();
   expect(longWayCount(await node.metrics.text())).to.equal(before);
   return finish;
 }
@@ -147,6 +145,18 @@ for (const transport of transports) {
       await until(async () => (await node.metrics.text()).includes('method="PUT",status="200"} 1'));
       await drained(node);
       expect(node.log.keys).to.deep.equal(['k']);
+    });
+
+    it('leaves no connection on the long way either, if its client leaves as the write is read', async () => {
+      const { node, socket, tcp } = await start({ hasShortWay: false });
+      node.log.appendInstead = (record) => {
+        node.log.appendInstead = undefined;
+        tcp.resetAndDestroy();
+        return idle().then(() => node.log.append(record));
+      };
+      socket.send(`${head}ab`);
+      await until(() => node.log.keys.length === 1);
+      await drained(node);
     });
 
     it('is not written if its client leaves within the body', async () => {
