@@ -31,8 +31,13 @@ async function outcomeOf(node: TestNode, pieces: readonly Piece[]): Promise<obje
   node.clock.wallMs += 100;
   const [before] = await node.log.highWatermarks();
   const socket = await HttpSocket.open(node);
+  let unsent = '';
   for (const piece of pieces) {
-    socket.send(piece.text);
+    // A turn has one write. If the node has just closed, a second one would fail, and drop the unread response.
+    unsent += piece.text;
+    if (piece.turns === 0 && piece !== pieces.at(-1)) continue;
+    socket.send(unsent);
+    unsent = '';
     await turns(piece.turns);
   }
   socket.end();
