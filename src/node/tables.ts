@@ -4,6 +4,7 @@ import type { AuditLog } from '../runtime/audit/audit-log.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { WorkingMemory } from '../runtime/working-memory.ts';
 import type { ExploredTopics } from '../sql/service.ts';
+import type { RecordsMode } from '../sql/statement.ts';
 import { type Client, TableApi, type TableSample } from '../table/api/table-api.ts';
 import type { LogLimits, LogSource } from '../table/log/log-query.ts';
 import type { Table } from '../table/table.ts';
@@ -76,6 +77,8 @@ export class Tables implements ClientTables {
   unopened: Unopened | undefined;
   /** The limits that all queries over the log share. Without them, there are no such queries. */
   logLimits: LogLimits | undefined;
+  /** The node's default of `bitacora.records`. */
+  sqlRecords: RecordsMode | undefined;
   audit: AuditLog | undefined;
   /** The account in which the doors count what they hold for clients. Set it before a door is created. */
   memory = new WorkingMemory();

@@ -154,6 +154,7 @@ export function createNode(
   });
   const { tables } = keeper;
   tables.audit = audit;
+  tables.sqlRecords = config.sqlRecords;
   tables.memory = memory.working.account;
   tables.logLimits = logLimitsOf(config, tables, memory, clock);
   const { accessFile: path, allowAnonymous, issuers, tableSource } = config;

@@ -391,7 +391,7 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     const client = new WireClient(port);
     clients.push(client);
     const reported = (await client.ask(wire.start({ user: 'any' }))).filter((line) => line.startsWith('S '));
-    expect(reported).to.have.length(12);
+    expect(reported).to.have.length(14);
     for (const [, name, ...value] of reported.map((line) => line.split(' '))) {
       expect((await client.query(`show ${name}`))[1], name).to.equal(`D ${value.join(' ')}`);
     }
@@ -492,6 +492,13 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     }
     expect(await runs('plain', ask('P'))).to.deep.equal(['2', 'T n:1700', 'D 1.5', 'C SELECT 1', 'Z I']);
     expect(await client.query('fetch c')).to.include('D 1');
+
+    // A pooler passes on only the Describe of a client that prepares again. Its other clients still have the old types.
+    const runsInBinary = () => client.ask(bind({ statement: 'described', formats: [1] }), execute(), sync);
+    expect(await client.ask(ask('S', 'described'), sync)).to.include('T n:1700');
+    expect(await runsInBinary()).to.include('C SELECT 1');
+    expect(await runsInBinary()).to.include('E ERROR 0A000');
+    expect(await runs('described')).to.include('D 1.5');
 
     const list = "select atttypid from pg_attribute where attrelid = 'loose'::regclass";
     const copy = 'copy loose (n) to stdout binary';

@@ -150,7 +150,7 @@ export class Connection implements ServedConnection {
     const login = await this.#logIn(parameters.get('user') ?? '');
     const client = sqlClientOf(login, tables);
     sql.check(client);
-    const settings = startSettings(parameters, client.explored?.recordsMode);
+    const settings = startSettings(parameters, client.recordsMode);
     const room = (signal: AbortSignal): Promise<void> | undefined =>
       memory.isFull ? roomForRequest(memory, socket, login.client?.entry.name, this.#held.bytes, signal) : undefined;
     const conversation = new Conversation(this.#channel, clock, { sql, client, settings, room });

@@ -34,6 +34,8 @@ export class Conversation {
   /** The values of the settings that were last reported to the client. */
   readonly #reported = new Map<string, string>();
   #reportedSettings: Settings | undefined;
+  /** The statement of the last Parse, until the next ReadyForQuery. */
+  #justParsed: Prepared | undefined;
   /** Cancels the running message. Messages share one controller until it has aborted, because a new one is slow. */
   #running = new AbortController();
 
@@ -66,6 +68,7 @@ export class Conversation {
       this.#reported.set(name, value);
     }
     this.#reportedSettings = given;
+    this.#justParsed = undefined;
     this.#channel.put(readyMessages[transaction.status]);
     this.#channel.flush();
   }
@@ -147,6 +150,7 @@ export class Conversation {
     // execution reports the same errors.
     if (name !== '') prepared.told = await session.describe(prepared, signal);
     session.keep(name, prepared);
+    this.#justParsed = prepared;
     this.#channel.put(parseComplete);
   }
 
@@ -164,16 +168,24 @@ export class Conversation {
     if (formats.length > 1 && formats.length !== parameters.length) {
       throw violation(`bind message has ${formats.length} parameter formats but ${parameters.length} parameters`);
     }
-    this.session.bind(name, { prepared, parameters, binary: fields.formats() });
+    const portal = this.session.bind(name, { prepared, parameters, binary: fields.formats() });
+    if (prepared.hasChanged && !prepared.isJustDescribed) portal.mayBeMisread = portal.binary.includes(true);
+    prepared.isJustDescribed = false;
     this.#channel.put(bindComplete);
   }
 
   async #describeStatement(prepared: Prepared, signal: AbortSignal): Promise<void> {
     this.session.checkUsable(prepared.parsed);
-    if (prepared.told === undefined || prepared.parsed?.kind === 'fetch') {
+    const { told, parsed } = prepared;
+    // A pooler shares one statement among its clients. If one of them prepares it again, only the Describe arrives.
+    if (told === undefined || parsed?.kind === 'fetch' || prepared !== this.#justParsed) {
       prepared.told = await this.session.describe(prepared, signal);
     }
+    if (prepared.isDescribed && parsed?.kind === 'query') {
+      prepared.hasChanged ||= !areSameColumns(told!, prepared.told!);
+    }
     prepared.isDescribed = true;
+    prepared.isJustDescribed = true;
     this.#channel.put(parameterDescription(prepared.parameterTypes));
     this.#channel.put(rowDescription(prepared.told, []));
   }
@@ -205,6 +217,10 @@ export class Conversation {
       return channel.put(message('C', await tag));
     }
     if (!portal.isDescribed) checkColumns(portal.prepared, rows.columns);
+    if (!portal.isDescribed && portal.mayBeMisread) {
+      const hint = 'A column has widened. Prepare the statement again. Behind PgBouncer, also run its RECONNECT.';
+      throw failure('0A000', changedResult, hint);
+    }
     if (portal.binary.length > 1 && portal.binary.length !== rows.columns.length) {
       throw violation(
         `bind message has ${portal.binary.length} result formats but query has ${rows.columns.length} columns`,

@@ -42,6 +42,10 @@ export interface Prepared {
    * runs.
    */
   isDescribed?: boolean;
+  /** Whether the statement has not been bound since its last description. */
+  isJustDescribed?: boolean;
+  /** Whether two of its descriptions have differed. Behind a pooler, some clients may still rely on the older one. */
+  hasChanged?: boolean;
 }
 
 /** A statement with its parameters. A cursor is a portal too. */
@@ -56,6 +60,8 @@ export interface Portal {
   rows?: Rows | undefined;
   /** Whether the client has asked for the portal's columns. */
   isDescribed?: boolean;
+  /** Whether the client may decode binary values by an older description of the statement than the last one. */
+  mayBeMisread?: boolean;
   /** Whether the portal's command, which returns no rows, has already run. */
   isDone?: boolean;
 }

@@ -107,10 +107,12 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
 
 /**
  * The settings that are reported to the client at its start, and whenever they change. `server_version` must match
- * PGlite's version.
+ * PGlite's version. A pooler can keep only these settings apart for its clients.
  */
 const reported: Settings = {
   application_name: '',
+  'bitacora.consistency': 'local',
+  [recordsSetting]: 'memory',
   client_encoding: 'UTF8',
   DateStyle: 'ISO, MDY',
   default_transaction_read_only: 'on',

@@ -1,4 +1,4 @@
-import { integer } from '../../runtime/options/option-types.ts';
+import { integer, oneOf } from '../../runtime/options/option-types.ts';
 import { byteSize, milliseconds } from '../../runtime/options/quantities.ts';
 import type { Options } from '../../runtime/options/read-options.ts';
 import { processBytesMin } from '../../sql/limits.ts';
@@ -9,6 +9,12 @@ export const sqlOptions = {
     type: integer(1, 65535),
     defaultNote: 'off',
     help: 'Port for clients of PostgreSQL, which read tables with SQL. It listens on API_HOST, with the same tokens and the same TLS as the HTTP API. See docs/SQL.md.',
+  },
+  sqlRecords: {
+    env: 'BITACORA_SQL_RECORDS',
+    type: oneOf('memory', 'log', 'complete'),
+    default: 'memory',
+    help: 'What SQL does if memory lacks older records of a table: see only memory, read the log within its limits, or read the log and fail beyond them. It applies to HTTP and agents, and is the default of bitacora.records on the SQL port.',
   },
   sqlTimeoutMs: {
     env: 'BITACORA_SQL_TIMEOUT_MS',

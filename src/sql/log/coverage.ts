@@ -13,7 +13,7 @@ export interface TimeRange {
 
 /** The parts of `explore`, `mcp` and `sql --broker-list` that a node lacks. */
 export interface ExploredTopics {
-  /** The mode of the statements whose session has not chosen one. */
+  /** Takes the place of a node's BITACORA_SQL_RECORDS. */
   readonly recordsMode: RecordsMode;
   /** Returns the range to which the user has limited an open table of records, if there is one. */
   rangeOf(name: string, nowMs: number): TimeRange | undefined;
@@ -39,6 +39,8 @@ export interface Unstored {
 export interface LogClient {
   /** Without the limits, no statement reads the log. */
   readonly logLimits?: LogLimits | undefined;
+  /** The mode of the statements whose session has not chosen one. */
+  readonly recordsMode?: RecordsMode | undefined;
   readonly explored?: ExploredTopics | undefined;
   readonly unstored?: Unstored | undefined;
 }
@@ -81,8 +83,11 @@ export function overlapOf(ranges: readonly TimeRange[]): TimeRange {
 }
 
 /** Returns the statement's mode, or undefined if it sees all tables just as memory has them. */
-export function recordsModeOf({ explored }: LogClient, { ownSettings }: Statement): RecordsMode | undefined {
-  const mode = (ownSettings?.[recordsSetting] as RecordsMode | undefined) ?? explored?.recordsMode;
+export function recordsModeOf(
+  { explored, recordsMode }: LogClient,
+  { ownSettings }: Statement,
+): RecordsMode | undefined {
+  const mode = (ownSettings?.[recordsSetting] as RecordsMode | undefined) ?? recordsMode;
   return mode === 'memory' && explored === undefined ? undefined : mode;
 }
 

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { deferred } from '../../../src/runtime/promises.ts';
 import { int32, lengthPrefixed, long } from '../../support/avro/avro-bytes.ts';
+import { McpClient } from '../../support/clients/mcp.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { testCount } from '../../support/generators/counts.ts';
 import { testSeed } from '../../support/generators/seeds.ts';
@@ -281,6 +282,37 @@ describe('SQL over the whole log', function () {
     expect(await failure('select (null::events).old')).to.match(/^42703/);
     expect(await failure('select old from events')).to.match(/^42703/);
     expect(await failure(`set bitacora.records = 'all'`)).to.match(/^0A000 .*'complete'/);
+  });
+
+  it('takes the default from BITACORA_SQL_RECORDS at every door, and still asks for the rights', async () => {
+    const login = { port: await freePort(), password: tokenOf('ana') };
+    const own = await InProcessNode.start({
+      BROKER_LIST: kafka.brokerList,
+      CONFIG_FILE: join(folder, 'tables.yaml'),
+      ACCESS_FILE: access.path,
+      BITACORA_SQL_PORT: String(login.port),
+      BITACORA_SQL_RECORDS: 'complete',
+    });
+    const sql = 'select count(*) from events';
+    const overHttp = async (user: string): Promise<string> => {
+      own.token = tokenOf(user);
+      return (await own.fetch('/rpc/sql', { method: 'POST', body: sql })).text();
+    };
+    try {
+      own.token = login.password;
+      await own.ready();
+      expect(await overHttp('ana')).to.include(`[${count}]`);
+      expect(await overHttp('reader')).to.include('access_denied');
+      expect((await new McpClient(own, login.password).call('sql', { sql })).data.rows).to.deep.equal([[count]]);
+      const { client, rows } = await session('ana', undefined, login);
+      await rows(`set bitacora.records = 'memory'`);
+      expect(Number(await rows(sql))).to.be.within(1, count / 2);
+      await rows('discard all');
+      expect(Number(await rows(sql))).to.equal(count);
+      await client.end();
+    } finally {
+      await own.end();
+    }
   });
 
   it('warns or fails beyond the limit on bytes, which a LIMIT and a late bound stay within', async () => {

@@ -19,7 +19,8 @@ export class BothServers {
   port!: number;
   #folder: string | undefined;
 
-  async start(context: Mocha.Context): Promise<void> {
+  /** Only the node gets `moreTables`. */
+  async start(context: Mocha.Context, moreTables: object = {}): Promise<void> {
     const { topics } = this;
     const kafka = await sharedKafka(context);
     this.kafka = kafka;
@@ -35,7 +36,7 @@ export class BothServers {
     this.#folder = folder;
     const orders = { topic: topics.orders, keyFormat: 'connect', valueFormat: 'debezium' };
     const CONFIG_FILE = join(folder, 'bitacora.json');
-    await writeFile(CONFIG_FILE, JSON.stringify({ tables: { orders, loose: { topic: topics.loose } } }));
+    await writeFile(CONFIG_FILE, JSON.stringify({ tables: { orders, loose: { topic: topics.loose }, ...moreTables } }));
     this.port = await freePort();
     const settings = { BITACORA_SQL_PORT: `${this.port}`, BITACORA_SQL_TIMEOUT_MS: '600000', READ_TIMEOUT_MS: '60000' };
     this.node = await InProcessNode.start({

@@ -80,6 +80,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   logThreads: { text: '3', value: 3, bad: ['65'] },
   logBytesPerSecond: { text: '1048576', value: 1_048_576, bad: ['0'] },
   sqlProcessesMax: { text: '0', value: 0, bad: ['65', '-1'] },
+  sqlRecords: { text: 'complete', value: 'complete', bad: ['all'] },
   sqlIdleMs: { text: '60000', value: 60_000, bad: ['0'] },
   apiTlsCertFile: { text: '', value: undefined, bad: [] },
   apiTlsKeyFile: { text: '', value: undefined, bad: [] },
