@@ -12,7 +12,7 @@ import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics
 import { AccessFile, linesOf, tokenOf } from '../support/nodes/access-file.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { Random } from '../support/protocol/mutations.ts';
-import { drawLookUp, drawRow, indexes } from '../support/sql/look-ups.ts';
+import { drawLookUp, drawRow, indexes, zones } from '../support/sql/look-ups.ts';
 import { until } from '../support/until.ts';
 
 interface PgClient {
@@ -132,7 +132,10 @@ describe('each way of a statement, compared with PostgreSQL', function () {
       const user = random.pick(['app', 'part'] as const);
       const { text, parameters } = drawLookUp(random, choices);
       const isOfView = text.includes('from chosen');
+      await theirs('reset timezone');
       await fill(user, isOfView ? 'chosen' : 'whole');
+      const zone = random.pick(zones);
+      for (const run of [theirs, sessions[user]]) await run(`set timezone = '${zone}'`);
       const outcomeOf = (run: typeof theirs, own: string) =>
         run(own, parameters).then(
           ({ fields, rows }) => ({
@@ -148,7 +151,7 @@ describe('each way of a statement, compared with PostgreSQL', function () {
         ...(!isOfView && { 'the log': text.replace('from whole', 'from cut') }),
       };
       for (const [way, own] of Object.entries(ways)) {
-        const what = `${way}, for ${user}: ${own} with ${JSON.stringify(parameters)}`;
+        const what = `${way}, for ${user} in ${zone}: ${own} with ${JSON.stringify(parameters)}`;
         expect(await outcomeOf(sessions[user], own), what).to.deep.equal(expected);
       }
       if (typeof expected !== 'string') succeeded += 1;

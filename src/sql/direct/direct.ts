@@ -17,8 +17,8 @@ import { type Scanned, scan } from './literals.ts';
 import { type Constant, Declined, decline, type Outline, type Plan, type Planned, type Selection } from './plan.ts';
 import { Recent } from './recent.ts';
 import { noIndex, Selecting } from './selecting.ts';
+import { SessionZone } from './session-zone.ts';
 import { TypedTable } from './typed-table.ts';
-import { isUtc } from './values.ts';
 
 /** One statement of one client. */
 export interface Asked extends StatementOptions {
@@ -55,6 +55,7 @@ interface Kept {
   readonly literals: readonly (readonly [place: number, value: string])[];
   /** The `TypedTable.fingerprint` of the columns for which a `Selection` was made. */
   readonly fingerprint?: string;
+  readonly zone?: SessionZone;
   /** A refusal that depends on the table's rows holds only until this time. */
   readonly untilMs?: number;
 }
@@ -64,6 +65,7 @@ interface Prepared {
   readonly api: TableApi;
   readonly facts: FeedState;
   readonly table: TypedTable;
+  readonly zone: SessionZone;
 }
 
 const planCharactersMax = 2_000_000;
@@ -73,7 +75,6 @@ const variantsMax = 8;
 const tablesMax = 128;
 const refusalLastsMs = 5_000;
 const noticesMax = 20;
-const timestamptzOid = 1184;
 const noKeywords: ReadonlySet<string> = new Set();
 const settingsTexts = new WeakMap<Settings, string>();
 
@@ -103,19 +104,16 @@ export class Direct {
       prepared = await this.#prepare(asked, scanned);
       const { columns, parameterTypes } = ('plan' in prepared ? prepared.plan : prepared).description;
       if (parameters.length !== parameterTypes.length) decline('The values of the parameters are not known.');
-      const hasUtc = isUtc(statement.settings);
-      for (let i = 0; i < columns.length; i += 1) {
-        const { typeOid } = columns[i]!;
-        const isPrintable = (binary[i] ?? binary[0]) ? binaryForms.has(typeOid) : hasUtc || typeOid !== timestamptzOid;
-        if (!isPrintable) decline('The node prints times only in UTC, and only the usual types in binary form.');
+      if (columns.some(({ typeOid }, i) => (binary[i] ?? binary[0]) && !binaryForms.has(typeOid))) {
+        decline('The node prints only the usual types in binary form.');
       }
       if (!('plan' in prepared)) {
         const checkRights = (): void => checkRightsOf(asked);
         return { columns, rows: [[...prepared.row]], tables: [], notices: [], index: undefined, checkRights };
       }
-      const { plan, api, facts, table } = prepared;
+      const { plan, api, facts, table, zone } = prepared;
       const inputs = [...parameters, ...scanned.literals];
-      const selecting = new Selecting({ plan, table, facts, inputs, isUtc: hasUtc, signal: asked.signal });
+      const selecting = new Selecting({ plan, table, facts, inputs, zone, signal: asked.signal });
       const { rows, positions, index } = await selecting.run();
       const { name, topic, tableName } = api;
       const { staleMs, completeSince = 'beginning' } = api.facts;
@@ -161,7 +159,7 @@ export class Direct {
     const { client, rights, statement, signal } = asked;
     if (asked.isPinned) decline('A transaction with REPEATABLE READ keeps its rows in DuckDB.');
     if (statement.listedTypes?.size || signal.aborted) decline('The SQL process checks this statement.');
-    const { plan, fingerprint } = this.#kept(asked, scanned) ?? (await this.#outline(asked, scanned));
+    const { plan, fingerprint, zone } = this.#kept(asked, scanned) ?? (await this.#outline(asked, scanned));
     if (plan.kind === 'refusal') decline(plan.why);
     if (plan.kind === 'constant') return plan;
     const api = client.openTable?.(plan.table) ?? decline('The node does not serve this table by itself.');
@@ -178,7 +176,9 @@ export class Direct {
     const table = this.#tables.get(key);
     const isServed = table !== undefined && follows.isServedBy(table.rows);
     const isCurrent = isServed && (table.isCurrent(facts) || (await table.catchUp(facts)));
-    if (isCurrent && plan.kind === 'selection' && fingerprint === table.fingerprint) return { plan, api, facts, table };
+    if (isCurrent && plan.kind === 'selection' && fingerprint === table.fingerprint) {
+      return { plan, api, facts, table, zone: zone! };
+    }
     // A table that a write has closed may have learned thousands of columns from that write.
     if (this.#tables.get(key)?.rows.isOpen === false) this.#tables.drop(key);
     return this.#plan(asked, scanned, plan, api);
@@ -213,13 +213,15 @@ export class Direct {
       table = earlier?.fingerprint === fingerprint && api.follows.isServedBy(earlier.rows) ? earlier : fresh;
       if (table === fresh) this.#tables.set(`${asked.rights}\0${name}`, fresh, 1);
       const literals = plan.fixedLiterals.map((place) => [place, scanned.literals[place]!] as const);
+      const zone = plan.zoneOffsets ? new SessionZone(plan.zoneOffsets) : SessionZone.utc;
+      const kept = { plan: { ...plan, zoneOffsets: undefined }, literals, fingerprint, zone };
       // A prepared statement runs with the types that PostgreSQL has inferred for its parameters.
       const inferred = { ...asked.statement, parameterTypes: plan.description.parameterTypes };
       for (const statement of [asked.statement, inferred]) {
-        this.#keep({ ...asked, statement }, scanned, { plan, literals, fingerprint });
+        this.#keep({ ...asked, statement }, scanned, kept);
       }
       if (!(await table.catchUp(facts))) decline('The columns of the table have just changed.');
-      return { plan, api, facts, table };
+      return { plan, api, facts, table, zone };
     } finally {
       if (table?.rows !== rows) rows.close();
     }

@@ -17,7 +17,7 @@ export interface Operand {
   readonly text?: string | null;
 }
 
-/** A condition with SQL's meaning. A comparison holds if it holds for one of the values. */
+/** A condition with SQL's meaning. `<>` must hold for all of the values, and any other sign for one of them. */
 export type Test<Values = readonly Operand[]> =
   | { readonly kind: 'and' | 'or'; readonly parts: readonly Test<Values>[] }
   | { readonly kind: Sign; readonly column: number; readonly values: Values }
@@ -28,7 +28,10 @@ export interface Selection {
   readonly kind: 'selection';
   readonly table: string;
   readonly description: NamedDescription;
-  readonly outputs: readonly number[];
+  /** Each output is a column's place, or the text of a constant. */
+  readonly outputs: readonly (number | string | null)[];
+  /** If this is set, the result only says how many rows are selected, or whether any is. */
+  readonly summary: 'count' | 'exists' | undefined;
   /** Lists all columns that the statement reads. */
   readonly columns: readonly number[];
   /** A row must pass all of these tests. */
@@ -40,6 +43,8 @@ export interface Selection {
   readonly uses: readonly Use[];
   /** The places of the literals that are no operands. The plan serves only texts in which these stay the same. */
   readonly fixedLiterals: readonly number[];
+  /** Set if the statement reads a time, and the session's zone is not UTC. */
+  readonly zoneOffsets: ZoneOffsets | undefined;
 }
 
 export interface Constant {
@@ -62,6 +67,9 @@ export interface Refusal {
 }
 
 export type Plan = Selection | Constant | Outline | Refusal;
+
+/** Lists a zone's offsets from UTC in the order of time, each with the time since 1970 from which it holds. */
+export type ZoneOffsets = readonly (readonly [startSeconds: number, offsetSeconds: number])[];
 
 /** The reply of the SQL process. A `Selection` comes with the columns for which it was made. */
 export interface Planned {

@@ -8,17 +8,32 @@ import type { TableShape } from '../copy/shape.ts';
 import { Definitions } from '../dialect/definitions.ts';
 import { type Node, parseTree } from '../dialect/tree.ts';
 import { integerTypes, type Value } from '../dialect/value.ts';
-import { type Condition, needsOf } from '../needs/needs.ts';
+import { type Condition, entryKinds, type Need, needsOf } from '../needs/needs.ts';
 import { quoted, shortName } from '../routing/names.ts';
 import type { Statement } from '../statement.ts';
 import { scan } from './literals.ts';
-import { type Constant, Declined, decline, type Operand, type Refusal, type Selection, type Test } from './plan.ts';
-import { familyOfColumn, familyOfOperand, isUtc, itemOidOf } from './values.ts';
+import {
+  type Constant,
+  Declined,
+  decline,
+  type Operand,
+  type Refusal,
+  type Selection,
+  type Test,
+  type ZoneOffsets,
+} from './plan.ts';
+import { Recent } from './recent.ts';
+import { zoneOffsetsSql } from './session-zone.ts';
+import { familyOfColumn, familyOfOperand, itemOidOf } from './values.ts';
 
 /** The node types all columns of each row that it reads, which takes too long for wider tables. */
 const columnsMax = 300;
 const boolOid = 16;
-const timestamptzOid = 1184;
+const zoneCharactersMax = 500_000;
+const unusualSummary = 'The statement does more than count rows, or test whether one exists.';
+/** A query that counts, or that selects EXISTS, must have none of these fields. */
+const summaryClauses = `groupClause groupingSets havingQual distinctClause sortClause limitCount limitOffset
+  windowClause cteList`.split(/\s+/);
 const testWords = { null: 'IS NULL', notNull: 'IS NOT NULL', true: 'IS TRUE', false: 'IS FALSE' } as const;
 
 /** The caller must define a statement's tables in PostgreSQL before it calls a method. */
@@ -26,6 +41,7 @@ export class Planner {
   readonly #postgres: Postgres;
   readonly #catalogue: Catalogue;
   readonly #definitions: Definitions;
+  readonly #zones = new Recent<ZoneOffsets>(zoneCharactersMax);
 
   constructor(postgres: Postgres, catalogue: Catalogue) {
     this.#postgres = postgres;
@@ -68,6 +84,7 @@ export class Planner {
         const subject = nameOf(condition.column) + hops.join('');
         if (!('operand' in condition)) return `${subject} ${testWords[condition.kind]}`;
         const operand = lineOf(condition.operand);
+        if (condition.kind === 'none') return `${subject} <> ALL (${operand})`;
         return `${subject} ${condition.kind === 'any' ? `= ANY (${operand})` : `${condition.kind} ${operand}`}`;
       };
       return [
@@ -85,53 +102,70 @@ export class Planner {
       decline(`The table has more than ${columnsMax} fields.`);
     }
     const [need] = needsOf(tree, this.#definitions);
-    const page = need?.page ?? decline('A condition or the order does more than compare a column with a value.');
-    const outputs = tree.list('targetList').flatMap((target) => {
+    const { summary, counted, page: given } = summaryOf(tree, need ?? decline('The statement reads no table.'));
+    const page = given ?? decline('A condition or the order does more than compare a column with a value.');
+    const evaluate = (node: Node): string | null => {
+      const text = `select ${this.#sqlOf(node, statement)}`;
+      return this.#postgres.rows({ text, settings: statement.settings })[0]![0] as string | null;
+    };
+    const outputs = (summary ? [] : tree.list('targetList')).flatMap((target) => {
       const value = target.child('expr');
-      if (value.kind !== 'VAR' || value.number('varattno') < 1) decline('The statement selects more than columns.');
-      return target.has('resjunk') ? [] : [value.number('varattno') - 1];
+      return target.has('resjunk') ? [] : [value.kind === 'CONST' ? evaluate(value) : columnOf(value)];
     });
     const familyOf = (column: number) => {
       const { name, type } = shape.columns[column]!;
       return familyOfColumn(type) ?? decline(`The node does not compare ${quoted(name)}, which has the type ${type}.`);
     };
     for (const { column } of page.order) familyOf(column);
-    const operands = new Operands(statement, parameterTypes.length, this.#definitions, (node) => {
-      const text = `select ${this.#sqlOf(node, statement)}`;
-      return this.#postgres.rows({ text, settings: statement.settings })[0]![0] as string | null;
-    });
+    const operands = new Operands(statement, parameterTypes.length, this.#definitions, evaluate);
     const testOf = (condition: Condition): Test => {
       if ('parts' in condition) return { kind: condition.kind, parts: condition.parts.map(testOf) };
       const { kind, column, path } = condition;
       if (path.length > 0) decline('A condition reads a part of a json column.');
       if (kind === 'null' || kind === 'notNull') return { kind, column };
       if (!('operand' in condition)) return { kind: '=', column, values: [{ typeOid: boolOid, text: kind }] };
-      const values = operands.of(condition.operand, kind === 'any');
-      const isZoned = shape.columns[column]!.type === 'timestamptz';
-      for (const { typeOid } of values) {
-        const needsZone = isZoned !== (itemOidOf(typeOid) === timestamptzOid) && !isUtc(statement.settings);
-        if (familyOfOperand(typeOid) !== familyOf(column) || needsZone) {
-          decline('A column is compared with a value of another type.');
-        }
+      const values = operands.of(condition.operand, kind === 'any' || kind === 'none');
+      if (values.some(({ typeOid }) => familyOfOperand(typeOid) !== familyOf(column))) {
+        decline('A column is compared with a value of another type.');
       }
-      return { kind: condition.kind === 'any' ? '=' : condition.kind, column, values };
+      return {
+        kind: condition.kind === 'any' ? '=' : condition.kind === 'none' ? '<>' : condition.kind,
+        column,
+        values,
+      };
     };
     const { parts: tests } = testOf(need!.condition) as { parts: readonly Test[] };
     const [limit, offset] = [page.limit, page.offset].map((count) => count && operands.of(count, false)[0]);
     if (parameterTypes.some((_, input) => !operands.inputs.has(input))) decline('A parameter is not used.');
+    const readsTime = need!.columns.some((column) => familyOfColumn(shape.columns[column]!.type) === 'time');
     return {
       kind: 'selection',
       table: shape.name,
       description: { parameterTypes, columns: this.#catalogue.named(columns) },
       outputs,
+      summary,
       columns: need!.columns,
-      tests,
+      tests: counted === undefined ? tests : [...tests, { kind: 'notNull', column: counted }],
       order: page.order,
       limit,
       offset,
       uses: this.#usesIn(tree, shape, operands),
       fixedLiterals: operands.fixedLiterals,
+      zoneOffsets: readsTime ? this.#zoneOffsets(statement.settings?.timezone) : undefined,
     };
+  }
+
+  #zoneOffsets(timezone = 'UTC'): ZoneOffsets | undefined {
+    if (/^(etc\/)?(utc|gmt)$/i.test(timezone)) return undefined;
+    // A POSIX zone with its own rules may change its clocks twice in a day, which the search would miss.
+    if (timezone.includes(',')) return [];
+    let offsets = this.#zones.get(timezone);
+    if (offsets === undefined) {
+      const rows = this.#postgres.rows({ text: zoneOffsetsSql, settings: { timezone } });
+      offsets = rows.map(([start, offset]) => [Number(start), Number(offset)]);
+      this.#zones.set(timezone, offsets);
+    }
+    return offsets;
   }
 
   /** Returns the uses that may cause a notice. Whether reading a column does is the same in every run. */
@@ -153,6 +187,36 @@ export class Planner {
       settings,
     );
   }
+}
+
+function columnOf(value: Node): number {
+  const isColumn = value.kind === 'VAR' && value.number('varattno') > 0;
+  return isColumn ? value.number('varattno') - 1 : decline('The statement selects more than columns.');
+}
+
+/**
+ * Says whether a statement counts rows or tests that one exists, and which page has those rows. `counted` is the column
+ * in `count(column)`. `outlineOf` lets no other aggregate or subquery pass.
+ */
+function summaryOf(tree: Node, need: Need): { summary?: 'count' | 'exists'; counted?: number; page: Need['page'] } {
+  const value = tree.list('targetList')[0]?.child('expr');
+  if (value?.kind !== 'AGGREF' && value?.kind !== 'SUBLINK') {
+    return { page: need.page?.query === tree ? need.page : undefined };
+  }
+  const summary = value.kind === 'AGGREF' ? 'count' : 'exists';
+  const sources = tree.list('rtable');
+  const isPlain =
+    sources.length === (summary === 'count' ? 1 : 0) &&
+    !summaryClauses.some((field) => tree.has(field)) &&
+    !['aggdistinct', 'aggfilter', 'aggorder'].some((field) => value.has(field));
+  if (!isPlain) decline(unusualSummary);
+  const argument = value.list('args')[0]?.child('expr');
+  const takesAll = argument === undefined || (argument.kind === 'CONST' && !argument.has('constisnull'));
+  if (sources[0]?.number('rtekind') !== entryKinds.table) {
+    return takesAll && !tree.child('jointree').has('quals') ? { summary, page: need.page } : decline(unusualSummary);
+  }
+  const page = need.isExact ? { query: tree, order: [], limit: undefined, offset: undefined } : undefined;
+  return takesAll ? { summary, page } : { summary, page, counted: columnOf(argument) };
 }
 
 /** Reads the operands of one statement, and notes which of its parameters and literals they are. */

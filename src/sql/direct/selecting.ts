@@ -5,9 +5,11 @@ import { comparableText, parseTime } from '../../formats/times/time.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import type { FeedState, RowPage } from '../../table/api/table-api.ts';
+import type { ColumnType } from '../copy/shape.ts';
 import type { Ordering, Sign } from '../needs/needs.ts';
 import type { Cell } from '../statement.ts';
 import { decline, type Operand, type Selection, type Test } from './plan.ts';
+import type { SessionZone } from './session-zone.ts';
 import type { Row, TypedTable } from './typed-table.ts';
 import { compare, shortest, valuesOf } from './values.ts';
 
@@ -19,7 +21,7 @@ export interface SelectingOptions {
   readonly facts: FeedState;
   /** The statement's parameters, and then its literals. */
   readonly inputs: readonly Cell[];
-  readonly isUtc: boolean;
+  readonly zone: SessionZone;
   readonly signal: AbortSignal;
 }
 
@@ -50,8 +52,7 @@ const spareRows = 4;
 /** A query sorts by the first 1,024 bytes of a text, which hold at least this many characters. */
 const sortedLengthMax = 250;
 
-const holds: Readonly<Record<Exclude<Sign, '='>, (order: number) => boolean>> = {
-  '<>': (order) => order !== 0,
+const holds: Readonly<Record<Exclude<Sign, '=' | '<>'>, (order: number) => boolean>> = {
   '<': (order) => order < 0,
   '<=': (order) => order <= 0,
   '>': (order) => order > 0,
@@ -69,52 +70,62 @@ export class Selecting {
   #operandCharacters = 0;
 
   constructor(options: SelectingOptions) {
-    const { tests, limit, offset } = options.plan;
+    const { tests, limit, offset, summary } = options.plan;
     this.#options = options;
     this.#tests = tests.map((test) => this.#bind(test));
     this.#offset = this.#countOf(offset) ?? 0;
-    this.#end = this.#offset + (this.#countOf(limit) ?? Number.POSITIVE_INFINITY);
+    const count = this.#countOf(limit) ?? Number.POSITIVE_INFINITY;
+    this.#end = this.#offset + (summary === 'exists' ? Math.min(count, 1) : count);
   }
 
   async run(): Promise<Selected> {
-    const { plan, table } = this.#options;
+    const { plan, table, zone } = this.#options;
     const keys = this.#tests.find((test) => test.kind === '=' && table.columns[test.column]!.name === '_key');
     const { rows, positions, index } = await (keys?.kind === '=' ? this.#byKeys(keys.values) : this.#byIndex());
+    const selected = rows.slice(this.#offset, this.#end);
+    if (plan.summary === 'count') return { rows: [[String(selected.length)]], positions, index };
+    if (plan.summary === 'exists') return { rows: [[selected.length > 0 ? 't' : 'f']], positions, index };
     let characters = 0;
     const printed = ({ values }: Row): Cell[] =>
-      plan.outputs.map((place) => {
-        const value = values[place] ?? null;
+      plan.outputs.map((output) => {
+        const isColumn = typeof output === 'number';
+        const value = isColumn ? (values[output] ?? null) : output;
         characters += cellCharacters + (value?.length ?? 0);
         if (characters > resultCharactersMax) decline('The result is very large.');
-        return value === null ? null : table.columns[place]!.print(value);
+        return isColumn && value !== null ? table.columns[output]!.print(value, zone) : value;
       });
-    return { rows: rows.slice(this.#offset, this.#end).map(printed), positions, index };
+    return { rows: selected.map(printed), positions, index };
   }
 
-  #valuesOf({ typeOid, input, text }: Operand): string[] {
-    return valuesOf(typeOid, input === undefined ? text! : this.#options.inputs[input]!, this.#options.isUtc);
+  #valuesOf({ typeOid, input, text }: Operand, column: ColumnType): (string | null)[] {
+    return valuesOf(typeOid, input === undefined ? text! : this.#options.inputs[input]!, this.#options.zone, column);
   }
 
   #bind(test: Test): BoundTest {
     if ('parts' in test) return { kind: test.kind, parts: test.parts.map((part) => this.#bind(part)) };
     if (!('values' in test)) return test;
-    const { family } = this.#options.table.columns[test.column]!;
+    const { family, type } = this.#options.table.columns[test.column]!;
     const values: string[] = [];
+    let hasNull = false;
     this.#operandCharacters += comparisonCharacters;
     for (const operand of test.values) {
-      for (const value of this.#valuesOf(operand)) {
-        this.#operandCharacters += valueCharacters + value.length;
-        values.push(shortest(family!, value));
+      for (const value of this.#valuesOf(operand, type)) {
+        this.#operandCharacters += valueCharacters + (value?.length ?? 0);
+        if (value === null) hasNull = true;
+        else values.push(shortest(family!, value));
       }
       if (this.#operandCharacters > operandCharactersMax) decline('The conditions have very many or long values.');
     }
     if (values.length > rowsMax) decline(`A list has more than ${withCommas(rowsMax)} values.`);
+    // No value differs from NULL, and even NULL differs from all items of an empty array.
+    if (test.kind === '<>' && hasNull) return { kind: '=', column: test.column, values: [] };
+    if (test.kind === '<>' && values.length === 0) return { kind: 'and', parts: [] };
     return { kind: test.kind, column: test.column, values };
   }
 
   #countOf(operand: Operand | undefined): number | undefined {
-    const [count] = operand === undefined ? [] : this.#valuesOf(operand);
-    if (count === undefined) return undefined;
+    const [count = null] = operand === undefined ? [] : this.#valuesOf(operand, 'bigint');
+    if (count === null) return undefined;
     return /^\d{1,9}$/.test(count) ? Number(count) : decline('LIMIT or OFFSET is negative or very large.');
   }
 
@@ -136,6 +147,12 @@ export class Selecting {
     const { plan, table } = this.#options;
     if (table.columns.some(({ name }) => name === '_value')) decline('Some values of the table are not objects.');
     const where = this.#filterOf({ kind: 'and', parts: this.#tests }) ?? '{}';
+    // If the result shows no column, any matches will do.
+    if (this.#end < rowsMax && plan.outputs.every((output) => typeof output !== 'number')) {
+      const page = await this.#page({ where, limit: Math.max(1, this.#end) }, false);
+      const rows = this.#sorted(await this.#read([page]));
+      if (page.isWhole || rows.length >= this.#end) return { ...page, rows };
+    }
     const [first, second] = plan.order;
     const field = first && this.#end + spareRows < rowsMax ? table.columns[first.column]!.field : undefined;
     if (field === undefined) {
@@ -215,7 +232,7 @@ export class Selecting {
     const { family } = this.#options.table.columns[test.column]!;
     if (value === null) return false;
     const { kind, values } = test;
-    if (kind === '=') return values.includes(shortest(family!, value));
+    if (kind === '=' || kind === '<>') return values.includes(shortest(family!, value)) === (kind === '=');
     return values.some((other) => holds[kind](compare(family!, value, other)));
   }
 

@@ -7,9 +7,10 @@ import { comparableText, dayNanos, parseTime } from '../../formats/times/time.ts
 import type { CellType } from '../copy/cells.ts';
 import type { ColumnType } from '../copy/shape.ts';
 import { elementTexts } from '../dialect/texts.ts';
-import type { Cell, Settings } from '../statement.ts';
+import type { Cell } from '../statement.ts';
 import { fitsBits } from './literals.ts';
 import { decline } from './plan.ts';
+import type { SessionZone } from './session-zone.ts';
 
 /** Values of one family can be compared with each other. */
 export type Family = 'number' | 'text' | 'boolean' | 'uuid' | 'time';
@@ -17,8 +18,8 @@ export type Family = 'number' | 'text' | 'boolean' | 'uuid' | 'time';
 interface OperandType {
   readonly family: Family;
   readonly arrayOid: number;
-  /** Returns the normal form of a text, or undefined if the text is invalid or unusual. */
-  read(text: string, isUtc: boolean): string | undefined;
+  /** Returns the normal form in which a text is compared with the column, or undefined if it is invalid or unusual. */
+  read(text: string, zone: SessionZone, column: ColumnType): string | undefined;
   /** Converts the binary form to a text for `read`. */
   decode(bytes: Buffer): string | undefined;
 }
@@ -27,7 +28,8 @@ const arrayLengthMax = 64 * 1024;
 const arrayItem = String.raw`(?:"(?:[^"\\]|\\.)*"|(?!null[,}])[\w.:+-]+)`;
 const arrayText = new RegExp(String.raw`^\{(?:${arrayItem}(?:,${arrayItem})*)?\}$`, 'is');
 const timeText =
-  /^[1-9]\d{3}-\d\d-\d\d([T ](?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,6})?(Z|[+-](?:0\d|1[0-4])(?::[0-5]\d)?)?)?$/;
+  /^([1-9]\d{3}-\d\d-\d\d)(?:[T ]((?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,6})?)|(?= |$))(?: ?(Z|[+-](?:0\d|1[0-4])(?::[0-5]\d)?))?$/;
+const midnight = '00:00:00';
 const usualYear = /^[1-9]\d{3}-/;
 const year2000Nanos = 10_957n * dayNanos;
 const booleans: Readonly<Record<string, string>> = { t: 'true', true: 'true', f: 'false', false: 'false' };
@@ -50,11 +52,15 @@ const characters = (arrayOid: number): OperandType => ({
 const time = (form: 'date' | 'local' | 'zoned', arrayOid: number): OperandType => ({
   family: 'time',
   arrayOid,
-  read(text, isUtc) {
-    const [found, clock, zone] = timeText.exec(text) ?? [];
-    const fits = form === 'zoned' ? isUtc || zone !== undefined : (form === 'date' ? clock : zone) === undefined;
-    const nanos = found !== undefined && fits ? parseTime(text)?.nanos : undefined;
-    return nanos === undefined ? undefined : normalTime(nanos);
+  read(text, zone, column) {
+    const [, day, clock = midnight, written = ''] = timeText.exec(text) ?? [];
+    // PostgreSQL ignores the parts that a type lacks, and JDBC sends an offset with every type.
+    const offset = form === 'zoned' ? written : '';
+    const parsed = day && parseTime(`${day}T${form === 'date' ? midnight : clock}${offset}`);
+    const given = parsed ? normalTime(parsed.nanos) : undefined;
+    if (given === undefined || (form !== 'zoned' && column !== 'timestamptz')) return given;
+    const instant = offset === '' ? zone.instantOf(given) : given;
+    return column === 'timestamptz' ? instant : zone.comparableLocal(instant);
   },
   decode(bytes) {
     if (bytes.length !== (form === 'date' ? 4 : 8)) return undefined;
@@ -117,23 +123,17 @@ export function familyOfColumn(type: ColumnType): Family | undefined {
   return /^(integer|bigint|numeric)/.test(type) ? 'number' : /^(date|timestamp)/.test(type) ? 'time' : undefined;
 }
 
-export function isUtc({ timezone }: Settings = {}): boolean {
-  return timezone === undefined || /^(etc\/)?(utc|gmt)$/i.test(timezone);
-}
-
-/** Returns the normal forms of an operand's value, or of its items. NULL is left out, because nothing equals it. */
-export function valuesOf(typeOid: number, cell: Cell, isUtc: boolean): string[] {
-  if (cell === null) return [];
+/** Returns the normal forms in which an operand's value, or its items, are compared with a column of this type. */
+export function valuesOf(typeOid: number, cell: Cell, zone: SessionZone, column: ColumnType): (string | null)[] {
+  if (cell === null) return [null];
   const itemOid = itemOidOf(typeOid);
   const { read, decode } = operandTypes.get(itemOid)!;
   const given = typeof cell === 'string' ? cell : Buffer.from(cell.buffer, cell.byteOffset, cell.length);
-  const values: string[] = [];
-  for (const item of itemOid === typeOid ? [given] : itemsOf(given, itemOid)) {
-    if (item === null) continue;
+  return (itemOid === typeOid ? [given] : itemsOf(given, itemOid)).map((item) => {
+    if (item === null) return null;
     const text = typeof item === 'string' ? item : decode(item);
-    values.push((text === undefined ? undefined : read(text, isUtc)) ?? unusualOperand());
-  }
-  return values;
+    return (text === undefined ? undefined : read(text, zone, column)) ?? unusualOperand();
+  });
 }
 
 function itemsOf(array: string | Buffer, itemOid: number): (string | Buffer | null)[] {
@@ -191,15 +191,19 @@ function scaled(number: string): bigint {
 export interface CellForm {
   /** Converts a cell, as `Cells` holds it, to its normal form. */
   readonly read: (cell: string) => string;
-  /** Converts the normal form to PostgreSQL's text, with times in UTC. */
-  readonly print: (value: string) => string;
+  /** Converts the normal form to PostgreSQL's text. */
+  readonly print: (value: string, zone: SessionZone) => string;
 }
 
 const same = (text: string): string => text;
 const withoutZeros = (clock: string): string =>
   clock.endsWith('.000000') ? clock.slice(0, -7) : clock.replace(/0+$/, '');
 const printTime = (value: string): string => `${value.slice(0, 10)} ${withoutZeros(value.slice(11))}`;
-const printZoned = (value: string): string => `${printTime(value)}+00`;
+
+function printZoned(value: string, zone: SessionZone): string {
+  const [local, offset] = zone.shown(value);
+  return printTime(local) + offset;
+}
 
 function readTime(cell: string): string {
   if (!usualYear.test(cell)) return unusualCell();

@@ -206,6 +206,7 @@ class Chooser {
       return { sql: `(${column.sql} ${tests[condition.kind]})`, term, range: allTime, signature, isExact: true };
     }
     const { kind } = condition;
+    if (kind === 'none') return unknown;
     const operand = this.#foreseen.fix(condition.operand);
     const text = operand?.constant;
     if (operand === undefined || text === undefined) return unknown;

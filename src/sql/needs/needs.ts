@@ -20,11 +20,11 @@ export interface Subject {
  * A condition on the columns of one table, which it names by their places, with SQL's meaning: a comparison with NULL
  * holds for no row. An `operand` is an expression without columns, such as a constant, a parameter or
  * `now() - interval '1 day'`. Its type may differ from the column's. For `any`, it is an array, and the column must
- * equal one of its items.
+ * equal one of its items. For `none`, the column must differ from all items.
  */
 export type Condition =
   | { readonly kind: 'and' | 'or'; readonly parts: readonly Condition[] }
-  | (Subject & { readonly kind: Sign | 'any'; readonly operand: Node })
+  | (Subject & { readonly kind: Sign | 'any' | 'none'; readonly operand: Node })
   | (Subject & { readonly kind: 'null' | 'notNull' | 'true' | 'false' });
 
 export interface Ordering {
@@ -40,6 +40,8 @@ export interface Need {
   readonly columns: readonly number[];
   /** The statement has the same result without the rows for which this does not hold. */
   readonly condition: Condition;
+  /** Whether the conditions of the table's own query are all understood, and no other query adds to them. */
+  readonly isExact: boolean;
   /**
    * Set if the table's query has no other source, and does nothing but filter by exactly `condition`, sort by columns,
    * skip and limit. The first rows in `order` are then enough.
@@ -66,6 +68,8 @@ const joinKinds = { inner: 0, left: 1, right: 3 } as const;
 const columnShift = 7;
 const defaultCollation = 100;
 const mirrored: Readonly<Record<Sign, Sign>> = { '=': '=', '<>': '<>', '<': '>', '<=': '>=', '>': '<', '>=': '<=' };
+const negated: Readonly<Record<Sign, Sign>> = { '=': '<>', '<>': '=', '<': '>=', '<=': '>', '>': '<=', '>=': '<' };
+const integerOid = 23;
 /** A query with any of these fields does not give one row for each row that passes its filter. */
 const reshaping = `hasAggs hasWindowFuncs hasTargetSRFs groupClause groupingSets havingQual distinctClause
   setOperations`.split(/\s+/);
@@ -97,17 +101,19 @@ class NeedFinder {
     for (const child of node.children()) this.visit(child, queries);
   }
 
-  #addNeeds(queries: readonly Node[], isExact: boolean): void {
+  #addNeeds(queries: readonly Node[], isUnderstood: boolean): void {
     const query = queries.at(-1)!;
     for (const entry of query.list('rtable').filter((each) => each.number('rtekind') === entryKinds.table)) {
       const names = entry.child('eref').names('colnames');
       const selected = query.list('rteperminfos')[entry.number('perminfoindex') - 1]!.numbers('selectedCols');
       const isRead = (i: number): boolean => selected.includes(columnShift) || selected.includes(columnShift + 1 + i);
-      const page = isExact && !this.#hasOuterConditions.has(entry) ? this.#pageOf(queries, entry) : undefined;
+      const isExact = isUnderstood && !this.#hasOuterConditions.has(entry);
+      const page = isExact ? this.#pageOf(queries, entry) : undefined;
       this.needs.push({
         tableOid: entry.number('relid'),
         columns: [...names.keys()].filter(isRead),
         condition: { kind: 'and', parts: this.#conditions.get(entry) ?? [] },
+        isExact,
         ...(page && { page }),
       });
     }
@@ -133,9 +139,10 @@ class NeedFinder {
         if (place !== undefined) entries.add(place.entry);
         return place;
       };
-      const condition = this.#conditionOf(part, placeOf);
+      const condition = this.#conditionOf(part, placeOf, false);
+      if (condition === true) continue;
       const [entry, other] = entries;
-      if (condition === undefined || entry === undefined || other !== undefined) {
+      if (!condition || entry === undefined || other !== undefined) {
         isExact = false;
         continue;
       }
@@ -145,8 +152,17 @@ class NeedFinder {
     return isExact;
   }
 
-  /** Returns a condition that holds for exactly the rows for which the node is true, or undefined. */
-  #conditionOf(node: Node, placeOf: (variable: Node) => Place | undefined): Condition | undefined {
+  /**
+   * Returns a condition that holds for exactly the rows for which the node is true, or with `isNegated` false. Returns
+   * a boolean if that is the same for all rows, and undefined if the node is not understood.
+   */
+  #conditionOf(
+    node: Node,
+    placeOf: (variable: Node) => Place | undefined,
+    isNegated: boolean,
+  ): Condition | boolean | undefined {
+    const truth = this.#truthOf(node);
+    if (truth !== undefined) return truth !== isNegated;
     const find = (side: Node): (Place & Subject) | undefined => {
       const { whole, path } = this.#pathIn(side);
       const variable = this.#variableIn(whole);
@@ -159,25 +175,44 @@ class NeedFinder {
       if (place === undefined || (kind === 'null' && place.mayBeAdded)) return undefined;
       return { kind, column: place.column, path: place.path };
     };
-    if (node.kind === 'VAR') return tested('true', node);
-    if (node.kind === 'NULLTEST') return tested(node.has('nulltesttype') ? 'notNull' : 'null', node.child('arg'));
+    if (node.kind === 'VAR') return tested(isNegated ? 'false' : 'true', node);
+    if (node.kind === 'NULLTEST') {
+      return tested(node.has('nulltesttype') !== isNegated ? 'notNull' : 'null', node.child('arg'));
+    }
     const args = node.list('args');
     if (node.kind === 'BOOLEXPR') {
-      const kind = node.name('boolop');
-      if (kind !== 'and' && kind !== 'or') return tested('false', args[0]!);
-      const parts = args.map((arg) => this.#conditionOf(arg, placeOf));
-      return parts.every((part) => part !== undefined) ? { kind, parts } : undefined;
+      if (node.name('boolop') === 'not') return this.#conditionOf(args[0]!, placeOf, !isNegated);
+      const isOr = (node.name('boolop') === 'or') !== isNegated;
+      const all = args.map((arg) => this.#conditionOf(arg, placeOf, isNegated));
+      if (all.includes(undefined)) return undefined;
+      if (all.includes(isOr)) return isOr;
+      const parts = all.filter((part) => typeof part === 'object');
+      return parts.length > 1 ? { kind: isOr ? 'or' : 'and', parts } : (parts[0] ?? !isOr);
     }
     const isList = node.kind === 'SCALARARRAYOPEXPR';
     if ((node.kind !== 'OPEXPR' && !isList) || args.length !== 2) return undefined;
-    const sign = this.#definitions.operator(node.number('opno')).name as Sign;
-    if (!Object.hasOwn(mirrored, sign) || (isList && (sign !== '=' || !node.has('useOr')))) return undefined;
+    const written = this.#definitions.operator(node.number('opno')).name as Sign;
+    if (!Object.hasOwn(mirrored, written) || (isList && written !== (node.has('useOr') ? '=' : '<>'))) return undefined;
+    const sign = isNegated ? negated[written] : written;
     if (node.has('inputcollid') && node.number('inputcollid') !== defaultCollation) return undefined;
     const isMirrored = !isList && this.#isOperand(args[0]!);
     const [side, operand] = (isMirrored ? args.toReversed() : args) as [Node, Node];
     const place = this.#isOperand(operand) ? find(side) : undefined;
-    const kind = isList ? 'any' : isMirrored ? mirrored[sign] : sign;
+    const kind = isList ? (sign === '=' ? 'any' : 'none') : isMirrored ? mirrored[sign] : sign;
     return place && { kind, column: place.column, path: place.path, operand };
+  }
+
+  /** Returns the value of a condition that ORMs write for an empty filter or list, such as `true` or `1 = 0`. */
+  #truthOf(node: Node): boolean | undefined {
+    const isValue = (each: Node): boolean => each.kind === 'CONST' && !each.has('constisnull');
+    if (isValue(node)) return node.name('constvalue').startsWith('1 [ 1 ');
+    const args = node.kind === 'OPEXPR' ? node.list('args') : [];
+    if (args.length !== 2 || !args.every((arg) => isValue(arg) && arg.number('consttype') === integerOid)) {
+      return undefined;
+    }
+    const { name } = this.#definitions.operator(node.number('opno'));
+    const areEqual = args[0]!.name('constvalue') === args[1]!.name('constvalue');
+    return name === '=' ? areEqual : name === '<>' ? !areEqual : undefined;
   }
 
   /** Splits an expression into a value and the operators, such as `->`, that are applied to it with operands. */

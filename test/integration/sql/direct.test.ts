@@ -15,7 +15,7 @@ import { Random } from '../../support/protocol/mutations.ts';
 import { CopiedTopic, readerOf, type TopicOptions } from '../../support/rigs/copy-rig.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { wrapped } from '../../support/samples/connect-records.ts';
-import { drawLookUp, drawRow, indexes } from '../../support/sql/look-ups.ts';
+import { drawLookUp, drawRow, indexes, zones } from '../../support/sql/look-ups.ts';
 import { until } from '../../support/until.ts';
 
 describe('statements that the node answers itself', function () {
@@ -117,10 +117,11 @@ describe('statements that the node answers itself', function () {
         if (i < 5 || random.below(2) === 0) {
           const tables = ['g', 'g', 'v'];
           const lists = ['*', '*', '_key, s as text, price', 'at, _timestamp, n, n'];
-          drawn.push(drawLookUp(random, { tables, lists, keys: ['a1', 'a2', 'b3', 'a4', 'none'] }));
+          const lookUp = drawLookUp(random, { tables, lists, keys: ['a1', 'a2', 'b3', 'a4', 'none'] });
+          drawn.push({ ...lookUp, settings: { timezone: random.pick(zones) } });
         }
-        const { text, parameters } = random.pick(drawn.slice(-6));
-        if (await compare(text, { parameters })) direct += 1;
+        const { text, ...more } = random.pick(drawn.slice(-6));
+        if (await compare(text, more)) direct += 1;
       }
     } finally {
       prefix = '';
@@ -144,7 +145,16 @@ describe('statements that the node answers itself', function () {
       "select n from t where s = 'a' order by s, _key desc limit 1",
       'select distinct s from t where n < 5 order by s limit 2',
       'select n from t where n < 50 and n % 7 = 6 order by n limit 2',
-      'select n from t where n in (1, 2) and n not in (1, 3)',
+      "select count(*) from t where s = 'a'",
+      'select count(distinct s) from t where n < 5',
+      'select count(null) from t where n < 5',
+      'select count(*) filter (where n > 2) from t where n < 5',
+      'select count(*) over () from t where n < 5',
+      'select count(*) from t where n < 5 limit 0',
+      'select count(*) from (select n from t where n < 5 limit 9) few where n > 2',
+      'select count(*) from (select n from t where n < 5) few, generate_series(1, 2)',
+      "select count(n) from (select n from t where s = 'b') few",
+      'select exists(select from t where n = 1) where false',
     ]) {
       expect(await compare(text), text).to.equal(false);
     }
@@ -152,6 +162,46 @@ describe('statements that the node answers itself', function () {
     const { isDirect } = await outcomeOf(viaNode, { text: "select n from t where _key = 'k1'" }, { pins });
     pins.close();
     expect(isDirect).to.equal(false);
+  });
+
+  it('include the counts, tests and negations that ORMs write', async () => {
+    for (const [text, ...parameters] of [
+      ['select count(*) as "__count" from t where n < 5 and 1=1'],
+      ["select count(n) from t where s = 'b'"],
+      ['select count(*) from (select n from t where (n < $1 and 1=1) offset $2) sub', '5', '1'],
+      ["select exists(select 1 from t where s = 'a')"],
+      ["select exists(select * from t where _key = 'missing')"],
+      ["select 1 as a, 'x', null from t where s = 'a' limit 1"],
+      ["select 2 as a, 'y', null from t where s = 'a' limit 1"],
+      ['select n from t where n < 5 and not (n = 2 and n is not null)'],
+      ['select n from t where n < 5 and (n = 1 or 1 = 1)'],
+      ['select n from t where n < 5 and (n = 1 or 1 = 0)'],
+      ['select n from t where n < 5 and n not in (1, 3)'],
+      ['select n from t where n < 5 and n not in (1, null)'],
+      ["select n from t where s = 'b' and n <> all($1)", '{}'],
+    ]) {
+      expect(await compare(text!, { parameters }), text).to.equal(true);
+    }
+  });
+
+  it('read and print times in any zone, also where its clocks change', async () => {
+    const topic = await open('zoned', [['n']], { types: { at: 'time', day: 'time' } });
+    const times = ['2026-03-29T00:59:59.999999', '2026-03-29T01:00:00', '2026-03-29T01:30:00', '1900-06-01T00:00:00'];
+    for (const at of [...times, '2026-10-25T00:30:00', '2026-10-25T01:30:00']) {
+      topic.write(at, JSON.stringify({ n: 1, at: `${at}Z`, day: at.slice(0, 10) }));
+    }
+    for (const timezone of [...zones, 'GMT+03:00']) {
+      for (const where of [
+        'true',
+        "at in ('2026-03-29 02:30:00', '2026-10-25 02:30:00')",
+        "at >= timestamp '2026-03-29 03:00:00+09'",
+        "at = '2026-10-25 02:30:00.000 +02:00' and day = '2026-10-25 +02'",
+        "day < timestamptz '1900-06-01 00:00:00Z' or at < date '2026-03-29'",
+      ]) {
+        const text = `select * from zoned where n = 1 and (${where})`;
+        expect(await compare(text, { settings: { timezone } }), `${where} in ${timezone}`).to.equal(true);
+      }
+    }
   });
 
   it('take a literal for a parameter only where it is one, and keep a plan for its zone and types', async () => {
@@ -177,9 +227,9 @@ describe('statements that the node answers itself', function () {
       ["select n from t where n = 1 and at < '2026-01-02'", true],
       ["select n from t where n = 1 and at < 'today'", false],
       ["select n from t where n = 1 and at < '2026-02-30'", false],
-      ["select n from t where n = 1 and at = '2026-01-01'", false, { settings: { timezone: 'Asia/Tokyo' } }],
+      ["select n from t where n = 1 and at = '2026-01-01'", true, { settings: { timezone: 'Asia/Tokyo' } }],
       ['select at from t where n = 1', true],
-      ['select at from t where n = 1', false, { settings: { timezone: 'Asia/Tokyo' } }],
+      ['select at from t where n = 1', true, { settings: { timezone: 'Asia/Tokyo' } }],
       ['select n from t where n = $1', true, { parameters: [Buffer.of(0, 7)], parameterTypes: [21] }],
       ['select n from t where n = $1', false, { parameters: [Buffer.of(0, 7)], parameterTypes: [23] }],
       ['select n from t where n = $1', false, { parameters: [] }],
@@ -317,7 +367,7 @@ describe('statements that the node answers itself', function () {
       '  Condition: "n" = $1',
     ]);
     expect(
-      (await rowsOf('/* a */ EXPLAIN VERBOSE select count(*) from t where n > 1 or s is null'))!.flat(),
+      (await rowsOf('/* a */ EXPLAIN VERBOSE select sum(n) from t where n > 1 or s is null'))!.flat(),
     ).to.deep.equal([
       'Way: DuckDB, on a copy',
       'Why: The statement does more than select, compare and sort columns.',

@@ -11,6 +11,8 @@ interface Choices {
 
 export const indexes = [['n', 'at'], ['price'], ['s'], ['at'], ['ok']];
 
+export const zones = ['UTC', 'Europe/Madrid', 'America/St_Johns', '<+05:45>-05:45'];
+
 const samples: Record<string, string[]> = {
   n: ['0', '-0', '1', '2', '3', '-4', '70000'],
   price: ['0', '1.5', '1.50', '-0.25', '2', '99.9'],
@@ -49,17 +51,26 @@ export function drawLookUp(random: Random, { tables, lists, keys }: Choices) {
     if (form === 3) return `${name} = any($${parameters.push(`{"${random.pick(operands[name]!)}"}`)})`;
     if (form < 7) return `${name} ${random.pick(['<', '<=', '>', '>='])} ${operand(name)}`;
     if (form === 7) return `${name} ${random.pick(['is null', 'is not null'])}`;
+    if (form === 11) return `${name} not in (${operand(name)}, ${operand(name)})`;
+    if (form === 12) return random.pick(['1=1', 'true', 'not 1 = 0', '1 <> 1']);
+    if (form === 13) return `not (${test(names, 13)} and ${test(names, 13)})`;
+    if (form > 13) return `not ${test(names, 14)}`;
     return form === 8 ? `${name} <> ${operand(name)}` : `(${test(names, 9)} or ${test(names, 9)})`;
   };
   const fields = ['n', 'price', 's', 'at', 'ok'];
   const tests = [random.below(5) === 0 ? test(['_key'], 4) : test(fields, 7)];
-  if (random.below(2) === 0) tests.push(test([...fields, '_key'], 11));
+  if (random.below(2) === 0) tests.push(test([...fields, '_key'], 16));
   const way = (): string => random.pick(['', ' desc', ' nulls first', ' desc nulls last']);
   const order = `order by ${random.pick(fields)}${way()}, _key${way()}`;
   const rest = random.pick(['', order, `${order} limit ${random.below(4)}`, `${order} limit 2 offset 1`]);
   const list = random.pick(lists);
-  return {
-    text: `select ${list} from ${random.pick(tables)} where ${tests.join(' and ')} ${rest}`,
-    parameters,
-  };
+  const source = `from ${random.pick(tables)} where ${tests.join(' and ')}`;
+  const rows = `select ${list} ${source} ${rest}`;
+  const summaries = [
+    `select count(${random.pick(['*', '1', 'price'])}) ${source}`,
+    `select count(*) from (${rows}) counted`,
+    `select exists(${rows})`,
+    `select 1 as a ${source} limit 1`,
+  ];
+  return { text: random.below(4) === 0 ? random.pick(summaries) : rows, parameters };
 }
