@@ -15,6 +15,7 @@ export const benchmarks: readonly Benchmark[] = [
   { name: 'look-ups', run: async (stage) => (await import('./look-ups.ts')).lookUps(stage) },
   { name: 'writes', run: async (stage) => (await import('./writes.ts')).writes(stage) },
   { name: 'queries', run: async (stage) => (await import('./queries.ts')).queries(stage) },
+  { name: 'sql-look-ups', run: async (stage) => (await import('./sql-look-ups.ts')).sqlLookUps(stage) },
   { name: 'first-query', run: async (stage) => (await import('./first-query.ts')).firstQuery(stage) },
   { name: 'tpch', run: async (stage) => (await import('./tpch.ts')).tpch(stage) },
   { name: 'live', run: async (stage) => (await import('./live.ts')).live(stage) },

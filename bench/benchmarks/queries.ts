@@ -8,6 +8,7 @@ import type { Figure } from '../figures.ts';
 import { checkedMs, type Load, type Stage } from '../stage.ts';
 import { answerTo, byteLoop, httpGet, httpServer, type Server } from '../support/byte-loop.ts';
 import { scattered } from '../support/keys.ts';
+import { whenIndexed } from '../support/nodes.ts';
 import { startDuckDb, startPostgres } from '../support/peers.ts';
 import { execution, withStatements } from '../support/postgres-wire.ts';
 import { jsonProducts } from '../support/product-formats.ts';
@@ -56,7 +57,7 @@ export async function queries(stage: Stage): Promise<Figure[]> {
     BITACORA_SQL_PORT: String(sqlPort),
     BITACORA_SQL_TIMEOUT_MS: '300000',
   });
-  await whenIndexed(node);
+  await whenIndexed(node, indexes.length);
   const [one, top, bySql] = await indexed(shop, node, sqlPort);
   const scans = await scanned(shop, node);
   await node.kill();
@@ -83,13 +84,6 @@ async function openShop(stage: Stage): Promise<Shop> {
   }
   const tops = members.map((all) => all.sort((a, b) => b.price - a.price).slice(0, topLimit));
   return { stage, products, topic, file, postgres, tops };
-}
-
-function whenIndexed(node: NodeProcess): Promise<void> {
-  return node.until(async () => {
-    const [table] = (await node.tables()) as readonly { indexes?: { state: string }[] }[];
-    return table?.indexes?.filter(({ state }) => state === 'ready').length === indexes.length;
-  });
 }
 
 /**
@@ -199,7 +193,7 @@ views:
     ACCESS_FILE: stage.file('access.txt', access),
   });
   node.token = tokenOf('admin');
-  await whenIndexed(node);
+  await whenIndexed(node, indexes.length);
   // With the further claim, a token is about as long as one of Keycloak.
   const tokens = allCategories.map((company) => issuer.token({ sub: company, company, more: 'x'.repeat(600) }));
   const pages = tokens.map((token) => httpGet(`/rpc/query?table=mine&sort=-price&limit=${topLimit}`, token));

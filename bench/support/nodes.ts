@@ -37,6 +37,13 @@ export async function whenSorted(node: NodeProcess): Promise<void> {
   await post(node, '/rpc/query', { limit: 1 });
 }
 
+export function whenIndexed(node: NodeProcess, indexCount: number): Promise<void> {
+  return node.until(async () => {
+    const [table] = (await node.tables()) as readonly { indexes?: { state: string }[] }[];
+    return table?.indexes?.filter(({ state }) => state === 'ready').length === indexCount;
+  });
+}
+
 /** Checks that the node's table has this many rows, and compares a sample of them with `recordAt`. */
 export async function checkTable(
   node: NodeProcess,
