@@ -1,6 +1,30 @@
 /** The most digits that `toPrecision` can write. */
 const digitsMax = 100;
 
+/** The most digits that a number may have before and after its point. */
+export interface DigitLimits {
+  readonly whole: number;
+  readonly scale: number;
+}
+
+/** Whether the JSON number in `bytes[start, end)` has no exponent, and is within the limits as it is written. */
+export function isPlainWithin(bytes: Uint8Array, start: number, end: number, { whole, scale }: DigitLimits): boolean {
+  const first = bytes[start] === 0x2d ? start + 1 : start;
+  let point = end;
+  for (let at = first; at < end; at += 1) {
+    if (bytes[at]! > 0x39) return false;
+    if (bytes[at] === 0x2e) point = at;
+  }
+  return (bytes[first] === 0x30 || point - first <= whole) && end - point - 1 <= scale;
+}
+
+/** Whether the JSON number in `bytes[start, end)` can be written within the limits without rounding. */
+export function fitsDigits(bytes: Uint8Array, start: number, end: number, limits: DigitLimits): boolean {
+  if (isPlainWithin(bytes, start, end, limits)) return true;
+  const { digits, exponent } = partsOf(new TextDecoder().decode(bytes.subarray(start, end)));
+  return exponent <= limits.whole && digits.length - exponent <= limits.scale;
+}
+
 /** Whether two decimal texts are the same number, such as `1.50` and `15e-1`. */
 export function isSameNumber(a: string, b: string): boolean {
   if (a === b) return true;

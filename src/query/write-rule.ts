@@ -1,7 +1,6 @@
 import { invalid, Path, pathLengthMax, shown } from '../formats/documents/path.ts';
-import { epochDigits, type FieldType } from '../formats/documents/types/field-type.ts';
+import { epochDigits, type FieldType, oddCharacter } from '../formats/documents/types/field-type.ts';
 import type { FieldTypes } from '../formats/documents/types/types.ts';
-import { documentOf } from '../formats/json/bytes.ts';
 import { itemsOf, membersOf } from '../formats/json/text.ts';
 import { type Claims, claimOf, isClaimValue, kindOfClaim } from '../runtime/claims.ts';
 import { BitacoraError } from '../runtime/errors.ts';
@@ -143,7 +142,7 @@ export class WriteRule {
   patchFor(claims: Claims | undefined, types: FieldTypes | undefined, nowMs: number): string {
     const jsonAt = (path: Path): string => {
       const setting = this.set.get(path.name)!;
-      const type = path.typeIn(types);
+      const type = path.declaredIn(types);
       const claimJson = (name: string): string => {
         const claim = claimOf(claims, name);
         if (isClaimValue(claim) && fits(JSON.stringify(claim), type)) return JSON.stringify(claim);
@@ -160,7 +159,7 @@ export class WriteRule {
   /** Throws `parameter_invalid` if a constant or a time of `set` does not fit its field's type. */
   checkSet(types: FieldTypes | undefined): void {
     for (const [name, json] of this.set) {
-      const type = Path.of(name).typeIn(types);
+      const type = Path.of(name).declaredIn(types);
       if (json.startsWith('{"$claim"')) continue;
       if (isRelative(json) ? type === undefined || (type.isTime && type.name !== 'duration') : fits(json, type)) {
         continue;
@@ -208,20 +207,28 @@ function uniqueMembers(object: string): [name: string, json: string][] {
 function checkTypes(field: string, json: string, types: FieldTypes | undefined): void {
   // A longer path has no type, and a look-up would copy it for each field below it.
   const type = field.length > pathLengthMax ? undefined : types?.get(field);
-  // SQL has no text with NUL, and would change the type of the column for all users.
-  if (json.startsWith('"') && json.includes('\\u0000') && (JSON.parse(json) as string).includes('\0')) {
-    throw misfit(`${shown(field)} must not have the character NUL.`);
-  }
-  if (json.startsWith('[')) for (const item of itemsOf(json)) checkTypes(field, item, types);
+  if (json.startsWith('"') && json.includes('\\u')) checkText(field, JSON.parse(json) as string);
+  // A type applies to the items of an array, but a column with a fixed type holds no array.
+  const takesArray = type?.fixed === undefined || field.includes('.');
+  if (json.startsWith('[') && takesArray) for (const item of itemsOf(json)) checkTypes(field, item, types);
   else if (!fits(json, type)) throw misfit(`${shown(field)} must fit the type ${type!.name}.`);
   else if (json.startsWith('{')) {
-    for (const [name, value] of uniqueMembers(json)) checkTypes(`${field}.${name}`, value, types);
+    for (const [name, value] of uniqueMembers(json)) {
+      checkText(field, name);
+      checkTypes(`${field}.${name}`, value, types);
+    }
   }
 }
 
+/** Refuses a text that SQL cannot hold, because it would change the type of the column for all users. */
+function checkText(field: string, text: string): void {
+  if (!oddCharacter.test(text)) return;
+  const odd = text.includes('\0') ? 'the character NUL' : 'half of a surrogate pair. Cut texts between characters';
+  throw misfit(`${shown(field)} must not have ${odd}.`);
+}
+
 function fits(json: string, type: FieldType | undefined): boolean {
-  if (type === undefined || json === 'null' || (!type.isTime && /^[-\d]/.test(json))) return true;
-  return type.convert(documentOf(json), 0) !== undefined;
+  return type === undefined || json === 'null' || type.fitted(json) !== undefined;
 }
 
 /** Returns the time as a number if the field's type counts from 1970, and else in ISO 8601. */

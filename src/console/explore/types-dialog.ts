@@ -15,6 +15,10 @@ const typeNames = {
   duration: 'Duration, such as 1.5s',
   number: 'Number, also in quotes',
   decimal: 'Decimal, never an integer in SQL',
+  integer: 'Integer of 64 bits',
+  text: 'Text',
+  boolean: 'Boolean',
+  uuid: 'UUID',
 };
 const fieldsMax = 300;
 
@@ -26,8 +30,9 @@ export function typesButton({ settings, preview }: Opening, choose: (change: Set
     const seen = [...columnsOf(rows, new Map(), undefined).keys()].filter((name) => !/^(\$record\.|$)/.test(name));
     const names = [...new Set([...types.keys(), ...seen.slice(0, fieldsMax)])];
     const selects = names.map((name) => {
-      const options = Object.entries(typeNames).map(([value, text]) =>
-        h('option', { value, selected: value === (types.get(name) ?? '') }, text),
+      const own = types.get(name) ?? '';
+      const options = Object.entries(own in typeNames ? typeNames : { ...typeNames, [own]: own }).map(([value, text]) =>
+        h('option', { value, selected: value === own }, text),
       );
       return h('select', { 'aria-label': `Type of ${name}` }, options);
     });

@@ -46,7 +46,7 @@ export async function learnTypes(
   const { table, format, rows: kind, keep } = about;
   const mayHaveSchema = format.value === 'auto' && (kind === 'records' || keep || rows.some(({ schema }) => schema));
   for (const [name, type] of Object.entries(about.types ?? {})) {
-    if (type === 'number' || type === 'decimal') quotedNumbers.set(name, true);
+    if (/^(number|decimal|integer)/.test(type)) quotedNumbers.set(name, true);
   }
   if (!mayHaveSchema && !/^(registry|connect|debezium|avro|protobuf|msgpack|cbor)/.test(format.value)) return false;
   let hasFound = false;

@@ -112,8 +112,8 @@ class Writer {
   }
 
   /** Whether filters compare the field as a time or a declared type, even if SQL has it as JSON or text. */
-  isTyped({ field }: Source) {
-    return isTimeField(this.context.table, field) || this.context.table?.types?.[field] !== undefined;
+  isTyped(source: Source) {
+    return isTimeField(this.context.table, source.field) || !/^(text|boolean|)$/.test(this.settingOf(source) ?? '');
   }
 
   settingOf({ field }: Source) {
@@ -125,7 +125,10 @@ class Writer {
     const { table } = this.context;
     const hasSchema = !/^(json|string)$/.test(table?.format.value ?? '');
     const isDeclared = table?.strictColumns ? hasSchema && source.type !== 'json' : false;
-    return (this.isTyped(source) || isDeclared) && this.columns.some(({ name }) => name === '_unfit');
+    return (
+      (this.isTyped(source) || this.settingOf(source) !== undefined || isDeclared) &&
+      this.columns.some(({ name }) => name === '_unfit')
+    );
   }
 
   /** Returns the tests of constants that do not fit the field's type, which only values that do not fit can match. */
@@ -248,7 +251,8 @@ class Writer {
       }
       return number;
     }
-    if (type === 'uuid' && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(text ?? '')) return `'${text}'`;
+    const uuid = this.settingOf(source) === 'uuid' ? text?.toLowerCase() : text;
+    if (type === 'uuid' && /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/.test(uuid ?? '')) return `'${uuid}'`;
     if (this.isTyped(source)) throw new NotInSql(needsStrict(field, type));
     if (type !== 'text') throw new NotInSql(`“${field}” has the type ${type} in SQL`);
     return text === undefined ? undefined : literal(text);
@@ -295,8 +299,14 @@ class Writer {
     const { field, path, sql } = source;
     const setting = this.settingOf(source);
     if (setting !== undefined && !this.context.table?.strictColumns) throw new NotInSql(needsStrict(field, 'json'));
+    if (setting === 'uuid')
+      return this.inPath(
+        source,
+        constants.map((json) => json.toLowerCase()),
+        sign,
+      );
     // The times in a JSON column are in UTC, so they are read without their zone.
-    const type = /^(number|decimal)$/.test(setting ?? '')
+    const type = /^(number|decimal|integer)/.test(setting ?? '')
       ? 'numeric'
       : setting === 'duration'
         ? 'interval'

@@ -153,6 +153,12 @@ export class Path {
 
   /** Returns the type of the field. The type of `items.at` also applies to `items.0.at`. */
   typeIn<Type extends ValueType>(types: ReadonlyMap<string, Type> | undefined): Type | undefined {
+    const type = this.declaredIn(types);
+    return type?.keepsValues ? undefined : type;
+  }
+
+  /** Returns the field's type, also if `typeIn` leaves it out because it converts no value. */
+  declaredIn<Type extends ValueType>(types: ReadonlyMap<string, Type> | undefined): Type | undefined {
     if (types === undefined) return undefined;
     if (types !== this.#types) {
       this.#types = types;

@@ -30,6 +30,8 @@ export interface Document {
 }
 
 export interface ValueType {
+  /** Whether `convert` never changes a value, so that queries can ignore the type. */
+  readonly keepsValues: boolean;
   /**
    * Converts the value at `at` to the form that queries see. The result begins at position 0, and is valid until the
    * next call. Returns undefined if the value needs no conversion.

@@ -3,7 +3,7 @@ import { stringAt } from '../../formats/documents/string-at.ts';
 import { momentAt } from '../../formats/documents/time-value.ts';
 import { epochDigits, type FieldType, isTimeText, plausibleSeconds } from '../../formats/documents/types/field-type.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
-import { type Document, missing, quote } from '../../formats/json/bytes.ts';
+import { type Document, missing, quote, skipValue } from '../../formats/json/bytes.ts';
 import { parseDuration } from '../../formats/times/duration.ts';
 import { countryAdvice, dependsOnCountry } from '../../formats/times/spellings.ts';
 import { type FieldFilter, operatorsIn } from '../filter.ts';
@@ -34,8 +34,11 @@ export function unfitCheck({ name: field }: Path, type: FieldType): TypeCheck {
     if (at === missing || kind === kinds.null || (kind === kinds.string && document.bytes[at + 1] === quote)) {
       return false;
     }
-    if (type.isTime ? timeMarkAt(document, at) === 0 : kind !== kinds.number) {
+    if (type.isTime ? timeMarkAt(document, at) === 0 : type.isNumber && kind !== kinds.number) {
       return hint(`do not fit its type ${type.name}, so ranges and sums leave them out, and they sort and group apart`);
+    }
+    if (type.fixed !== undefined && !type.holds(document.bytes, at, skipValue(document.bytes, at, document.end))) {
+      return hint(`do not fit its type ${type.name}`);
     }
     const meant = largerUnitOf(type, momentAt(document, at));
     return meant !== undefined && hint(`look like ${meant}, but its type ${type.name} makes them times early in 1970`);

@@ -28,7 +28,7 @@ export function remedyIn(text: string): TypeRemedy | undefined {
   const [isFound, word = '', strict] = /^(?:--types ('.*'|\S+) ?)?(--strict-columns)?$/.exec(flags ?? '') ?? [];
   if (!isFound) return undefined;
   const list = word.startsWith("'") ? word.slice(1, -1).replaceAll("'\\''", "'") : word;
-  const types = [...list.matchAll(/([\w.-]+):([^,]+)=(\w+)(?:,|$)/g)].map(([, table, field, type]) => ({
+  const types = [...list.matchAll(/([\w.-]+):([^,]+)=(\w+(?:\([\d, ]+\))?)(?:,|$)/g)].map(([, table, field, type]) => ({
     table: table!,
     field: field!,
     type: type!,

@@ -1,4 +1,4 @@
-import { type TypeName, typeNames } from '../../formats/documents/types/field-type.ts';
+import { sizedDecimal, type TypeName, typeChoices, typeNames } from '../../formats/documents/types/field-type.ts';
 import { type TypeList, typesMax, typesProblem } from '../../formats/documents/types/types.ts';
 import { listOf, type OptionType } from '../../runtime/options/option-types.ts';
 import type { YamlValue } from '../../runtime/options/yaml-file.ts';
@@ -11,11 +11,13 @@ export interface TypeEntry {
 }
 
 export const typeEntries: OptionType<readonly TypeEntry[]> = {
-  label: `FIELD=TYPE, several separated by commas; for single tables TABLE:FIELD=TYPE. The types are ${typeNames.join(', ')}`,
+  label: `FIELD=TYPE, several separated by commas; for single tables TABLE:FIELD=TYPE. The types are ${typeChoices}`,
   placeholder: '[TABLE:]FIELD=TYPE,...',
   parse(text) {
-    const entries = listOf(text, (entry) => {
-      const [, table, field = '', type] = /^(?:([\w.-]+):\s*)?(.+?)\s*=\s*(\w+)$/.exec(entry) ?? [];
+    // The comma of `decimal(p,s)` separates no entries.
+    const entries = listOf(text.replace(/(=\s*decimal\(\d+),\s*/g, '$1;'), (entry) => {
+      const [, table, field = '', written] = /^(?:([\w.-]+):\s*)?(.+?)\s*=\s*([\w(;)]+)$/.exec(entry) ?? [];
+      const type = written?.replace(';', ',');
       return typesProblem({ [field]: type }) === undefined ? { table, field, type: type as TypeName } : undefined;
     });
     const names = new Set(entries?.map(({ table, field }) => JSON.stringify([table, field])));
@@ -26,7 +28,7 @@ export const typeEntries: OptionType<readonly TypeEntry[]> = {
 export const typeListSchema: object = {
   type: 'object',
   maxProperties: typesMax,
-  additionalProperties: { enum: typeNames },
+  additionalProperties: { anyOf: [{ enum: typeNames }, { type: 'string', pattern: sizedDecimal.source }] },
 };
 
 /** Returns the types for the table `name`. An entry that names this table overrides one that applies to every table. */
@@ -37,7 +39,11 @@ export function typesFor(entries: readonly TypeEntry[], name: string): TypeList 
 
 /** Reads a map of types, such as `{ ts: time, price: number }`. Throws a `FatalError` if it is invalid. */
 export function readTypeList(entry: YamlValue): TypeList {
-  const list = Object.fromEntries(entry.entries().map((each) => [each.name, each.text()]));
+  // Between braces, YAML splits `decimal(12,2)` at its comma. The first half gets the error that explains this.
+  const entries = entry
+    .entries()
+    .filter(({ name }, i, all) => !(/^\d+\)$/.test(name) && all[i - 1]?.text().match(/\(\d+$/)));
+  const list = Object.fromEntries(entries.map((each) => [each.name, each.text()]));
   const problem = typesProblem(list);
   if (problem !== undefined) throw entry.fault(`${entry.name}: ${problem}`);
   return list as TypeList;

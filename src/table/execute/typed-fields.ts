@@ -133,7 +133,7 @@ function unfitChecks({ filter, grouping, order }: ViewedQuery, types: FieldTypes
     ...(grouping?.paths ?? order.fields.map(({ path }) => path)),
   ];
   return [...new Map(named.map((path) => [path.name, path])).values()].flatMap((path): Checked[] => {
-    const type = path.typeIn(types);
+    const type = path.declaredIn(types);
     return type === undefined ? [] : [[path, unfitCheck(path, type)]];
   });
 }

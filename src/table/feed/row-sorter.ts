@@ -176,7 +176,7 @@ export class RowSorter {
     if (usual.check !== undefined) checked.push(this.#checked([name], declared));
     const sent = paths.filter((path) => path[0] === name).map((path) => this.#placeOf(path));
     // The reader measures a field with a type of numbers itself, because the summary lacks the digits of texts.
-    if (setting?.isTime === false || otherFieldsBut?.includes(name) === false) sent.push(this.#placeOf([name]));
+    if (setting?.isNumber || otherFieldsBut?.includes(name) === false) sent.push(this.#placeOf([name]));
     const rule: FieldRule = {
       usualKinds: hidesTypedValues ? onlyNull : usual.kinds,
       isFloat: declared === 'double',
@@ -212,7 +212,7 @@ export class RowSorter {
 function checkValues({ decoded, sourceNumbers, sources }: SortedBlock, number: number, path: CheckedPath): void {
   const { check, depth, formCounts, kinds: usualKinds } = path;
   const vector = decoded.vectors[path.place]!;
-  const { kinds, depths, numbers, offsets } = vector;
+  const { kinds, depths, offsets } = vector;
   const value = valuesIn(vector, sources[number - 1]!.isTyped);
   for (let row = 0; row < decoded.count; row += 1) {
     const kind = kinds[row]!;
@@ -220,7 +220,7 @@ function checkValues({ decoded, sourceNumbers, sources }: SortedBlock, number: n
     if (depths[row] !== depth && kind !== valueKinds.object && kind !== valueKinds.array) continue;
     value.start = offsets[row]!;
     value.end = offsets[row + 1]!;
-    const form = usualKinds & (1 << kind) ? check!(value, numbers[row]!) : 0;
+    const form = usualKinds & (1 << kind) ? check!(value) : 0;
     if (form !== 0 && formCounts[form] === firstRowsMax) continue;
     formCounts[form]! += 1;
     sourceNumbers[row] = 0;

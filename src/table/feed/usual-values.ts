@@ -3,16 +3,17 @@
 
 import type { DeclaredType } from '../../formats/declared.ts';
 import { readDayTime } from '../../formats/documents/types/day-time.ts';
-import type { FieldType } from '../../formats/documents/types/field-type.ts';
+import { type FieldType, usualDigitLimits } from '../../formats/documents/types/field-type.ts';
 import { type Document, quote } from '../../formats/json/bytes.ts';
+import { fitsDigits } from '../../formats/numbers.ts';
 import { timeForms } from '../../formats/times/time.ts';
 import { valueKinds } from '../../formats/vectors/vectors.ts';
 
 /**
  * Returns 0 if the value is unusual. Otherwise it returns a number below `formCount`, which is equal for values that
- * SQL takes for one kind. `double` is the value's item in `Vector.numbers`.
+ * SQL takes for one kind.
  */
-export type ValueCheck = (value: Document, double: number) => number;
+export type ValueCheck = (value: Document) => number;
 
 export interface UsualValues {
   /** Has a bit for each of `valueKinds` whose values may be usual. */
@@ -28,13 +29,12 @@ const bitsOf = (...names: (keyof typeof valueKinds)[]): number =>
 const plainKinds = bitsOf('false', 'true', 'number', 'text', 'escapedText', 'object', 'array');
 const clockMark = timeForms.indexOf('clock') + 1;
 const durationMark = timeForms.indexOf('duration') + 1;
-const decimalDigitsMax = 38;
 const hexDigits = tableOf(/[\da-f]/i);
 const base64Digits = tableOf(/[a-z\d+/]/i);
 
 export function usualValuesOf(declared: DeclaredType | undefined, setting: FieldType | undefined): UsualValues {
   if (setting !== undefined) {
-    const kinds = declared === 'jsonText' ? bitsOf() : bitsOf('number', 'text', 'escapedText', 'time');
+    const kinds = declared === 'jsonText' ? bitsOf() : bitsOf('false', 'true', 'number', 'text', 'escapedText', 'time');
     return { kinds, check: settingCheck(setting) };
   }
   switch (declared) {
@@ -68,12 +68,13 @@ export function usualValuesOf(declared: DeclaredType | undefined, setting: Field
 function settingCheck(setting: FieldType): ValueCheck {
   if (setting.name === 'duration') return (value) => durationForm(setting.convert(value, value.start) ?? value);
   if (setting.isTime) return (value) => readDayTime(value, setting)?.mark ?? 0;
-  return (value, double) => {
-    if (value.bytes[value.start] !== quote) return Math.abs(double) >= 1e38 ? 0 : 1;
+  if (setting.name === 'uuid') return (value) => (value.bytes[value.start] === quote ? uuidForm(value) : 0);
+  return (value) => {
     const converted = setting.convert(value, value.start);
-    if (converted === undefined || converted.end > decimalDigitsMax) return 0;
-    for (let at = 0; at < converted.end; at += 1) if (converted.bytes[at]! > 0x39) return 0;
-    return 2;
+    const { bytes, start, end } = converted ?? value;
+    if (!setting.holds(bytes, start, end)) return 0;
+    if (setting.isNumber && !fitsDigits(bytes, start, end, usualDigitLimits)) return 0;
+    return converted === undefined ? 1 : 2;
   };
 }
 

@@ -1,5 +1,6 @@
+import type { DeclaredType } from '../../declared.ts';
 import { type Document, documentOf, missing, quote, skipValue, type ValueType } from '../../json/bytes.ts';
-import { partsOf } from '../../numbers.ts';
+import { type DigitLimits, fitsDigits, isPlainWithin, partsOf, plainNumber } from '../../numbers.ts';
 import { isoSpelling } from '../../times/spellings.ts';
 import {
   comparableTimeJson,
@@ -22,8 +23,33 @@ export const typeNames = [
   'duration',
   'number',
   'decimal',
+  'integer',
+  'text',
+  'boolean',
+  'uuid',
 ] as const;
-export type TypeName = (typeof typeNames)[number];
+export type TypeName = (typeof typeNames)[number] | `decimal(${number},${number})`;
+export const typeChoices = `${typeNames.join(', ')}, decimal(p,s)`;
+export const sizedDecimal = /^decimal\(([1-9]|[12]\d|3[0-8]), ?(\d\d?)\)$/;
+/** Matches the characters that SQL's type `text` cannot hold. */
+export const oddCharacter = /[\0\p{Surrogate}]/u;
+export const uuidText = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
+
+/** One decimal of 38 digits holds all numbers within these limits, whichever of them a column has. */
+export const usualDigitLimits: DigitLimits = { whole: 20, scale: 18 };
+
+type FixedType = Extract<DeclaredType, object | 'long' | 'text' | 'boolean' | 'uuid'>;
+
+export function isTypeName(name: unknown): name is TypeName {
+  return typeof name === 'string' && (typeNames.some((each) => each === name) || fixedTypeOf(name) !== undefined);
+}
+
+function fixedTypeOf(name: string): FixedType | undefined {
+  if (name === 'text' || name === 'boolean' || name === 'uuid') return name;
+  if (name === 'integer') return 'long';
+  const [, precision = 0, scale = 1] = sizedDecimal.exec(name)?.map(Number) ?? [];
+  return scale <= precision ? { precision, scale } : undefined;
+}
 
 /**
  * For each type of Unix timestamp, the number of digits that count fractions of a second, such as 3 for milliseconds.
@@ -52,19 +78,58 @@ const yearZeroSeconds = 62_167_219_200;
  */
 export class FieldType implements ValueType {
   readonly name: TypeName;
-  /** Whether the converted values are times or durations. Otherwise they are numbers. */
+  /** Whether the converted values are times or durations. */
   readonly isTime: boolean;
+  readonly isNumber: boolean;
+  readonly isDecimal: boolean;
+  readonly keepsValues: boolean;
+  /** The equal type of a schema. It is undefined if the values decide the type in SQL, as they do for `number`. */
+  readonly fixed: FixedType | undefined;
+  /** A number within these limits surely fits a type of numbers. */
+  readonly digitLimits: DigitLimits = usualDigitLimits;
   readonly #unitDigits: number | undefined;
   readonly #converted: Document = documentOf(Buffer.alloc(valueBytesMax + 1));
 
   constructor(name: TypeName) {
     this.name = name;
-    this.isTime = name !== 'number' && name !== 'decimal';
+    this.isTime = name === 'time' || name === 'duration' || epochDigits.has(name);
+    this.isDecimal = name.startsWith('decimal');
+    this.isNumber = this.isDecimal || name === 'number' || name === 'integer';
+    this.keepsValues = name === 'text' || name === 'boolean';
     this.#unitDigits = epochDigits.get(name);
+    const fixed = fixedTypeOf(name);
+    this.fixed = fixed;
+    if (fixed === 'long') this.digitLimits = { whole: 18, scale: 0 };
+    if (typeof fixed === 'object') this.digitLimits = { whole: fixed.precision - fixed.scale, scale: fixed.scale };
+  }
+
+  /** Whether the value in `bytes[start, end)` has this type. The caller must have applied `convert`. */
+  holds(bytes: Buffer, start: number, end: number): boolean {
+    const { name, fixed, digitLimits } = this;
+    const first = bytes[start]!;
+    if (first === quote) {
+      const form = timeForms[bytes[start + 1]! - 1];
+      if (form !== undefined) return this.isTime && (form === 'duration') === (name === 'duration');
+      return name === 'text' || (name === 'uuid' && uuidText.test(bytes.toString('latin1', start + 1, end - 1)));
+    }
+    if (first > 0x39) return name === 'boolean' && (first === 0x74 || first === 0x66);
+    if (!this.isNumber || fixed === undefined) return this.isNumber;
+    if (fixed !== 'long') return fitsDigits(bytes, start, end, digitLimits);
+    if (isPlainWithin(bytes, start, end, digitLimits)) return true;
+    if (!fitsDigits(bytes, start, end, { whole: 19, scale: 0 })) return false;
+    const integer = BigInt(plainNumber(bytes.toString('latin1', start, end)));
+    return BigInt.asIntN(64, integer) === integer;
+  }
+
+  /** Returns a stored value in the form that queries compare, or undefined if it does not fit the type. */
+  fitted(json: string): string | undefined {
+    const stored = documentOf(json);
+    const { bytes, end } = this.convert(stored, 0) ?? stored;
+    return this.holds(bytes, 0, end) ? bytes.toString('utf8', 0, end) : undefined;
   }
 
   convert(document: Document, at: number): Document | undefined {
-    if (at === missing) return undefined;
+    if (at === missing || this.keepsValues) return undefined;
     const { bytes } = document;
     const isText = bytes[at] === quote;
     // Leave these values as they are:
@@ -108,8 +173,8 @@ export class FieldType implements ValueType {
   }
 
   #writeUsual(bytes: Buffer, start: number, end: number, to: Buffer): number {
-    if (!this.isTime) return writeDecimal(bytes, start, end, to);
-    if (this.name === 'duration') return 0;
+    if (this.isNumber) return writeDecimal(bytes, start, end, to);
+    if (this.name === 'duration' || this.name === 'uuid') return 0;
     const digits = this.#unitDigits;
     const time = digits === undefined ? readIsoTime(bytes, start, end) : readEpochTime(bytes, start, end, digits);
     return time === undefined ? 0 : writeTime(time.mark, time.seconds, time.nanos, to, 0);
@@ -126,6 +191,7 @@ export class FieldType implements ValueType {
       .replace(/^"(.*)"$/, '$1')
       .replace(/\\u00([2-7A-F][\dA-F])|\\\//gi, (_, code = '2f') => String.fromCharCode(Number.parseInt(code, 16)));
     if (/["\\]/.test(text)) return undefined;
+    if (this.name === 'uuid') return uuidText.test(text) ? `"${text.toLowerCase()}"` : undefined;
     if (this.name === 'time' || this.name === 'duration') {
       const converted =
         this.name === 'time' ? timeTextJson(respelled(`"${text}"`), 'queried') : queriedDuration(`"${text}"`);

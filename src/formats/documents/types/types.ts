@@ -1,7 +1,7 @@
 import { BitacoraError, orError } from '../../../runtime/errors.ts';
 import type { Format } from '../../format.ts';
 import { Path, shown } from '../path.ts';
-import { FieldType, type TypeName, typeNames } from './field-type.ts';
+import { FieldType, isTypeName, type TypeName, typeChoices } from './field-type.ts';
 
 /** The setting `types` of a table. */
 export type TypeList = Readonly<Record<string, TypeName>>;
@@ -19,9 +19,10 @@ export function typesProblem(list: Readonly<Record<string, unknown>>): string | 
     const path = orError(() => Path.of(field));
     if (path instanceof BitacoraError) return path.detail.replace(/^The (.*)\.$/s, 'the $1');
     if (/\p{Cc}/u.test(field)) return `the field ${shown(field)} has a control character`;
-    if (!typeNames.includes(type as TypeName)) {
-      return `the type of ${shown(field)} must be one of ${typeNames.join(', ')}`;
-    }
+    if (isTypeName(type)) continue;
+    return String(type).startsWith('decimal(')
+      ? `the type of ${shown(field)} must be like "decimal(12,2)", with 1 to 38 digits in all and no more after the point. In YAML, put it in quotes`
+      : `the type of ${shown(field)} must be one of ${typeChoices}`;
   }
   return undefined;
 }
