@@ -74,14 +74,14 @@ class UseFinder implements Uses {
       if (/Null/.test(kind) && /^(NULLIF|COALESCE)EXPR$/.test(used.kind)) return;
       if (origin !== undefined) this.ofColumns.push({ ...origin, kind, other });
     };
-    for (const sorted of this.#sortedBy(node)) add('sorted', sorted);
+    for (const sorted of sortedBy(node, this.#definitions)) add('sorted', sorted);
     const targets = node.list('targetList');
     for (const clause of node.list('sortClause').filter((each) => each.has('nulls_first'))) {
       add('sortedNullsFirst', targets[targetIndex(targets, clause)]!.child('expr'));
     }
     if (node.kind === 'VAR') add('read', node);
     if (node.kind === 'NULLTEST') add('testedForNull', node.child('arg'));
-    if (node.kind === 'AGGREF' && this.#aggregateOf(node) === 'count') {
+    if (node.kind === 'AGGREF' && aggregateOf(node, this.#definitions) === 'count') {
       for (const counted of argumentsOf(node)) add('testedForNull', counted);
     }
     if (node.kind === 'SQLVALUEFUNCTION') this.keywords.add(keywords[node.number('op')]!);
@@ -98,24 +98,6 @@ class UseFinder implements Uses {
     // A join's entry lists all columns of both tables, whether the statement reads them or not.
     if (node.has('joinaliasvars')) return;
     for (const child of node.children()) this.visit(child, queries);
-  }
-
-  /** Returns the expressions by which the node sorts, or of which it takes the lowest or highest. */
-  #sortedBy(node: Node): Node[] {
-    const listed = (clauses: readonly Node[], targets: readonly Node[]): Node[] =>
-      clauses.map((clause) => targets[targetIndex(targets, clause)]!.child('expr'));
-    if (node.kind === 'QUERY') {
-      const ofWindows = node.list('windowClause').flatMap((window) => window.list('orderClause'));
-      return listed([...node.list('sortClause'), ...ofWindows], node.list('targetList'));
-    }
-    if (node.kind === 'MINMAXEXPR') return node.list('args');
-    if (node.kind !== 'AGGREF' && node.kind !== 'WINDOWFUNC') return [];
-    if (/^(min|max)$/.test(this.#aggregateOf(node))) return argumentsOf(node);
-    return listed(node.list('aggorder'), node.list('args'));
-  }
-
-  #aggregateOf(node: Node): string {
-    return this.#definitions.function(node.number(node.kind === 'AGGREF' ? 'aggfnoid' : 'winfnoid')).name;
   }
 
   #operatorOf(node: Node): string | undefined {
@@ -176,9 +158,28 @@ class UseFinder implements Uses {
       return Array.isArray(found) ? this.#dividedIn(...found) : found === undefined ? [] : [found];
     }
     const isAggregate = field === 'aggtype' || field === 'wintype';
-    if (node.number('funcformat') === explicitCast || (isAggregate && this.#aggregateOf(node) === 'count')) return [];
+    if (node.number('funcformat') === explicitCast || (isAggregate && aggregateOf(node, this.#definitions) === 'count'))
+      return [];
     return argumentsOf(node).flatMap((each) => this.#dividedIn(each, queries));
   }
+}
+
+/** Returns the expressions by which the node sorts, or of which it takes the lowest or highest. */
+export function sortedBy(node: Node, definitions: Definitions): Node[] {
+  const listed = (clauses: readonly Node[], targets: readonly Node[]): Node[] =>
+    clauses.map((clause) => targets[targetIndex(targets, clause)]!.child('expr'));
+  if (node.kind === 'QUERY') {
+    const ofWindows = node.list('windowClause').flatMap((window) => window.list('orderClause'));
+    return listed([...node.list('sortClause'), ...ofWindows], node.list('targetList'));
+  }
+  if (node.kind === 'MINMAXEXPR') return node.list('args');
+  if (node.kind !== 'AGGREF' && node.kind !== 'WINDOWFUNC') return [];
+  if (/^(min|max)$/.test(aggregateOf(node, definitions))) return argumentsOf(node);
+  return listed(node.list('aggorder'), node.list('args'));
+}
+
+function aggregateOf(node: Node, definitions: Definitions): string {
+  return definitions.function(node.number(node.kind === 'AGGREF' ? 'aggfnoid' : 'winfnoid')).name;
 }
 
 function argumentsOf(node: Node): Node[] {
@@ -186,7 +187,7 @@ function argumentsOf(node: Node): Node[] {
 }
 
 /** Returns the table's column that a variable names, or else the expression that it stands for, with its queries. */
-function sourceOf(variable: Node, around: readonly Node[]): Origin | [Node, readonly Node[]] | undefined {
+export function sourceOf(variable: Node, around: readonly Node[]): Origin | [Node, readonly Node[]] | undefined {
   const queries = around.slice(0, around.length - variable.number('varlevelsup'));
   const entry = queries.at(-1)!.list('rtable')[variable.number('varno') - 1];
   const column = variable.number('varattno') - 1;

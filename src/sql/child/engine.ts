@@ -10,6 +10,7 @@ import type { Parsed } from '../command.ts';
 import type { TableShape } from '../copy/shape.ts';
 import { Planner } from '../direct/planner.ts';
 import { cellsOf, dataRows } from '../encoded-rows.ts';
+import { mayHaveSecondTry, SecondTries } from '../former/second-try.ts';
 import { firstNotices } from '../limits.ts';
 import {
   type Batch,
@@ -31,7 +32,7 @@ import { checkSetting } from '../settings.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
 import type { Cell, ResultColumn, Statement } from '../statement.ts';
 import { Batches } from './batches.ts';
-import { Duck, type Reading, type Task } from './duck.ts';
+import { Duck, type DuckResult, type Reading, type Task } from './duck.ts';
 import { checkListedTypes, listedTypesOf } from './listed-types.ts';
 import type { PinnedTables } from './pinned-tables.ts';
 import { Samples } from './samples.ts';
@@ -40,6 +41,7 @@ interface Parts {
   readonly postgres: Postgres;
   readonly catalogue: Catalogue;
   readonly planner: Planner;
+  readonly secondTries: SecondTries;
 }
 
 const noticesMax = 20;
@@ -69,7 +71,12 @@ export class Engine {
     const starting = Postgres.start(() => onUnwell('broken'));
     this.#parts = starting.then((postgres) => {
       const catalogue = new Catalogue(postgres);
-      return { postgres, catalogue, planner: new Planner(postgres, catalogue) };
+      return {
+        postgres,
+        catalogue,
+        planner: new Planner(postgres, catalogue),
+        secondTries: new SecondTries(postgres, catalogue),
+      };
     });
     this.#duck = new Duck({ bytesMax, postgres: starting, clock: systemClock, onUnwell });
     this.started = Promise.all([this.#parser, this.#parts, this.#duck.started]);
@@ -106,7 +113,7 @@ export class Engine {
       return await this.#withTables<Replies['run' | 'describe']>(route, task, (tables) =>
         call.kind === 'run'
           ? this.#run(statement, route, { tables, pinned }, task)
-          : this.#describe(statement, route, { tables, pinned }, task),
+          : this.#describe(statement, route, { tables, pinned }, task).then(({ description }) => description),
       );
     } catch (error) {
       if (!(error instanceof SqlError && quotingStates.has(error.fault.state))) throw error;
@@ -131,6 +138,8 @@ export class Engine {
         const plan = planner.selection(statement, shapes[0]!);
         return typing !== undefined && plan.kind === 'selection' ? { plan, typing } : { plan };
       } catch (error) {
+        const why = 'The statement does not fit the present types of its columns.';
+        if (mayHaveSecondTry(error, route, shapes)) return { plan: { kind: 'refusal', why } };
         throw withHint(error, route, shapes);
       }
     });
@@ -142,15 +151,17 @@ export class Engine {
     const statement = { ...given, text: route.text };
     return this.#withTables(route, task, async (tables) => {
       let { parameterTypes = [] } = statement;
+      let shapes: readonly TableShape[];
       try {
-        ({ parameterTypes } = await this.#describe(statement, route, { tables, pinned: undefined }, task));
+        const described = await this.#describe(statement, route, { tables, pinned: undefined }, task);
+        parameterTypes = described.description.parameterTypes;
+        shapes = described.shapes;
       } catch (error) {
         if (statement.records === undefined || !concernsColumns(error)) throw error;
         const reaches = tables.map((table) => ({ table, range: undefined, isNewestFirst: false }));
         return { text, parameterTypes, needs: [], reaches, misfit: error.fault };
       }
       if (tables.length === 0) return { text, parameterTypes, needs: [], reaches: [] };
-      const shapes = await this.#duck.shapes(tables, task);
       const { catalogue, planner } = await this.#parts;
       const define = (): void => {
         for (const shape of shapes) catalogue.define(shape);
@@ -211,18 +222,47 @@ export class Engine {
     route: Route,
     { tables, pinned }: Reading,
     task: Task,
-  ): Promise<NamedDescription> {
+  ): Promise<{ description: NamedDescription; shapes: readonly TableShape[] }> {
     const shapes = tables.length === 0 ? [] : await this.#duck.shapes(tables, task, pinned);
-    const { postgres, catalogue } = await this.#parts;
+    const { postgres, catalogue, secondTries } = await this.#parts;
     // PostgreSQL resolves constants such as 'orders'::regclass while it parses, so the tables must exist even to
     // describe the statement.
     if (tables.length === 0 && catalogue.needsOf(route) !== 'nothing') catalogue.list(await tablesFor(task));
     for (const shape of shapes) catalogue.define(shape);
-    try {
+    const describe = (): NamedDescription => {
       const { parameterTypes, columns } = postgres.describe(statement);
       return { parameterTypes, columns: catalogue.named(columns) };
+    };
+    try {
+      return { description: describe(), shapes };
     } catch (error) {
-      throw withHint(error, route, shapes);
+      const { former } = secondTries.after(withHint(error, route, shapes), statement, route, shapes);
+      return { description: describe(), shapes: shapes.map((shape) => former.shapeOf(shape)) };
+    }
+  }
+
+  /** Runs a statement on tables. If it does not fit their types, it may run once more with their former ones. */
+  async #runInDuck(statement: Statement, route: Route, reading: Reading, task: Task): Promise<DuckResult> {
+    const { tables, pinned, former } = reading;
+    const shapes: TableShape[] = [];
+    const definer = this.#parts.then(({ catalogue }) => (shape: TableShape, isTrial = false) => {
+      if (isTrial) return catalogue.define(shape);
+      former?.check(shape);
+      checkListedTypes(statement.listedTypes, shape, route.words);
+      shapes.push(shape);
+      catalogue.define(shape);
+    });
+    const part = former ? { ...route.part, texts: former.namesIn() } : partOf(route, statement);
+    try {
+      const rows = await this.#duck.run({ ...reading, statement, part, definer }, task);
+      return { ...rows, notices: [...(former?.notices ?? []), ...rows.notices] };
+    } catch (error) {
+      const hinted = withHint(error, route, shapes);
+      if (former !== undefined || !mayHaveSecondTry(error, route, shapes)) throw hinted;
+      // The columns of the log must not stay in PGlite, which clients without the right to the log share.
+      const inMemory = await this.#duck.shapes(tables, task, pinned);
+      const second = (await this.#parts).secondTries.after(hinted, statement, route, inMemory);
+      return this.#runInDuck(second.statement, route, { ...reading, former: second.former }, task);
     }
   }
 
@@ -230,18 +270,7 @@ export class Engine {
     const { tables, pinned } = reading;
     if (tables.length === 0) return this.#runInPostgres(statement, route, pinned, task);
     if (route.hasBrokenName) throw unsupported('An alias with a line break', 'Choose a name on one line.');
-    const shapes: TableShape[] = [];
-    const definer = this.#parts.then(({ catalogue }) => (shape: TableShape, isTrial = false) => {
-      if (isTrial) return catalogue.define(shape);
-      checkListedTypes(statement.listedTypes, shape, route.words);
-      shapes.push(shape);
-      catalogue.define(shape);
-    });
-    const rows = await this.#duck
-      .run({ ...reading, statement, part: partOf(route, statement), definer }, task)
-      .catch((error: unknown) => {
-        throw withHint(error, route, shapes);
-      });
+    const rows = await this.#runInDuck(statement, route, reading, task);
     const parts = await this.#parts;
     const batches = new Batches(() => rows.next());
     const next = async (): Promise<Batch> => {

@@ -11,6 +11,7 @@ import { valuesIn } from '../../formats/vectors/values.ts';
 import { type Vector, valueKinds } from '../../formats/vectors/vectors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import type { Run } from '../../table/api/table-api.ts';
+import { TimeTexts } from '../former/time-texts.ts';
 import {
   type ColumnSummary,
   columnTypeOf,
@@ -47,7 +48,7 @@ import {
   withoutOddTexts,
 } from './json-cells.ts';
 import type { PathColumn } from './path-column.ts';
-import type { ColumnType, FieldFacts, WidenedColumn } from './shape.ts';
+import type { ColumnType, FieldFacts, FormerColumn, WidenedColumn } from './shape.ts';
 import type { ColumnTyping } from './typing.ts';
 import { putDoubles, putLongNumbers, putTexts, putTimes } from './vector-cells.ts';
 
@@ -105,6 +106,9 @@ export class Column {
   /** The column's name in DuckDB. */
   readonly storedName: string;
   readonly cells = new Cells();
+  readonly texts = new TimeTexts();
+  /** Whether all of the column's texts are values of plain text, which were no rows in release 0.3.0. */
+  hasOnlyPlainTexts: boolean | undefined;
   /** The paths into the field whose cells are buffered, even if the field's own are not. */
   paths: readonly PathColumn[] = [];
   type: ColumnType = 'text';
@@ -190,6 +194,29 @@ export class Column {
     };
   }
 
+  /** Describes the type that the column may have had in release 0.3.0, if that differs from the present one. */
+  get former(): Omit<FormerColumn, 'name'> | undefined {
+    if (this.#isStrict) return undefined;
+    if (this.#isText || /^(date|time|interval)/.test(this.type)) {
+      const { wereTexts, haveOneLayout } = this.texts;
+      return { type: 'text', isCertain: wereTexts || this.type === 'interval', hasOneLayout: haveOneLayout };
+    }
+    if (!this.hasOnlyPlainTexts || this.type !== 'json') return undefined;
+    const others = this.#summary.kinds & ~(kinds.text | kinds.oddText);
+    const type = columnTypeOf({ ...this.#summary, kinds: others }, this.#settings);
+    return type === 'json' || type === 'text' ? undefined : { type, isCertain: true, hasOneLayout: false };
+  }
+
+  /** Makes a column of times a column of their texts. It must have no buffered cells. */
+  becomeText(): void {
+    this.texts.cells = this.cells;
+    this.type = 'text';
+  }
+
+  get #isText(): boolean {
+    return this.texts.cells === this.cells;
+  }
+
   get facts(): FieldFacts {
     const has = (kind: number): boolean => (this.#commonKinds & kind) !== 0 || this.#rareCounts.has(kind);
     const isInteger = this.type === 'integer' || this.type === 'bigint';
@@ -208,7 +235,7 @@ export class Column {
    */
   get whyWidened(): string | undefined {
     const has = (some: number): boolean => (this.#summary.kinds & some) !== 0;
-    if (this.type !== 'text' && this.type !== 'json') return undefined;
+    if (this.#isText || (this.type !== 'text' && this.type !== 'json')) return undefined;
     if (has(kinds.oddText)) return 'a text has the character NUL or half of a surrogate pair';
     if (has(nestedKinds)) return undefined;
     if (has(kinds.oddTime)) return "a time does not fit SQL's types";
@@ -272,7 +299,8 @@ export class Column {
     };
     const run = { vector, value, from, to, rowShift, takeOther };
     const isPlain = !needsDigits && setting === undefined;
-    if (isPlain && (type === 'text' || type === 'uuid' || type === 'bytea')) putTexts(cells, run);
+    if (this.texts.cells.isWanted) for (let i = from; i < to; i += 1) takeOther(i);
+    else if (isPlain && (type === 'text' || type === 'uuid' || type === 'bytea')) putTexts(cells, run);
     else if (isPlain && fitsDoubles(type)) putDoubles(cells, run);
     else if (isPlain && isExact(type)) putLongNumbers(cells, run);
     else if (!needsDigits && (type === 'date' || type.startsWith('timestamp'))) putTimes(cells, run, setting);
@@ -303,10 +331,15 @@ export class Column {
     const declared = schema === this.#schema && !converted ? this.#summary.declared : undefined;
     const { bytes } = value;
     if (to - from === 2 && bytes[from] === quote && this.#isOfTimes(declared)) {
+      this.texts.take('', row);
       this.#listener.foundUnfit(this.#path, '""');
       return;
     }
     const kind = this.#kindOf(value, from, to, declared);
+    if (this.texts.cells.isWanted || (kind & timeKinds & ~this.#commonKinds) !== 0) {
+      this.texts.take(this.#spellingOf(document, start, end, converted), row);
+    }
+    if (this.#isText) return;
     const fits =
       !this.#isStrict || (this.#settings.ranks?.some((rank) => rank & kind) ?? (fittingKinds(declared) & kind) !== 0);
     if (fits && (this.#commonKinds & kind) === 0) {
@@ -322,16 +355,18 @@ export class Column {
     else if (row < 0) return;
     else if (type === 'interval') cells.putText(row, String(microsOf(bytes, from, to)));
     else if (type === 'text' && (kind & textKinds) === 0) {
-      // The column is text, but this value is not. A time or duration in text keeps its spelling, and a count since
-      // 1970 becomes a readable time.
-      const json = /^(time|duration)$/.test(this.#setting?.name ?? '')
-        ? jsonOf(document, start, end)
-        : jsonOf(value, from, to);
-      cells.putText(row, json.startsWith('"') ? (JSON.parse(json) as string) : json);
+      cells.putText(row, this.#spellingOf(document, start, end, converted));
     } else if (this.#text !== undefined) cells.putText(row, this.#text);
     else if (bytes[from] !== quote) cells.put(row, bytes, from, to);
     else if ((kind & timeKinds) === 0) cells.put(row, bytes, from + 1, to - 1);
     else cells.put(row, bytes, from + 2, to - (kind === kinds.date ? 1 : kind === kinds.zoned ? 5 : 4));
+  }
+
+  /** Returns any value as a text. A time in text keeps its spelling, and a count since 1970 becomes a readable time. */
+  #spellingOf(document: Document, start: number, end: number, converted: Document | undefined): string {
+    const isKept = converted === undefined || /^(time|duration)$/.test(this.#setting!.name);
+    const json = isKept ? jsonOf(document, start, end) : jsonOf(converted, 0, converted.end);
+    return json.startsWith('"') ? (JSON.parse(json) as string) : json;
   }
 
   forget(kind: number): void {
@@ -381,7 +416,7 @@ export class Column {
     const hadValues = this.#summary.kinds !== 0;
     this.#summary = summary;
     this.#heldKinds = heldKindsOf(summary, this.#settings);
-    this.type = columnTypeOf(summary, this.#settings);
+    this.type = this.#isText ? 'text' : columnTypeOf(summary, this.#settings);
     const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
     if (isCast && fitsDoubles(before) && !fitsDoubles(this.type)) this.cells.spellNumbers();
     if (this.type !== before && hadValues && !isCast && this.isBuffered) this.#listener.lostCells();

@@ -139,6 +139,7 @@ export class Copy {
   /** Whether the copy keeps rows with all columns of the part. A whole column serves every path into it. */
   stores(part: Part): boolean {
     if (this.#stored === undefined) return false;
+    if (this.#reader.timeColumnsIn(part).some(({ texts }) => !texts.cells.isWanted)) return false;
     const { storedPaths } = this;
     const otherPaths = part.paths?.filter((path) => !storedPaths.some((stored) => isSamePath(path, stored))) ?? [];
     const isLacking = (column: ReadColumn): boolean =>
@@ -259,10 +260,11 @@ export class Copy {
     await this.dropRows();
     reader.bufferOnly((column) => this.#isIn({ columns }, column));
     reader.bufferPaths(paths);
+    reader.bufferTexts(part);
     reader.wantedFields = columns;
     this.#stored = new StoredRows(this.#snapshots);
     this.#restart();
-    return { columns, paths };
+    return { columns, paths, texts: part.texts };
   }
 
   /**
@@ -314,7 +316,8 @@ export class Copy {
   async dropRows(): Promise<void> {
     const stored = this.#stored;
     this.#stored = undefined;
-    for (const { cells } of [...this.#reader.columns, ...this.#reader.pathColumns]) cells.clear();
+    const { columns, pathColumns, textColumns } = this.#reader;
+    for (const { cells } of [...columns, ...pathColumns, ...textColumns]) cells.clear();
     // An error is ignored here. If DuckDB cannot even drop a table, the next statement fails too and reports the cause.
     await stored?.drop().catch(() => {});
   }

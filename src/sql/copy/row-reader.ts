@@ -12,6 +12,7 @@ import {
   MemberPlaces,
   missing,
   openBrace,
+  quote,
   skipSpace,
   skipString,
   skipValue,
@@ -20,9 +21,9 @@ import {
 import { valuesIn } from '../../formats/vectors/values.ts';
 import type { Vector } from '../../formats/vectors/vectors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
-import { onDemand } from '../../runtime/on-demand.ts';
 import type { FeedFacts, FeedNeeds, RowBatch, Run, VectorBatch } from '../../table/api/table-api.ts';
 import { type FieldTotals, vectorAt } from '../../table/feed/vector-batch.ts';
+import { textsNameOf } from '../former/time-texts.ts';
 import { type ColumnPath, type StoredPath, vectorPathOf } from '../paths/path.ts';
 import { Cells, type CellType } from './cells.ts';
 import { Column, type ColumnListener, type ColumnRules } from './column.ts';
@@ -30,7 +31,7 @@ import { jsonOf, withoutOddTexts } from './json-cells.ts';
 import { Looks } from './looks.ts';
 import { columnNames } from './names.ts';
 import { PathColumn } from './path-column.ts';
-import type { ColumnType, Contents, TableShape, WidenedColumn } from './shape.ts';
+import type { ColumnType, Contents, Part, TableShape, WidenedColumn } from './shape.ts';
 import type { ColumnTyping, TableTyping } from './typing.ts';
 
 /**
@@ -199,8 +200,11 @@ export class RowReader implements ColumnListener {
   /** Returns a reader that begins with this one's columns, and changes independently of it. */
   fork(): RowReader {
     const fork = new RowReader(this.#facts);
-    const copyOf = ({ field, facts, storedName, typing }: Column): Column =>
-      new Column(field, facts.field, storedName, this.#rules, fork, typing);
+    const copyOf = ({ field, facts, storedName, typing, former }: Column): Column => {
+      const column = new Column(field, facts.field, storedName, this.#rules, fork, typing);
+      column.texts.wereTexts = former?.isCertain ?? false;
+      return column;
+    };
     for (const [field, column] of this.#fields) fork.#fields.set(field, copyOf(column));
     for (const [member, column] of this.#members) fork.#members.set(member, copyOf(column));
     fork.#rest = this.#rest && new Cells();
@@ -247,6 +251,28 @@ export class RowReader implements ColumnListener {
   bufferPaths(paths: readonly ColumnPath[]): void {
     this.#wantedPaths = paths;
     for (const [name, column] of this.#named) this.#addPaths(column, name);
+  }
+
+  /** Returns the columns of times that a statement reads as texts. */
+  timeColumnsIn({ texts }: Part): Column[] {
+    if (texts === undefined) return [];
+    return [...this.#named]
+      .filter(
+        ([name, { former }]) => former?.type === 'text' && (texts === 'certain' ? former.isCertain : texts.has(name)),
+      )
+      .map(([, column]) => column);
+  }
+
+  /** Buffers the texts that the part needs, and goes on buffering those of the other wanted columns. */
+  bufferTexts(part: Part): void {
+    for (const { texts, cells } of this.#all) texts.cells.isWanted &&= cells.isWanted;
+    for (const { texts } of this.timeColumnsIn(part)) texts.cells.isWanted = true;
+  }
+
+  get textColumns(): ReadColumn[] {
+    return this.#all.flatMap(({ field, storedName, texts: { cells } }) =>
+      cells.isWanted ? { name: field, storedName: textsNameOf(storedName), type: 'text', cells } : [],
+    );
   }
 
   get pathColumns(): PathColumn[] {
@@ -321,14 +347,15 @@ export class RowReader implements ColumnListener {
 
   #contentsOf(table: string, unfilledFields: readonly string[]): Contents {
     const { types, hasStrictColumns, members } = this.#facts;
-    const byName = onDemand(() => this.#named);
+    const byName = this.#named;
     return {
       table: members === undefined ? table : undefined,
       types,
       hasStrictColumns,
       unfilledFields,
       looks: this.#looks,
-      fieldIn: (name) => byName().get(name)?.facts,
+      formerColumns: [...byName].flatMap(([name, { former }]) => (former ? { ...former, name } : [])),
+      fieldIn: (name) => byName.get(name)?.facts,
     };
   }
 
@@ -412,7 +439,12 @@ export class RowReader implements ColumnListener {
         places.addAll(root.bytes, root.start, root.end);
       }
       this.#readFields(root, schema, row);
-    } else this.#member('value').take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
+    } else {
+      const column = this.#member('value');
+      if (root.bytes[root.start] === quote)
+        column.hasOnlyPlainTexts = form === 'text' && (column.hasOnlyPlainTexts ?? true);
+      column.take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
+    }
     if (this.#rareKeys.size < this.#rareKinds.size) this.#rareKeys.set(this.#id, keyIn(batch, bytes, i));
     if (this.#looks.wantsNext()) this.#looks.add(keyIn(batch, bytes, i), root);
     if (this.#unfitValues.size > 0) this.#putUnfit(row);

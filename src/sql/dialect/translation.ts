@@ -21,7 +21,8 @@ export interface Remembered {
  * The fields in which an expression in PostgreSQL's parse tree may store the OID of its type. The first field that is
  * present counts. Expressions that have none of these fields are of the type boolean.
  */
-const typeFields = `consttype vartype paramtype funcresulttype opresulttype resulttype casetype coalescetype minmaxtype
+export const typeFields =
+  `consttype vartype paramtype funcresulttype opresulttype resulttype casetype coalescetype minmaxtype
   array_typeid row_typeid refrestype aggtype wintype typeId type typid`.split(/\s+/);
 const varyingKinds = new Set(['VAR', 'AGGREF', 'WINDOWFUNC', 'GROUPINGFUNC', 'SUBLINK', 'COLLATEEXPR']);
 const volatileFunctions =
@@ -34,6 +35,11 @@ const nowFunctions = /^(now|transaction_timestamp|statement_timestamp)$/;
  * localtimestamp.
  */
 const clockOperationsEnd = 9;
+
+/** Returns a constant's value as PostgreSQL keeps it in memory. */
+export function constantBytesOf(node: Node): Buffer {
+  return Buffer.from(node.name('constvalue').split(' ').slice(2, -1).map(Number));
+}
 
 function hasWholeRow(node: Node): boolean {
   return node.kind === 'VAR' ? !node.has('varattno') : node.children().some(hasWholeRow);
@@ -176,7 +182,7 @@ export class Translation {
     if (node.kind === 'PARAM') return constant(type, this.#parameter(node));
     if (node.kind === 'CONST' && (type === 'int4' || type === 'text') && node.number('constlen') !== -2) {
       // Decode integers and texts here, without calling PostgreSQL, because long lists of such constants are common.
-      const bytes = Buffer.from(node.name('constvalue').split(' ').slice(2, -1).map(Number));
+      const bytes = constantBytesOf(node);
       return constant(type, type === 'int4' ? `${bytes.readInt32LE()}` : bytes.toString('utf8', 4));
     }
     const text = `select ${this.deparse(node, (child) => this.#varying(child)).join('')}`;
