@@ -102,6 +102,8 @@ export interface Format {
   mayHaveTimes?(path: Path): boolean;
   /** The table's setting `types`. It is absent if the setting is empty. */
   readonly types?: ReadonlyMap<string, FieldType> | undefined;
+  /** A format whose `value` decodes the table's keys for queries. If it is absent, queries read the keys as texts. */
+  readonly rowKeys?: TableFormat | undefined;
   /** Extracts the record's value from the stored bytes. Without this method, the stored bytes are the value. */
   rawOf?(stored: Buffer): Buffer;
   /** In a table of records, the format of the records' own values, unless they are read as texts or bytes. */

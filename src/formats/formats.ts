@@ -278,7 +278,18 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
     value: valueFormat,
     isPlain: keyFormat === plain.key && valueFormat === plain.value,
   };
-  const stored = keep === undefined ? format : keepingRows(format, keep, misfit);
+  let stored = keep === undefined ? format : keepingRows(format, keep, misfit);
+  if (valuesAre === undefined && keyFormat !== plain.key) {
+    const rowKeys = tableFormat({ topic, registry, schemaFiles, key: 'bytes', value: key, valuesAre: 'key' });
+    // The table follows only the schemas of `keyFormat`. A change matters to queries once they have decoded a key.
+    const { schemas } = rowKeys.value;
+    keyFormat.schemas?.onChange(() => {
+      if (schemas?.isEmpty === false) schemas.tellChange();
+    });
+    // All tables share `plain.value`, so it must not change.
+    const own = stored.value === plain.value ? { ...plain.value } : stored.value;
+    stored = { ...stored, value: Object.assign(own, { rowKeys }) };
+  }
   return { ...stored, value: withTypes(stored.value, options.types) };
 }
 

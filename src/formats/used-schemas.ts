@@ -57,6 +57,10 @@ export class UsedSchemas {
     return [...this.#unanswered].some((path) => fingerprintOf(path, this.#registry.known(path)) === undefined);
   }
 
+  get isEmpty(): boolean {
+    return this.#uses.size === 0;
+  }
+
   /** Lists the URL paths of the latest schemas among the used ones. */
   get subjects(): string[] {
     return [...this.#uses.keys()].filter((path) => subjectOfLatest(path) !== undefined);

@@ -3,10 +3,11 @@ import type { DeclaredFields } from '../formats/declared.ts';
 import { DocumentReader, isJson } from '../formats/documents/documents.ts';
 import { invalid, Path, shown } from '../formats/documents/path.ts';
 import { Projection } from '../formats/documents/projection.ts';
+import { lacksKeySchema } from '../formats/documents/row-key.ts';
 import type { FieldTypes } from '../formats/documents/types/types.ts';
 import type { Bytes, TableFormat } from '../formats/format.ts';
 import { backslash, type Document, documentOf } from '../formats/json/bytes.ts';
-import { unkeptField } from '../formats/kept/kept-fields.ts';
+import { isWithin } from '../formats/kept/kept-fields.ts';
 import type { Claims } from '../runtime/claims.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { ClaimFilter } from './claim-filter.ts';
@@ -75,7 +76,7 @@ export class NamedView {
 
   /** Returns whether the path is a shown field, or lies inside one. */
   shows(name: string): boolean {
-    return unkeptField(this.shown.names, [name]) === undefined;
+    return isWithin(this.shown.names, name);
   }
 
   /** Narrows a schema's field types to the members that the view shows. The result is cached for each schema object. */
@@ -177,10 +178,11 @@ export class BoundView {
     };
   }
 
-  /** Returns whether the view has the row. Returns `lacking` if the value's schema has to be fetched first. */
+  /** Returns whether the view has the row. Returns `lacking` if a schema has to be fetched first. */
   has(format: TableFormat, key: Buffer, value: Bytes): boolean | 'lacking' {
-    const document = new DocumentReader(format.value).of(value);
+    const document = new DocumentReader(format.value).ofRow(key, value);
     if (typeof document === 'string') return document === 'lacking' && document;
+    if (lacksKeySchema(document, this.filter.fields)) return 'lacking';
     return this.filter.matches(document, this.filter.rowOf(format, key, value));
   }
 
@@ -200,6 +202,6 @@ export class BoundView {
 }
 
 /** Returns a document that has only these fields. The given document must be valid JSON. */
-export function cutDocument({ bytes, start, end, isTyped, types }: Document, fields: Projection): Document {
-  return { ...documentOf(fields.of(bytes.toString('utf8', start, end), isTyped), isTyped), types };
+export function cutDocument({ bytes, start, end, isTyped, types, key }: Document, fields: Projection): Document {
+  return { ...documentOf(fields.of(bytes.toString('utf8', start, end), isTyped), isTyped), types, key };
 }

@@ -111,10 +111,18 @@ export function sortTextAt(document: Document, at: number): string {
  */
 export function sortTextsOf(fields: readonly Sorted[]): (document: Document) => string[] {
   const steps = new Steps(fields.map((field, at) => ({ field, at, depth: 0 })));
+  const outerSteps = steps.all.filter(({ field }) => field.path.readsKeyOrValue);
   return (document) => {
     const texts: Texts = [];
     const root = rootOf(document);
     inValue(root, root.start, steps, texts);
+    for (const { field, at } of outerSteps) {
+      const outer = field.path.outerRoot(document);
+      if (outer === undefined) continue;
+      const outerTexts: Texts = [];
+      inValue(outer, outer.start, steps, outerTexts);
+      texts[at] = outerTexts[at]!;
+    }
     return texts;
   };
 }

@@ -282,7 +282,9 @@ export const fillsMark = 'newestSchema';
  * of a query with SHARD must have the same.
  */
 export function comparingText({ value, versions }: TableFormat, paths: readonly Path[]): string | undefined {
-  return [typesText(value.types, paths) ?? [], versions?.fills ? fillsMark : []].flat().join(', ') || undefined;
+  // Earlier releases find nothing at these paths. The mark makes them refuse their share of the query.
+  const outer = paths.some(({ readsKeyOrValue }) => readsKeyOrValue) ? 'the $record paths of 0.5.0' : [];
+  return [typesText(value.types, paths) ?? [], outer, versions?.fills ? fillsMark : []].flat().join(', ') || undefined;
 }
 
 /**

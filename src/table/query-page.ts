@@ -122,7 +122,7 @@ export function* cutPage(
       try {
         const room = memory?.add(json.length);
         if (room !== undefined) yield room;
-        included = inclusion && (yield* inclusion.of(stored));
+        included = inclusion && (yield* inclusion.of(key, stored));
       } catch (error) {
         if (mayEnd && hasCode(error, 'query_too_slow')) break;
         throw error;

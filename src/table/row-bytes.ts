@@ -14,7 +14,9 @@ export interface PlacedRow extends RowBytes {
 }
 
 export function documentIn(reader: DocumentReader, row: PlacedRow): Document | NoDocument {
-  return reader.read(row.chunk.bytes, row.valueStart, row.valueEnd, typeFor(reader, row));
+  const { bytes } = row.chunk;
+  const document = reader.read(bytes, row.valueStart, row.valueEnd, typeFor(reader, row));
+  return reader.withKeyAt(document, bytes, row.keyStart, row.keyEnd);
 }
 
 /** Returns the row as reads show it. The result is valid until the buffer changes. */

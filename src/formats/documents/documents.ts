@@ -3,6 +3,7 @@ import type { Bytes, Format } from '../format.ts';
 import { closeBrace, type Document, documentOf, isValid, openBrace, skipSpace } from '../json/bytes.ts';
 import { rowParts } from '../records/record-row.ts';
 import type { Projection } from './projection.ts';
+import { RowKey } from './row-key.ts';
 
 /**
  * Says why a stored value cannot be read as JSON. `lacking` means that its schema has not been fetched yet; call the
@@ -20,10 +21,12 @@ export class DocumentReader {
   parts: number = rowParts.all;
   readonly #format: Format;
   readonly #document: Document;
+  readonly #key: RowKey | undefined;
 
   constructor(format: Format) {
     this.#format = format;
-    this.#document = { bytes: noBytes, start: 0, end: 0, isTyped: false, types: format.types };
+    this.#document = { bytes: noBytes, start: 0, end: 0, isTyped: false, types: format.types, key: undefined };
+    this.#key = RowKey.for(format);
   }
 
   /** Whether values may have to be decoded with a schema. If so, `read` needs each value's content type. */
@@ -49,8 +52,28 @@ export class DocumentReader {
     document.bytes = bytes;
     document.start = skipSpace(bytes, start, end);
     document.end = end;
+    document.key = undefined;
     const looksRight = document.start < end && bytes[document.start] === openBrace && bytes[end - 1] === closeBrace;
     return looksRight || isValid(document) ? document : 'not JSON';
+  }
+
+  /** Gives a result of `read` the key in `bytes[start, end)`. The key is valid until the next call. */
+  withKeyAt(document: Document | NoDocument, bytes: Buffer, start: number, end: number): Document | NoDocument {
+    if (typeof document === 'object') document.key = this.#key?.moveTo(bytes, start, end);
+    return document;
+  }
+
+  /** Gives a document the key of its row, which stays valid. A text has one character for each byte. */
+  withKey<Read extends Document | NoDocument>(document: Read, key: Buffer | string): Read {
+    if (typeof document === 'object') {
+      document.key = RowKey.for(this.#format)?.moveTo(typeof key === 'string' ? Buffer.from(key, 'latin1') : key);
+    }
+    return document;
+  }
+
+  /** Returns a stored value as `of` does, together with its key. */
+  ofRow(key: Buffer | string, value: Bytes): Document | NoDocument {
+    return this.withKey(this.of(value), key);
   }
 
   /**
@@ -89,6 +112,7 @@ export class DocumentReader {
   /** Drops the reference to the last buffer, which may be a large part of a store. */
   release(): void {
     this.#document.bytes = noBytes;
+    this.#key?.moveTo();
   }
 }
 
@@ -112,6 +136,18 @@ export function utf8Of(latin1: string): string {
   // A character beyond ASCII takes two bytes in UTF-8, so comparing lengths detects one much faster than a pattern
   // does.
   return Buffer.byteLength(latin1) > latin1.length ? Buffer.from(latin1, 'latin1').toString('utf8') : latin1;
+}
+
+/** Waits until the schema of a row's key has been fetched, and rejects as `awaitSchema` does. */
+export async function awaitKeySchema({ rowKeys }: Format, key: Buffer | string): Promise<void> {
+  if (rowKeys !== undefined)
+    await awaitSchema(rowKeys.value, { latin1: key.toString('latin1'), contentType: undefined });
+}
+
+/** Waits for the schema of the value if that is missing, and otherwise for that of the key. Read the row again then. */
+export function awaitRowSchemas(format: Format, key: Buffer | string, value: Bytes): Promise<void> {
+  const lacksValue = format.rowKeys === undefined || format.lacksSchema?.(value.latin1, value.contentType);
+  return lacksValue ? awaitSchema(format, value) : awaitKeySchema(format, key);
 }
 
 /**

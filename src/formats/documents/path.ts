@@ -3,6 +3,7 @@ import {
   backslash,
   type Document,
   documentInText,
+  documentOf,
   findMember,
   firstItem,
   missing,
@@ -90,6 +91,10 @@ export class Path {
   readonly name: string;
   readonly rowParts: number;
   readonly parts: readonly string[];
+  /** Whether the path is `$record.key`, or leads into it. */
+  readonly readsKey: boolean;
+  /** Whether the path is `$record.key` or `$record.value`, or leads into one of them. */
+  readonly readsKeyOrValue: boolean;
   /** Whether the path came across an array in the last document that `some` has walked. */
   hasMetArray = false;
   /**
@@ -145,6 +150,8 @@ export class Path {
     this.name = name;
     this.rowParts = rowPartsOf(name);
     this.parts = parts;
+    this.readsKeyOrValue = parts[0] === '$record' && (parts[1] === 'key' || parts[1] === 'value');
+    this.readsKey = this.readsKeyOrValue && parts[1] === 'key';
     this.names = parts.map((part) => Buffer.from(part));
     this.#stems = parts.map((part) => Buffer.from(`${part}.`));
     this.#rests = parts.map((_, first) => Buffer.from(parts.slice(first).join('.')));
@@ -176,6 +183,23 @@ export class Path {
   }
 
   /**
+   * If the path means the row's key or its bare value, this returns a document that has it under `$record`. A field of
+   * the value wins if the path leads to one, as in a row that was exported from a table of records.
+   */
+  outerRoot(document: Document): Document | undefined {
+    if (!this.readsKeyOrValue) return undefined;
+    const { bytes, start, end, isTyped, types, key } = document;
+    if (this.readsKey && key === undefined) return undefined;
+    const root = rootOf(document);
+    const hasFields = root.bytes[root.start] === openBrace;
+    if (hasFields && (!this.readsKey || this.#leads(root, root.start, 0, new Set()))) return undefined;
+    const json = this.readsKey ? key!.json : bytes.toString('utf8', start, end);
+    const outer = documentOf(`{"$record":{"${this.parts[1]}":${json}}}`, this.readsKey || isTyped);
+    outer.types = types;
+    return outer;
+  }
+
+  /**
    * Calls `visit` for each value that the path leads to, until a call returns true. Returns whether one did. If the
    * document is not an object, `visit` is called once, with `missing`.
    */
@@ -183,7 +207,7 @@ export class Path {
     this.hasMetArray = false;
     this.dottedDepth = Number.POSITIVE_INFINITY;
     this.#searched = undefined;
-    const root = rootOf(document);
+    const root = this.outerRoot(document) ?? rootOf(document);
     return root.bytes[root.start] === openBrace ? this.#from(root, root.start, 0, visit) : visit(root, missing, false);
   }
 
@@ -197,7 +221,7 @@ export class Path {
   }
 
   reach(document: Document): Reached {
-    const root = rootOf(document);
+    const root = this.outerRoot(document) ?? rootOf(document);
     return root.bytes[root.start] === openBrace
       ? this.reachFrom(root, root.start, 0)
       : { document, at: missing, depth: 0 };

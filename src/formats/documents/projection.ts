@@ -66,7 +66,12 @@ export class Projection {
     }
     const inner = isTyped ? jsonInText(json) : undefined;
     const reader = new JsonReader(inner ?? json);
-    return reader.first === '{' ? this.#cut(reader, '', isTyped && inner === undefined)! : '{}';
+    const opensTexts = isTyped && inner === undefined;
+    if (reader.first === '{') return this.#cut(reader, '', opensTexts)!;
+    // A value that is not an object has the path `$record.value`.
+    const isWhole = this.#kept.get('$record') || this.#kept.get('$record.value');
+    if (isWhole === undefined) return '{}';
+    return isWhole ? json : (this.#cut(reader, '$record.value.', opensTexts) ?? '{}');
   }
 
   /**

@@ -2,6 +2,7 @@ import { type Bytes, type Format, plain, type ShownPart, type TableFormat } from
 import { type Document, documentOf, isValid, quote, skipSpace, skipString, skipValue } from '../json/bytes.ts';
 import { folded, hasPart, soughtLengthMax } from './fold.ts';
 import type { Projection } from './projection.ts';
+import { RowKey } from './row-key.ts';
 import type { Sought } from './sought.ts';
 import { stringAt } from './string-at.ts';
 
@@ -70,9 +71,13 @@ export class ShownRow {
 
   /** The row's value as responses show it. It is an empty object if the value cannot be decoded. */
   get document(): Document {
-    const { view } = this.#format;
-    this.#document ??= this.#value(view?.cutsDocument ? view.shown : undefined).read();
-    return this.#document ?? noFields;
+    if (this.#document === undefined) {
+      const { view, value } = this.#format;
+      const { chunk, keyStart, keyEnd } = this.#at;
+      this.#document = this.#value(view?.cutsDocument ? view.shown : undefined).read() ?? documentOf('{}');
+      this.#document.key = RowKey.for(value, 'shown')?.moveTo(chunk.bytes, keyStart, keyEnd);
+    }
+    return this.#document;
   }
 
   /**

@@ -27,6 +27,17 @@ export interface Document {
   isTyped: boolean;
   /** The table's setting `types`. A `Path` applies them to the values that it reaches. */
   types?: ReadonlyMap<string, ValueType> | undefined;
+  /** The key of the row whose value this is. The path `$record.key` leads to it. */
+  key?: DocumentKey | undefined;
+}
+
+export interface DocumentKey {
+  /** The key's JSON. A key that cannot be decoded is a text. */
+  readonly json: string;
+  /** Says why the key could not be decoded. With `lacking`, its schema has not been fetched yet. */
+  readonly fault: 'lacking' | 'undecoded' | undefined;
+  /** Whether anything has asked for `json` or `fault`. */
+  readonly wasRead: boolean;
 }
 
 export interface ValueType {
@@ -53,7 +64,14 @@ const colon = 0x3a;
 
 export function documentOf(json: string | Buffer, isTyped = false): Document {
   const bytes = typeof json === 'string' ? Buffer.from(json) : json;
-  return { bytes, start: skipSpace(bytes, 0, bytes.length), end: bytes.length, isTyped, types: undefined };
+  return {
+    bytes,
+    start: skipSpace(bytes, 0, bytes.length),
+    end: bytes.length,
+    isTyped,
+    types: undefined,
+    key: undefined,
+  };
 }
 
 const passing = Buffer.alloc(256);

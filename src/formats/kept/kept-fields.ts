@@ -80,14 +80,19 @@ export function keptFieldsProblem(list: readonly string[]): string | undefined {
 /**
  * Returns the first of the field paths in `names` that the table does not store completely, or undefined if it stores
  * them all. `kept` is the setting `keepFields`, which lists the only fields to store. Without that setting, all fields
- * are stored.
+ * are stored. The key is always stored.
  */
 export function unkeptField(kept: readonly string[] | undefined, names: Iterable<string>): string | undefined {
   if (kept === undefined) return undefined;
   for (const name of names) {
-    if (!kept.some((field) => name === field || name.startsWith(`${field}.`))) return name;
+    if (!isWithin(kept, name) && !isWithin(['$record.key'], name)) return name;
   }
   return undefined;
+}
+
+/** Whether the path `name` is one of the fields, or lies inside one. */
+export function isWithin(fields: readonly string[], name: string): boolean {
+  return fields.some((field) => name === field || name.startsWith(`${field}.`));
 }
 
 /** Throws `parameter_invalid` for a field that is not kept, since it would seem to be missing from every row. */

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { DeclaredFields } from '../declared.ts';
+import { type DecodedForm, decode } from '../documents/decode.ts';
 import type { Path } from '../documents/path.ts';
 import type { Sought } from '../documents/sought.ts';
 import { withTypes } from '../documents/types/types.ts';
@@ -20,7 +21,6 @@ import {
   type Document,
   documentOf,
   firstItem,
-  isValid,
   missing,
   nextItem,
   openBrace,
@@ -45,18 +45,8 @@ import {
 } from './record-row.ts';
 import { isVerbatim, RawRecordSieve } from './record-sieve.ts';
 
-type DecodedForm = 'shown' | 'comparable';
-
-/**
- * The result of decoding a key or value: its JSON, `lacking` if its schema has not been fetched, or undefined if it
- * cannot be read as JSON.
- */
-type Decoded = Document | 'lacking' | undefined;
-
 const ownName = /^\$record(\.|$)/;
 const noFields = Buffer.from('{}');
-/** The depth of `$record.value` within a row. */
-const levelsAbove = 2;
 
 /**
  * Returns the format of a table of records. Each record becomes a row with the fields of its value, plus the member
@@ -270,30 +260,6 @@ class RecordFormat implements Format {
 function textsOf(latin1: string): [key: string, value: string] {
   const { keyStart, headersStart, valueStart } = partsAt(Buffer.from(latin1.slice(0, 64), 'latin1'), 0);
   return [latin1.slice(keyStart, headersStart), latin1.slice(valueStart)];
-}
-
-function decode(
-  { names, value: format }: TableFormat,
-  bytes: Buffer,
-  start: number,
-  end: number,
-  contentType: string | undefined,
-  view: DecodedForm,
-  isKey: boolean,
-): Decoded {
-  const { documents } = format;
-  if (documents !== undefined && !documents.isAsStored(start < end ? bytes[start]! : -1, contentType)) {
-    const latin1 = bytes.toString('latin1', start, end);
-    const json = documents[view](latin1, contentType);
-    if (json !== undefined) return documentOf(json, true);
-    return format.lacksSchema?.(latin1, contentType) ? 'lacking' : undefined;
-  }
-  // Do not parse the bytes as JSON if their format is `bytes` or `string`. Parse a key only if its format is `json`.
-  // Here, `names.value` names the format of whichever part is being decoded, even the key.
-  if (names.value === 'bytes' || names.value === 'string' || (isKey && names.value !== 'json')) return undefined;
-  const document = { bytes, start: skipSpace(bytes, start, end), end, isTyped: true, types: undefined };
-  const mayBeJson = document.start < end && (names.value === 'json' || (bytes[document.start]! | 0x20) === openBrace);
-  return mayBeJson && isValid(document, levelsAbove) ? document : undefined;
 }
 
 /**

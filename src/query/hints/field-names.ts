@@ -1,3 +1,4 @@
+import { Path } from '../../formats/documents/path.ts';
 import {
   type Document,
   documentInText,
@@ -35,6 +36,11 @@ export class FieldNames {
   add(document: Document): void {
     this.#steps = 0;
     this.#addInside(document, document.start, '', 0);
+    for (const name of ['$record.key', '$record.value']) {
+      const outer = Path.of(name).outerRoot(document);
+      if (outer === undefined) continue;
+      this.#addInside(outer, Path.of('$record').reach(outer).at, '$record.', 1);
+    }
   }
 
   has(name: string): boolean {

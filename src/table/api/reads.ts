@@ -298,6 +298,6 @@ function withoutValue<T extends Reading | BitacoraError>(reading: T): T {
 
 export function* including({ key, reading }: Found, inclusion: Inclusion, positions: number[]): Steps<FoundIncluding> {
   if (reading.found === undefined) return { key, reading };
-  const included = yield* inclusion.of(reading.found);
+  const included = yield* inclusion.of(key, reading.found);
   return { key, reading, included, hints: yield* inclusion.hints(), tables: inclusion.end(positions) };
 }

@@ -54,7 +54,7 @@ export async function checkRepetition(rights: Rights, repetition: Repetition): P
   const differs = (path: Path): boolean => {
     const filter = Filter.equal([path], [path.parts.reduce(memberOf, json)]).typed(format.value.types);
     const matches = (value: Bytes): boolean => {
-      const document = new DocumentReader(format.value).of(value);
+      const document = new DocumentReader(format.value).ofRow(key, value);
       return typeof document !== 'string' && filter.matches(document, filter.rowOf(format, key, value));
     };
     return matches(unwritten) && !matches(found);

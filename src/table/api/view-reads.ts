@@ -1,4 +1,4 @@
-import { awaitSchema, shownJson } from '../../formats/documents/documents.ts';
+import { awaitRowSchemas, shownJson } from '../../formats/documents/documents.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
@@ -146,7 +146,7 @@ export class ViewReadApi extends ReadApi {
     if (!view.seesRecord(stored)) return undefined;
     let isIn = view.hasValue(format, key, stored);
     for (; isIn === 'lacking'; isIn = view.hasValue(format, key, stored)) {
-      yield () => awaitSchema(format.value, stored);
+      yield () => awaitRowSchemas(format.value, key, stored);
     }
     if (!isIn) return undefined;
     const schemas = kind.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;

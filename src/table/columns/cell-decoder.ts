@@ -103,7 +103,8 @@ export class CellDecoder {
     const hidesFields = columns.some(({ path }) => isValueField(path)) && isUndecoded(this.#format, document, entry);
     for (const column of columns) {
       const { path, pages, bit } = column;
-      if (column.put(pages[page]!, offset, path.reach(document), hidesFields && isValueField(path))) {
+      const isUnknown = path.readsKey ? document.key?.fault !== undefined : hidesFields && isValueField(path);
+      if (column.put(pages[page]!, offset, path.reach(document), isUnknown)) {
         known[offset]! |= bit;
       }
     }

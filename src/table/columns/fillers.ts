@@ -46,6 +46,7 @@ export function vectorPlanOf(paths: readonly Path[], format: Format): VectorPlan
   const hasFiller = (path: Path): boolean =>
     isValueField(path) ? format.recordValues !== undefined : path.rowParts !== rowParts.all && path.parts.length > 1;
   if (!fieldReading.isOn || (hasRecords && !paths.every(hasFiller))) return undefined;
+  if (!hasRecords && paths.some(({ readsKeyOrValue }) => readsKeyOrValue)) return undefined;
   const decoded = hasRecords ? paths.filter(isValueField) : paths;
   return { paths: decoded.map(({ parts }) => parts), joinsDots: true, hasRecords };
 }

@@ -64,7 +64,7 @@ export function* hintsFor(
     const entry = rowOf(rows, query.view, id, nowMs);
     if (entry === undefined) continue;
     const stored = entry.bytes > limits.valueBytes ? 'too large' : entry.copy();
-    const document = stored === 'too large' ? stored : reader.of(stored);
+    const document = stored === 'too large' ? stored : reader.ofRow(entry.keyText, stored);
     // Apply the sample's byte limits to the decoded size too, because a decoded value may be much larger than the
     // stored one.
     const size = typeof document === 'object' ? document.end - document.start : 0;

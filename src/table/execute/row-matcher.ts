@@ -75,6 +75,7 @@ export class RowMatcher {
    * be decoded.
    */
   readonly #valueField: string | undefined;
+  readonly #readsKey: boolean;
   #hasUndecoded = false;
   readonly #countsUndecoded: boolean;
   /**
@@ -118,8 +119,9 @@ export class RowMatcher {
         : [];
     this.textSieve = TextSieve.of(filter, this.#rowFormat, this.#reader, of === 'log');
     this.passes = filter.passes + (grouping === undefined ? 0 : groupPasses);
-    if (format.documents?.comparableAt === undefined) return;
     const paths = [...filter.fields.map(({ path }) => path), ...sink.paths];
+    this.#readsKey = paths.some(({ readsKey }) => readsKey);
+    if (format.documents?.comparableAt === undefined) return;
     this.#reader.parts = [...paths, ...cut].reduce((parts, { rowParts }) => parts | rowParts, 0);
     // Find a field to name in the hint about records that cannot be decoded. Ignore the sort's fields, because a sort
     // never excludes a record.
@@ -139,7 +141,8 @@ export class RowMatcher {
 
   /** Says that rows will mostly come in the order in which they lie in their buffers, so one search can cover many. */
   expectNeighbors(): void {
-    this.#sieve = Sieve.of(this.#filter);
+    // The sieve searches only values.
+    if (!this.#readsKey) this.#sieve = Sieve.of(this.#filter);
   }
 
   /** Forgets what searches have found out about buffers. Call it whenever their bytes may have changed. */
@@ -148,8 +151,8 @@ export class RowMatcher {
   }
 
   /**
-   * Tests a row, and adds it to the sink if it matches. If the row's schema is missing, it returns a copy of the value.
-   * The caller must then fetch the schema, and offer the row again.
+   * Tests a row, and adds it to the sink if it matches. If a schema is missing, it returns a copy of the value.
+   * The caller must then fetch the schemas of key and value, and offer the row again.
    */
   match(id: number, entry: Candidate): StoredValue | undefined {
     if (this.textSieve?.rulesOut(entry)) return undefined;
@@ -163,6 +166,7 @@ export class RowMatcher {
     const bytes = value.value;
     const row = this.#query.filter.needsShownRow ? ShownRow.of(this.#rowFormat, keyText, value) : undefined;
     const document = this.#reader.read(bytes, 0, bytes.length, value.contentType);
+    if (this.#readsKey) this.#reader.withKey(document, keyText);
     return this.#applyFilter(id, document, { keyText, copy: () => value }, row);
   }
 
@@ -202,6 +206,7 @@ export class RowMatcher {
     const { view, inner } = this.#query;
     const format = this.#format;
     const filter = this.#filter;
+    if (this.#readsKey && typeof whole === 'object' && whole.key?.fault === 'lacking') return entry.copy();
     let read = whole;
     if (inner.length > 0 && typeof whole === 'object') {
       if (!view.filter!.matches(whole, row?.whole)) return undefined;
@@ -231,6 +236,7 @@ export class RowMatcher {
     const { bytes, start, end, isTyped, types } = document;
     if (Math.max(end - start, searchedBytes) * filter.passes > searchBytesPerTurn && filter.passes > 1) {
       const copy = { bytes: Buffer.from(bytes.subarray(start, end)), start: 0, end: end - start, isTyped, types };
+      this.#reader.withKey(copy, entry.keyText);
       this.#large = { id, key: entry.keyText, document: copy, isCounted, ...(row && { copy: entry.copy() }) };
     } else if (!filter.matches(document, row)) this.undecoded += Number(!isCounted && row?.hasUnread === true);
     else if (!this.#sink.add(id, document, entry)) this.notJson += 1;

@@ -1,4 +1,4 @@
-import { awaitSchema } from '../../formats/documents/documents.ts';
+import { awaitRowSchemas } from '../../formats/documents/documents.ts';
 import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
 import { plain } from '../../formats/format.ts';
 import { searchBytesPerTurn } from '../../query/filter.ts';
@@ -110,7 +110,7 @@ class Run<Result> implements Search {
   #keyCount: number | undefined;
   #hasLostKeys = false;
   /** A value whose schema the run must fetch before it goes on. */
-  #lacking: StoredValue | undefined;
+  #lacking: readonly [keyText: string, value: StoredValue] | undefined;
   /** The time at which the run began. The run ignores values that had expired by then. */
   #nowMs = 0;
   /**
@@ -157,7 +157,7 @@ class Run<Result> implements Search {
       if (deadline.leftMs < 0) throw this.tooSlow(deadline);
       await (this.#lacking === undefined
         ? nextQueryTurn(this.query.user)
-        : awaitSchema(this.parts.format, this.#lacking));
+        : awaitRowSchemas(this.parts.format, ...this.#lacking));
       this.#lacking = undefined;
       this.#beginSlice();
     };
@@ -328,7 +328,7 @@ class Run<Result> implements Search {
   }
 
   #putOff(id: number, keyText: string, lacking: StoredValue): void {
-    this.#lacking = lacking;
+    this.#lacking = [keyText, lacking];
     this.#moment.putOff(id, keyText, lacking);
   }
 

@@ -157,7 +157,7 @@ function* sampleOf({ store, format, clock, replica }: Sampled, view: View, rowsM
     if (entry === undefined || entry.bytes > limits.valueBytes) continue;
     rows += 1;
     bytes += entry.bytes;
-    const document = reader.of(entry.copy());
+    const document = reader.ofRow(entry.keyText, entry.copy());
     if (typeof document === 'string') continue;
     // Apply the sample's byte limits to the decoded size too, because a decoded value may be much larger than the
     // stored one.

@@ -124,6 +124,7 @@ export class BatchWriter {
     let document: Document | undefined = read === 'not JSON' ? undefined : read;
     const { filter, shownFields, hidesFields } = this.#view;
     if (filter !== undefined) {
+      this.#reader.withKey(read, keyText);
       const shown = filter.needsShownRow ? ShownRow.of(this.#format, keyText, copy()) : undefined;
       if (document === undefined || !filter.matches(document, shown) || !isJson(document)) return false;
     }

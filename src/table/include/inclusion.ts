@@ -1,5 +1,5 @@
 import { attempt } from '../../formats/codec.ts';
-import { awaitSchema, DocumentReader, shownJson } from '../../formats/documents/documents.ts';
+import { awaitRowSchemas, DocumentReader, shownJson } from '../../formats/documents/documents.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { itemsOf, JsonReader } from '../../formats/json/text.ts';
 import { Filter } from '../../query/filter.ts';
@@ -122,12 +122,12 @@ export class Inclusion {
   }
 
   /** Returns the included rows for one value of the request's own table. */
-  *of(stored: StoredValue): Steps<Included> {
+  *of(key: Buffer, stored: StoredValue): Steps<Included> {
     const { own, plan } = this.#includes;
     this.#rows = 0;
     this.#length = 0;
     this.#cut = [];
-    const json = yield* this.#members(plan, own, yield* documentOf(own, stored), '');
+    const json = yield* this.#members(plan, own, yield* documentOf(own, key, stored, plan), '');
     return { json, cut: this.#cut };
   }
 
@@ -195,7 +195,7 @@ export class Inclusion {
     const entry = yield* source.entryOf(text, this.#deadline);
     if (entry === undefined) return 'null';
     const [key, stored] = entry;
-    const document = yield* documentOf(source, stored);
+    const document = yield* documentOf(source, key, stored, include.include, where);
     if (document === undefined) {
       return yield* this.#counted(withoutJson(include, stored, this.#includes.own.view.hidesFields));
     }
@@ -226,8 +226,9 @@ export class Inclusion {
           for (let i = 0; i < Math.min(matches, limit); i += 1) {
             const turn = this.#pace();
             if (turn !== undefined) yield* this.#awaitTurn(turn);
-            const stored = (entries[i] ?? pinned.take())[1];
-            const document = include.include.length === 0 ? undefined : yield* documentOf(source, stored);
+            const { 0: key, 1: stored } = entries[i] ?? pinned.take();
+            const document =
+              include.include.length === 0 ? undefined : yield* documentOf(source, key, stored, include.include);
             rows += (i === 0 ? '' : ',') + (yield* this.#row(include, stored, document, `${place}.${i}`));
           }
           if (after !== undefined || matches > limit) this.#cut.push(place);
@@ -273,14 +274,26 @@ export class Inclusion {
 }
 
 /**
- * Returns the value as a document, after fetching its schema if necessary. Returns undefined if the value is not JSON.
+ * Returns the row as a document, after fetching the schemas that the links of `plan` and the filter need. Returns
+ * undefined if the value is not JSON.
  */
-function* documentOf(source: Source, stored: StoredValue): Steps<Document | undefined> {
+function* documentOf(
+  source: Source,
+  key: Buffer,
+  stored: StoredValue,
+  plan: readonly Planned[],
+  where?: Filter,
+): Steps<Document | undefined> {
   const format = source.table.format.value;
-  const document = new DocumentReader(format).of(stored);
-  if (document !== 'lacking') return document === 'not JSON' ? undefined : document;
-  yield () => awaitSchema(format, stored);
-  return yield* documentOf(source, stored);
+  const readsKey =
+    where?.fields.some(({ path }) => path.readsKey) ||
+    plan.some(({ link }) => link.parentFields.some((path) => path.readsKey));
+  for (;;) {
+    const document = new DocumentReader(format).ofRow(key, stored);
+    if (document === 'not JSON') return undefined;
+    if (document !== 'lacking' && !(readsKey && document.key?.fault === 'lacking')) return document;
+    yield () => awaitRowSchemas(format, key, stored);
+  }
 }
 
 /**

@@ -23,9 +23,14 @@ const bytesMax = 16 * 1024 * 1024;
  */
 const restMs = 1_000;
 
+interface EarlierRow {
+  readonly keyText: string;
+  readonly value: Bytes;
+}
+
 interface Waiting {
-  /** The value whose entries are in the indexes, or undefined if the key had no value. */
-  readonly earlier: Bytes | undefined;
+  /** The row whose entries are in the indexes, or undefined if the key had no value. */
+  readonly earlier: EarlierRow | undefined;
   newBytes: number;
 }
 
@@ -92,9 +97,10 @@ export class Backlog {
       this.#restsUntilMs = nowMs + restMs;
       return false;
     }
-    const earlier = isNew ? undefined : this.#rows.valueOf(id)?.copy();
+    const entry = isNew ? undefined : this.#rows.valueOf(id);
+    const earlier = entry && { keyText: entry.keyText, value: entry.copy() };
     this.#waiting.set(id, { earlier, newBytes: 0 });
-    this.#bytes += earlier?.latin1.length ?? 0;
+    this.#bytes += earlier?.value.latin1.length ?? 0;
     return true;
   }
 
@@ -116,11 +122,11 @@ export class Backlog {
   }
 
   /** Yields the waiting keys, and removes each one from the backlog as it does so. */
-  *take(): Generator<[id: number, earlier: Bytes | undefined], void> {
+  *take(): Generator<[id: number, earlier: EarlierRow | undefined], void> {
     for (const [id, { earlier, newBytes }] of this.#waiting) {
       this.#waiting.delete(id);
       this.#taken += 1;
-      this.#bytes -= (earlier?.latin1.length ?? 0) + newBytes;
+      this.#bytes -= (earlier?.value.latin1.length ?? 0) + newBytes;
       yield [id, earlier];
     }
   }

@@ -71,6 +71,7 @@ export class FieldIndex {
   readonly name: string;
   readonly fields: readonly string[];
   readonly paths: readonly Path[];
+  readonly readsKey: boolean;
   readonly texts = new SortedTexts();
   /** The index is complete for the ids below this one. */
   builtTo = 0;
@@ -103,6 +104,7 @@ export class FieldIndex {
     this.name = fields.join();
     this.fields = fields;
     this.paths = fields.map((field) => Path.of(field));
+    this.readsKey = this.paths.some(({ readsKey }) => readsKey);
   }
 
   get isBuilt(): boolean {
@@ -123,9 +125,15 @@ export class FieldIndex {
     return this.texts.bytes + (this.sorter?.bytes ?? 0);
   }
 
+  /** Whether the row gets only a placeholder entry, because a part that the index needs cannot be decoded now. */
+  cannotRead(document: Document | NoDocument): boolean {
+    return typeof document === 'string' ? document === 'lacking' : this.readsKey && document.key?.fault !== undefined;
+  }
+
   /** Adds the entries of a row to the list, and returns the list. The same entry may be added several times. */
   writeEntries(document: Document | NoDocument, id: number, list: TextList): TextList {
-    if (typeof document === 'string') return document === 'lacking' ? writeEntry(list, unindexedByte, 0, 0, id) : list;
+    if (this.cannotRead(document)) return writeEntry(list, unindexedByte, 0, 0, id);
+    if (typeof document === 'string') return list;
     const { paths } = this;
     let count = 1;
     let isSingle = true;

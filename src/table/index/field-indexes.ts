@@ -89,6 +89,7 @@ export class FieldIndexes implements Listener, Indexes {
     rows.listeners.add(this);
     memory?.indexes.set(rows, this);
     format.schemas?.onChange(() => this.rebuild());
+    format.rowKeys?.value.schemas?.onChange(() => this.rebuild());
   }
 
   get bytes(): number {
@@ -203,7 +204,7 @@ export class FieldIndexes implements Listener, Indexes {
       const { builtTo, sortedTo, changed, texts } = index;
       if (id >= builtTo && (id >= sortedTo || texts.bytes === 0 || changed.has(id))) continue;
       document ??= this.#documentOf(id);
-      if (document === 'lacking') {
+      if (index.cannotRead(document)) {
         this.#removeUnread(index, id);
         continue;
       }
@@ -254,7 +255,8 @@ export class FieldIndexes implements Listener, Indexes {
       const before = this.#before[i]!;
       // If the old value's schema was missing when the row was indexed, the row has only a placeholder entry. In that
       // case, remove the placeholder instead of the entries in `before`, which were never added.
-      if (this.#reader.decodes && before.count > 0 && texts.delete(sections.unindexed + uint32Text(id))) before.clear();
+      const decodes = this.#reader.decodes || index.readsKey;
+      if (decodes && before.count > 0 && texts.delete(sections.unindexed + uint32Text(id))) before.clear();
       if (!before.equals(after)) {
         texts.deleteAll(before);
         texts.addAll(after);
@@ -271,11 +273,14 @@ export class FieldIndexes implements Listener, Indexes {
     const budget = new WorkBudget(this.#options.clock);
     let keys = 0;
     for (const [id, earlier] of this.backlog.take()) {
-      const bytes = Buffer.from(earlier?.latin1 ?? '', 'latin1');
-      const read = earlier && this.#reader.read(bytes, 0, bytes.length, earlier.contentType);
+      const bytes = Buffer.from(earlier?.value.latin1 ?? '', 'latin1');
+      const read = earlier && this.#reader.read(bytes, 0, bytes.length, earlier.value.contentType);
+      if (read !== undefined) this.#reader.withKey(read, earlier!.keyText);
       for (const [i, index] of this.all.entries()) {
-        if (typeof read === 'object' && index.isBuilt) index.writeEntries(read, id, this.#before[i]!.clear());
-        if (read === 'lacking' && index.isBuilt) this.#removeUnread(index, id);
+        if (read !== undefined && index.isBuilt) {
+          if (index.cannotRead(read)) this.#removeUnread(index, id);
+          else index.writeEntries(read, id, this.#before[i]!.clear());
+        }
         // If the old value could not be decoded, the row was indexed with a placeholder entry. Remove that entry.
         if (read === 'not JSON') index.texts.delete(sections.unindexed + uint32Text(id));
       }

@@ -28,6 +28,7 @@ export class IndexBuilder {
   readonly #entries = new TextList();
   #budget!: WorkBudget;
   #bytes = 0;
+  #readsKeys = false;
   #schema: Promise<unknown> | undefined;
 
   constructor(options: IndexBuilderOptions) {
@@ -42,6 +43,7 @@ export class IndexBuilder {
     this.#budget = new WorkBudget(this.#options.clock);
     this.#bytes = 0;
     this.#schema = undefined;
+    this.#readsKeys = open.some(({ readsKey }) => readsKey);
     const collecting = open.filter(({ sorter }) => sorter?.isMerging === false);
     // A build has three phases: collect and sort the index entries, fill the index with them, and insert the rows that
     // changed meanwhile. Each of the first two returns false if it had to pause, for example because this turn's time
@@ -123,6 +125,9 @@ export class IndexBuilder {
     this.#bytes += entry?.bytes ?? 64;
     if (entry === undefined) return 'not JSON';
     const document = documentOf(entry);
+    if (this.#readsKeys && typeof document === 'object' && document.key?.fault === 'lacking') {
+      this.#schema = format.rowKeys!.value.prepare?.(entry.keyText);
+    }
     if (typeof document === 'object' || document === 'not JSON') return document;
     const { latin1, contentType } = entry.copy();
     if (format.lacksSchema?.(latin1, contentType)) this.#schema = format.prepare?.(latin1, contentType);

@@ -1,5 +1,5 @@
 import { typesText } from '../../formats/documents/types/types.ts';
-import { type Format, rowReading, type TableFormat } from '../../formats/format.ts';
+import { type Format, plain, rowReading, type TableFormat, valueReading } from '../../formats/format.ts';
 import type { DumpPart, PartKeeper, PartName } from '../../store/snapshot/snapshot-file.ts';
 import { IdSet } from '../../store/sorted-texts.ts';
 import type { FieldIndex } from './field-index.ts';
@@ -23,6 +23,9 @@ export class IndexKeeper implements PartKeeper {
    * only if it was saved with the same text.
    */
   readonly #reading: string;
+  /** Identifies how the table decodes keys. Releases without it found no key or bare value under `$record`. */
+  readonly #keyReading: string;
+  readonly #hasKeySchemas: boolean;
   readonly #schemas: Format['schemas'];
   readonly #types: Format['types'];
 
@@ -30,39 +33,48 @@ export class IndexKeeper implements PartKeeper {
     const { value } = format;
     this.#indexes = indexes;
     this.#types = value.types;
+    const keys = value.rowKeys ?? plain;
+    this.#keyReading = format.hasRecords ? '' : `, keys as ${valueReading(keys)}${keys.value.savedMarker ?? ''}`;
+    this.#hasKeySchemas = keys.value.schemas !== undefined;
     this.#schemas = value.prepare && value.schemas;
     this.#reading = value.documents === undefined ? 'as stored' : `as ${rowReading(format)}${value.savedMarker ?? ''}`;
   }
 
   beginDump(): { readonly parts: readonly DumpPart[]; end(): void } {
     const changed = new IdSet();
-    const parts = this.#indexes.all
+    const parts = this.#savable
       .filter(({ isBuilt }) => isBuilt)
       .map((index) => ({ ...this.#nameOf(index), pieces: this.#piecesOf(index, changed, index.clearings) }));
     return { parts, end: parts.length === 0 ? () => {} : this.#indexes.track(changed) };
   }
 
   get ready(): readonly PartName[] {
-    return this.#indexes.all.filter(({ isBuilt }) => isBuilt).map((index) => this.#nameOf(index));
+    return this.#savable.filter(({ isBuilt }) => isBuilt).map((index) => this.#nameOf(index));
   }
 
   get wanted(): readonly PartName[] {
-    return this.#indexes.all.map((index) => this.#nameOf(index));
+    return this.#savable.map((index) => this.#nameOf(index));
   }
 
   restored({ name }: PartName, pieces: readonly Buffer[]): void {
-    const index = this.#indexes.all.find((each) => this.#nameOf(each).name === name);
+    const index = this.#savable.find((each) => this.#nameOf(each).name === name);
     const schemas = pieces.at(-1)?.toString();
     if (index === undefined || pieces.length < 2 || schemas === '' || (schemas === noSchemas && this.#schemas)) return;
     const saved = { pieces: pieces.slice(0, -2), schemas: schemas === noSchemas ? undefined : schemas };
     index.restore(saved, new IdSet(pieces.at(-2)!));
   }
 
+  /** A saved index names only the schemas of values, so one that depends on those of keys is built at each start. */
+  get #savable(): FieldIndex[] {
+    return this.#indexes.all.filter(({ readsKey }) => !(readsKey && this.#hasKeySchemas));
+  }
+
   #nameOf({ fields, paths }: FieldIndex): PartName {
     const types = typesText(this.#types, paths);
     // Releases without the marker read fewer spellings of times, so their indexes lack the others.
     const marker = paths.some((path) => path.typeIn(this.#types)?.isTime) ? ' (times 2)' : '';
-    const name = `index ${JSON.stringify(fields)} ${this.#reading}${types ? ` with ${types}` : ''}${marker}`;
+    const keys = paths.some(({ readsKeyOrValue }) => readsKeyOrValue) ? this.#keyReading : '';
+    const name = `index ${JSON.stringify(fields)} ${this.#reading}${types ? ` with ${types}` : ''}${marker}${keys}`;
     return { name, version: paths.some(({ parts }) => parts.length > 1) ? nestedVersion : version };
   }
 

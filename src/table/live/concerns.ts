@@ -201,6 +201,7 @@ export class Concerns {
       if (this.#found.size > 0) this.#found.clear();
       this.#tellMatching(this.#withoutConstants, entry, document, event);
       this.included.siftChild(document);
+      if (document.key?.wasRead && document.key.fault === 'lacking') this.#outdateAll();
       if (this.#armed.size > 0 && isUndecoded(this.#table.format.value, document, entry)) {
         this.#outdateForUndecoded(entry, document);
       }

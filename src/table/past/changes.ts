@@ -1,4 +1,4 @@
-import { awaitSchema, DocumentReader } from '../../formats/documents/documents.ts';
+import { awaitKeySchema, awaitSchema, DocumentReader } from '../../formats/documents/documents.ts';
 import type { Bytes, TableFormat } from '../../formats/format.ts';
 import { withoutSchemaId } from '../../formats/schema-id.ts';
 import { shownObject } from '../../formats/set-fields.ts';
@@ -130,7 +130,8 @@ export class Changes {
     if (record === undefined || record.isTombstone) return false;
     await awaitSchema(this.#format.value, record);
     if (filter.hasSearch) await this.#format.key.prepare?.(record.key);
-    const document = this.#reader.of(record);
+    if (filter.fields.some(({ path }) => path.readsKey)) await awaitKeySchema(this.#format.value, record.key);
+    const document = this.#reader.ofRow(record.key, record);
     const key = Buffer.from(record.key, 'latin1');
     return typeof document !== 'string' && filter.matchesInTurns(document, filter.rowOf(this.#format, key, record));
   }

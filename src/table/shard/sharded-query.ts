@@ -1,4 +1,4 @@
-import { awaitSchema, DocumentReader } from '../../formats/documents/documents.ts';
+import { awaitKeySchema, awaitSchema, DocumentReader } from '../../formats/documents/documents.ts';
 import type { TableFormat } from '../../formats/format.ts';
 import type { Document } from '../../formats/json/bytes.ts';
 import { Order, type Place } from '../../query/order.ts';
@@ -202,7 +202,8 @@ export class ShardedQuery {
    * matches the filter.
    */
   async *#matching(candidates: readonly Candidate[]): AsyncGenerator<[Candidate, StoredValue, Document], void> {
-    const { filter } = this.#query;
+    const { filter, order, grouping } = this.#query;
+    const paths = [...filter.fields, ...order.fields].map(({ path }) => path).concat(grouping?.paths ?? []);
     const { key: keyFormat, value: format } = this.#format;
     const reader = new DocumentReader(format);
     const pace = paced();
@@ -210,6 +211,8 @@ export class ShardedQuery {
       await pace();
       let document = reader.of(value);
       for (; document === 'lacking'; document = reader.of(value)) await awaitSchema(format, value);
+      if (paths.some(({ readsKey }) => readsKey)) await awaitKeySchema(format, candidate.key);
+      reader.withKey(document, candidate.key);
       if (filter.hasSearch) await keyFormat.prepare?.(candidate.key.toString('latin1'));
       const row = filter.rowOf(this.#format, candidate.key, value);
       if (document !== 'not JSON' && (await filter.matchesInTurns(document, row))) yield [candidate, value, document];

@@ -145,7 +145,7 @@ export class Changes {
         state.gone === 'expired' &&
         store.state(key, Number.NEGATIVE_INFINITY)!.gone === 'expired';
       if (!isSame && !isFormerLost) transition = { former: decodedOf(formerState), value: decodedOf(state) };
-      this.#interests.add(this.#recent.next, transition);
+      this.#interests.add(this.#recent.next, transition, key);
     }
     this.#recent.push(new Recorded(name, state, { partition, offset }, base, transition));
     this.#heldRecent.resize(this.#recent.bytes);

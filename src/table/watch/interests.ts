@@ -107,10 +107,10 @@ export class Interests {
    * wakes the live queries with that condition. If the values are unknown or cannot be decoded yet, the change counts
    * for all queries.
    */
-  add(number: number, transition: Transition | undefined): void {
+  add(number: number, transition: Transition | undefined, key: Buffer): void {
     if (this.#constants.isEmpty) return;
     this.#number = number;
-    if (transition !== undefined && this.#post(transition.value) && this.#post(transition.former)) return;
+    if (transition !== undefined && this.#post(key, transition.value) && this.#post(key, transition.former)) return;
     this.#undecoded.push(number);
     this.#wake(undefined);
   }
@@ -130,13 +130,13 @@ export class Interests {
 
   /**
    * Finds the indexed conditions `field = constant` that `value` meets. Each has a list of recent changes, which gets
-   * the current change's number. Returns false if the value's schema has not been fetched yet.
+   * the current change's number. Returns false if a needed schema has not been fetched yet.
    */
-  #post(value: Decoded | undefined): boolean {
+  #post(key: Buffer, value: Decoded | undefined): boolean {
     const document = value?.peek(this.#reader!);
     if (typeof document !== 'object') return document !== 'lacking';
-    this.#constants.search(document);
-    return true;
+    this.#constants.search(this.#reader!.withKey(document, key));
+    return !(document.key?.wasRead && document.key.fault === 'lacking');
   }
 }
 

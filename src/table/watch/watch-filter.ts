@@ -1,4 +1,5 @@
-import { awaitSchema, DocumentReader } from '../../formats/documents/documents.ts';
+import { awaitRowSchemas, DocumentReader } from '../../formats/documents/documents.ts';
+import { lacksKeySchema } from '../../formats/documents/row-key.ts';
 import type { RowFormat } from '../../formats/documents/shown-row.ts';
 import type { Format } from '../../formats/format.ts';
 import type { Filter } from '../../query/filter.ts';
@@ -116,8 +117,10 @@ export async function changesOfMatches(query: WatchFilter, all: readonly Change[
 
 /** Tests the value against the query. It returns a promise only if it has to wait, which is rare. */
 function matches(query: WatchFilter, key: Buffer, value: Decoded): boolean | Promise<boolean> {
-  const document = value.document(query.reader);
-  if (document === 'lacking') return awaitSchema(query.format, value.stored).then(() => matches(query, key, value));
-  const { filter, rowFormat } = query;
+  const { filter, rowFormat, reader } = query;
+  const document = reader.withKey(value.document(reader), key);
+  if (document === 'lacking' || lacksKeySchema(document, filter.fields)) {
+    return awaitRowSchemas(query.format, key, value.stored).then(() => matches(query, key, value));
+  }
   return document !== 'not JSON' && filter.matchesInTurns(document, filter.rowOf(rowFormat, key, value.stored));
 }

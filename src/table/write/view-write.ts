@@ -1,6 +1,7 @@
 import { DocumentReader, isJson, shownJson } from '../../formats/documents/documents.ts';
 import { Path, shown } from '../../formats/documents/path.ts';
 import { Projection } from '../../formats/documents/projection.ts';
+import { lacksKeySchema } from '../../formats/documents/row-key.ts';
 import { typeListOf } from '../../formats/documents/types/types.ts';
 import { edited, withPatches } from '../../formats/edit.ts';
 import { type Bytes, rowReading, type TableFormat } from '../../formats/format.ts';
@@ -92,7 +93,7 @@ export class RowJudge {
 
   /** Throws `key_not_found` for a row outside the view, and `rule_failed` for one that the rule does not cover. */
   checkBefore(key: Buffer, value: Bytes): void {
-    const document = this.#documentOf(value);
+    const document = this.#documentOf(key, value);
     if (document === undefined || !this.#matches(this.#view, key, value, document)) throw notInView();
     if (!this.#matches(this.#where, key, value, document)) {
       throw failed('The row does not match "where" of this write.');
@@ -105,7 +106,7 @@ export class RowJudge {
    */
   checkAfter(key: Buffer, value: Bytes, before?: Bytes): number {
     const { single, rowBytesMax } = this.#terms;
-    const document = this.#documentOf(value);
+    const document = this.#documentOf(key, value);
     if (document === undefined || !this.#matches(this.#view, key, value, document)) {
       throw failed('The row would not be in the view.');
     }
@@ -126,9 +127,12 @@ export class RowJudge {
     return Buffer.byteLength(shownJson(this.#format.value, row, this.#shown));
   }
 
-  #documentOf(value: Bytes): Document | undefined {
-    const document = new DocumentReader(this.#format.value).of(value);
-    if (document !== 'lacking') return document === 'not JSON' || !isJson(document) ? undefined : document;
+  #documentOf(key: Buffer, value: Bytes): Document | undefined {
+    const document = new DocumentReader(this.#format.value).ofRow(key, value);
+    const lacksKey = [this.#view, this.#where, this.#check].some(({ fields }) => lacksKeySchema(document, fields));
+    if (document !== 'lacking' && !lacksKey) {
+      return document === 'not JSON' || !isJson(document) ? undefined : document;
+    }
     throw new BitacoraError('schema_unavailable', 'The schema of the row is missing. Nothing was written. Try again.');
   }
 

@@ -195,6 +195,11 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
   'scan by key with prefix': scan('key', true),
   query: ({ compare, doors }) => queryInEachWay(compare, doors, {}),
   'query with where': ({ world, compare, doors }) => queryInEachWay(compare, doors, { where: anyColor(world) }),
+  'query on the key': ({ world, compare, doors }) => {
+    const where = anyColor(world);
+    const filter = { ...where, '$record.key': { $ne: null }, '$record.value': { $exists: false } };
+    return queryInEachWay(compare, doors, { where, filter });
+  },
   search: ({ world, compare, doors }) => queryInEachWay(compare, doors, anySearch(world)),
   'groups by ranges': async ({ compare, doors }) => compare.rangeGroups(await rangeGroupsAt(doors)),
   'query with prefix': ({ world, compare, doors }) => queryInEachWay(compare, doors, { prefix: world.keys.prefix }),

@@ -154,7 +154,7 @@ export function listings(random: Random, keys: KeySpace, rows?: number, keep = f
     paged('/rpc/scan', { prefix, from, to, limit: 2 }),
     http('GET', '/rpc/scan', {}, 403),
     ...queries.map((query, i) => paged('/rpc/query', i % 3 === 0 ? { ...query, count: true } : { ...query, limit: 2 })),
-    ...['email', '-city'].map((sort) => paged('/rpc/query', { sort, limit: 2 })),
+    ...['email', '-city', '-$record.key'].map((sort) => paged('/rpc/query', { sort, limit: 2 })),
     paged('/rpc/query', { prefix, count: true }),
     paged('/rpc/query', {}),
     ...mistakes.map((where) => hinted(where, rows !== undefined && !keep && 'emial' in where)),
@@ -197,6 +197,7 @@ export function groupings(random: Random, people?: number): Probe[] {
     people;
   const ofAll = [
     grouped(undefined),
+    grouped(['$record.key']),
     grouped(['city'], { limit: 1, sort: '-rows' }),
     grouped(['email', 'age'], { limit: 2 }),
     grouped(['salary'], { where: search('@NÓRTH') }),

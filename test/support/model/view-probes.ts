@@ -115,6 +115,8 @@ export function hiddenNames(random: Random, table: string): Probe[] {
     { where: { [field()]: { $exists: true } } },
     { where: { $or: [{ status: 'open' }, { $and: [{ [field()]: { $not: { $gt: 1 } } }] }] }, count: true },
     { sort: [`-${field()}`] },
+    { where: { '$record.value': { $exists: true } } },
+    { sort: ['$record.key.id'] },
     { group: { by: [field()] } },
     { group: { by: [{ field: 'paid', every: '1d' }] } },
     { group: { values: { most: { $max: field() } } } },

@@ -121,13 +121,13 @@ export class OwnEntries {
     // `unindexed`. The smaller copy of the index that is built here must have the same entry, so that both yield rows
     // in the same order. The row may be decodable by now, so the only way to tell is to look for that entry in the
     // table's index.
-    const unindexed = reader.decodes ? sections.unindexed + uint32Text(id) : undefined;
+    const unindexed = sections.unindexed + uint32Text(id);
     let cost = 0;
     let copiedBytes = 0;
     for (const [index, copy] of this.#copies!) {
       list.clear();
-      if (unindexed !== undefined && index.texts.has(unindexed)) list.pushString(unindexed);
-      else if (document === 'lacking') this.#state = 'given up';
+      if ((reader.decodes || index.readsKey) && index.texts.has(unindexed)) list.pushString(unindexed);
+      else if (index.cannotRead(document)) this.#state = 'given up';
       else index.writeEntries(document, id, list);
       copy.addAll(list);
       cost += copyCost * Math.max(1, list.count) + entry.bytes / bytesPerEntry;

@@ -93,7 +93,8 @@ function withDotted(stretches: Stretches, inner: readonly InnerPath[]): Stretche
 function narrowed(condition: Condition, format: Format): Condition {
   const { path, rangesWithoutTimes: ranges } = condition;
   if (ranges === undefined || (format.types !== undefined && path.typeIn(format.types))) return condition;
-  return (format.mayHaveTimes?.(path) ?? format.documents !== undefined) ? condition : { path, ranges };
+  const isDecoded = (format.documents ?? (path.readsKey ? format.rowKeys : undefined)) !== undefined;
+  return (format.mayHaveTimes?.(path) ?? isDecoded) ? condition : { path, ranges };
 }
 
 export function isSorted(stretches: Stretches): boolean {

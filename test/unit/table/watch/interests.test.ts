@@ -28,7 +28,7 @@ describe('the interests of live queries', () => {
     const rare = Array.from({ length: 20 }, (_, i) => enter({ [`f${i}`]: 1 }));
     const common = [1, 2].map((n) => enter({ n }));
     const value = new Decoded(stored(`{"n":1,"f19":1,"text":"${'v'.repeat(1_000_000)}"}`));
-    interests.add(0, { former: undefined, value });
+    interests.add(0, { former: undefined, value }, Buffer.from('k'));
     for (const path of spied) Reflect.deleteProperty(path, 'some');
     expect(searches).to.be.within(1, 2);
     expect([rare[19]!, ...common].map((each) => nextOfInterest(each, 0))).to.deep.equal([
