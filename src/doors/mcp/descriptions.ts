@@ -27,7 +27,7 @@ const where = `A filter as in MongoDB. All of its members must hold. Without it,
 {"$or":[{"a":1},{"b":2}]}, $and, and {"price":{"$not":{"$gt":5}}} combine. There are no other operators, and no $regex.
 A dot leads into objects and arrays: "address.city", "items.price". Two conditions on an array may hold for different items.
 Time fields compare with ISO text, or with the present: {"ts":{"$gte":{"$now":"-1h"}}}, in s, m, h, d, w, mo or y.
-A table of records also has the fields "$record.key", "$record.time" and "$record.headers.NAME".`;
+"$record.key" is the key, and "$record.value" a value that is no object. A table of records also has "$record.time" and "$record.headers.NAME".`;
 
 const group = `Returns groups in place of rows: {"by":["category"],"values":{"n":{"$count":{}},"total":{"$sum":"price"}}}.
 There are also $avg, $min and $max. {"field":"ts","every":"1h"} in "by" groups by time. "sort" then names members of the groups.
