@@ -166,8 +166,9 @@ export function holds(expr: Expr, document: Document, row?: ShownRow): boolean {
     const { path, visit, onTimes } = expr;
     if (expr.isOfShownRow) return row !== undefined && path.some(row.document, visit);
     if (path.some(document, visit)) return true;
-    if (onTimes === undefined || row === undefined || !(document.isTyped || document.types || path.readsKey))
+    if (onTimes === undefined || row === undefined || !(document.isTyped || document.types || path.readsKey)) {
       return false;
+    }
     return onTimes(document, row);
   }
   const deciding = expr.op !== 'and';

@@ -140,8 +140,9 @@ export function utf8Of(latin1: string): string {
 
 /** Waits until the schema of a row's key has been fetched, and rejects as `awaitSchema` does. */
 export async function awaitKeySchema({ rowKeys }: Format, key: Buffer | string): Promise<void> {
-  if (rowKeys !== undefined)
+  if (rowKeys !== undefined) {
     await awaitSchema(rowKeys.value, { latin1: key.toString('latin1'), contentType: undefined });
+  }
 }
 
 /** Waits for the schema of the value if that is missing, and otherwise for that of the key. Read the row again then. */
