@@ -106,6 +106,10 @@ function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]):
       const hasNumerals =
         field !== undefined && odd?.usual !== 'time' && /^(number|epoch)/.test(contents!.looks.of(field) ?? '');
       if (odd !== undefined) sentences.push(aboutWidened(table, hasNumerals ? { ...odd, usual: 'numeral' } : odd));
+      if (odd?.usual === 'oddText' && field !== undefined && !hasNumerals) {
+        needs.push({ contents: contents!, field, type: 'text', isClean: true });
+        continue;
+      }
       if (contents === undefined || field === undefined || staysAsItIs(name, route)) continue;
       if (contents.looks.of(field) === 'localSpelling') {
         sentences.push(`${quoted(name)} holds a time as text. ${countryAdvice}.`);
@@ -114,6 +118,7 @@ function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]):
       const isScalar = type === 'text' || odd !== undefined || (type !== 'json' && wantsTime);
       for (const path of isScalar ? [field, ...members] : members) {
         const needed = neededType(contents, path, wantsTime);
+        if (needed === type) continue;
         if (needed === undefined || (type !== 'text' && type !== 'json' && !needed.startsWith('epoch'))) continue;
         needs.push({ contents, field: path, type: needed === 'number' && named.has('/') ? 'decimal' : needed });
         if (odd === undefined) sentences.push(`${shown(path)} of "${table}" seems to hold ${valuesOf(needed)}.`);
@@ -146,7 +151,8 @@ function aboutWidened(table: string, column: WidenedColumn): string {
   const key = column.oddKey();
   const example = key === undefined ? '' : `; see the row with the _key ${shown(key)}`;
   const cause = `The column ${quoted(column.name)} of "${table}" has the type ${column.type}, because ${column.why}${example}.`;
-  return `${cause} To take the odd values for NULL, write (${usualValues(column)}).`;
+  if (column.usual === 'oddText') return `${cause} Under the type text, it gets the replacement character.`;
+  return `${cause} To take the odd values for NULL, write (${usualValues(column, column.usual)}).`;
 }
 
 const targets = {
@@ -154,11 +160,12 @@ const targets = {
   numeral: 'numeric',
   boolean: 'boolean',
   string: 'text',
+  uuid: 'uuid',
   time: 'timestamptz',
   duration: 'interval',
 };
 
-function usualValues({ name, type, usual }: WidenedColumn): string {
+function usualValues({ name, type }: WidenedColumn, usual: keyof typeof targets): string {
   const text = type === 'json' ? `(${memberSql(name, [])})` : quoted(name);
   const target = targets[usual];
   const isByKind = type === 'json' && (usual === 'number' || usual === 'boolean' || usual === 'string');

@@ -95,11 +95,6 @@ function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined 
         `Records of an older schema lack ${shown(unfilled)}, so ${title} is NULL or incomplete in them. ${unfilledAdvice}`,
       ];
     }
-    if (facts.isRounded) {
-      return [
-        `The numbers of ${title} differ so much in size that they are rounded to ${column.type}. Correct the largest.`,
-      ];
-    }
     if (!facts.hasUnfit) return undefined;
     const arrays = facts.hasUnfitArrays ? ' Some are arrays, whose items a filter would test.' : '';
     return [
@@ -117,6 +112,7 @@ function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, field
   const { name, title, contents } = column;
   if (steps === undefined ? column.type !== 'text' : !isMemberText) return undefined;
   const declared = typeOf(contents, field);
+  if (declared === 'text' || declared === 'uuid' || declared === 'boolean') return undefined;
   const look = contents.looks.of(field);
   if (look === 'localSpelling') {
     return [`${title} holds text that does not sort as the time that it means. ${countryAdvice}.`];

@@ -46,7 +46,8 @@ export function typeOf({ types }: Contents, field: string): TypeName | undefined
 
 /** Says in words what the values of a field with this type are, such as `numbers`. */
 export function valuesOf(type: TypeName): string {
-  return type === 'duration' ? 'durations' : type === 'number' || type === 'decimal' ? 'numbers' : 'times';
+  if (/^(decimal|integer)/.test(type)) return 'numbers';
+  return type.startsWith('epoch') ? 'times' : `${type}s`;
 }
 
 /** Returns the SQL that reads a member of a JSON column as text, such as `"address"->>'city'`. */

@@ -1,9 +1,9 @@
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
-import type { FieldType } from '../../formats/documents/types/field-type.ts';
+import { type FieldType, oddCharacter, usualDigitLimits, uuidText } from '../../formats/documents/types/field-type.ts';
 import type { FieldTypes } from '../../formats/documents/types/types.ts';
 import { type Document, documentOf, openBrace, openBracket, quote } from '../../formats/json/bytes.ts';
 import { openedColumn } from '../../formats/kept/json-columns.ts';
-import { fitsFloat, plainNumber } from '../../formats/numbers.ts';
+import { fitsDigits, fitsFloat, isPlainWithin, plainNumber } from '../../formats/numbers.ts';
 import { parseDuration } from '../../formats/times/duration.ts';
 import { readableText, remainder, timeForms } from '../../formats/times/time.ts';
 import { type Digits, firstRowsMax, noDigits } from '../../formats/vectors/summary.ts';
@@ -17,9 +17,9 @@ import {
   columnTypeOf,
   emptySummary,
   expectedKindOf,
-  fitsDecimal,
   hasTimes,
   heldKindsOf,
+  isCrowded,
   isExact,
   merge,
   mergeDeclared,
@@ -27,6 +27,7 @@ import {
 } from '../types/column-type.ts';
 import { digitsMax, hasExponent, withNumber } from '../types/numbers.ts';
 import {
+  countedKinds,
   dayKinds,
   declaredKinds,
   fittingKinds,
@@ -43,8 +44,8 @@ import {
   isCompactJson,
   jsonOf,
   mayHaveOddText,
-  oddCharacter,
   readableJson,
+  withoutOddCharacters,
   withoutOddTexts,
 } from './json-cells.ts';
 import type { PathColumn } from './path-column.ts';
@@ -57,6 +58,7 @@ const families = {
   time: dayKinds,
   duration: kinds.duration,
   string: textKinds,
+  uuid: kinds.uuid,
   boolean: kinds.boolean,
 } as const;
 
@@ -65,7 +67,6 @@ const families = {
  * those rows, so that its type can narrow again once they are all gone.
  */
 const rareRowsMax = firstRowsMax - 1;
-const uuidText = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
 const base64Text = /^[A-Za-z\d+/]*={0,2}$/;
 const notFinite = /^(?:"(NaN|-?Infinity)"|(-?)1e99999)$/;
 
@@ -128,6 +129,8 @@ export class Column {
   readonly #setting: FieldType | undefined;
   readonly #path: string;
   readonly #isStrict: boolean;
+  /** Whether the settings alone decide the column's type. */
+  readonly #isFixed: boolean;
   /** Whether texts that SQL cannot hold are rewritten inside the column's JSON. */
   readonly #rewritesOddTexts: boolean;
   readonly #innerTypes: InnerTypes | undefined;
@@ -137,6 +140,8 @@ export class Column {
   #schema: DeclaredFields | undefined;
   /** The kinds of value that the column holds. A value of another kind is NULL. */
   #heldKinds = -1;
+  /** Whether long numbers are unfit, because the others would have to be rounded to make room for them. */
+  #dropsLongNumbers = false;
   /**
    * A bit set of the kinds of value that more than `rareRowsMax` rows have in this column. Rows with any other kind are
    * counted in `#rareCounts`.
@@ -168,6 +173,7 @@ export class Column {
     this.#path = path;
     this.#setting = setting;
     this.#isStrict = isStrict;
+    this.#isFixed = isStrict && setting?.fixed !== undefined;
     this.#rewritesOddTexts = isStrict || path.startsWith('$record.header');
     this.#innerTypes = isStrict ? InnerTypes.of(path, types) : undefined;
     this.#settings = { setting, ranks: isStrict && setting ? rankedKinds(setting) : undefined };
@@ -176,7 +182,12 @@ export class Column {
     this.rowCount = typing?.rowCount ?? 0;
     this.#commonKinds = typing?.commonKinds ?? 0;
     this.#rareCounts = new Map(typing?.rareCounts);
-    this.#retype(typing?.summary ?? emptySummary);
+    this.#retype(typing?.summary ?? mergeDeclared(emptySummary, setting?.fixed));
+  }
+
+  /** Whether a row or a schema has had the field. */
+  get hasAppeared(): boolean {
+    return this.rowCount > 0 || this.#schema !== undefined;
   }
 
   /** Whether the field's values, or those of a path into it, are buffered. */
@@ -223,8 +234,8 @@ export class Column {
     return {
       field: this.#path,
       isInferredInteger: isInteger && !this.#summary.wasDeclaredInteger,
-      isRounded: this.type.startsWith('numeric') && !fitsDecimal(this.#summary.digits),
-      hasUnfit: has(kinds.unfit) || has(kinds.unfitArray),
+      differsFromFilters: this.#dropsLongNumbers || has(kinds.mendedText),
+      hasUnfit: has(kinds.unfit) || has(kinds.unfitArray) || this.#dropsLongNumbers,
       hasUnfitArrays: has(kinds.unfitArray),
     };
   }
@@ -238,6 +249,10 @@ export class Column {
     if (this.#isText || (this.type !== 'text' && this.type !== 'json')) return undefined;
     if (has(kinds.oddText)) return 'a text has the character NUL or half of a surrogate pair';
     if (has(nestedKinds)) return undefined;
+    if (this.#setting?.fixed !== undefined && !this.#setting.isNumber) {
+      const { name, fixed } = this.#setting;
+      return has(~fittingKinds(fixed)) ? `not all of its values fit the type ${name}` : undefined;
+    }
     if (has(kinds.oddTime)) return "a time does not fit SQL's types";
     if (hasTimes(this.#summary.kinds, this.#settings)) {
       return has(-1) ? 'not all of its values are times of one kind' : undefined;
@@ -258,11 +273,14 @@ export class Column {
   get widening(): (Pick<WidenedColumn, 'why' | 'usual'> & { readonly oddKinds: number }) | undefined {
     const why = this.whyWidened ?? (this.type === 'json' ? 'its values are of several kinds' : undefined);
     if (why === undefined || (this.#summary.kinds & ~nestedKinds) === 0) return undefined;
+    if (this.#setting === undefined && (this.#summary.kinds & ~textKinds) === kinds.oddText) {
+      return { why, usual: 'oddText', oddKinds: kinds.oddText };
+    }
     const countOf = (family: keyof typeof families): number =>
       [...this.#rareCounts].reduce((sum, [kind, count]) => sum + (kind & families[family] ? count : 0), 0);
     const names = Object.keys(families) as (keyof typeof families)[];
     const ofTimes = expectedKindOf(this.#summary, this.#settings) === kinds.duration ? 'duration' : 'time';
-    const expected = hasTimes(this.#summary.kinds, this.#settings) ? ofTimes : this.#setting && 'number';
+    const expected = hasTimes(this.#summary.kinds, this.#settings) ? ofTimes : this.#setting && familyOf(this.#setting);
     const family = expected ?? names.reduce((most, name) => (countOf(name) > countOf(most) ? name : most));
     if (this.type === 'text' && expected === undefined) return undefined;
     return { why, usual: expected === 'number' ? 'numeral' : family, oddKinds: ~families[family] };
@@ -271,6 +289,7 @@ export class Column {
   /** Records the type that a schema declares for this field. The type applies only to rows with that schema. */
   declare(schema: DeclaredFields, type: DeclaredType | undefined): void {
     this.#schema = schema;
+    if (this.#setting?.fixed !== undefined) return;
     if (type !== this.#summary.declared) this.#retype(mergeDeclared(this.#summary, type));
   }
 
@@ -287,7 +306,9 @@ export class Column {
   takeRun(vector: Vector, { from, to, source }: Run, place: number, isMeasured: boolean): void {
     const { type, cells } = this;
     const setting = this.#setting;
-    const needsDigits = setting ? !setting.isTime : !isMeasured && (this.#summary.kinds & kinds.number) !== 0;
+    const needsDigits = setting
+      ? setting.isNumber && !this.#isFixed
+      : !isMeasured && (this.#summary.kinds & kinds.number) !== 0;
     if (!needsDigits && (place < 0 || !(type === 'json' ? this.isBuffered : cells.isWanted))) return;
     const value = valuesIn(vector, source.isTyped);
     const rowShift = place - from;
@@ -298,7 +319,7 @@ export class Column {
       this.take(value, value.start, value.end, source.schema, place < 0 ? -1 : i + rowShift);
     };
     const run = { vector, value, from, to, rowShift, takeOther };
-    const isPlain = !needsDigits && setting === undefined;
+    const isPlain = !needsDigits && (setting === undefined || setting.name === type);
     if (this.texts.cells.isWanted) for (let i = from; i < to; i += 1) takeOther(i);
     else if (isPlain && (type === 'text' || type === 'uuid' || type === 'bytea')) putTexts(cells, run);
     else if (isPlain && fitsDoubles(type)) putDoubles(cells, run);
@@ -328,8 +349,13 @@ export class Column {
     const value = converted ?? document;
     const from = converted ? 0 : start;
     const to = converted?.end ?? end;
-    const declared = schema === this.#schema && !converted ? this.#summary.declared : undefined;
+    const declared =
+      this.#setting?.fixed ?? (schema === this.#schema && !converted ? this.#summary.declared : undefined);
     const { bytes } = value;
+    if (this.#isFixed && !this.#setting!.holds(bytes, from, to)) {
+      this.#noteUnfit(this.#path, jsonOf(document, start, end));
+      return;
+    }
     if (to - from === 2 && bytes[from] === quote && this.#isOfTimes(declared)) {
       this.texts.take('', row);
       this.#listener.foundUnfit(this.#path, '""');
@@ -389,7 +415,10 @@ export class Column {
   narrow(): void {
     let present = this.#commonKinds;
     for (const kind of this.#rareCounts.keys()) present |= kind;
-    present &= ~(kinds.unfit | kinds.unfitArray);
+    if (this.#setting !== undefined && (present & kinds.longNumber) === 0 && isCrowded(this.#summary, this.#settings)) {
+      this.#retype({ ...this.#summary, longDigits: noDigits });
+    }
+    present &= ~countedKinds;
     if (present === 0 || present === this.#summary.kinds || (this.type !== 'text' && this.type !== 'json')) return;
     this.#retype({ ...this.#summary, kinds: present });
   }
@@ -417,6 +446,10 @@ export class Column {
     this.#summary = summary;
     this.#heldKinds = heldKindsOf(summary, this.#settings);
     this.type = this.#isText ? 'text' : columnTypeOf(summary, this.#settings);
+    const drops = this.#settings.ranks !== undefined && isCrowded(summary, this.#settings);
+    // The column `_unfit` changes too, so it does not matter whether this one is buffered.
+    if (drops !== this.#dropsLongNumbers && hadValues) this.#listener.lostCells();
+    this.#dropsLongNumbers = drops;
     const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
     if (isCast && fitsDoubles(before) && !fitsDoubles(this.type)) this.cells.spellNumbers();
     if (this.type !== before && hadValues && !isCast && this.isBuffered) this.#listener.lostCells();
@@ -438,25 +471,38 @@ export class Column {
     if (first !== quote && declared === 'double' && this.#setting?.name !== 'decimal') {
       return fitsFloat(bytes.toString('latin1', start, end), 64) ? kinds.float : kinds.hugeNumber;
     }
-    if (first !== quote) {
-      const known = this.#summary.digits;
-      const digits = withNumber(known, bytes, start, end);
-      if (digits === undefined || (digits.whole > digitsMax && this.#setting?.name === 'decimal')) {
-        return kinds.hugeNumber;
-      }
-      if (digits !== known) this.widen(0, digits);
-      if (hasExponent(bytes, start, end)) this.#text = plainNumber(bytes.toString('latin1', start, end));
-      return kinds.number;
-    }
+    if (first !== quote) return this.#numberKindOf(bytes, start, end);
     if (bytes[start + 1]! <= timeForms.length) return this.#timeKindOf(bytes, start, end);
     let backslashAt = this.#listener.mayHaveEscapes ? start + 1 : end;
     while (backslashAt < end && bytes[backslashAt] !== 0x5c) backslashAt += 1;
     if (backslashAt < end) this.#text = JSON.parse(bytes.toString('utf8', start, end)) as string;
-    if (this.#text !== undefined && oddCharacter.test(this.#text)) return kinds.oddText;
+    if (this.#text !== undefined && oddCharacter.test(this.#text)) {
+      if (this.#setting?.name !== 'text') return kinds.oddText;
+      this.#text = withoutOddCharacters(this.#text);
+      this.#count(kinds.mendedText);
+    }
     if (declared !== 'uuid' && declared !== 'bytes') return kinds.text;
     const text = this.#text ?? bytes.toString('latin1', start + 1, end - 1);
     const fits = declared === 'uuid' ? uuidText.test(text) : text.length % 4 === 0 && base64Text.test(text);
     return fits ? kinds[declared] : kinds.text;
+  }
+
+  /** Widens the column to the digits of the number in `bytes[start, end)`, and returns its kind. */
+  #numberKindOf(bytes: Buffer, start: number, end: number): number {
+    const setting = this.#setting;
+    const isPlain = setting?.fixed
+      ? isPlainWithin(bytes, start, end, setting.digitLimits)
+      : !hasExponent(bytes, start, end);
+    if (!isPlain) this.#text = plainNumber(bytes.toString('latin1', start, end));
+    if (this.#isFixed) return kinds.number;
+    const isLong = setting?.isNumber && !fitsDigits(bytes, start, end, usualDigitLimits);
+    const member = isLong ? 'longDigits' : 'digits';
+    const known = this.#summary[member];
+    const digits = withNumber(known, bytes, start, end);
+    if (digits === undefined || (digits.whole > digitsMax && setting?.isDecimal)) return kinds.hugeNumber;
+    if (digits !== known) this.#retype({ ...this.#summary, [member]: digits });
+    if (isLong) this.#count(kinds.longNumber);
+    return isLong && this.#dropsLongNumbers ? kinds.hugeNumber : kinds.number;
   }
 
   /**
@@ -517,6 +563,12 @@ export class Column {
     this.cells.put(row, bytes, start, end);
     for (const path of this.paths) path.takeWhole(row, bytes, start, end);
   }
+}
+
+/** Returns the family of the values of a type that is no time. */
+function familyOf({ name }: FieldType): keyof typeof families {
+  if (name === 'text') return 'string';
+  return name === 'boolean' || name === 'uuid' ? name : 'number';
 }
 
 /**

@@ -1,13 +1,15 @@
 // Makes the text of the values in a column of the type `json`.
 
-import type { FieldType } from '../../formats/documents/types/field-type.ts';
+import { type FieldType, oddCharacter } from '../../formats/documents/types/field-type.ts';
 import type { FieldTypes } from '../../formats/documents/types/types.ts';
-import { type Document, documentOf, quote, skipString } from '../../formats/json/bytes.ts';
+import { type Document, quote, skipString } from '../../formats/json/bytes.ts';
 import { JsonReader, replaceTokens } from '../../formats/json/text.ts';
 import { readableText, timeForms } from '../../formats/times/time.ts';
 
-/** Matches the characters that SQL's type `text` cannot hold. */
-export const oddCharacter = /[\0\p{Surrogate}]/u;
+/** Puts the replacement character for each character that SQL's type `text` cannot hold. */
+export function withoutOddCharacters(text: string): string {
+  return text.replace(new RegExp(oddCharacter, 'gu'), '\ufffd');
+}
 
 /**
  * Returns true if the value can be copied as it is, because `jsonOf` would not change it. It may also return false for
@@ -56,7 +58,7 @@ export function withoutOddTexts(json: string): string {
     const text = token.includes('\\u') ? (JSON.parse(token) as string) : '';
     if (!oddCharacter.test(text)) return token;
     const isName = json[end] === ':';
-    if (isName) return JSON.stringify(text.replace(new RegExp(oddCharacter, 'gu'), '\ufffd'));
+    if (isName) return JSON.stringify(withoutOddCharacters(text));
     return `{"base64":"${Buffer.from(text).toString('base64')}"}`;
   });
 }
@@ -109,9 +111,6 @@ export class InnerTypes {
 
 /** Returns the value in the form that queries compare, or undefined if it does not fit the type. */
 function converted(json: string, type: FieldType): string | undefined {
-  const document = type.convert(documentOf(json), 0);
-  const text = document?.bytes.toString('latin1', 0, document.end) ?? json;
-  const form = text.startsWith('"') ? timeForms[text.charCodeAt(1) - 1] : undefined;
-  if (!type.isTime) return /^[-\d]/.test(text) ? text : undefined;
-  return form !== undefined && (form === 'duration') === (type.name === 'duration') ? text : undefined;
+  const fitted = type.fitted(json);
+  return fitted?.includes('\\u') ? JSON.stringify(withoutOddCharacters(JSON.parse(fitted) as string)) : fitted;
 }

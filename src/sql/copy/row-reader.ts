@@ -98,6 +98,11 @@ export class RowReader implements ColumnListener {
   readonly unfitPaths = new Set<string>();
   readonly #facts: FeedFacts;
   readonly #rules: ColumnRules;
+  /**
+   * Whether a view or the setting `types` gives the columns their order. Otherwise they have the order in which rows
+   * show them, on which released statements with `*` rely.
+   */
+  readonly #hasDeclaredOrder: boolean;
   readonly #looks = new Looks();
   readonly #fields = new Map<string, Column>();
   /** The columns for the members of `$record`, and for a `value` that is not an object. */
@@ -143,7 +148,9 @@ export class RowReader implements ColumnListener {
     const types = new Map(Object.entries(facts.types).map(([path, name]) => [path, new FieldType(name)]));
     this.#rules = { types, isStrict: facts.hasStrictColumns };
     if (facts.hasStrictColumns) this.#unfit = new Cells();
-    for (const member of facts.members ?? []) this.#field(member);
+    this.#hasDeclaredOrder = facts.members !== undefined || [...types.values()].some(({ fixed }) => fixed);
+    const declared = facts.hasStrictColumns || this.#hasDeclaredOrder ? [...types.keys()] : [];
+    for (const field of facts.members ?? declared.filter((path) => !/^\$|\./.test(path))) this.#field(field);
     for (const [member, [, type]] of facts.hasRecords ? recordColumns : []) {
       if (type !== undefined) this.#member(member).declare(new Map(), type);
     }
@@ -159,8 +166,9 @@ export class RowReader implements ColumnListener {
       [...this.#fields.keys()],
       [...(this.#facts.hasRecords ? recordNames : ownNames), ...unfit.map(({ name }) => name)],
     );
+    const fields = [...this.#fields.values()].sort((a, b) => Number(this.#lacksPlace(a)) - Number(this.#lacksPlace(b)));
     return [
-      ...[...this.#fields].flatMap(([field, column]) => of(column, this.#names!.get(field)!)),
+      ...fields.flatMap((column) => of(column, this.#names!.get(column.field)!)),
       ...(this.#rest ? [own('_rest', 'json', this.#rest)] : []),
       ...of(this.#members.get('value'), '_value'),
       own('_key', 'text', this.#key),
@@ -170,6 +178,11 @@ export class RowReader implements ColumnListener {
       ...[...recordColumns].flatMap(([member, [name]]) => of(this.#members.get(member), name)),
       ...unfit,
     ];
+  }
+
+  /** Whether the column stands after the other fields, until a row or a schema gives it a place. */
+  #lacksPlace(column: Column): boolean {
+    return !this.#hasDeclaredOrder && !column.hasAppeared;
   }
 
   /** A copy of what the reader has learned. A new reader that is given it types further rows as this one would. */
@@ -185,6 +198,7 @@ export class RowReader implements ColumnListener {
   }
 
   set typing({ fields, members, unfitPaths, rareKinds, looks }: TableTyping) {
+    this.#fields.clear();
     for (const [field, typing] of fields) this.#fields.set(field, this.#newColumn(field, field, field, typing));
     for (const [name, typing] of members) {
       this.#members.set(name, this.#newColumn(name, `$record.${name}`, name, typing));
@@ -205,6 +219,7 @@ export class RowReader implements ColumnListener {
       column.texts.wereTexts = former?.isCertain ?? false;
       return column;
     };
+    fork.#fields.clear();
     for (const [field, column] of this.#fields) fork.#fields.set(field, copyOf(column));
     for (const [member, column] of this.#members) fork.#members.set(member, copyOf(column));
     fork.#rest = this.#rest && new Cells();
@@ -488,7 +503,7 @@ export class RowReader implements ColumnListener {
     const { waiting, vectors } = this.#merged;
     for (const [field, { rowCount, digits }] of waiting) {
       const column = this.#fields.get(field);
-      if (column === undefined) continue;
+      if (column === undefined || this.#lacksPlace(column)) continue;
       waiting.delete(field);
       column.rowCount += rowCount;
       column.widen(0, digits);
@@ -527,9 +542,11 @@ export class RowReader implements ColumnListener {
   endBatch(): void {
     this.#merged = undefined;
     if (this.#fields.size <= fieldsMax) return;
-    const all = [...this.#fields.values()].sort((a, b) => b.rowCount - a.rowCount);
+    const weightOf = ({ field, rowCount }: Column): number =>
+      this.#rules.types.has(field) ? Number.MAX_VALUE : rowCount;
+    const all = [...this.#fields.values()].sort((a, b) => weightOf(b) - weightOf(a));
     for (const [i, column] of all.entries()) {
-      if (i >= fieldsMax || column.rowCount < commonShare * this.#rowSerial) this.#fields.delete(column.field);
+      if (i >= fieldsMax || weightOf(column) < commonShare * this.#rowSerial) this.#fields.delete(column.field);
       column.next = undefined;
     }
     this.#first = undefined;
@@ -649,7 +666,12 @@ export class RowReader implements ColumnListener {
   #field(field: string): Column | undefined {
     const fields = this.#fields;
     const hasRoom = this.#rest ? fields.size < fieldsMax && this.#schema?.has(field) : fields.size < candidatesMax;
-    if (!hasRoom || fields.has(field)) return fields.get(field);
+    const known = fields.get(field);
+    if (known !== undefined && this.#lacksPlace(known)) {
+      fields.delete(field);
+      fields.set(field, known);
+    }
+    if (!hasRoom || known !== undefined) return known;
     // In two cases, adding this column means discarding the buffered values and copying all rows again. If the
     // catch-all column `_rest` exists, earlier rows may have stored this field there. If there are already `fieldsMax`
     // columns, buffering values for still more would take too much memory, so the rest of the batch is parsed without

@@ -47,8 +47,8 @@ export interface FieldFacts {
   readonly field: string;
   /** Whether the column has a type of integers only because no row has a fraction. */
   readonly isInferredInteger: boolean;
-  /** Whether the column has dropped digits after the point, because a `numeric` has at most 38 digits. */
-  readonly isRounded: boolean;
+  /** Whether filters may see other values than SQL does, although no row was reported as unfit. */
+  readonly differsFromFilters: boolean;
   /** Whether some values in or below the field are NULL because they do not fit their type. */
   readonly hasUnfit: boolean;
   /** Whether some of the values that do not fit are arrays. */
@@ -60,7 +60,7 @@ export interface WidenedColumn {
   readonly type: ColumnType;
   readonly why: string;
   /** Most values are of this kind. A `numeral` is a number that may be written as a text. */
-  readonly usual: 'number' | 'numeral' | 'boolean' | 'string' | 'time' | 'duration';
+  readonly usual: 'number' | 'numeral' | 'boolean' | 'string' | 'oddText' | 'uuid' | 'time' | 'duration';
   /**
    * Returns the key of one row whose value in this column is of an unusual kind, such as a text among numbers. Error
    * messages show it as an example. Returns undefined if no such row is known, either because there is none or because

@@ -1,3 +1,4 @@
+import { oddCharacter } from '../../formats/documents/types/field-type.ts';
 import {
   backslash,
   firstItem,
@@ -12,7 +13,6 @@ import {
   unescaped,
   valueAfter,
 } from '../../formats/json/bytes.ts';
-import { oddCharacter } from '../copy/json-cells.ts';
 import type { Hop, JsonPath } from './path.ts';
 
 /**

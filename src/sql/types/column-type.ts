@@ -8,6 +8,7 @@ import {
   clockKinds,
   dayKinds,
   declaredKinds,
+  fittingKinds,
   kinds,
   nestedKinds,
   numberKinds,
@@ -37,6 +38,8 @@ export interface ColumnSummary {
   /** A set of the bits of `kinds`. */
   readonly kinds: number;
   readonly digits: Digits;
+  /** The digits of the numbers of the kind `longNumber`, which `digits` leaves out. */
+  readonly longDigits: Digits;
   /** The field's type in the latest schema. */
   readonly declared: DeclaredType | undefined;
   /** The most digits before the point that a schema has declared. */
@@ -54,6 +57,7 @@ export interface TypeSettings {
 export const emptySummary: ColumnSummary = {
   kinds: 0,
   digits: noDigits,
+  longDigits: noDigits,
   declared: undefined,
   declaredDigits: 0,
   wasDeclaredInteger: false,
@@ -78,7 +82,7 @@ export function mergeDeclared(summary: ColumnSummary, declared: DeclaredType | u
   const { precision, scale } = isDecimal ? declared : { precision: 0, scale: 0 };
   const integerBits = declared === 'long' ? 64 : isDecimal || declared === 'number' ? 128 : 0;
   return {
-    kinds: summary.kinds,
+    ...summary,
     digits: mergeDigits(summary.digits, { ...noDigits, scale, integerBits, hasZeros: isDecimal }),
     declared,
     declaredDigits: Math.max(summary.declaredDigits, precision - scale),
@@ -87,6 +91,9 @@ export function mergeDeclared(summary: ColumnSummary, declared: DeclaredType | u
 }
 
 export function columnTypeOf(summary: ColumnSummary, settings: TypeSettings): ColumnType {
+  const fixed = settings.ranks && settings.setting?.fixed;
+  if (typeof fixed === 'object') return `numeric(${fixed.precision},${fixed.scale})`;
+  if (fixed !== undefined) return fixed === 'long' ? 'bigint' : fixed;
   const all = summary.kinds & heldKindsOf(summary, settings) || expectedKindOf(summary, settings);
   const only = (some: number): boolean => (all & ~some) === 0;
   if ((all & (nestedKinds | kinds.oddText)) !== 0) return 'json';
@@ -96,7 +103,8 @@ export function columnTypeOf(summary: ColumnSummary, settings: TypeSettings): Co
   if (hasTimes(all, settings)) return 'text';
   if (only(textKinds)) return all === kinds.uuid ? 'uuid' : all === kinds.bytes ? 'bytea' : 'text';
   if (all === kinds.number) return numberTypeOf(summary, settings);
-  if (only(numberKinds) && (!summary.digits.hasInexact || mayRound(settings))) return 'double precision';
+  const mayRound = settings.ranks !== undefined || settings.setting?.isDecimal;
+  if (only(numberKinds) && (!allDigitsOf(summary).hasInexact || mayRound)) return 'double precision';
   return all === kinds.boolean ? 'boolean' : 'json';
 }
 
@@ -109,6 +117,7 @@ export function heldKindsOf(summary: ColumnSummary, { ranks }: TypeSettings): nu
 export function expectedKindOf({ declared = 'text' }: ColumnSummary, { setting, ranks }: TypeSettings): number {
   const kind = typeof declared === 'object' ? kinds.number : declaredKinds[declared];
   if (setting === undefined) return kind;
+  if (setting.fixed !== undefined) return fittingKinds(setting.fixed);
   // Arrays and times of a schema keep their kind. A strict column holds neither an object nor a time as a number.
   if (kind === kinds.nested || (ranks ?? [timeKinds]).some((rank) => rank & kind)) return kind;
   return setting.name === 'duration' ? kinds.duration : setting.isTime ? kinds.zoned : kinds.number;
@@ -119,8 +128,21 @@ export function hasTimes(someKinds: number, { setting }: TypeSettings): boolean 
 }
 
 /** Whether a decimal of DuckDB can hold all of the numbers exactly. */
-export function fitsDecimal({ whole, neededScale }: Digits): boolean {
+function fitsDecimal({ whole, neededScale }: Digits): boolean {
   return whole + neededScale <= digitsMax;
+}
+
+function allDigitsOf({ digits, longDigits }: ColumnSummary): Digits {
+  return mergeDigits(digits, longDigits);
+}
+
+/**
+ * Whether no type that the column may take holds all of its numbers exactly. In a strict column, the long numbers are
+ * then unfit. Any other column becomes `json`.
+ */
+export function isCrowded(summary: ColumnSummary, { setting }: TypeSettings): boolean {
+  const digits = allDigitsOf(summary);
+  return !fitsDecimal(digits) && (digits.hasInexact || setting?.isDecimal === true);
 }
 
 /** Returns whether the type is an integer or a decimal. */
@@ -129,20 +151,16 @@ export function isExact(type: ColumnType): boolean {
 }
 
 /** Returns the type that holds all numbers of a column, exactly if there is such a type. */
-function numberTypeOf({ digits, declaredDigits }: ColumnSummary, settings: TypeSettings): ColumnType {
+function numberTypeOf(summary: ColumnSummary, settings: TypeSettings): ColumnType {
+  const lacksRoom = isCrowded(summary, settings);
+  if (lacksRoom && settings.ranks === undefined) return 'json';
+  const digits = lacksRoom ? summary.digits : allDigitsOf(summary);
   const { whole, neededScale, integerBits, hasInexact, hasZeros } = digits;
   const fits = fitsDecimal(digits);
-  if (settings.setting?.name !== 'decimal') {
+  if (!settings.setting?.isDecimal) {
     if (digits.scale === 0 && integerBits < 128) return integerBits <= 32 ? 'integer' : 'bigint';
     if (!hasInexact && (!fits || (neededScale > amountScaleMax && !hasZeros))) return 'double precision';
   }
-  if (!fits && !mayRound(settings)) return 'json';
-  if (whole > digitsMax) return 'double precision';
   const scale = Math.min(digits.scale, digitsMax - whole);
-  return `numeric(${Math.max(1, whole + scale, Math.min(declaredDigits + scale, digitsMax))},${scale})`;
-}
-
-/** Whether the type stays a type of numbers if none holds all of them exactly. Otherwise it becomes `json` then. */
-function mayRound({ setting, ranks }: TypeSettings): boolean {
-  return ranks !== undefined || setting?.name === 'decimal';
+  return `numeric(${Math.max(1, whole + scale, Math.min(summary.declaredDigits + scale, digitsMax))},${scale})`;
 }

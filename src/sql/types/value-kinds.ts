@@ -29,8 +29,14 @@ export const kinds = {
   /** These two bits only serve to count the rows in which a strict column has put NULL for a value, or for an array. */
   unfit: 1 << 17,
   unfitArray: 1 << 18,
+  /** This bit counts the rows with a number beyond `usualDigitLimits`, in a field with a type. */
+  longNumber: 1 << 19,
+  /** This bit counts the rows in whose text a character has been replaced. */
+  mendedText: 1 << 20,
 } as const;
 
+/** These bits count rows, and have no say in a column's type. */
+export const countedKinds = kinds.unfit | kinds.unfitArray | kinds.longNumber | kinds.mendedText;
 export const numberKinds = kinds.number | kinds.float;
 export const textKinds = kinds.text | kinds.uuid | kinds.bytes;
 export const nestedKinds = kinds.nested | kinds.array;
@@ -59,7 +65,8 @@ export function fittingKinds(declared: DeclaredType | undefined): number {
  * Returns the sets of kinds that fit a type of the setting `types`. A strict column holds the first set of which the
  * table has a value. Arrays come last, because the type applies to their items.
  */
-export function rankedKinds({ name, isTime }: FieldType): readonly number[] {
+export function rankedKinds({ name, isTime, fixed }: FieldType): readonly number[] {
+  if (fixed !== undefined) return [fittingKinds(fixed)];
   if (name === 'duration') return [kinds.duration, kinds.array];
   return isTime ? [dayKinds, clockKinds, kinds.array] : [name === 'decimal' ? kinds.number : numberKinds, kinds.array];
 }

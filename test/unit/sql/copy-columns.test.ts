@@ -143,7 +143,8 @@ describe('the columns of a table in SQL', () => {
       [
         [['15', '"4"'], 'numeric(2,0)', ['15', '4']],
         [['1', '0.30000000000000004'], 'numeric(18,17)', ['1.00000000000000000', '0.30000000000000004']],
-        [['1e36', '0.25'], 'numeric(38,1)', [`1${'0'.repeat(36)}.0`, '0.3']],
+        [['1e36', '0.25'], 'json', undefined, 'no type of number'],
+        [['1e36', '2'], 'numeric(37,0)', [`1${'0'.repeat(36)}`, '2']],
       ],
       'decimal',
     );
@@ -160,11 +161,7 @@ describe('the columns of a table in SQL', () => {
         [['"NA"', '"10"', '7'], 'integer', [none, '10', '7']],
         [['[1]', '2.5', '{"a":1}'], 'numeric(2,1)', [none, '2.5', none]],
         [['["1","x"]', 'true', '[]'], 'json', ['[1,null]', none, '[]']],
-        [
-          ['1e30', '0.12345678901234567891', '1e400'],
-          'numeric(38,7)',
-          [`1${'0'.repeat(30)}.0000000`, '0.1234568', none],
-        ],
+        [['1e30', '0.123456789012345678', '1e400'], 'numeric(18,18)', [none, '.123456789012345678', none]],
       ],
       'number',
       true,
@@ -177,6 +174,69 @@ describe('the columns of a table in SQL', () => {
       'time',
       true,
     );
+  });
+
+  it('have a fixed type if they are strict, and else begin with it', async () => {
+    const none = undefined;
+    const id = 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11';
+    const longMax = '9223372036854775807';
+    await check(
+      [
+        [['"7"', '1.0', '1e3'], 'bigint', ['7', '1', '1000']],
+        [[longMax, '9223372036854775808', '0.5'], 'bigint', [longMax, none, none]],
+      ],
+      'integer',
+      true,
+    );
+    await check([[['"1.500"', '0.125', '100'], 'numeric(4,2)', ['1.50', none, none]]], 'decimal(4,2)', true);
+    await check([[['"a\\ud83d"', '5', '["a"]'], 'text', ['a\ufffd', none, none]]], 'text', true);
+    await check([[['false', '"true"', '1'], 'boolean', ['false', none, none]]], 'boolean', true);
+    await check([[[`"${id.toUpperCase()}"`, '"x"'], 'uuid', [id, none]]], 'uuid', true);
+    await check(
+      [
+        [[], 'bigint'],
+        [['1', '0.5'], 'numeric(2,1)', ['1.0', '0.5']],
+      ],
+      'integer',
+    );
+    await check([[['1'], 'numeric(4,2)', ['1.00']]], 'decimal(4,2)');
+    await check(
+      [
+        [['"a\\ud83d"'], 'text', ['a\ufffd']],
+        [['"a"', '5'], 'json', none, 'the type text'],
+      ],
+      'text',
+    );
+    await check(
+      [
+        [[`"${id}"`], 'uuid', [id]],
+        [['"x"'], 'text', ['x'], 'the type uuid'],
+      ],
+      'uuid',
+    );
+  });
+
+  it('round no number to make room for another, and recover when that is gone', async () => {
+    for (const strictColumns of [true, false]) {
+      const topic = await rig.add(['{"price":0.49}'], { types: { price: 'decimal' }, table: { strictColumns } });
+      const before = await rig.see();
+      topic.write('odd', '{"price":1e37}');
+      const during = await rig.see();
+      expect(during.types.price).to.equal(strictColumns ? before.types.price : 'json');
+      expect(fieldsOf(during)[1]).to.deep.equal(strictColumns ? { _unfit: '{"price":1e37}' } : { price: '1e37' });
+      topic.write('odd', null);
+      expect(await rig.see()).to.deep.include({ types: before.types, rows: before.rows });
+    }
+  });
+
+  it('include declared fields that no row has, after the others', async () => {
+    const types = { gone: 'time', late: 'number', n: 'number' } as const;
+    const topic = await rig.add(['{"s":"a","n":1}'], { types, table: { strictColumns: true } });
+    expect(Object.keys((await rig.see()).types).slice(0, 4)).to.deep.equal(['s', 'n', 'gone', 'late']);
+    topic.write('later', '{"late":2}');
+    const seen = await rig.see();
+    expect(Object.keys(seen.types).slice(0, 4)).to.deep.equal(['s', 'n', 'late', 'gone']);
+    expect(fieldsOf(seen)).to.deep.equal([{ s: 'a', n: '1' }, { late: '2' }]);
   });
 
   it('keep the originals in _unfit, also those from inside of JSON', async () => {
