@@ -20,6 +20,7 @@ import {
   misfit as shownAsBytes,
   type TableFormat,
 } from './format.ts';
+import { withLastNames } from './json/repeated-names.ts';
 import { isJson } from './json/text.ts';
 import { jsonSpelling } from './json-spelling.ts';
 import type { Keep } from './kept/kept-fields.ts';
@@ -31,6 +32,7 @@ import { fileFormat } from './schema-files/file-format.ts';
 import { type FileFormatName, fileTypeOf, isFileFormatName, type SchemaFiles } from './schema-files/schema-files.ts';
 import { FieldOrders, keySortText, sortedValue } from './sort-text.ts';
 import type { Spelling, Spellings } from './spelling.ts';
+import { alwaysVerbatim, anySchemaMayMakeUp } from './verbatim.ts';
 import { SeenSchemas } from './versions/seen-schemas.ts';
 import { UnfilledFields } from './versions/unfilled-fields.ts';
 
@@ -53,7 +55,7 @@ export const formatNames = [
   'connect',
   ...encodingNames,
 ] as const;
-export const valueFormatNames = [...formatNames, 'debezium'] as const;
+export const valueFormatNames = [...formatNames, 'debezium', 'json-last'] as const;
 export type FormatName = (typeof valueFormatNames)[number] | FileFormatName;
 
 /**
@@ -173,6 +175,22 @@ function fixedFormat(part: Part, { read, write, spellings, isInteger }: Fixed, m
   };
 }
 
+/** Returns the format `json-last`. It drops all but the last of equal names before any reader sees a value. */
+function jsonLastFormat(misfit: Misfit): Format {
+  const read = (bytes: Buffer): string => withLastNames(jsonText(bytes).trim());
+  const jsonOf = (latin1: string): string | undefined => attempt(() => read(Buffer.from(latin1, 'latin1')));
+  return {
+    ...fixedFormat('value', { ...fixedFormats.json, read }, misfit),
+    edit: ({ latin1 }, change) => editWith(() => read(Buffer.from(latin1, 'latin1')), change, Buffer.from),
+    documents: {
+      isAsStored: () => false,
+      shown: jsonOf,
+      comparable: jsonOf,
+      verbatimTest: ({ text }) => (anySchemaMayMakeUp(text) ? undefined : alwaysVerbatim),
+    },
+  };
+}
+
 /**
  * Converts a value's JSON, as responses show it, to the text that a write takes. A string loses its quotes if the
  * format stores plain text or bytes.
@@ -237,6 +255,7 @@ export function tableFormat(options: TableFormatOptions): TableFormat {
     if (name === 'bytes') {
       return { members: (latin1) => base64Member(part, Buffer.from(latin1, 'latin1')), bytesOf: asItIs };
     }
+    if (name === 'json-last') return jsonLastFormat(misfit);
     if (isEncodingName(name)) return encodedFormat(part, name, misfit);
     if (isFileFormatName(name)) return fileFormat(part, fileTypeOf(name, schemaFiles), misfit);
     const subject = `${topic}-${valuesAre ?? part}`;

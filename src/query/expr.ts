@@ -37,6 +37,11 @@ export interface Test {
    */
   readonly onTimes?: (document: Document, row: ShownRow) => boolean;
   /**
+   * Takes the place of `onTimes` inside `$elemMatch`, which has no shown row. `compared` must accept the field as
+   * queries see it, and `written` must accept it without the table's types.
+   */
+  readonly onItemTimes?: { readonly compared: Visitor; readonly written: Visitor };
+  /**
    * For a comparison with a time, such as `$gte`, this is the range of the times that match. It applies to values that
    * a schema or the setting `types` declares to be times. With `readsText`, it also applies to ordinary strings that
    * parse as times.

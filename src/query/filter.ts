@@ -21,6 +21,7 @@ import {
   needsShownRow,
   not,
 } from './expr.ts';
+import { anyItem, impliedTests } from './item-match.ts';
 import { compared, comparedAsTime, containing, equalTo, oneOf, prefixed } from './operators.ts';
 import { comparedWithTime, isRelative, relativeExample, relativeMs } from './relative.ts';
 
@@ -41,7 +42,7 @@ export const filterLimits = { bytes: 65_536, depth: 16, operators: 200, inValues
 export const searchBytesPerTurn = 512 * 1024;
 
 const known =
-  '$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $prefix, $contains and $not for a field, and $and, $or and $search';
+  '$eq, $ne, $gt, $gte, $lt, $lte, $in, $nin, $exists, $prefix, $contains, $elemMatch and $not for a field, and $and, $or and $search';
 
 /** Matches our operators, and MongoDB's operators for a whole filter. */
 const operatorName =
@@ -57,8 +58,10 @@ export class Filter implements Clause {
   readonly alternatives: Clause['alternatives'];
   readonly hasSearch: boolean;
   readonly needsShownRow: boolean;
-  /** Lists the conditions on fields from all levels of `$and` and `$or`, in their written order. */
+  /** Lists the conditions on fields from all levels of `$and`, `$or` and `$elemMatch`, with their whole paths. */
   readonly fields: FieldFilter[] = [];
+  /** Lists the fields that have an `$elemMatch`. */
+  readonly arrays: string[] = [];
   /** Lists the texts of all `$search` conditions as the client has written them. */
   readonly searches: string[] = [];
   /** The time from which relative constants count. */
@@ -73,6 +76,8 @@ export class Filter implements Clause {
   second: Filter | undefined;
   readonly #parse: (filter: Filter) => Expr;
   readonly #types: FieldTypes | undefined;
+  /** The field whose `$elemMatch` is being parsed. */
+  #array: Path | undefined;
   #operators = 0;
   #searches = 0;
   #searchedBytes = 0;
@@ -109,6 +114,7 @@ export class Filter implements Clause {
         filter.second = parts[1];
         filter.isRelative = first.isRelative || second.isRelative;
         filter.fields.push(...parts.flatMap(({ fields }) => fields));
+        filter.arrays.push(...first.arrays, ...second.arrays);
         filter.searches.push(...first.searches, ...second.searches);
         filter.#operators = first.#operators + second.#operators;
         filter.#searches = first.#searches + second.#searches;
@@ -200,7 +206,7 @@ export class Filter implements Clause {
     checkDepth(depth);
     const members = membersOf(json).map(([name, value]) => {
       if (isFieldName(name, value)) {
-        const path = Path.of(name);
+        const path = this.#array === undefined ? Path.of(name) : pathInItems(this.#array, name);
         return this.#recordField(path, value, this.#field(path, value, depth));
       }
       if (name === '$search') return this.#search(value);
@@ -215,6 +221,9 @@ export class Filter implements Clause {
   }
 
   #search(json: string): Expr {
+    if (this.#array !== undefined) {
+      throw invalid('$elemMatch cannot have $search. Name a field, and use $contains.');
+    }
     this.#countOperator();
     const text = this.#sought('$search', json);
     if (text.includes('\0')) throw invalid('$search takes text without the character NUL.');
@@ -283,6 +292,8 @@ export class Filter implements Clause {
         return prefixed(path, constantOf(json), type);
       case '$contains':
         return containing(path, this.#sought(name, json), type);
+      case '$elemMatch':
+        return this.#itemMatch(path, json, depth + 1);
       case '$not':
         checkDepth(depth + 1);
         if (operatorsIn(json) === undefined) throw invalid('$not takes operators, such as {"$not":{"$gt":5}}.');
@@ -292,6 +303,21 @@ export class Filter implements Clause {
           ? unknown(name)
           : invalid(`${shown(name)} stands among operators. Write "${path.name}.NAME" for a field inside.`);
     }
+  }
+
+  #itemMatch(array: Path, json: string, depth: number): Expr {
+    if (!json.startsWith('{')) throw invalid('$elemMatch takes an object, such as {"key":"env"} or {"$gt":5}.');
+    checkDepth(depth);
+    const hasFields = namesItemFields(json);
+    const outer = this.#array;
+    this.#array = array;
+    const expr = hasFields
+      ? this.#filter(json, depth)
+      : this.#recordField(array, json, this.#field(array, json, depth));
+    this.#array = outer;
+    this.arrays.push(array.name);
+    const filter = { array, expr, hasFields };
+    return joined('and', [anyItem(filter), ...(outer === undefined ? impliedTests(filter) : [])]);
   }
 
   #relative(path: Path, name: string, json: string): Expr {
@@ -319,6 +345,18 @@ function isFieldName(name: string, json: string): boolean {
   if (!name.startsWith('$') || /^\$record(\.|$)/.test(name)) return true;
   const hasFilters = /^\[\s*\{/.test(json) || (json.startsWith('{') && operatorsIn(json) === undefined);
   return !hasFilters && !operatorName.test(name);
+}
+
+/** Whether the operand of `$elemMatch` is a filter on an item's fields, and not operators for the item itself. */
+export function namesItemFields(json: string): boolean {
+  return membersOf(json).every(([name]) => !name.startsWith('$') || /^\$(and|or|search)$/.test(name));
+}
+
+/** Returns the whole path of a field of the array's items. */
+function pathInItems(array: Path, name: string): Path {
+  const path = Path.of(`${array.name}.${name}`);
+  if (path.parts.length > array.parts.length) return path;
+  throw invalid(`$elemMatch cannot reach ${shown(path.name)}, which has an empty part. Compare the whole item.`);
 }
 
 function checkDepth(depth: number): void {

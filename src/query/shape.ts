@@ -1,5 +1,5 @@
 import { itemsOf, membersOf } from '../formats/json/text.ts';
-import { operatorsIn } from './filter.ts';
+import { namesItemFields, operatorsIn } from './filter.ts';
 import type { Query } from './query.ts';
 
 const lengthMax = 1_000;
@@ -40,7 +40,10 @@ function filterShape(json: string): string {
 function conditionShape(json: string): string {
   const operators = operatorsIn(json);
   if (operators === undefined) return hidden;
-  return objectOf(operators, (name, value) => (name === '$not' ? conditionShape(value) : hidden));
+  return objectOf(operators, (name, value) => {
+    if (name === '$elemMatch') return namesItemFields(value) ? filterShape(value) : conditionShape(value);
+    return name === '$not' ? conditionShape(value) : hidden;
+  });
 }
 
 function objectOf(members: readonly [string, string][], shape: (name: string, json: string) => string): string {

@@ -63,6 +63,6 @@ export function undecodedHint(field: string): Hint {
     field === '$search'
       ? 'the search has left them out'
       : `they count as if they lacked ${shown(field)} and all other fields`;
-  const message = `The values of some records cannot be decoded, so ${effect}. The filter {"$record.value":{"$ne":null}} finds them; check them and the table's valueFormat.`;
+  const message = `The values of some records cannot be decoded, so ${effect}. The filter {"$record.value":{"$ne":null}} finds them; check them and the table's valueFormat. The format auto reads both plain JSON and values with a registry's schema.`;
   return { code: 'values_undecoded', field, message };
 }

@@ -42,6 +42,7 @@ export type WriteRules = Partial<Record<WriteKind, WriteRule>>;
 interface RuledView {
   readonly name: string;
   readonly settings: WriteSettings;
+  readonly where: ClaimFilter;
   shows(field: string): boolean;
 }
 
@@ -58,6 +59,13 @@ export function rulesOf(view: RuledView): WriteRules {
   for (const { kind, fields, where, check } of rules) {
     const unshown = fields.find((name) => !view.shows(name));
     if (unshown !== undefined) throw invalid(`"${kind}" lists ${shown(unshown)}, so add that to "fields" of the view.`);
+    const written = view.where.example.arrays.filter((name) => fields.some((field) => overlap(field, name)));
+    const [array] = [...check.example.arrays, ...written];
+    if (array !== undefined) {
+      throw invalid(
+        `$elemMatch on ${shown(array)} cannot guard "${kind}", because one item would let all others pass. Remove it from "check", or the field from those that "${kind}" lists.`,
+      );
+    }
     const hidden = [...where.tested, ...check.tested].find((name) => !view.shows(name) && !set.includes(name));
     if (hidden === undefined) continue;
     throw invalid(

@@ -127,8 +127,12 @@ interface Operators<V> {
   readonly $exists?: boolean;
   readonly $prefix?: Text<V>;
   readonly $contains?: Text<V>;
+  /** One item of the array must meet all of these conditions. */
+  readonly $elemMatch?: unknown extends V ? object : ItemWhere<V>;
   readonly $not?: Operators<V>;
 }
+
+type ItemWhere<V> = V extends readonly (infer I)[] ? Operators<I> | (I extends Scalar ? never : Where<I>) : never;
 
 /** A filter of docs/QUERIES.md. */
 export type Where<T> =

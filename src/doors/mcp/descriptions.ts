@@ -23,6 +23,7 @@ const limit = { type: 'integer', minimum: 1, maximum: limits.rowsMax, descriptio
 const where = `A filter as in MongoDB. All of its members must hold. Without it, every row matches.
 {"size":"M"} equals. {"price":{"$gte":10,"$lt":20}} compares with $eq, $ne, $gt, $gte, $lt or $lte.
 {"size":{"$in":["S","M"]}} and $nin take lists. {"note":{"$exists":true}}. null also matches a missing field.
+{"tags":{"$elemMatch":{"k":"env","v":"prod"}}} tests one item.
 {"name":{"$prefix":"Mo"}}. {"title":{"$contains":"knight"}} ignores case and accents. {"$search":"10643"} looks in all values and the key.
 {"$or":[{"a":1},{"b":2}]}, $and, and {"price":{"$not":{"$gt":5}}} combine. There are no other operators, and no $regex.
 A dot leads into objects and arrays: "address.city", "items.price". Two conditions on an array may hold for different items.

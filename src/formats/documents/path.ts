@@ -22,9 +22,9 @@ import { unshared } from './unshared.ts';
 /**
  * A callback for each value that a path leads to. `at` is the value's byte offset in `document`, or `missing`.
  * Returning true skips the remaining values. `document` may be JSON that is nested in a string. `isSpread` says that
- * the value is an array whose items were visited already.
+ * the value is an array whose items were visited already, and `isItem` that it is one of those items.
  */
-export type Visitor = (document: Document, at: number, isSpread: boolean) => boolean;
+export type Visitor = (document: Document, at: number, isSpread: boolean, isItem?: boolean) => boolean;
 
 /**
  * The result of walking down a field path in a JSON document. The walk stops at the field's value, or earlier at an
@@ -384,14 +384,16 @@ export class Path {
     if (this.#searched?.has(place)) return false;
     this.#searched?.add(place);
     for (let item = firstItem(bytes, at, end), i = 0; item !== missing; item = nextItem(bytes, item, end), i += 1) {
-      if (isLast ? this.#visitEnd(document, item, visit) : this.#inItem(document, item, i, depth, visit)) return true;
+      if (isLast ? this.#visitEnd(document, item, visit, true) : this.#inItem(document, item, i, depth, visit)) {
+        return true;
+      }
     }
     return isLast && visit(document, at, true);
   }
 
-  #visitEnd(document: Document, at: number, visit: Visitor): boolean {
+  #visitEnd(document: Document, at: number, visit: Visitor, isItem = false): boolean {
     const converted = this.converted(document, at);
-    return converted === undefined ? visit(document, at, false) : visit(converted, 0, false);
+    return converted === undefined ? visit(document, at, false, isItem) : visit(converted, 0, false, isItem);
   }
 
   #inText(document: Document, at: number, depth: number, visit: Visitor): boolean {

@@ -31,6 +31,8 @@ export interface TopicSample {
   readonly records: readonly SampledRecord[];
   /** Why some records could not be read, or undefined if all were read. */
   readonly problem: string | undefined;
+  /** Reads the first records of one partition. It gives none if the sample has them, or if Kafka fails. */
+  readOldest?(): Promise<SampledRecord[]>;
 }
 
 /** The state of one attempt to read a sample. */
@@ -53,6 +55,7 @@ const partitionsMax = 8;
  * tombstones in addition.
  */
 const valuesMax = 200;
+const oldestValues = 4;
 const bytesMax = 16 * 1024 * 1024;
 /** The records of all running samples. A sample that finds this pool full begins again when it has the turn. */
 const poolBytes = 4 * bytesMax;
@@ -123,7 +126,24 @@ export class Sampler {
         this.#inUse.delete(used);
       });
     }
-    return { description, records: newestFirst(records), problem: error?.detail.replace(/\.$/, '') };
+    const readOldest = async (): Promise<SampledRecord[]> => {
+      // A partition with a high number may have been added later.
+      const [ends] = chosen.toSorted((a, b) => a.partition - b.partition);
+      if (ends === undefined || ends.end - ends.earliest <= share) return [];
+      const attempt: Attempt = {
+        log,
+        signal,
+        share: oldestValues,
+        hasTurn: true,
+        records: [],
+        bytes: 0,
+        hasGivenWay: false,
+      };
+      await this.#readTail(attempt, { ...ends, end: ends.earliest + oldestValues }, oldestValues);
+      this.#bytes -= attempt.bytes;
+      return attempt.records;
+    };
+    return { description, records: newestFirst(records), readOldest, problem: error?.detail.replace(/\.$/, '') };
   }
 
   async #room(): Promise<void> {

@@ -29,6 +29,7 @@ export const hintCodes = [
   'time_as_text',
   'search_misses',
   'records_without_key',
+  'name_repeated',
 ] as const;
 
 /** A reason why a result may be empty, incomplete, or not what was meant. */
@@ -52,6 +53,8 @@ export interface Evidence {
   readonly values: number;
   /** Whether the sample has all values that the query covers. */
   readonly isAll: boolean;
+  /** Whether the sample was cut so short that it may well lack a rare field. */
+  readonly isShort?: boolean;
   readonly names: FieldNames;
 }
 
@@ -100,6 +103,52 @@ const timeExamples = new Map([
   ['durations', '"90s" or "1h30m"'],
 ]);
 
+const textAdvice =
+  ' It lies in a text that holds JSON. To let paths lead into such texts, set "valueFormat: connect" for the table (--value-format connect).';
+
+/** Finds out from a sample whether any value has a field. */
+export class PresenceCheck implements Check {
+  /** Whether no value has had the field so far. */
+  isOpen = true;
+  readonly #path: Path;
+  #isInText = false;
+
+  constructor(path: Path) {
+    this.#path = path;
+  }
+
+  get needsNames(): boolean {
+    return this.isOpen;
+  }
+
+  see(document: Document): void {
+    this.isOpen &&= !this.#isIn(document);
+    // Paths lead into texts only in a decoded document.
+    if (this.isOpen && !document.isTyped) this.#isInText ||= this.#isIn({ ...document, isTyped: true });
+  }
+
+  #isIn(document: Document): boolean {
+    return this.#path.some(document, (_, at) => at !== missing);
+  }
+
+  hint({ values, isAll, isShort, names }: Evidence): Hint | undefined {
+    if (!this.isOpen) return undefined;
+    const field = this.#path.name;
+    const suggestions = names.like(field);
+    const question = suggestions.length === 0 ? '' : ` Did you mean ${suggestions.map(shown).join(' or ')}?`;
+    const advice = this.#isInText ? textAdvice : question;
+    if (isShort && advice === '') return undefined;
+    const lack = isAll
+      ? `No value has the field ${shown(field)}.`
+      : `${shown(field)} is no field in ${examinedText(values)}.`;
+    return { code: 'field_unknown', field, message: lack + advice, suggestions };
+  }
+}
+
+function examinedText(values: number): string {
+  return values === 1 ? 'the one value examined' : `the ${withCommas(values)} values examined`;
+}
+
 /** Finds out from a sample of values whether the conditions on one field can match at all. */
 export class FieldCheck implements Check {
   readonly #path: Path;
@@ -108,6 +157,7 @@ export class FieldCheck implements Check {
    * `{"$gt":5}`, and false for `{"$ne":5}`.
    */
   readonly #needsField: boolean;
+  readonly #presence: PresenceCheck;
   readonly #mayBeUnset: boolean;
   /** A text constant that seems to contain a second condition, such as `bikes price<5`. */
   readonly #joined: { readonly text: string; readonly separator: string; readonly field: string } | undefined;
@@ -135,6 +185,7 @@ export class FieldCheck implements Check {
     this.#mayBeUnset = mayBeUnset;
     this.#path = path;
     this.#needsField = !holds(expr, noFields);
+    this.#presence = new PresenceCheck(path);
     const comparisons = (operatorsIn(json) ?? [['$eq', json]])
       .filter(([name]) => comparing.has(name))
       .map(([name, value]): Comparison => {
@@ -180,6 +231,7 @@ export class FieldCheck implements Check {
 
   see(document: Document): void {
     this.#path.some(document, this.#visit);
+    if (!this.#isPresent) this.#presence.see(document);
   }
 
   readonly #visit: Visitor = (document, at) => {
@@ -205,14 +257,8 @@ export class FieldCheck implements Check {
 
   hint({ values, isAll, names }: Evidence): Hint | undefined {
     const field = this.#path.name;
-    const examined = values === 1 ? 'the one value examined' : `the ${withCommas(values)} values examined`;
-    if (!this.#isPresent) {
-      if (!this.#needsField) return undefined;
-      const suggestions = names.like(field);
-      const question = suggestions.length === 0 ? '' : ` Did you mean ${suggestions.map(shown).join(' or ')}?`;
-      const lack = isAll ? `No value has the field ${shown(field)}.` : `${shown(field)} is no field in ${examined}.`;
-      return { code: 'field_unknown', field, message: lack + question, suggestions };
-    }
+    const examined = examinedText(values);
+    if (!this.#isPresent) return this.#needsField ? this.#presence.hint({ values, isAll, names }) : undefined;
     const joined = this.#joined;
     // Warn if a constant seems to contain a second condition, as `bikes price<5` does. URLs and similar texts often
     // look like that with `&`, `,` or `;` in place of the space. In those cases, warn only if the second condition

@@ -15,10 +15,12 @@ import { type GuessedTypes, TypeGuess } from '../../formats/guess/field-types.ts
 import type { Finding } from '../../formats/guess/findings.ts';
 import { findKinds } from '../../formats/guess/kinds.ts';
 import { guessNewestSchema } from '../../formats/guess/newest-schema.ts';
+import { isJson } from '../../formats/json/text.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
+import { schemaIdIn } from '../../formats/schema-id.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
 import { policiesOf, retentionNotice } from '../../kafka/follow/retention.ts';
-import type { SampledRecord } from '../../kafka/read/newest-records.ts';
+import type { SampledRecord, TopicSample } from '../../kafka/read/newest-records.ts';
 import { keylessAdvice } from '../../query/hints/keyless.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
@@ -110,7 +112,9 @@ export async function guessTopic({
   const kindsOf = (part: Part): Promise<Finding[]> =>
     findKinds({ topic, part, registry, schemaFiles }, bytesOf(records, part));
   const [ofKeys, ofValues] = await Promise.all([kindsOf('key'), kindsOf('value')]);
-  const value = chooseFormat('value', ofValues);
+  const newest = chooseFormat('value', ofValues);
+  const mayHaveMoved = !given.valueFormat && newest.format === 'registry' && !ofValues.some((each) => each.isUnframed);
+  const value = mayHaveMoved ? await withOldJson(newest, sample) : newest;
   const isDebezium = (given.valueFormat ?? value.format) === 'debezium';
   const key = chooseFormat('key', ofKeys, isDebezium);
 
@@ -172,6 +176,15 @@ export async function guessTopic({
     envelopeRatio: rows === 'keys' ? envelopeRatio(format, measured) : undefined,
     preview,
   };
+}
+
+/** Returns a format that reads plain JSON too, if the topic began with that before its producers got schemas. */
+async function withOldJson(choice: Choice, sample: TopicSample): Promise<Choice> {
+  const oldest = ((await sample.readOldest?.()) ?? []).filter(({ key }) => !key || !isReserved(key, 0, key.length));
+  const isPlain = ({ latin1, contentType }: Bytes): boolean =>
+    schemaIdIn(contentType) === undefined && latin1.startsWith('{') && isJson(latin1);
+  if (!bytesOf(oldest, 'value').some(isPlain)) return choice;
+  return { ...choice, format: 'auto', kind: `mixed (${choice.kind}, JSON)` };
 }
 
 /**

@@ -6,6 +6,7 @@ import { shown } from '../../formats/documents/path.ts';
 import type { TypeName } from '../../formats/documents/types/field-type.ts';
 import { countryAdvice } from '../../formats/times/spellings.ts';
 import { unfilledAdvice } from '../../query/hints/unfilled.ts';
+import { repeatAdvice } from '../../query/hints/used-fields.ts';
 import type { ColumnType, Contents, FieldFacts, TableShape } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
 import { SqlError } from '../sql-error.ts';
@@ -57,6 +58,10 @@ export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): string[] 
     const column = findings.size < findingsMax ? columnOf(use, run) : undefined;
     const [sentence, need] = (column && findingOf(use, column, run)) ?? [];
     if (sentence !== undefined) findings.set(sentence, need);
+    if (column?.facts !== undefined && column.contents.looks.repeated.has(column.facts.field)) {
+      const repeat = `Some rows have the name ${column.title} twice, and the column has the first.`;
+      findings.set(`${repeat} ${repeatAdvice}`, undefined);
+    }
   }
   // The sentences that need types share one remedy, because a command takes only one list of types.
   const typed = [...findings].filter(([, need]) => need !== undefined);

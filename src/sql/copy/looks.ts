@@ -3,6 +3,7 @@ import { epochUnitOf, isTimeText, type TypeName } from '../../formats/documents/
 import { visitLeaves } from '../../formats/documents/types/leaves.ts';
 import { timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, quote, skipValue } from '../../formats/json/bytes.ts';
+import { addRepeatedPaths } from '../../formats/json/repeated-names.ts';
 import { parseDuration } from '../../formats/times/duration.ts';
 import { dependsOnCountry } from '../../formats/times/spellings.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
@@ -39,15 +40,18 @@ const numberText = /^[-+]?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i;
 export class Looks {
   /** A key that is a JSON object, as Debezium's keys are. It is undefined if the last sampled key is no such object. */
   objectKey: string | undefined;
+  /** The paths of the names that an object in a sampled row has twice. */
+  readonly repeated = new Set<string>();
   readonly #fields = new Map<string, Seen>();
   /** Counts all rows, whether they are sampled or not. */
   rowCount = 0;
 
   get typing() {
-    return { objectKey: this.objectKey, fields: this.#fields, rowCount: this.rowCount };
+    return { objectKey: this.objectKey, fields: this.#fields, repeated: this.repeated, rowCount: this.rowCount };
   }
 
-  set typing({ objectKey, fields, rowCount }) {
+  set typing({ objectKey, fields, repeated, rowCount }) {
+    for (const path of repeated) this.repeated.add(path);
     this.objectKey = objectKey;
     for (const [field, seen] of fields) this.#fields.set(field, seen);
     this.rowCount = rowCount;
@@ -66,6 +70,7 @@ export class Looks {
 
   add(key: string, row: Document): void {
     this.objectKey = key.startsWith('{"') ? key : undefined;
+    addRepeatedPaths(row, this.repeated);
     visitLeaves(row, (field, document, at) => this.#see(field, document, at), depthMax);
   }
 

@@ -15,6 +15,7 @@ import { rowOf } from './search.ts';
  * the size of one value. If you change these numbers, update docs/reference/QUERIES.md.
  */
 const limits = { values: 1_000, keys: 10_000, bytes: 2 * 1024 * 1024, valueBytes: 256 * 1024 } as const;
+const shortSampleValues = 32;
 export const fieldsPerSample = 16;
 /**
  * A prime above all ids. Stepping by it, modulo the number of ids, visits each id once, and spreads even the first
@@ -23,16 +24,17 @@ export const fieldsPerSample = 16;
 const idStep = 2_654_435_761;
 
 /**
- * Returns hints on why a query may have found nothing, by checking its fields and its search against a sample of the
- * view's rows at this node. Sampling stops as soon as further rows cannot change the hints. The caller must await the
- * promises that the generator yields; none is yielded after the deadline.
+ * Returns hints on why a query may have found nothing, by checking its fields, and running `others`, on a sample of
+ * the view's rows at this node. Sampling stops as soon as further rows cannot change the hints. The caller must await
+ * the promises that the generator yields; none is yielded after the deadline.
  */
 export function* hintsFor(
   table: Pick<Basics, 'store' | 'format' | 'shard' | 'clock'>,
   query: Pick<ViewedQuery, 'view' | 'texts'>,
   fields: readonly CheckedField[],
   deadline: Deadline | undefined,
-  search?: Check,
+  others: readonly Check[] = [],
+  valuesMax: number = limits.values,
 ): Generator<Promise<void>, Hint[]> {
   const { store, clock } = table;
   const isLate = (): boolean => deadline !== undefined && deadline.leftMs < 0;
@@ -44,7 +46,7 @@ export function* hintsFor(
   const names = new FieldNames();
   const pace = paced(clock);
   const turn = (): Promise<void>[] => (isLate() ? [] : [pace()].filter((waiting) => waiting !== undefined));
-  const checks = search === undefined ? [] : [search];
+  const checks = others.slice(0, fieldsPerSample);
   for (const field of fields.slice(0, fieldsPerSample)) {
     checks.push(new FieldCheck(field));
     yield* turn();
@@ -56,7 +58,7 @@ export function* hintsFor(
   let isAll = table.shard === undefined && !query.texts.prefix?.length;
   for (const id of idsOf(rows, query.view)) {
     const needsValue = values === 0 ? checks.length > 0 : checks.some(({ isOpen }) => isOpen);
-    if (!needsValue || values === limits.values || ids === limits.keys || bytes >= limits.bytes) {
+    if (!needsValue || values === valuesMax || ids === limits.keys || bytes >= limits.bytes) {
       isAll = false;
       break;
     }
@@ -82,13 +84,19 @@ export function* hintsFor(
     // invalidates the row ids of the sample.
     if (!store.isOrdered || isLate()) return [];
   }
+  const isShort = !isAll && valuesMax < limits.values;
   const hints = new Map<string, Hint>();
   for (const check of values === 0 ? [] : checks) {
-    const hint = check.hint({ values, isAll, names });
+    const hint = check.hint({ values, isAll, isShort, names });
     if (hint !== undefined) hints.set(hint.message, hint);
     yield* turn();
   }
   return [...hints.values()];
+}
+
+/** Returns the size of the sample for fields that a match need not have. A quick query gets a short one. */
+export function sampleSizeAfter(examined: number): number {
+  return examined < limits.values ? shortSampleValues : limits.values;
 }
 
 /**

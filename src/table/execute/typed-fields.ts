@@ -5,6 +5,7 @@ import type { Document } from '../../formats/json/bytes.ts';
 import type { Hint } from '../../query/hints/field-check.ts';
 import { timesIn } from '../../query/hints/time-fields.ts';
 import { spellingCheck, type TypeCheck, textTimeCheck, unfitCheck } from '../../query/hints/type-checks.ts';
+import { comparedPaths, repeatHints } from '../../query/hints/used-fields.ts';
 import { cutDocument } from '../../query/named-view.ts';
 import { parseQuery } from '../../query/query.ts';
 import type { Consistency } from '../consistency.ts';
@@ -26,10 +27,12 @@ const limits = {
   checks: 16,
   checkedRowsMin: 10,
   checkedRowsMax: 200,
+  repeatRowsMax: 32,
   ids: 2_000,
   bytes: 128 * 1024,
   valueBytes: 64 * 1024,
 } as const;
+const examinedPerRepeatRow = 16;
 /** Matches a range whose bound is a text or `$now`. */
 const textBound = /"\$[gl]te?"\s*:\s*["{]/;
 const recordTime = '$record.time';
@@ -127,11 +130,18 @@ export function typeHints(table: Sampled, query: ViewedQuery, examined: number):
   return [...hints.values()].sort((a, b) => (a.field < b.field ? -1 : 1));
 }
 
-function unfitChecks({ filter, grouping, order }: ViewedQuery, types: FieldTypes): Checked[] {
-  const named = [
-    ...filter.fields.map(({ path }) => path),
-    ...(grouping?.paths ?? order.fields.map(({ path }) => path)),
-  ];
+/** Returns hints about repeated names. Every query pays for the sample, so it grows with the query's own work. */
+export function repeatedNameHints(table: Sampled, query: ViewedQuery, examined: number, isEmpty: boolean): Hint[] {
+  const rows = Math.max(isEmpty ? limits.checkedRowsMin : 1, Math.floor(examined / examinedPerRepeatRow));
+  return repeatHints(
+    query,
+    table.format.names.value,
+    sampleOf(table, query.view, Math.min(rows, limits.repeatRowsMax)),
+  );
+}
+
+function unfitChecks(query: ViewedQuery, types: FieldTypes): Checked[] {
+  const named = comparedPaths(query);
   return [...new Map(named.map((path) => [path.name, path])).values()].flatMap((path): Checked[] => {
     const type = path.declaredIn(types);
     return type === undefined ? [] : [[path, unfitCheck(path, type)]];

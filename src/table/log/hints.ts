@@ -1,16 +1,18 @@
 import { DocumentReader } from '../../formats/documents/documents.ts';
-import { type Check, FieldCheck, type Hint } from '../../query/hints/field-check.ts';
+import type { Document } from '../../formats/json/bytes.ts';
+import { type Check, FieldCheck, type Hint, PresenceCheck } from '../../query/hints/field-check.ts';
 import { FieldNames } from '../../query/hints/field-names.ts';
 import { SearchCheck } from '../../query/hints/search-check.ts';
 import { namesFields, unfilledHints } from '../../query/hints/unfilled.ts';
+import { optionalPaths, repeatHints } from '../../query/hints/used-fields.ts';
 import { paced } from '../../runtime/turns.ts';
 import { fieldsPerSample, needing } from '../execute/hints.ts';
 import type { TopicMatcher } from './topic-matcher.ts';
 
 /**
- * Returns hints on the filter if the result is empty, and on the fields that no group has used. A field causes a hint
- * only if it does so in the sample of each topic, because topics differ in their fields. For a search, one topic is
- * enough.
+ * Returns hints on the filter if the result is empty, and on used fields that no sampled row has. A field causes a hint
+ * only if it does so in the sample of each topic, because topics differ in their fields. For a search or a repeated
+ * name, one topic is enough.
  */
 export async function sampleHints(
   topics: readonly TopicMatcher[],
@@ -19,29 +21,44 @@ export async function sampleHints(
 ): Promise<Hint[]> {
   let common: Hint[] | undefined;
   let ofSearch: Hint[] | undefined;
+  const repeats = new Map<string, Hint>();
+  const pace = paced();
   for (const topic of topics) {
+    await pace();
+    for (const hint of repeatHints(topic.query, topic.source.format.names.value, documentsOf(topic))) {
+      repeats.set(hint.field, hint);
+    }
     const { filter } = topic.query;
     const fields = [...(isEmpty ? filter.fields : []), ...idleFields.map(needing)].slice(0, fieldsPerSample);
     const search = isEmpty && !ofSearch?.length ? SearchCheck.of(filter) : undefined;
     if (search !== undefined) ofSearch = await hintsOf(topic, [search]);
-    if (fields.length === 0 || common?.length === 0) continue;
-    const checks = fields.map((field) => new FieldCheck(field));
-    const own = await hintsOf(topic, checks);
+    const optional = optionalPaths(topic.query);
+    if (fields.length + optional.length === 0 || common?.length === 0) continue;
+    const checks = [
+      ...fields.map((field) => new FieldCheck(field)),
+      ...optional.map((path) => new PresenceCheck(path)),
+    ];
+    const own = await hintsOf(topic, checks.slice(0, fieldsPerSample));
     if (own !== undefined) common = common?.filter(({ field }) => own.some((hint) => hint.field === field)) ?? own;
   }
-  return [...(ofSearch ?? []), ...(common ?? [])];
+  return [...(ofSearch ?? []), ...(common ?? []), ...repeats.values()];
+}
+
+function* documentsOf({ source, sample }: TopicMatcher): Generator<Document, void> {
+  const reader = new DocumentReader(source.format.value);
+  for (const stored of sample) {
+    const document = reader.of(stored);
+    if (typeof document !== 'string') yield document;
+  }
 }
 
 /** Returns undefined if the topic's sample has no row that can be read. */
 async function hintsOf(topic: TopicMatcher, checks: Check[]): Promise<Hint[] | undefined> {
-  const { source, sample, examined, excerpts } = topic;
+  const { examined, excerpts } = topic;
   const pace = paced();
-  const reader = new DocumentReader(source.format.value);
   const names = new FieldNames();
   let values = 0;
-  for (const stored of sample) {
-    const document = reader.of(stored);
-    if (typeof document === 'string') continue;
+  for (const document of documentsOf(topic)) {
     values += 1;
     names.add(document);
     for (const check of checks) {
@@ -51,7 +68,9 @@ async function hintsOf(topic: TopicMatcher, checks: Check[]): Promise<Hint[] | u
   }
   if (values === 0) return undefined;
   const isAll = values === examined && !excerpts?.hasLeftOut;
-  return checks.flatMap((check) => check.hint({ values, isAll, names }) ?? []);
+  // The sample has neighboring records, which tell little about rare fields.
+  const hints = checks.flatMap((check) => check.hint({ values, isAll, isShort: !isAll, names }) ?? []);
+  return [...new Map(hints.map((hint) => [hint.message, hint])).values()];
 }
 
 /**

@@ -142,7 +142,9 @@ export class RandomQueries {
     // MongoDB has `$regex` for both, so they cannot stand side by side.
     const isSearch = random.below(2) === 0;
     const operator = (): [string, Value] => {
-      const choice = random.below(12);
+      const choice = random.below(14);
+      if (choice === 12) return ['$elemMatch', this.#operators()];
+      if (choice === 13) return ['$elemMatch', this.filter(random.pick([0, 0, 1]))];
       if (choice < 6) return [random.pick(comparisons), this.#constant()];
       if (choice < 9) return [random.pick(['$in', '$in', '$nin']), this.some(0, 4, () => this.#constant())];
       if (choice === 9) return ['$exists', random.pick([true, false])];

@@ -229,6 +229,7 @@ export function groupings(random: Random, people?: number): Probe[] {
       grouped(['city'], { where: JSON.stringify({ $search: text, age: { $gte: 1 } }) }),
     ]),
     hinted({ age: { $contains: 'secret' } }, false),
+    hinted({ age: { $elemMatch: { secret: 1 } } }, false),
   ];
 }
 

@@ -73,6 +73,7 @@ const keepFields = 'no status total seen tags address items company draft buyer 
 export const tableKinds = {
   auto: { keys: 'plain', settings: {}, encode: asJson },
   json: { keys: 'json', settings: { valueFormat: 'json' }, encode: asJson },
+  jsonLast: { keys: 'json', settings: { valueFormat: 'json-last' }, opensTexts: true, encode: asJson },
   msgpack: {
     keys: 'msgpack',
     settings: { valueFormat: 'msgpack' },
@@ -97,7 +98,7 @@ export const tableKinds = {
 } as const satisfies Readonly<Record<string, TableKind>>;
 
 const dimensions = {
-  table: Object.keys(tableKinds) as (keyof typeof tableKinds)[],
+  table: Object.keys(tableKinds).filter((name) => name !== 'jsonLast') as (keyof typeof tableKinds)[],
   condition: Object.keys(conditions) as (keyof typeof conditions)[],
   /** What finds the rows besides a pass over all of them. */
   path: [false, 'indexes', 'columns'],
@@ -119,13 +120,19 @@ export type ViewCase = Combination<typeof dimensions> & {
 const withoutOutside = 'condition=none table=records';
 
 /** Loads and SQL cost more than all the rest of a run, so few cases have them. */
-export const viewCases: readonly ViewCase[] = pairwise(dimensions, [withoutOutside]).map((each, i) => ({
+const pairedCases: readonly ViewCase[] = pairwise(dimensions, [withoutOutside]).map((each, i) => ({
   ...each,
   load: each.table !== 'debezium' && (i % 7 === 1 ? 'bulk' : i % 14 === 2 && 'crowd'),
   sql: i % 13 === 0,
   // Writes and further nodes take seconds, so each kind of table has them in one case.
   writes: [1, 6, 12].includes(i) ? 3 : [3, 5, 8, 9, 10].includes(i) && 1,
 }));
+
+/** The format `json-last` is read as other decoded formats are, so one case is enough. */
+export const viewCases: readonly ViewCase[] = [
+  ...pairedCases,
+  { ...pairedCases[3]!, table: 'jsonLast', path: 'indexes', restart: true },
+];
 
 /** The short form has neither SQL nor a crowd, and large fields only once. */
 export function suitsShortForm(viewCase: ViewCase): boolean {

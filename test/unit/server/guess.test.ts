@@ -49,6 +49,7 @@ describe('the guess of formats', () => {
     messages: readonly Message[],
     policy: string | null = 'compact',
     settings: GuessOptions['settings'] = {},
+    oldestCount = 0,
   ): Promise<Guess> {
     const bytes = (text: Buffer | string | null | undefined) =>
       text === null || text === undefined ? null : Buffer.from(text);
@@ -62,7 +63,12 @@ describe('the guess of formats', () => {
     }));
     const description = { topic: 't', cleanupPolicy: policy ?? undefined } as TopicDescription;
     const kafka = {
-      sample: async () => ({ description, records: records.toReversed(), problem: undefined }),
+      sample: async () => ({
+        description,
+        records: records.slice(oldestCount).reverse(),
+        problem: undefined,
+        readOldest: async () => records.slice(0, oldestCount),
+      }),
       hiddenOffsets: async () => 0,
     };
     return guessTopic({ kafka, topic: 't', registry, settings });
@@ -71,6 +77,14 @@ describe('the guess of formats', () => {
   const values = (...all: (string | Buffer)[]): Message[] => all.map((value, i) => ({ key: `k${i}`, value }));
   const shown = ({ preview }: Guess): unknown[] => preview.map((json) => JSON.parse(json).value).reverse();
   const long = (number: number): Buffer => Buffer.from(number.toString(16).padStart(16, '0'), 'hex');
+
+  it('reads plain JSON too if the topic began with it', async () => {
+    connect();
+    const formatAfter = async (oldest: Message[]) =>
+      (await guess([...oldest, ...messagesOf('avro')], 'delete', {}, 1)).settings.valueFormat;
+    expect(await formatAfter(values('{"name":"Old"}'))).to.equal('auto');
+    expect(await formatAfter([...messagesOf('avro')])).to.equal('registry');
+  });
 
   it('has the types of fields, unless the user has chosen some', async () => {
     const rows = values('{"ts":"2026-03-01T10:00:00Z","sent_at":1772359200}', '{"sent_at":1772359200000}');

@@ -78,6 +78,7 @@ type Follow<T> = (message: string) => Partial<T>;
 type HintCase = readonly [code: Hint['code'], asking: Asking, follow: Follow<Asking>, right: unknown];
 
 const useFilter: Follow<Asking> = (message) => ({ where: JSON.parse(taken(message, /[Tt]he filter (\{.*\})/)) });
+const useFormat: Follow<Asking> = (message) => ({ format: () => ({ value: flagsIn(message).valueFormat! }) });
 const giveType =
   (pattern = /the type (\w+) in/): Follow<Asking> =>
   (message) => ({ types: { a: taken(message, pattern) } as TypeList });
@@ -228,6 +229,9 @@ const hintCases: readonly HintCase[] = [
   ],
   ['not_a_time', { values: each(epochs[0]), group: every('1d') }, giveType(/such as (\w+)/), day],
   ['values_undecoded', { values: [{ a: 1 }, '{"a":NaN}'], rows: 'records', where: { a: 1 } }, useFilter, 1],
+  ['name_repeated', { values: ['{"a":1,"a":2}'], where: { a: 2 } }, useFormat, 1],
+  ['name_repeated', { values: ['{"a":{"b":1,"b":2}}'], rows: 'records', where: { 'a.b': 1 } }, useFormat, 0],
+  ['field_unknown', { values: each('{"b":1}'), where: { 'a.b': 1 } }, useFormat, 1],
   ['records_without_key', { values: each(1, 2, 3), keys: [null, 'k', ''] }, flagsIn as Follow<Asking>, 3],
   ...[
     ['"status":"Failed"'],

@@ -96,8 +96,8 @@ describe('the hints of a query without a match', () => {
       'rare=false',
       'region=x?a=1&b=2',
       'area=[]',
-      '{"area":6,"none":null,"other":{"$ne":1},"year":{"$not":{"$gt":true}}}',
-      '{"$or":[{"area":5},{"none":1}]}',
+      '{"area":6,"rare":null,"dep_delay":{"$ne":1},"year":{"$not":{"$gt":true}}}',
+      '{"$or":[{"area":5},{"rare":1}]}',
       'region=0123456789abcdef',
       '{"$search":"Europe","area":6}',
       ...['Asia', 'http://example.com', 'order:42', '2026-03-01', '{}', 'a=', '77'].map(($search) =>
@@ -106,6 +106,19 @@ describe('the hints of a query without a match', () => {
     ]) {
       expect(await said(condition), condition).to.equal('');
       expect(await said(condition, '&count=true'), condition).to.equal('');
+    }
+  });
+
+  it('name a field that no value has, also if something matches', async () => {
+    await start(flights);
+    for (const [condition, parameters] of [
+      ['none=null'],
+      ['none!=1'],
+      ['{"$or":[{"area":5},{"none":1}]}'],
+      ['area=5', '&sort=none'],
+      ['area=5', '&fields=none'],
+    ]) {
+      expect(await said(condition!, parameters), condition).to.equal('No value has the field "none".');
     }
   });
 

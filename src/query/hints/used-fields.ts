@@ -1,0 +1,52 @@
+import { Path, shown } from '../../formats/documents/path.ts';
+import { type Document, documentOf, missing } from '../../formats/json/bytes.ts';
+import { addRepeatedPaths } from '../../formats/json/repeated-names.ts';
+import { neededBy } from '../expr.ts';
+import type { Query } from '../query.ts';
+import { isValueField } from '../undecoded.ts';
+import type { Hint } from './field-check.ts';
+
+const noFields = documentOf('{}');
+/** The formats whose values are usually JSON that an application has written, in which a name may repeat. */
+const jsonFormats: readonly string[] = ['auto', 'json', 'padded-json', 'gzip'];
+
+export const repeatAdvice =
+  'Most JSON parsers read the last. To make the last count in plain JSON, set "valueFormat: json-last" for the table (--value-format json-last).';
+
+/** Lists the fields that the query filters, sorts or groups by. */
+export function comparedPaths({ filter, grouping, order }: Query): Path[] {
+  return [...filter.fields.map(({ path }) => path), ...(grouping?.paths ?? order.fields.map(({ path }) => path))];
+}
+
+/** Whether a path leads to the field or into it. `field` has no numbers of items. */
+export function leadsThrough({ name }: Path, field: string): boolean {
+  return [name, name.replace(/\.\d+(?=\.|$)/g, '')].some((each) => `${each}.`.startsWith(`${field}.`));
+}
+
+/**
+ * Lists the fields of values that a query uses, but that a match need not have: those of its sort, of its `fields`, of
+ * an `$or`, and of conditions such as `$ne`. Groups report their own idle fields.
+ */
+export function optionalPaths({ filter, grouping, order, fields }: Query): Path[] {
+  const compared = [...filter.fields, ...(grouping === undefined ? order.fields : [])].map(({ path }) => path);
+  const paths = new Map([...compared, ...(fields?.names.map(Path.of) ?? [])].map((path) => [path.name, path]));
+  for (const each of neededBy(filter.expr)) {
+    if (each.op === 'test' && !each.visit(noFields, missing, false)) paths.delete(each.path.name);
+  }
+  return [...paths.values()].filter(isValueField);
+}
+
+/** Returns a hint for each name that the query uses and that an object in the sample has twice. */
+export function repeatHints(query: Query, valueFormat: string, sample: Iterable<Document>): Hint[] {
+  const used = [...comparedPaths(query), ...(query.fields?.names.map(Path.of) ?? [])].filter(isValueField);
+  if (used.length === 0 || !jsonFormats.includes(valueFormat)) return [];
+  const repeated = new Set<string>();
+  for (const document of sample) addRepeatedPaths(document, repeated);
+  return [...repeated]
+    .filter((field) => used.some((path) => leadsThrough(path, field)))
+    .map((field) => ({
+      code: 'name_repeated',
+      field,
+      message: `Some values have ${shown(field)} twice, and queries read the first. ${repeatAdvice}`,
+    }));
+}
