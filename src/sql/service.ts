@@ -213,6 +213,26 @@ export class SqlService {
     return auditedRun(client, statement, options.signal, (watched) => this.#run(watched, statement, options));
   }
 
+  /** Returns the whole result of a look-up that has nothing to wait for, and else undefined; call `run` then. */
+  runAtOnce(client: SqlClient, statement: Statement, options: RunOptions): Answered | undefined {
+    if (client.audit !== undefined) return undefined;
+    const release = client.hold?.();
+    const counts = this.#statements;
+    try {
+      const answered = this.#direct.runAtOnce(this.#asked(client, statement, options));
+      if (answered === undefined) return undefined;
+      counts.started += 1;
+      counts.direct += 1;
+      return answered;
+    } catch (error) {
+      counts.started += 1;
+      counts.failed += 1;
+      throw error;
+    } finally {
+      release?.();
+    }
+  }
+
   async #run(client: SqlClient, statement: Statement, options: RunOptions): Promise<SqlResult> {
     const release = client.hold?.();
     const fail = (error: unknown): never => {

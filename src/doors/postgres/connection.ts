@@ -247,8 +247,8 @@ export class Connection implements ServedConnection {
    */
   #enter(): ClientTables {
     const { access, tables, socket } = this.#options;
-    const entrance = { credentials: this.#credentials, address: socket.remoteAddress, isFree: true };
-    return access?.enter({ ...entrance, need: 'login' }) ?? tables;
+    if (access === undefined) return tables;
+    return access.enter({ credentials: this.#credentials, address: socket.remoteAddress, isFree: true, need: 'login' });
   }
 
   async #readBeforeLogin(bytesMax = loginBytesMax): Promise<Fields> {
@@ -260,15 +260,18 @@ export class Connection implements ServedConnection {
 
   async #converse(conversation: Conversation): Promise<void> {
     const channel = this.#channel;
-    const pace = paced();
+    let pace = paced();
     // After an error in the extended query protocol, all messages up to the next Sync are skipped.
     let isSkipping = false;
     for (;;) {
       // A statement takes several messages, which arrive together. Each needless wait would slow down a look-up.
-      const turn = pace();
+      const hasArrived = channel.peekNow(5) !== undefined;
+      const turn = hasArrived ? pace() : undefined;
       if (turn !== undefined) await turn;
       if (!channel.hasRoom) await channel.room();
       const head = channel.peekNow(5) ?? (await channel.peek(5));
+      // Other work has had its turn while the connection waited for the client.
+      if (!hasArrived) pace = paced();
       const kind = String.fromCharCode(head[0]!);
       const length = head.readInt32BE(1);
       if (kind === 'X') return;
@@ -279,7 +282,17 @@ export class Connection implements ServedConnection {
       if (kind === 'S') isSkipping = false;
       else if (kind === 'H') channel.flush();
       else if (!isSkipping && 'QPBDECF'.includes(kind)) {
-        isSkipping = !(await this.#answer(conversation, kind, body)) && kind !== 'Q' && kind !== 'F';
+        this.#enter();
+        try {
+          const answering = this.#answer(conversation, kind, body);
+          if (answering !== undefined) await answering;
+        } catch (error) {
+          if (error instanceof ChannelClosed) throw error;
+          conversation.session.fail();
+          channel.put(report('ERROR', this.#faultOf(error)));
+          channel.flush();
+          isSkipping = kind !== 'Q' && kind !== 'F';
+        }
       }
       if (!isSkipping && 'SQF'.includes(kind)) {
         conversation.ready();
@@ -300,22 +313,11 @@ export class Connection implements ServedConnection {
     return undefined;
   }
 
-  /** Answers one message. Returns false if the answer was an error. */
-  async #answer(conversation: Conversation, kind: string, body: Buffer | undefined): Promise<boolean> {
-    this.#enter();
-    try {
-      this.#count(kind);
-      if (kind === 'F') throw failure('0A000', 'The message FunctionCall is not supported.', 'Send a SELECT.');
-      if (body === undefined) throw failure('54000', `A message may have ${withCommas(messageBytesMax)} bytes.`);
-      await conversation.answer(kind, new Fields(body));
-      return true;
-    } catch (error) {
-      if (error instanceof ChannelClosed) throw error;
-      conversation.session.fail();
-      this.#channel.put(report('ERROR', this.#faultOf(error)));
-      this.#channel.flush();
-      return false;
-    }
+  #answer(conversation: Conversation, kind: string, body: Buffer | undefined): Promise<void> | void {
+    this.#count(kind);
+    if (kind === 'F') throw failure('0A000', 'The message FunctionCall is not supported.', 'Send a SELECT.');
+    if (body === undefined) throw failure('54000', `A message may have ${withCommas(messageBytesMax)} bytes.`);
+    return conversation.answer(kind, new Fields(body));
   }
 
   /**

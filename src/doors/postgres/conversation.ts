@@ -1,6 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { paced } from '../../runtime/turns.ts';
-import { dataRows } from '../../sql/encoded-rows.ts';
+import { dataRows, type RowList } from '../../sql/encoded-rows.ts';
 import type { Parsed } from '../../sql/service.ts';
 import type { SqlError } from '../../sql/sql-error.ts';
 import { areSameColumns, type ResultColumn, type Settings } from '../../sql/statement.ts';
@@ -15,9 +15,9 @@ import {
   parameterDescription,
   report,
   rowDescription,
-  textOf,
   violation,
 } from './messages.ts';
+import type { Rows } from './rows.ts';
 import { type Copy, type Portal, type Prepared, Session, type SessionOptions } from './session.ts';
 import { millisecondsOf, reportedOf } from './settings.ts';
 
@@ -25,6 +25,7 @@ const readyFor = (status: string): Buffer => message('Z', Buffer.from(status));
 const readyMessages = { I: readyFor('I'), T: readyFor('T'), E: readyFor('E') };
 const parseComplete = message('1');
 const bindComplete = message('2');
+const selectComplete = Array.from({ length: 101 }, (_, rowCount) => message('C', `SELECT ${rowCount}`));
 
 /** Answers the messages of a client that has logged in, one at a time. */
 export class Conversation {
@@ -73,7 +74,7 @@ export class Conversation {
     this.#channel.flush();
   }
 
-  /** Answers Query, Parse, Bind, Describe, Execute or Close. */
+  /** Answers Query, Parse, Bind, Describe, Execute or Close. It returns no promise if it has nothing to wait for. */
   answer(kind: string, fields: Fields): Promise<void> | void {
     if (kind === 'Q') return this.#query(fields.text());
     if (kind === 'P') return this.#timed((signal) => this.#parse(fields, signal));
@@ -83,7 +84,7 @@ export class Conversation {
       const count = fields.int32();
       return this.#timed((signal) => this.#execute(portal, count > 0 ? count : Number.POSITIVE_INFINITY, signal));
     }
-    const target = fields.bytes(1).toString();
+    const target = fields.letter();
     const name = fields.text();
     if (target !== 'S' && target !== 'P') throw violation('Describe and Close take a statement or a portal.');
     if (kind === 'D') {
@@ -98,7 +99,7 @@ export class Conversation {
     this.#channel.put(message('3'));
   }
 
-  #timed<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  #timed<T>(work: (signal: AbortSignal) => Promise<T> | T): Promise<T> | T {
     if (this.#running.signal.aborted) this.#running = new AbortController();
     const running = this.#running;
     const timeout = this.session.transaction.own('statement_timeout');
@@ -163,7 +164,7 @@ export class Conversation {
       const length = fields.int32();
       if (length === -1) return null;
       // A binary value is copied, so that it does not keep the whole message in memory.
-      return isBinaryAt(formats, index) ? new Uint8Array(fields.bytes(length)) : textOf(fields.bytes(length));
+      return isBinaryAt(formats, index) ? new Uint8Array(fields.bytes(length)) : fields.sizedText(length);
     });
     if (formats.length > 1 && formats.length !== parameters.length) {
       throw violation(`bind message has ${formats.length} parameter formats but ${parameters.length} parameters`);
@@ -190,10 +191,12 @@ export class Conversation {
     this.#channel.put(rowDescription(prepared.told, []));
   }
 
-  async #describePortal(portal: Portal, signal: AbortSignal): Promise<void> {
+  #describePortal(portal: Portal, signal: AbortSignal): Promise<void> | void {
     const { prepared } = portal;
     this.session.checkUsable(prepared.parsed);
-    const columns = (await this.session.open(portal, signal))?.columns;
+    const rows = this.session.open(portal, signal);
+    if (rows instanceof Promise) return rows.then(() => this.#describePortal(portal, signal));
+    const columns = rows?.columns;
     // A table's column types can widen as rows arrive. A client that has sent Describe for the prepared statement
     // relies on the old types, so a change is an error. A client that sends Describe only for each portal gets the new
     // types. PostgreSQL is stricter, and returns an error to both kinds of client.
@@ -203,18 +206,19 @@ export class Conversation {
     this.#channel.put(rowDescription(columns, portal.binary));
   }
 
-  async #execute(portal: Portal, count: number, signal: AbortSignal): Promise<void> {
+  #execute(portal: Portal, count: number, signal: AbortSignal): Promise<void> | void {
     const { session } = this;
     const channel = this.#channel;
     const { parsed } = portal.prepared;
     if (parsed === undefined) return channel.put(message('I'));
     session.checkUsable(parsed);
-    const rows = await session.open(portal, signal);
+    const rows = session.open(portal, signal);
+    if (rows instanceof Promise) return rows.then(() => this.#execute(portal, count, signal));
     if (rows === undefined) {
       if (portal.isDone) throw failure('55000', 'The portal has run already.');
       portal.isDone = true;
       const tag = parsed.kind === 'copy' ? this.#copy(parsed, portal, signal) : session.perform(parsed, portal, signal);
-      return channel.put(message('C', await tag));
+      return tag.then((text) => channel.put(message('C', text)));
     }
     if (!portal.isDescribed) checkColumns(portal.prepared, rows.columns);
     if (!portal.isDescribed && portal.mayBeMisread) {
@@ -226,12 +230,21 @@ export class Conversation {
         `bind message has ${portal.binary.length} result formats but query has ${rows.columns.length} columns`,
       );
     }
+    const rest = count === Number.POSITIVE_INFINITY ? rows.takeRest(signal) : undefined;
+    if (rest === undefined) return this.#sendBatches(portal, rows, count, signal);
+    channel.put(encoded(rest, rows, portal));
+    channel.put(completionOf(parsed, rest.length));
+    if (!channel.hasRoom) return channel.room();
+  }
+
+  async #sendBatches(portal: Portal, rows: Rows, count: number, signal: AbortSignal): Promise<void> {
+    const channel = this.#channel;
     let sent = 0;
     while (sent < count) {
       const batch = await rows.takeAsIs(count - sent, signal);
-      if (batch.length === 0) return channel.put(message('C', tagOf(parsed, sent)));
+      if (batch.length === 0) return channel.put(completionOf(portal.prepared.parsed!, sent));
       sent += batch.length;
-      channel.put(Array.isArray(batch) ? dataRows(batch, rows.columns, portal.binary) : batch.bytes);
+      channel.put(encoded(batch, rows, portal));
       if (!channel.hasRoom) await channel.room();
     }
     channel.put(message('s'));
@@ -254,10 +267,15 @@ export class Conversation {
   }
 }
 
-function tagOf(parsed: Parsed, rowCount: number): string {
-  if (parsed.kind === 'show') return 'SHOW';
-  if (parsed.kind === 'query' && parsed.isExplain) return 'EXPLAIN';
-  return `${parsed.kind === 'fetch' ? 'FETCH' : 'SELECT'} ${rowCount}`;
+function encoded(batch: RowList, { columns }: Rows, { binary }: Portal): Uint8Array {
+  return Array.isArray(batch) ? dataRows(batch, columns, binary) : batch.bytes;
+}
+
+function completionOf(parsed: Parsed, rowCount: number): Buffer {
+  if (parsed.kind === 'show') return message('C', 'SHOW');
+  if (parsed.kind === 'query' && parsed.isExplain) return message('C', 'EXPLAIN');
+  if (parsed.kind === 'fetch') return message('C', `FETCH ${rowCount}`);
+  return selectComplete[rowCount] ?? message('C', `SELECT ${rowCount}`);
 }
 
 /**

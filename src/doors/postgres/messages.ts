@@ -31,6 +31,10 @@ export class Fields {
     return this.#body.subarray(this.#skip(count), this.#at);
   }
 
+  letter(): string {
+    return String.fromCharCode(this.#body[this.#skip(1)]!);
+  }
+
   int16(): number {
     return this.#body.readUInt16BE(this.#skip(2));
   }
@@ -40,8 +44,17 @@ export class Fields {
   }
 
   text(): string {
-    const text = this.#body[this.#at] === 0 ? '' : textOf(this.bytes(this.#body.indexOf(0, this.#at) - this.#at));
+    const text = this.#body[this.#at] === 0 ? '' : this.sizedText(this.#body.indexOf(0, this.#at) - this.#at);
     this.#at += 1;
+    return text;
+  }
+
+  sizedText(size: number): string {
+    const start = this.#skip(size);
+    const text = this.#body.toString('utf8', start, this.#at);
+    // Bytes that are not UTF-8 become the replacement character.
+    const isBroken = text.includes('\ufffd') && !isUtf8(this.#body.subarray(start, this.#at));
+    if (isBroken || text.includes('\0')) throw failure('22021', 'invalid byte sequence for encoding "UTF8"');
     return text;
   }
 
@@ -66,11 +79,6 @@ export class Fields {
     this.#at += count;
     return this.#at - count;
   }
-}
-
-export function textOf(bytes: Buffer): string {
-  if (!isUtf8(bytes) || bytes.includes(0)) throw failure('22021', 'invalid byte sequence for encoding "UTF8"');
-  return bytes.toString();
 }
 
 /**

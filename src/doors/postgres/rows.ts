@@ -4,8 +4,11 @@ import type { Cell, ResultColumn } from '../../sql/statement.ts';
 
 export interface RowSource {
   readonly columns: readonly ResultColumn[];
-  /** Returns the next batch of rows. At the end of the result, it returns undefined or an empty batch. */
-  next(signal: AbortSignal): Promise<RowList | undefined>;
+  /**
+   * Returns the next batch of rows. At the end of the result, it returns undefined or an empty batch. Without this
+   * method, the first batch has all rows.
+   */
+  next?(signal: AbortSignal): Promise<RowList | undefined>;
   /** Throws if the client may no longer see the rows that `next` has returned. */
   checkRights?(): void;
   close?(): void;
@@ -43,7 +46,7 @@ export class Rows {
     signal.throwIfAborted();
     if (this.#batch.length > 0) this.checkRights();
     else if (count > 0) {
-      this.#batch = (await this.#source.next(signal)) ?? [];
+      this.#batch = (await this.#source.next?.(signal)) ?? [];
       this.#batchBytes = undefined;
     }
     let rows = this.#batch;
@@ -52,6 +55,17 @@ export class Rows {
       this.#batch = cellsOf(rows);
       rows = this.#batch.splice(0, count);
     }
+    this.position += rows.length;
+    return rows;
+  }
+
+  /** Returns all rows that are left, or undefined if some may have to be fetched. */
+  takeRest(signal: AbortSignal): RowList | undefined {
+    if (this.#source.next !== undefined) return undefined;
+    signal.throwIfAborted();
+    const rows = this.#batch;
+    if (rows.length > 0) this.checkRights();
+    this.#batch = [];
     this.position += rows.length;
     return rows;
   }

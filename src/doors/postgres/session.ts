@@ -19,7 +19,8 @@ import { Rows, shifted, sizeOf } from './rows.ts';
 import { ownSettings, ownValueOf, sharedOf } from './settings.ts';
 import { Transaction } from './transaction.ts';
 
-export type Sql = Pick<SqlService, 'check' | 'split' | 'setting' | 'describe' | 'run'>;
+export type Sql = Pick<SqlService, 'check' | 'split' | 'setting' | 'describe' | 'run'> &
+  Partial<Pick<SqlService, 'runAtOnce'>>;
 
 export interface SessionOptions {
   readonly sql: Sql;
@@ -67,6 +68,7 @@ export interface Portal {
 }
 
 export type Copy = Extract<Parsed, { kind: 'copy' }>;
+type Binding = Omit<Statement, 'text' | 'settings' | 'ownSettings' | 'records'>;
 type Fetch = Extract<Parsed, { kind: 'fetch' | 'move' }>;
 
 const statementsMax = 2_000;
@@ -220,29 +222,32 @@ export class Session {
 
   /**
    * Starts the portal's statement if it has not started yet, and returns its rows. Does nothing and returns undefined
-   * if the statement has no result.
+   * if the statement has no result. It returns a promise only if it has to wait.
    */
-  async open(portal: Portal, signal: AbortSignal): Promise<Rows | undefined> {
+  open(portal: Portal, signal: AbortSignal): Promise<Rows> | Rows | undefined {
     const { prepared, parameters, binary } = portal;
     const { parsed, parameterTypes } = prepared;
     if (parsed?.kind !== 'query' && parsed?.kind !== 'show' && parsed?.kind !== 'fetch') return undefined;
-    if (parsed.kind === 'fetch') {
-      portal.rows ??= await this.#fetch(parsed, binary, signal);
-    } else if (parsed.kind === 'show' && ownSettings.has(parsed.name)) {
+    if (portal.rows !== undefined) return portal.rows;
+    const keep = (rows: Rows): Rows => {
+      portal.rows = rows;
+      return rows;
+    };
+    if (parsed.kind === 'fetch') return this.#fetch(parsed, binary, signal).then(keep);
+    if (parsed.kind === 'show' && ownSettings.has(parsed.name)) {
       const columns = [{ name: parsed.name, ...textColumn }];
-      portal.rows ??= new Rows({ columns, next: async () => undefined }, [[this.transaction.own(parsed.name)]]);
-    } else if (portal.rows === undefined) {
-      const room = this.#options.room(signal);
-      if (room !== undefined) await room;
-      const more = {
-        parameterTypes,
-        parameters,
-        binary,
-        toldColumns: prepared.isDescribed ? prepared.told : undefined,
-      };
-      portal.rows = await this.#run(parsed, more, signal, this.#pinsFor(parsed));
+      return keep(new Rows({ columns }, [[this.transaction.own(parsed.name)]]));
     }
-    return portal.rows;
+    const more = { parameterTypes, parameters, binary, toldColumns: prepared.isDescribed ? prepared.told : undefined };
+    const run = (): Promise<Rows> => this.#run(parsed, more, signal, this.#pinsFor(parsed)).then(keep);
+    const room = this.#options.room(signal);
+    if (room !== undefined) return room.then(run);
+    const { sql, client } = this.#options;
+    const options = this.#runOptions(this.#pinsFor(parsed), signal);
+    const whole = this.#areSettingsChecked && sql.runAtOnce?.(client, this.#statementOf(parsed.text, more), options);
+    if (!whole) return run();
+    this.#notifyOf(whole);
+    return keep(new Rows({ columns: whole.columns, checkRights: whole.checkRights }, whole.rows));
   }
 
   /** Starts the query of a COPY, and returns its rows. */
@@ -360,26 +365,14 @@ export class Session {
 
   async #run(
     { text, offset }: InnerQuery,
-    more: Omit<Statement, 'text' | 'settings' | 'ownSettings' | 'records'>,
+    more: Binding,
     signal: AbortSignal,
     pins?: Pins,
     client = this.#options.client,
   ): Promise<Rows> {
-    const { sql, notify } = this.#options;
+    const { sql } = this.#options;
     if (!this.#areSettingsChecked) await this.#settings(signal);
-    const { shared: settings, own } = this.transaction.values;
-    // Spreading `more` would take as long as a look-up.
-    const { parameterTypes, parameters, binary, listedTypes, toldColumns } = more;
-    const statement = {
-      text,
-      settings,
-      ownSettings: own,
-      parameterTypes,
-      parameters,
-      binary,
-      listedTypes,
-      toldColumns,
-    };
+    const statement = this.#statementOf(text, more);
     // Several messages may read from one result, each with its own abort signal. `during` forwards the current
     // message's signal to the statement.
     const ending = this.#spareEnding ?? new AbortController();
@@ -408,13 +401,24 @@ export class Session {
       // The first batch is already in the node's memory. Take it now, so that it is counted in `heldBytes`.
       return [result, await (result.nextAsIs ?? result.next)()] as const;
     });
-    const { columns, notices, tables, isWhole, nextAsIs: next = result.next, checkRights, close } = result;
-    for (const notice of notices) notify('NOTICE', '00000', notice);
+    const { columns, isWhole, nextAsIs: next = result.next, checkRights, close } = result;
+    this.#notifyOf(result);
+    if (isWhole && !ending.signal.aborted) this.#spareEnding = ending;
+    return new Rows({ columns, next: isWhole ? next : (current) => during(current, next), checkRights, close }, first);
+  }
+
+  #statementOf(text: string, more: Binding): Statement {
+    const { shared: settings, own } = this.transaction.values;
+    // Spreading `more` would take as long as a look-up.
+    const { parameterTypes, parameters, binary, listedTypes, toldColumns } = more;
+    return { text, settings, ownSettings: own, parameterTypes, parameters, binary, listedTypes, toldColumns };
+  }
+
+  #notifyOf({ notices, tables }: Pick<SqlResult, 'notices' | 'tables'>): void {
+    for (const notice of notices) this.#options.notify('NOTICE', '00000', notice);
     for (const { name, staleMs } of tables) {
       if (staleMs !== undefined) this.#warn('01000', `The rows of "${name}" are ${withCommas(staleMs)} ms old.`);
     }
-    if (isWhole && !ending.signal.aborted) this.#spareEnding = ending;
-    return new Rows({ columns, next: isWhole ? next : (current) => during(current, next), checkRights, close }, first);
   }
 
   /** Applies a statement's calls of `set_config` as SET would, and keeps the types that it has listed. */

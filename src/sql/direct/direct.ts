@@ -16,7 +16,7 @@ import type { Cell, NamedColumn, NamedDescription, Settings, Statement } from '.
 import { type Scanned, scan } from './literals.ts';
 import { type Constant, Declined, decline, type Outline, type Plan, type Planned, type Selection } from './plan.ts';
 import { Recent } from './recent.ts';
-import { noIndex, Selecting } from './selecting.ts';
+import { noIndex, type Selected, Selecting } from './selecting.ts';
 import { SessionZone } from './session-zone.ts';
 import { TypedTable } from './typed-table.ts';
 
@@ -96,36 +96,21 @@ export class Direct {
    * Rejects only with errors that the other way would give too.
    */
   async run(asked: Asked): Promise<Answered | HandedOver> {
-    const { statement, client } = asked;
-    const { parameters = [], binary = [] } = statement;
+    const { statement, signal } = asked;
     let prepared: Prepared | Constant | undefined;
     try {
       const scanned = scan(statement.text) ?? decline('The statement is very long.');
       prepared = await this.#prepare(asked, scanned);
-      const { columns, parameterTypes } = ('plan' in prepared ? prepared.plan : prepared).description;
-      if (parameters.length !== parameterTypes.length) decline('The values of the parameters are not known.');
-      if (columns.some(({ typeOid }, i) => (binary[i] ?? binary[0]) && !binaryForms.has(typeOid))) {
-        decline('The node prints only the usual types in binary form.');
-      }
+      const { description } = 'plan' in prepared ? prepared.plan : prepared;
+      const inputs = inputsOf(statement, scanned, description);
       if (!('plan' in prepared)) {
+        const { columns } = description;
         const checkRights = (): void => checkRightsOf(asked);
         return { columns, rows: [[...prepared.row]], tables: [], notices: [], index: undefined, checkRights };
       }
-      const { plan, api, facts, table, zone } = prepared;
-      const inputs = [...parameters, ...scanned.literals];
-      const selecting = new Selecting({ plan, table, facts, inputs, zone, signal: asked.signal });
-      const { rows, positions, index } = await selecting.run();
-      const { name, topic, tableName } = api;
-      const { staleMs, completeSince = 'beginning' } = api.facts;
-      if (completeSince !== 'beginning') decline('Memory has just dropped older records.');
-      const definition = definitionOf(api);
-      const checkRights = (): void => {
-        checkRightsOf(asked);
-        if (definitionOf(client.view(name)) !== definition) throw viewChanged(name);
-      };
-      const read = { name, topic, positions, staleMs };
-      const notices = [...(client.noticesOf?.(name) ?? []), ...noticesOf(plan, table, inputs)];
-      return { columns, rows, tables: [api.view ? { ...read, tableName } : read], notices, index, checkRights };
+      const { plan, facts, table, zone } = prepared;
+      const selected = await new Selecting({ plan, table, facts, inputs, zone, signal }).run();
+      return answerOf(asked, prepared, inputs, selected);
     } catch (error) {
       if (!(error instanceof Declined)) throw error;
       if (prepared === undefined || !('plan' in prepared)) return { why: error.message };
@@ -134,6 +119,29 @@ export class Direct {
         if (JSON.stringify(columns) !== JSON.stringify(plan.description.columns)) table.rows.close();
       };
       return { why: error.message, onColumns };
+    }
+  }
+
+  /** Answers with a kept plan, if there is nothing to wait for. Otherwise it returns undefined; call `run` then. */
+  runAtOnce(asked: Asked): Answered | undefined {
+    const { client, rights, statement, signal } = asked;
+    const scanned = asked.isPinned || statement.listedTypes?.size || signal.aborted ? undefined : scan(statement.text);
+    const { plan, fingerprint, zone = SessionZone.utc } = (scanned && this.#kept(asked, scanned)) ?? {};
+    if (plan?.kind !== 'selection') return undefined;
+    const api = client.openTable?.(plan.table);
+    const table = this.#tables.get(`${rights}\0${plan.table}`);
+    if (api === undefined || table === undefined || table.fingerprint !== fingerprint) return undefined;
+    const { feeds, follows } = api;
+    const facts = feeds.hasReached(asked.consistency?.(api, [api.topic]) ?? local) ? feeds.stateAtOnce() : undefined;
+    if (facts === undefined || hasGaps(facts)) return undefined;
+    if (!follows.isServedBy(table.rows) || !table.isCurrent(facts)) return undefined;
+    try {
+      const inputs = inputsOf(statement, scanned!, plan.description);
+      const selected = new Selecting({ plan, table, facts, inputs, zone, signal }).runAtOnce();
+      return selected && answerOf(asked, { plan, api, facts, table, zone }, inputs, selected);
+    } catch (error) {
+      if (error instanceof Declined) return undefined;
+      throw error;
     }
   }
 
@@ -237,6 +245,36 @@ export class Direct {
     const others = this.#plans.get(key)?.filter((each) => !serves(each, scanned)) ?? [];
     this.#plans.set(key, [kept, ...others].slice(0, variantsMax));
   }
+}
+
+/** Returns the parameters and then the literals. Declines unless the node has all values, and can print all columns. */
+function inputsOf(statement: Statement, { literals }: Scanned, { columns, parameterTypes }: NamedDescription): Cell[] {
+  const { parameters = [], binary = [] } = statement;
+  if (parameters.length !== parameterTypes.length) decline('The values of the parameters are not known.');
+  if (
+    binary.includes(true) &&
+    columns.some(({ typeOid }, i) => (binary[i] ?? binary[0]) && !binaryForms.has(typeOid))
+  ) {
+    decline('The node prints only the usual types in binary form.');
+  }
+  return [...parameters, ...literals];
+}
+
+function answerOf(asked: Asked, { plan, api, table }: Prepared, inputs: readonly Cell[], selected: Selected): Answered {
+  const { client } = asked;
+  const { rows, positions, index } = selected;
+  const { name, topic, tableName } = api;
+  const { staleMs, completeSince = 'beginning' } = api.facts;
+  if (completeSince !== 'beginning') decline('Memory has just dropped older records.');
+  const definition = definitionOf(api);
+  const checkRights = (): void => {
+    checkRightsOf(asked);
+    if (definitionOf(client.view(name)) !== definition) throw viewChanged(name);
+  };
+  const read = { name, topic, positions, staleMs };
+  const tables = [api.view ? { ...read, tableName } : read];
+  const notices = [...(client.noticesOf?.(name) ?? []), ...noticesOf(plan, table, inputs)];
+  return { columns: plan.description.columns, rows, tables, notices, index, checkRights };
 }
 
 function keyOf({ rights, statement: { settings, parameterTypes = [] } }: Asked, { template }: Scanned): string {

@@ -10,7 +10,8 @@ import type { Ordering, Sign } from '../needs/needs.ts';
 import type { Cell } from '../statement.ts';
 import { decline, type Operand, type Selection, type Test } from './plan.ts';
 import type { SessionZone } from './session-zone.ts';
-import type { Row, TypedTable } from './typed-table.ts';
+import type { TypedTable } from './typed-table.ts';
+import type { Row } from './usual-rows.ts';
 import { compare, shortest, valuesOf } from './values.ts';
 
 type BoundTest = Test<readonly string[]>;
@@ -40,6 +41,8 @@ interface Found extends Omit<Selected, 'rows'> {
 /** The node reads at most this many rows for one statement, and looks up at most `keysMax` keys. */
 const rowsMax = 1_000;
 const keysMax = 100;
+/** The node reads at most this many rows straight from an index, because it does so without a pause. */
+const leadingRowsMax = 200;
 /** Limits the characters in the values of all comparisons. Each comparison and each value counts as some more. */
 const operandCharactersMax = 128 * 1024;
 const comparisonCharacters = 1_024;
@@ -60,7 +63,7 @@ const holds: Readonly<Record<Exclude<Sign, '=' | '<>'>, (order: number) => boole
 };
 const operators = { '<': '$lt', '<=': '$lte', '>': '$gt', '>=': '$gte' } as const;
 
-/** One run of a `Selection`. Its constructor and `run` throw `Declined` unless the result is surely DuckDB's. */
+/** One run of a `Selection`. Its constructor and methods throw `Declined` unless the result is surely DuckDB's. */
 export class Selecting {
   readonly #options: SelectingOptions;
   readonly #tests: readonly BoundTest[];
@@ -78,10 +81,24 @@ export class Selecting {
     this.#end = this.#offset + (summary === 'exists' ? Math.min(count, 1) : count);
   }
 
+  /** Returns undefined if it takes a query to find the rows, or if some writes have yet to be typed. */
+  runAtOnce(): Selected | undefined {
+    const { rows } = this.#options.table;
+    if (rows.hasChanges || !rows.isOpen) return undefined;
+    const pages = this.#pagesOfKeys();
+    const found = pages === undefined ? this.#leading() : this.#byKeys(pages);
+    return found && (rows.isOpen ? this.#resultOf(found) : changed());
+  }
+
   async run(): Promise<Selected> {
+    const pages = this.#pagesOfKeys();
+    if (pages === undefined) return this.runAtOnce() ?? this.#resultOf(await this.#byIndex());
+    await this.#catchUp();
+    return this.#resultOf(this.#byKeys(pages));
+  }
+
+  #resultOf({ rows, positions, index }: Found): Selected {
     const { plan, table, zone } = this.#options;
-    const keys = this.#tests.find((test) => test.kind === '=' && table.columns[test.column]!.name === '_key');
-    const { rows, positions, index } = await (keys?.kind === '=' ? this.#byKeys(keys.values) : this.#byIndex());
     const selected = rows.slice(this.#offset, this.#end);
     if (plan.summary === 'count') return { rows: [[String(selected.length)]], positions, index };
     if (plan.summary === 'exists') return { rows: [[selected.length > 0 ? 't' : 'f']], positions, index };
@@ -129,41 +146,80 @@ export class Selecting {
     return /^\d{1,9}$/.test(count) ? Number(count) : decline('LIMIT or OFFSET is negative or very large.');
   }
 
-  async #byKeys(keys: readonly string[]): Promise<Found> {
+  /** Returns undefined if the statement names no keys. */
+  #pagesOfKeys(): RowPage[] | undefined {
+    const { table } = this.#options;
+    const test = this.#tests.find((each) => each.kind === '=' && table.columns[each.column]!.name === '_key');
+    if (test?.kind !== '=') return undefined;
+    const keys = test.values;
     if (keys.length > keysMax) decline(`The statement names more than ${keysMax} keys.`);
     const pages: RowPage[] = [];
     let bytes = 0;
     // Without a key, any look-up gives the positions, and its rows fail the test.
-    for (const key of keys.length === 0 ? [''] : new Set(keys)) {
-      const page = (await this.#options.table.rows.withKey(key)) ?? changed();
+    for (const key of keys.length < 2 ? [keys[0] ?? ''] : new Set(keys)) {
+      const page = table.rows.withKey(key) ?? changed();
       bytes += page.rows.bytes.length;
       if (bytes > 2 ** 20) tooMany();
-      if (pages.push(page) > 1) checkMoment(pages[0]!, page);
+      pages.push(page);
     }
-    return { rows: this.#sorted(byId(await this.#read(pages))), positions: pages[0]!.positions, index: '_key' };
+    return pages;
+  }
+
+  #byKeys(pages: readonly RowPage[]): Found {
+    const { plan, table } = this.#options;
+    const rows: Row[] = [];
+    for (const page of pages) rows.push(...table.read(page.rows, plan.columns));
+    return { rows: this.#sorted(byId(rows)), positions: pages[0]!.positions, index: '_key' };
+  }
+
+  /** Finds the rows without a query, if the statement has only equalities, an order and a limit that fit an index. */
+  #leading(): Found | undefined {
+    const { plan, table } = this.#options;
+    const [first, second] = plan.order;
+    const sortedBy = first && table.columns[first.column]!.field;
+    if (sortedBy === undefined || this.#end > leadingRowsMax || this.#hasPlainValues) return undefined;
+    const equal = new Map<string, string>();
+    for (const test of this.#tests) {
+      if (test.kind !== '=' || test.values.length !== 1) return undefined;
+      const { field, family } = table.columns[test.column]!;
+      if (field === undefined || family === 'time') return undefined;
+      equal.set(field, family === 'text' ? JSON.stringify(test.values[0]) : test.values[0]!);
+    }
+    const limit = this.#end + (second === undefined ? 0 : 1);
+    const page = table.rows.leading({ equal, sortedBy, isDescending: first!.isDescending, limit });
+    if (page === undefined) return undefined;
+    const read = table.read(page.rows, plan.columns);
+    // The index has sorted the rows, but times that differ in it may tie in SQL.
+    const rows = second === undefined ? this.#passing(read) : this.#sorted(read);
+    const { positions, index, isWhole } = page;
+    return isWhole || this.#reachesEnd(rows, read.at(-1)) ? { rows, positions, index } : undefined;
+  }
+
+  get #hasPlainValues(): boolean {
+    return this.#options.table.columns.some(({ name }) => name === '_value');
   }
 
   async #byIndex(): Promise<Found> {
     const { plan, table } = this.#options;
-    if (table.columns.some(({ name }) => name === '_value')) decline('Some values of the table are not objects.');
+    if (this.#hasPlainValues) decline('Some values of the table are not objects.');
     const where = this.#filterOf({ kind: 'and', parts: this.#tests }) ?? '{}';
     // If the result shows no column, any matches will do.
     if (this.#end < rowsMax && plan.outputs.every((output) => typeof output !== 'number')) {
       const page = await this.#page({ where, limit: Math.max(1, this.#end) }, false);
-      const rows = this.#sorted(await this.#read([page]));
+      const rows = this.#sorted(await this.#read(page));
       if (page.isWhole || rows.length >= this.#end) return { ...page, rows };
     }
     const [first, second] = plan.order;
     const field = first && this.#end + spareRows < rowsMax ? table.columns[first.column]!.field : undefined;
     if (field === undefined) {
       const page = await this.#page({ where, limit: rowsMax }, true);
-      return { ...page, rows: this.#sorted(byId(await this.#read([page]))) };
+      return { ...page, rows: this.#sorted(byId(await this.#read(page))) };
     }
     // The query sorts by the first column only. The others may be ones that it cannot sort as SQL does.
     const sort = [first!.isDescending ? `-${field}` : field];
     for (const limit of [Math.max(1, this.#end) + (second === undefined ? 0 : spareRows), rowsMax]) {
       const page = await this.#page({ where, sort, limit }, false);
-      const read = await this.#read([page]);
+      const read = await this.#read(page);
       const rows = this.#sorted(read);
       const isEnough = page.isWhole || (this.#reachesEnd(rows, read.at(-1)) && !(await this.#missesNulls(where, page)));
       if (isEnough) return { ...page, rows };
@@ -203,17 +259,24 @@ export class Selecting {
     return page === 'too many' ? tooMany() : (page ?? changed());
   }
 
-  async #read(pages: readonly RowPage[]): Promise<Row[]> {
-    const { plan, table, facts } = this.#options;
+  async #catchUp(): Promise<void> {
+    const { table, facts } = this.#options;
     if (!(table.rows.hasChanges ? await table.catchUp(facts) : table.rows.isOpen)) changed();
-    if (pages.length === 1) return table.read(pages[0]!.rows, plan.columns);
-    return pages.flatMap(({ rows }) => table.read(rows, plan.columns));
+  }
+
+  async #read({ rows }: RowPage): Promise<Row[]> {
+    await this.#catchUp();
+    return this.#options.table.read(rows, this.#options.plan.columns);
+  }
+
+  #passing(rows: readonly Row[]): Row[] {
+    return rows.filter((row) => this.#tests.every((test) => this.#passes(test, row)));
   }
 
   /** Returns the rows that pass the tests, in the statement's order. Rows that tie keep their order. */
   #sorted(rows: readonly Row[]): Row[] {
     const { order } = this.#options.plan;
-    const passing = rows.filter((row) => this.#tests.every((test) => this.#passes(test, row)));
+    const passing = this.#passing(rows);
     if (order.length === 0) return passing;
     return passing.sort((a, b) => order.reduce((found, by) => found || this.#compare(by, a, b), 0));
   }

@@ -11,18 +11,13 @@ import { bufferOf, type ReadColumn, RowReader } from '../copy/row-reader.ts';
 import type { TableShape } from '../copy/shape.ts';
 import type { TableTyping } from '../copy/typing.ts';
 import { decline } from './plan.ts';
+import { type Row, UsualRows } from './usual-rows.ts';
 import { type CellForm, cellFormOf, type Family, familyOfColumn } from './values.ts';
 
 export interface TypedColumn extends ReadColumn, CellForm {
   readonly family: Family | undefined;
   /** The column's field, if filters and sorts see the same values in it as SQL does. */
   readonly field: string | undefined;
-}
-
-export interface Row {
-  readonly id: number;
-  /** The normal forms of the values, by the places of their columns. Only the requested columns have one. */
-  readonly values: (string | null)[];
 }
 
 /**
@@ -37,6 +32,7 @@ export class TypedTable {
   /** Two tables with the same fingerprint can use the same plans. */
   readonly fingerprint: string;
   readonly #reader: RowReader;
+  readonly #usualRows: UsualRows;
   readonly #unfilledFields: readonly string[];
   readonly #summary: string;
 
@@ -63,6 +59,7 @@ export class TypedTable {
         ? { ...column, ...form, read: () => decline('A column has rounded its numbers.'), family, field: undefined }
         : { ...column, ...form, family, field: isAlike ? field : undefined };
     });
+    this.#usualRows = new UsualRows(this.columns, facts);
     this.#summary = this.#summarise();
     this.fingerprint = createHash('sha256').update(`${this.#summary}${facts.unfilledFields}`).digest('base64');
   }
@@ -88,6 +85,10 @@ export class TypedTable {
    * surely fit the columns.
    */
   read(batch: RowBatch, places: readonly number[]): Row[] {
+    return this.#usualRows.read(batch, places) ?? this.#readCells(batch, places);
+  }
+
+  #readCells(batch: RowBatch, places: readonly number[]): Row[] {
     const rows = batch.ids.map((id): Row => ({ id, values: [] }));
     if (rows.length === 0) return rows;
     for (const place of places) this.columns[place]!.cells.isWanted = true;

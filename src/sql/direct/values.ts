@@ -196,8 +196,13 @@ export interface CellForm {
 }
 
 const same = (text: string): string => text;
-const withoutZeros = (clock: string): string =>
-  clock.endsWith('.000000') ? clock.slice(0, -7) : clock.replace(/0+$/, '');
+
+function withoutZeros(clock: string): string {
+  let end = clock.length;
+  while (clock[end - 1] === '0') end -= 1;
+  return clock.slice(0, clock[end - 1] === '.' ? end - 1 : end);
+}
+
 const printTime = (value: string): string => `${value.slice(0, 10)} ${withoutZeros(value.slice(11))}`;
 
 function printZoned(value: string, zone: SessionZone): string {

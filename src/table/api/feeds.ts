@@ -113,6 +113,14 @@ export class FeedApi extends ApiGroup {
    * a query does.
    */
   reach(asked: Consistency): Promise<void> | undefined {
+    if (this.hasReached(asked)) return undefined;
+    const { table } = this;
+    const consistency = timed(asked, table);
+    return table.scanHere(consistency, 'bytes').then(() => table.keys.whole(consistency.deadline));
+  }
+
+  /** Whether `reach` would not wait. Throws as `reach` does. */
+  hasReached(asked: Consistency): boolean {
     const { table } = this;
     this.#view();
     this.rights.checkAny('read');
@@ -121,11 +129,7 @@ export class FeedApi extends ApiGroup {
       throw new BitacoraError('parameter_invalid', detail);
     }
     const { replica, store, keys } = table;
-    if (asked.level === 'local' && replica.hasCaughtUp && store.isOrdered && !keys.finder?.haveSpellings) {
-      return undefined;
-    }
-    const consistency = timed(asked, table);
-    return table.scanHere(consistency, 'bytes').then(() => keys.whole(consistency.deadline));
+    return asked.level === 'local' && replica.hasCaughtUp && store.isOrdered && !keys.finder?.haveSpellings;
   }
 
   /**
@@ -192,12 +196,25 @@ export class FeedApi extends ApiGroup {
   }
 
   async state(): Promise<FeedState> {
-    const { format, completeSince, isCutByAge, replica, rowCount } = this.table;
+    const { format, rowCount } = this.table;
+    if (this.#view().hidesRows) return this.#stateWith(undefined);
+    await format.versions?.unfilled?.prepare();
+    return this.#stateWith(rowCount > 0 ? undefined : await format.value.latestFields?.());
+  }
+
+  /** Returns undefined if the registry has to be asked; call `state` then. */
+  stateAtOnce(): FeedState | undefined {
+    const { format, rowCount } = this.table;
+    const isKnown = this.#view().hidesRows || (rowCount > 0 && format.versions?.unfilled?.prepare() === undefined);
+    return isKnown ? this.#stateWith(undefined) : undefined;
+  }
+
+  #stateWith(expectedFields: DeclaredFields | undefined): FeedState {
+    const { format, completeSince, isCutByAge, replica } = this.table;
     const view = this.#view();
     const unfilled = view.hidesRows ? undefined : format.versions?.unfilled;
-    if (unfilled !== undefined) await unfilled.prepare();
     return {
-      expectedFields: view.hidesRows || rowCount > 0 ? undefined : await format.value.latestFields?.(),
+      expectedFields,
       completeSince,
       isCutByAge,
       unavailable: view.hidesRows ? [] : Object.keys(replica.unavailable.counts ?? {}),
@@ -389,21 +406,31 @@ export class RowFeed {
    * before. Returns undefined if the feed has ended.
    */
   find(text: string): Promise<FoundRows | undefined> {
-    return this.#found((writer, nowMs) => {
-      const { store, format } = this.#table!;
-      const seen: number[] = [];
-      let lacking: Lacking | undefined;
-      for (const key of this.#keysMeantBy(text)) {
-        for (const { id } of store.keysWithHash(store.hashOf(key, 0, key.length), 0)) {
-          const entry = seen.includes(id) ? undefined : rowOf(store.rows!, this.#view, id, nowMs);
-          seen.push(id);
-          if (entry === undefined || shownKey(format, entry.keyText) !== text) continue;
-          const own = this.#addFound(writer, id, entry);
-          lacking ??= own;
-        }
+    return this.#found((writer, nowMs) => this.#addWithKey(writer, text, nowMs));
+  }
+
+  /** Works like `find`, but also returns undefined where that would wait. */
+  findAtOnce(text: string): FoundRows | undefined {
+    if (this.#lacksKeys || !this.#isOpen()) return undefined;
+    const moment = this.#now();
+    const writer = new BatchWriter(this.#table!.format, this.#view);
+    return this.#addWithKey(writer, text, moment.nowMs) === undefined ? { rows: writer.batch, moment } : undefined;
+  }
+
+  #addWithKey(writer: BatchWriter, text: string, nowMs: number): Lacking | undefined {
+    const { store, format } = this.#table!;
+    const seen: number[] = [];
+    let lacking: Lacking | undefined;
+    for (const key of this.#keysMeantBy(text)) {
+      for (const { id } of store.keysWithHash(store.hashOf(key, 0, key.length), 0)) {
+        const entry = seen.includes(id) ? undefined : rowOf(store.rows!, this.#view, id, nowMs);
+        seen.push(id);
+        if (entry === undefined || shownKey(format, entry.keyText) !== text) continue;
+        const own = this.#addFound(writer, id, entry);
+        lacking ??= own;
       }
-      return lacking;
-    });
+    }
+    return lacking;
   }
 
   /**
@@ -446,12 +473,13 @@ export class RowFeed {
     const { keys } = this.#table!;
     const { finder } = keys;
     const bytes = Buffer.from(text);
-    const asShown = [bytes, Buffer.from(text, 'base64')];
+    const asShown = text.length % 4 === 0 ? [bytes, Buffer.from(text, 'base64')] : [bytes];
     // `text` may be a stored key's own bytes, or those bytes in base64. If it is longer than any key may be, try only
     // these two readings. Parsing it in the table's key format would take long, and reads refuse such a text too.
     if (bytes.length > keyBytesMax) return asShown;
     if (finder === undefined || finder.values.areUnique) {
-      return [...asShown, attempt(() => keys.bytesOf({ text: bytes })) ?? bytes];
+      const encoded = attempt(() => keys.bytesOf({ text: bytes })) ?? bytes;
+      return encoded === bytes ? asShown : [...asShown, encoded];
     }
     const { exact, short } = finder.values.meanings(bytes);
     return [...asShown, ...[...exact, ...short].flatMap((value) => finder.spellings(value)[0]?.key ?? [])];

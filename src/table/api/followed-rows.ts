@@ -5,6 +5,7 @@ import { stretchesOf } from '../execute/paths/stretches.ts';
 import { pageBytesMax, type QueryResult } from '../execute/result.ts';
 import { rowOf } from '../execute/search.ts';
 import { BatchWriter, type RowBatch, type StoredRow } from '../feed/row-batch.ts';
+import { isIndexFor, type Leading, leadingIds } from '../index/leading-ids.ts';
 import { SavedRows } from '../memory/saved-rows.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
@@ -124,10 +125,30 @@ export class FollowedRows {
     return { ids, rows: writer.batch };
   }
 
-  /** Returns the rows whose key, as responses show it, is `text`. Returns undefined if this object is closed. */
-  async withKey(text: string): Promise<RowPage | undefined> {
-    const found = await this.#feed.find(text);
+  /** Returns the rows whose key, as responses show it, is `text`. Returns undefined if they are not at hand. */
+  withKey(text: string): RowPage | undefined {
+    const found = this.#feed.findAtOnce(text);
     return found && { rows: found.rows, positions: found.moment.positions, isWhole: true, index: undefined };
+  }
+
+  /** Reads rows straight from an index, as `leadingIds` says. Returns undefined if it takes a query to find them. */
+  leading(asked: Leading): RowPage | undefined {
+    const view = this.#view;
+    if (this.#table === undefined || view.hidesRows || view.hidesFields || !view.hasAllRows) return undefined;
+    const { indexes, kind, keys, store, format, replica, clock } = this.#table;
+    if (kind.hasRecords || keys.finder?.haveSpellings || indexes?.backlog.size !== 0) return undefined;
+    const index = indexes.all.find((each) => isIndexFor(each, asked));
+    const ids = index && leadingIds(index, asked);
+    if (ids === undefined) return undefined;
+    const writer = new BatchWriter(format, view);
+    const nowMs = clock.nowMs();
+    for (const id of ids.slice(0, asked.limit)) {
+      const entry = indexes.mayBeOutdated(id) ? undefined : rowOf(store.rows!, view, id, nowMs);
+      const isAdded = entry !== undefined && add(writer, id, entry, contentTypeOf(entry));
+      if (!isAdded || writer.byteLength > pageBytesMax) return undefined;
+    }
+    const isWhole = ids.length <= asked.limit;
+    return { rows: writer.batch, positions: [...replica.positions], isWhole, index: index!.name };
   }
 
   /**

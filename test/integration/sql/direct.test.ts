@@ -68,6 +68,8 @@ describe('statements that the node answers itself', function () {
     const statement = { text, ...more };
     const ours = await outcomeOf(viaNode, statement);
     const theirs = await outcomeOf(viaDuck, statement);
+    const atOnce = sql.runAtOnce(viaNode, statement, { signal });
+    if (atOnce !== undefined) expect(atOnce, text).to.deep.include(ours.seen);
     if (!text.includes('order by')) for (const { seen } of [ours, theirs]) seen.rows?.sort();
     expect(ours.seen, JSON.stringify(statement)).to.deep.equal(theirs.seen);
     return ours.isDirect;
@@ -202,6 +204,40 @@ describe('statements that the node answers itself', function () {
         expect(await compare(text, { settings: { timezone } }), `${where} in ${timezone}`).to.equal(true);
       }
     }
+  });
+
+  it('wait for nothing if a key or an index alone gives the rows, in whatever way those are written', async () => {
+    const topic = await open(
+      'newest',
+      [
+        ['who', 'at'],
+        ['n', 'who'],
+      ],
+      { types: { at: 'time' } },
+    );
+    const write = (key: string, members: string, seconds: string): void => {
+      topic.write(key, `{${members},"at":"2026-01-01T00:00:${seconds}Z"}`);
+    };
+    const isAtOnce = async (rest: string): Promise<boolean> => {
+      const text = `select * from newest where ${rest}`;
+      expect(await compare(text), text).to.equal(true);
+      return sql.runAtOnce(viaNode, { text }, { signal }) !== undefined;
+    };
+    const spellings = ['"n":1.50', '"n":2,"n":3', '"\\u006e":4', '"n" : 5e0', '"n":null', '"s":"a\\nb"', '"s":"😀"'];
+    for (const [i, spelling] of spellings.entries()) write(`k${i}`, `"who":"é",${spelling}`, `1${i}`);
+    write('other', '"who":"éa","n":1.5', '30');
+    for (const i of spellings.keys()) expect(await isAtOnce(`_key = 'k${i}'`)).to.equal(true);
+    for (const rest of ['desc limit 1', 'limit 2 offset 1', 'desc, n limit 3', 'desc limit 20']) {
+      expect(await isAtOnce(`who = 'é' order by at ${rest}`), rest).to.equal(true);
+    }
+    expect(await isAtOnce('n = 1.500 order by who desc limit 5')).to.equal(true);
+    expect(await isAtOnce("who = 'nobody' order by at desc limit 5")).to.equal(true);
+    for (const seconds of ['16', '16.0000001']) {
+      write('tie', '"who":"é"', seconds);
+      expect(await isAtOnce("who = 'é' order by at desc, _key limit 1")).to.equal(false);
+    }
+    topic.write('tie', '{"who":"é"}');
+    expect(await isAtOnce("who = 'é' order by at desc limit 1")).to.equal(false);
   });
 
   it('take a literal for a parameter only where it is one, and keep a plan for its zone and types', async () => {

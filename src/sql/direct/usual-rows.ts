@@ -1,0 +1,148 @@
+// Cuts the values of found rows straight out of their JSON. It takes only values that their columns hold as they are
+// written. All other rules are those of the `RowReader`, which reads a batch if any value of it is unusual.
+
+import { isAscii } from 'node:buffer';
+import { FieldType } from '../../formats/documents/types/field-type.ts';
+import { type Document, isValid, MemberPlaces, openBrace } from '../../formats/json/bytes.ts';
+import { timeForms } from '../../formats/times/time.ts';
+import type { FeedFacts, RowBatch } from '../../table/api/table-api.ts';
+import { bufferOf } from '../copy/row-reader.ts';
+import type { ColumnType } from '../copy/shape.ts';
+import { cellFormOf } from './values.ts';
+
+export interface Row {
+  readonly id: number;
+  /** The normal forms of the values, by the places of their columns. Only the requested columns have one. */
+  readonly values: (string | null)[];
+}
+
+/** Returns the normal form of the value `json`, which begins at `start`, or undefined if the value is unusual. */
+type ValueReader = (json: string, document: Document, start: number) => string | undefined;
+type OwnReader = (batch: RowBatch, row: number) => string | undefined;
+
+interface Member {
+  /** The bytes of the field's name in JSON, as Latin-1. */
+  readonly name: string;
+  readonly place: number;
+}
+
+/** A value keeps the text of its whole batch alive, so larger batches are left to the `RowReader`. */
+const batchBytesMax = 32 * 1024;
+const yearTenThousandMs = Date.UTC(10_000, 0);
+const readEpochMs = cellFormOf('epochMs').read;
+const plainText = /^"[ -[\]-\uffff]*$/;
+const ownReaders = new Map<string, OwnReader>([
+  ['_key', (batch, row) => bufferOf(batch).toString('utf8', batch.valueEnds[row - 1] ?? 0, batch.keyEnds[row])],
+  ['_version', ({ partitions, offsets }, row) => `${partitions[row]}-${offsets[row]}`],
+  [
+    '_timestamp',
+    ({ timestampsMs }, row) => {
+      const timeMs = timestampsMs[row]!;
+      return timeMs >= 0 && timeMs < yearTenThousandMs ? readEpochMs(String(timeMs)) : undefined;
+    },
+  ],
+]);
+const memberPlaces = new MemberPlaces();
+
+export class UsualRows {
+  readonly #valueReaders: (ValueReader | undefined)[];
+  readonly #ownReaders: (OwnReader | undefined)[];
+  readonly #members = new Map<string, Member>();
+  /** Lists the members of the last row, because most rows have the same fields in the same order. */
+  readonly #expected: (Member | undefined)[] = [];
+  /** Holds for each column where `memberPlaces` has its member of the current row, or -1. */
+  readonly #found: number[];
+
+  /** A column must have a `field` only if it has neither widened nor met an unfit value. */
+  constructor(columns: readonly { name: string; type: ColumnType; field: string | undefined }[], { types }: FeedFacts) {
+    this.#found = columns.map(() => -1);
+    this.#ownReaders = columns.map(({ name }) => ownReaders.get(name));
+    this.#valueReaders = columns.map(({ type, field }, place) => {
+      if (field === undefined) return undefined;
+      const name = Buffer.from(JSON.stringify(field)).toString('latin1');
+      this.#members.set(name, { name, place });
+      return valueReaderOf(type, Object.hasOwn(types, field) ? new FieldType(types[field]!) : undefined);
+    });
+  }
+
+  /** Returns the rows with the columns at `places`, or undefined if a row or one of those values is unusual. */
+  read(batch: RowBatch, places: readonly number[]): Row[] | undefined {
+    const bytes = bufferOf(batch);
+    if (bytes.length > batchBytesMax) return undefined;
+    if (!places.every((place) => this.#valueReaders[place] ?? this.#ownReaders[place])) return undefined;
+    const text = bytes.toString('latin1');
+    const isLatin1 = isAscii(bytes);
+    const rows: Row[] = [];
+    for (let row = 0; row < batch.ids.length; row += 1) {
+      const isTyped = batch.forms[row] === 'typed';
+      const document = { bytes, start: batch.keyEnds[row]!, end: batch.valueEnds[row]!, isTyped, types: undefined };
+      if (!(isTyped || batch.forms[row] === 'stored') || !this.#findMembers(document, text)) return undefined;
+      const values: Row['values'] = [];
+      for (const place of places) {
+        const at = this.#found[place]!;
+        const readOwn = this.#ownReaders[place];
+        let value = readOwn ? readOwn(batch, row) : null;
+        if (at >= 0) {
+          const start = memberPlaces.places[at + 2]!;
+          const end = memberPlaces.places[at + 3]!;
+          const json = isLatin1 ? text.slice(start, end) : bytes.toString('utf8', start, end);
+          if (json !== 'null') value = this.#valueReaders[place]!(json, document, start);
+        }
+        if (value === undefined) return undefined;
+        values[place] = value;
+      }
+      rows.push({ id: batch.ids[row]!, values });
+    }
+    return rows;
+  }
+
+  /** Fills `#found`. Returns false if the row is no valid object, or if it repeats or escapes a name. */
+  #findMembers(document: Document, text: string): boolean {
+    const found = this.#found;
+    for (let place = 0; place < found.length; place += 1) found[place] = -1;
+    memberPlaces.count = 0;
+    if (document.bytes[document.start] !== openBrace) return false;
+    if (document.isTyped) memberPlaces.addAll(document.bytes, document.start, document.end);
+    else if (!isValid(document, 0, memberPlaces)) return false;
+    const { places, count } = memberPlaces;
+    for (let i = 0; i < count; i += 1) {
+      let member = this.#expected[i];
+      if (member === undefined || !text.startsWith(member.name, places[4 * i])) {
+        const name = text.slice(places[4 * i], places[4 * i + 1]);
+        if (name.includes('\\')) return false;
+        member = this.#members.get(name);
+        this.#expected[i] = member;
+      }
+      if (member === undefined) continue;
+      if (found[member.place]! >= 0) return false;
+      found[member.place] = 4 * i;
+    }
+    return true;
+  }
+}
+
+function valueReaderOf(type: ColumnType, setting: FieldType | undefined): ValueReader | undefined {
+  if (type === 'text') return (json) => (plainText.test(json) ? json.slice(1, -1) : undefined);
+  if (type === 'boolean') return (json) => (json === 'true' || json === 'false' ? json : undefined);
+  if (type === 'integer' || type === 'bigint') return numberReader(type === 'integer' ? 9 : 18, 0);
+  if (type === 'timestamp' || type === 'timestamptz')
+    return timeReader(type === 'timestamp' ? 'local' : 'zoned', setting);
+  const [, digits = 0, scale = 0] = /^numeric\((\d+),(\d+)\)$/.exec(type)?.map(Number) ?? [];
+  return digits > scale ? numberReader(digits - scale, scale) : undefined;
+}
+
+function numberReader(wholeDigits: number, scale: number): ValueReader {
+  const fraction = scale === 0 ? '' : `(?:\\.\\d{1,${scale}})?`;
+  const fitting = new RegExp(`^-?\\d{1,${wholeDigits}}${fraction}$`);
+  return (json) => (fitting.test(json) ? json : undefined);
+}
+
+/** A decoded time is a string with a byte for its form, and then the time in UTC with nanoseconds. */
+function timeReader(form: 'local' | 'zoned', setting: FieldType | undefined): ValueReader {
+  const fitting = new RegExp(`^"${String.fromCharCode(timeForms.indexOf(form) + 1)}[1-9]\\d{3}-`);
+  return (json, document, start) => {
+    const converted = setting?.convert(document, start);
+    const decoded = converted?.bytes.toString('latin1', 0, converted.end) ?? json;
+    return fitting.test(decoded) ? decoded.slice(2, 2 + '2026-01-31T10:00:00.000000'.length) : undefined;
+  };
+}
