@@ -1,5 +1,6 @@
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
 import { type FieldType, oddCharacter, usualDigitLimits, uuidText } from '../../formats/documents/types/field-type.ts';
+import { hasLaterSpelling, hasNanos } from '../../formats/documents/types/former-spelling.ts';
 import type { FieldTypes } from '../../formats/documents/types/types.ts';
 import { type Document, documentOf, openBrace, openBracket, quote } from '../../formats/json/bytes.ts';
 import { openedColumn } from '../../formats/kept/json-columns.ts';
@@ -205,17 +206,16 @@ export class Column {
     };
   }
 
-  /** Describes the type that the column may have had in release 0.3.0, if that differs from the present one. */
+  /** Describes the type that the column had in release 0.3.0, if that differs from the present one. */
   get former(): Omit<FormerColumn, 'name'> | undefined {
     if (this.#isStrict) return undefined;
-    if (this.#isText || /^(date|time|interval)/.test(this.type)) {
-      const { wereTexts, haveOneLayout } = this.texts;
-      return { type: 'text', isCertain: wereTexts || this.type === 'interval', hasOneLayout: haveOneLayout };
+    if (this.#isText || this.type === 'interval' || (this.texts.wereTexts && /^(date|time)/.test(this.type))) {
+      return { type: 'text', hasOneLayout: this.texts.haveOneLayout };
     }
     if (!this.hasOnlyPlainTexts || this.type !== 'json') return undefined;
     const others = this.#summary.kinds & ~(kinds.text | kinds.oddText);
     const type = columnTypeOf({ ...this.#summary, kinds: others }, this.#settings);
-    return type === 'json' || type === 'text' ? undefined : { type, isCertain: true, hasOneLayout: false };
+    return type === 'json' || type === 'text' ? undefined : { type, hasOneLayout: false };
   }
 
   /** Makes a column of times a column of their texts. It must have no buffered cells. */
@@ -357,14 +357,15 @@ export class Column {
       return;
     }
     if (to - from === 2 && bytes[from] === quote && this.#isOfTimes(declared)) {
+      this.texts.wereTexts = true;
       this.texts.take('', row);
       this.#listener.foundUnfit(this.#path, '""');
       return;
     }
     const kind = this.#kindOf(value, from, to, declared);
-    if (this.texts.cells.isWanted || (kind & timeKinds & ~this.#commonKinds) !== 0) {
-      this.texts.take(this.#spellingOf(document, start, end, converted), row);
-    }
+    if (kind & timeKinds) this.texts.wereTexts ||= hasNanos(bytes, to);
+    if (converted) this.texts.wereTexts ||= hasLaterSpelling(document.bytes, start, end, this.#setting);
+    if (this.texts.cells.isWanted) this.texts.take(this.#spellingOf(document, start, end, converted), row);
     if (this.#isText) return;
     const fits =
       !this.#isStrict || (this.#settings.ranks?.some((rank) => rank & kind) ?? (fittingKinds(declared) & kind) !== 0);

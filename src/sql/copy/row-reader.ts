@@ -216,7 +216,7 @@ export class RowReader implements ColumnListener {
     const fork = new RowReader(this.#facts);
     const copyOf = ({ field, facts, storedName, typing, former }: Column): Column => {
       const column = new Column(field, facts.field, storedName, this.#rules, fork, typing);
-      column.texts.wereTexts = former?.isCertain ?? false;
+      column.texts.wereTexts = former?.type === 'text';
       return column;
     };
     fork.#fields.clear();
@@ -272,9 +272,7 @@ export class RowReader implements ColumnListener {
   timeColumnsIn({ texts }: Part): Column[] {
     if (texts === undefined) return [];
     return [...this.#named]
-      .filter(
-        ([name, { former }]) => former?.type === 'text' && (texts === 'certain' ? former.isCertain : texts.has(name)),
-      )
+      .filter(([name, { former }]) => former?.type === 'text' && (texts === 'all' || texts.has(name)))
       .map(([, column]) => column);
   }
 

@@ -33,12 +33,10 @@ export interface Contents {
   fieldIn(column: string): FieldFacts | undefined;
 }
 
-/** A column that may have had another `type` in release 0.3.0. */
+/** A column that had another `type` in release 0.3.0. */
 export interface FormerColumn {
   readonly name: string;
   readonly type: ColumnType;
-  /** Whether a row has shown that it had. Most rows are examined only once the column's texts are copied. */
-  readonly isCertain: boolean;
   /** Whether the beginnings of the copied texts sort as their times do. */
   readonly hasOneLayout: boolean;
 }
@@ -94,8 +92,8 @@ export interface Part {
   readonly columns?: ReadonlySet<string> | undefined;
   /** The statement reads these paths. Their columns are among `columns` only if it also reads the whole values. */
   readonly paths?: readonly ColumnPath[] | undefined;
-  /** The statement also reads these columns of times as texts. `certain` means all that were texts in 0.3.0. */
-  readonly texts?: ReadonlySet<string> | 'certain' | undefined;
+  /** The statement also reads these columns of times as texts. `all` means those that were texts in 0.3.0. */
+  readonly texts?: ReadonlySet<string> | 'all' | undefined;
   /** The statement has one table, and reads only the rows with this `_key`. */
   readonly key?: string | undefined;
   /** The statement has one table, and is content with any rows if there are this many. */

@@ -58,7 +58,7 @@ export class FormerColumns {
   check(shape: TableShape): void {
     for (const chosen of this.#chosen.filter(({ table }) => table === shape.name)) {
       const found = formerIn(shape, chosen.name);
-      if (!found?.isCertain || (this.#sortedByBeginning.includes(chosen) && !found.hasOneLayout)) throw this.#error;
+      if (found === undefined || (this.#sortedByBeginning.includes(chosen) && !found.hasOneLayout)) throw this.#error;
     }
   }
 

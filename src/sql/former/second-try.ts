@@ -19,8 +19,6 @@ export interface SecondTry {
 const typeStates = /^(42883|42846|42804|42725|22007|22P02)$/;
 /** The OIDs of `date`, `time`, `timestamp`, `timestamptz` and `interval`. */
 const timeOids = [1082, 1083, 1114, 1184, 1186];
-/** At most this many columns are tried of which it is not known yet whether they were texts. */
-const uncertainMax = 3;
 
 /** Decides whether a statement that does not fit its columns runs with their types of release 0.3.0. */
 export class SecondTries {
@@ -53,16 +51,14 @@ export class SecondTries {
     };
     // If the analysis passes, the error has come from a row.
     if (treeWith([]) !== undefined) throw error;
-    for (const choice of choicesAmong(candidatesIn(route, shapes), route)) {
-      const tree = treeWith(choice);
-      if (tree === undefined) continue;
-      const { whole, cut } = this.#orderedIn(tree, choice, shapes);
-      // A column that the statement orders stays a column of times.
-      const chosen = choice.filter((column) => !whole.includes(column));
-      if (whole.length > 0 && treeWith(chosen) === undefined) throw withOrderDetail(error);
-      return { statement, former: new FormerColumns(chosen, error, cut) };
-    }
-    throw error;
+    const candidates = candidatesIn(route, shapes);
+    const tree = treeWith(candidates);
+    if (tree === undefined) throw error;
+    const { whole, cut } = this.#orderedIn(tree, candidates, shapes);
+    // A column that the statement orders stays a column of times.
+    const chosen = candidates.filter((column) => !whole.includes(column));
+    if (whole.length > 0 && treeWith(chosen) === undefined) throw withOrderDetail(error);
+    return { statement, former: new FormerColumns(chosen, error, cut) };
   }
 
   /** Returns the columns whose texts the statement orders, whole or cut. */
@@ -89,6 +85,9 @@ export class SecondTries {
 /** Whether former types might mend the error. It needs no analysis. */
 export function mayHaveSecondTry(error: unknown, route: Route, shapes: readonly TableShape[]): boolean {
   if (!(error instanceof SqlError) || !typeStates.test(error.fault.state)) return false;
+  // A row's value has no position in the statement. Neither has that of a parameter.
+  const isOfRow = error.fault.position === undefined && !/\$\d/.test(route.text);
+  if (error.fault.state.startsWith('22') && isOfRow) return false;
   // A comparison with a misspelled time must fail, instead of finding no rows.
   const mayBeLabel = /: "\D*"$/.test(error.message) && /\b(coalesce|case)\b/i.test(route.text);
   if (error.fault.state === '22007' && !error.message.endsWith(': ""') && !mayBeLabel) return false;
@@ -99,14 +98,6 @@ function candidatesIn({ part }: Route, shapes: readonly TableShape[]): ChosenCol
   return shapes
     .flatMap(({ name: table, contents }) => contents?.formerColumns.map((column) => ({ ...column, table })) ?? [])
     .filter(({ name }) => part.columns?.has(name) ?? true);
-}
-
-/** Each choice has all certain columns. No choice comes before one of its subsets. */
-function choicesAmong(candidates: readonly ChosenColumn[], { words }: Route): ChosenColumn[][] {
-  const choices = [candidates.filter(({ isCertain }) => isCertain)];
-  const uncertain = candidates.filter(({ name, isCertain }) => !isCertain && words.has(name));
-  for (const column of uncertain.slice(0, uncertainMax)) choices.push(...choices.map((some) => [...some, column]));
-  return choices.filter((choice) => choice.length > 0);
 }
 
 function withOrderDetail({ fault }: SqlError): SqlError {

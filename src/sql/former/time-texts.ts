@@ -1,7 +1,5 @@
 import { Cells } from '../copy/cells.ts';
 
-/** Release 0.3.0 took a text for a time only in this spelling, and only without parts of a microsecond. */
-const formerTime = /^(\d{4}-\d\d-\d\d[T ]?)?(\d\d:\d\d(:\d\d(\.\d{1,6}0*)?)?(Z|[-+]\d\d(:?\d\d)?)?)?$|^-?infinity$/i;
 /** Captures all of a time that begins with its year, except for the digits of its date and clock. */
 const sortableTime = /^\d{4}([-/])\d\d\1\d\d(?:([T ])\d\d:\d\d[\d:.,]*(?!.*[AP]M)(.*))?$/is;
 
@@ -18,9 +16,8 @@ export class TimeTexts {
     this.cells.isWanted = false;
   }
 
-  /** Examines a text, and buffers it unless `row` is negative. */
+  /** Buffers a text unless `row` is negative. */
   take(text: string, row: number): void {
-    this.wereTexts ||= text === '' || !formerTime.test(text);
     if (row < 0 || !this.cells.isWanted) return;
     this.cells.putText(row, text);
     if (text === '' || !this.haveOneLayout) return;

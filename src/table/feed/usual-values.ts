@@ -4,6 +4,7 @@
 import type { DeclaredType } from '../../formats/declared.ts';
 import { readDayTime } from '../../formats/documents/types/day-time.ts';
 import { type FieldType, usualDigitLimits } from '../../formats/documents/types/field-type.ts';
+import { hasLaterSpelling, hasNanos } from '../../formats/documents/types/former-spelling.ts';
 import { type Document, quote } from '../../formats/json/bytes.ts';
 import { fitsDigits } from '../../formats/numbers.ts';
 import { timeForms } from '../../formats/times/time.ts';
@@ -22,7 +23,7 @@ export interface UsualValues {
   readonly check?: ValueCheck;
 }
 
-export const formCount = timeForms.length + 1;
+export const formCount = 2 * timeForms.length + 1;
 
 const bitsOf = (...names: (keyof typeof valueKinds)[]): number =>
   names.reduce((bits, name) => bits | (1 << valueKinds[name]), 1 << valueKinds.null);
@@ -53,7 +54,7 @@ export function usualValuesOf(declared: DeclaredType | undefined, setting: Field
     case 'date':
     case 'local':
     case 'zoned':
-      return { kinds: bitsOf('time'), check: (value) => readDayTime(value, undefined)?.mark ?? 0 };
+      return { kinds: bitsOf('time'), check: (value) => dayForm(value, undefined) };
     case 'clock':
       return { kinds: bitsOf('time'), check: clockForm };
     case 'duration':
@@ -67,7 +68,7 @@ export function usualValuesOf(declared: DeclaredType | undefined, setting: Field
 
 function settingCheck(setting: FieldType): ValueCheck {
   if (setting.name === 'duration') return (value) => durationForm(setting.convert(value, value.start) ?? value);
-  if (setting.isTime) return (value) => readDayTime(value, setting)?.mark ?? 0;
+  if (setting.isTime) return (value) => dayForm(value, setting);
   if (setting.name === 'uuid') return (value) => (value.bytes[value.start] === quote ? uuidForm(value) : 0);
   return (value) => {
     const converted = setting.convert(value, value.start);
@@ -78,13 +79,23 @@ function settingCheck(setting: FieldType): ValueCheck {
   };
 }
 
+/** The times that made a column `text` in release 0.3.0 have forms of their own, so that SQL learns of them. */
+function dayForm(value: Document, setting: FieldType | undefined): number {
+  const time = readDayTime(value, setting);
+  if (time === undefined) return 0;
+  const { mark, nanos } = time;
+  const wasText = nanos % 1_000 !== 0 || hasLaterSpelling(value.bytes, value.start, value.end, setting);
+  return wasText ? mark + timeForms.length : mark;
+}
+
 function durationForm({ bytes, start }: Document): number {
   return Number(bytes[start] === quote && bytes[start + 1] === durationMark);
 }
 
-function clockForm({ bytes, start }: Document): number {
+function clockForm({ bytes, start, end }: Document): number {
   const hours = bytes.readUInt16BE(start + 2);
-  return Number(bytes[start + 1] === clockMark && hours >= 0x3030 && hours <= 0x3233 && bytes[start + 4] === 0x3a);
+  const isUsual = bytes[start + 1] === clockMark && hours >= 0x3030 && hours <= 0x3233 && bytes[start + 4] === 0x3a;
+  return isUsual ? 1 + Number(hasNanos(bytes, end)) : 0;
 }
 
 function uuidForm({ bytes, start, end }: Document): number {

@@ -60,6 +60,7 @@ function recordOf(i: number) {
     ok: i % 5 === 0 ? undefined : i % 2 === 0,
     code: i === 1_200 ? 'none' : i % 13,
     old: i >= 1_000 && i < 1_010 ? i : undefined,
+    sent: i % 10 === 0 ? '' : at(i),
     pad: 'x'.repeat(1_000),
   };
   const minute = i % 50 === 49 && i > 1_440 ? i - 1_440 : i;
@@ -156,9 +157,9 @@ describe('SQL over the whole log', function () {
     }));
     await produceRaw(kafka, 'customers', customers);
     access = new AccessFile(rights);
-    const small = { rows: 'records', memoryMax: '1MiB' };
+    const small = { rows: 'records', memoryMax: '1MiB', types: { sent: 'time' } };
     const tables = {
-      whole: { rows: 'records', memoryMax: '32MiB' },
+      whole: { ...small, memoryMax: '32MiB' },
       events: small,
       moving: small,
       huge: small,
@@ -357,6 +358,17 @@ describe('SQL over the whole log', function () {
     expect(await failure(`select max((case when id = 5 then level else '1' end)::int) from events`)).to.match(/^22P02/);
     await rows(`set bitacora.records = 'complete'`);
     expect(await failure('select max(code + 1) from events')).to.match(/^42883/);
+  });
+
+  it('runs a statement of 0.3.0 on the log, also if it is prepared or in a transaction', async () => {
+    const { client, rows } = await session('ana', 'complete');
+    const text = "select count(*) from events where sent <> ''";
+    expect(await describedRows(client, text)).to.deep.equal([['2700']]);
+    expect(await rows('select count(*) from events where sent = $1', [''])).to.deep.equal([['300']]);
+    expect(await rows('select count(sent) from events')).to.deep.equal([['2700']]);
+    await rows('begin isolation level repeatable read');
+    expect(await rows("select sent from events where sent like '%Z' and id = 1")).to.deep.equal([[at(1)]]);
+    await rows('commit');
   });
 
   it('explains a column that only the log has, and foresees a refusal', async () => {

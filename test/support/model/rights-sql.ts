@@ -71,6 +71,9 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
     withRows(ownVisits, 'SELECT _key, n FROM visits ORDER BY n'),
     // This statement adds a column to the copy that the last one has made.
     withRows(ownVisits, 'SELECT m FROM visits WHERE m = -n ORDER BY n'),
+    // A time may be read as text only if one of the token's own rows has an empty one.
+    withRows(ownVisits, "SELECT n FROM visits WHERE went = '' ORDER BY n"),
+    sql("SELECT n FROM visits WHERE came = ''", 400),
     withRows(2, 'SELECT FROM people LIMIT 2'),
     onPort(`SET bitacora.records = 'complete'; EXPLAIN ${all}; EXPLAIN SELECT bonus FROM people`, /^E ERROR 42703/),
     onPort('COPY people (bonus) TO STDOUT', /^E ERROR 42703/),

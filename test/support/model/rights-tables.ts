@@ -131,8 +131,17 @@ export const ownVisits = 600;
 
 /** In the second table, a foreign row with more digits and a further field follows each of the token's. */
 export function visitsOfTwins(): [Message[], Message[]] {
-  const own = Array.from({ length: ownVisits }, (_, n) => ({ key: `${ownLinks}${n}`, value: `{"n":${n},"m":${-n}}` }));
-  return [own, own.flatMap((record, n) => [record, { key: `a/${n}`, value: '{"n":1.50,"m":2.50,"secret":1}' }])];
+  const own = Array.from({ length: ownVisits }, (_, n) => ({
+    key: `${ownLinks}${n}`,
+    value: `{"n":${n},"m":${-n},"came":"2026-03-01","went":""}`,
+  }));
+  return [
+    own,
+    own.flatMap((record, n) => [
+      record,
+      { key: `a/${n}`, value: '{"n":1.50,"m":2.50,"came":"","went":"","secret":1}' },
+    ]),
+  ];
 }
 
 /** One of the two tables, with its nodes and their tables `links` and `visits`. */
@@ -194,7 +203,11 @@ export class Twin {
       ...(crowd === 0 && { indexes: ['email', 'city', ['city', 'age']] }),
       ...(keep && { keep: 'rows', keepFields: keptFields }),
     };
-    const tables = { people, links: { topic: links.name, indexes: ['city'] }, visits: { topic: visits.name } };
+    const tables = {
+      people,
+      links: { topic: links.name, indexes: ['city'] },
+      visits: { topic: visits.name, types: { came: 'time', went: 'time' } },
+    };
     cluster.set(cluster.configFile({ tables }));
     return new Twin(topic, links, visits, cluster, values);
   }
