@@ -10,7 +10,7 @@ import { filledTopic, writeLines } from '../support/topics.ts';
 const ordersOfCustomer = 50;
 const columns = 'id, customer, status, total, at, note';
 const statuses = ['open', 'paid', 'shipped'];
-const timing = { warmUpMs: 2_000, roundMs: 1_000, rounds: 5 };
+const timing = { warmUpMs: 3_000, roundMs: 1_000, rounds: 5 };
 const howToGet = "install Debian's package postgresql";
 
 export async function sqlLookUps(stage: Stage): Promise<Figure[]> {

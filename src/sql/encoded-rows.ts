@@ -122,9 +122,10 @@ export function dataRows(
     for (const cell of row) {
       if (cell instanceof Uint8Array) bytes.set(cell, at + 4);
       const length = typeof cell === 'string' ? writeText(cell, bytes, at + 4) : (cell?.length ?? -1);
-      at = bytes.writeInt32BE(length, at) + Math.max(length, 0);
+      putLength(length, bytes, at);
+      at += cellHeadBytes + Math.max(length, 0);
     }
-    bytes.writeInt32BE(at - start - 1, start + 1);
+    putLength(at - start - 1, bytes, start + 1);
   }
   return bytes.subarray(0, at);
 }
