@@ -55,7 +55,7 @@ export const generators: Readonly<Record<string, Generator>> = {
       ...each(named('conformance', 'sql'), `${embedded} TEST_RUNS=300`, 'generated statements'),
       ...each(named('conformance', 'sql-paths'), `${embedded} TEST_RUNS=10`, 'TEST_SEED='),
       ...each(named('conformance', 'sql-ways'), `${embedded} TEST_RUNS=200`, 'TEST_SEED='),
-      ...each(named('integration', 'sql/declared-types'), embedded, 'TEST_SEED='),
+      ...each(named('integration', 'sql/declared-types', 'sql/strict-columns'), embedded, 'TEST_SEED='),
       ...each(named('integration', 'sql/kept-reads'), `${embedded} TEST_RUNS=40`, 'TEST_SEED='),
       ...each(named('integration', 'sql/direct'), `${embedded} TEST_RUNS=600`, 'TEST_SEED='),
     ],

@@ -1,5 +1,5 @@
 import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
-import type { TableSample } from '../table/api/table-api.ts';
+import type { FeedFacts, TableSample } from '../table/api/table-api.ts';
 import type { Parsed } from './command.ts';
 import type { FeedRequest } from './copy/messages.ts';
 import type { Explained, Planned } from './direct/plan.ts';
@@ -46,7 +46,7 @@ export type Call =
   /** With `transaction`, the statement sees each table as it was when that transaction first used it. */
   | { readonly kind: 'describe' | 'run'; readonly statement: Statement; readonly transaction?: string | undefined }
   /** Asks how the node can answer a statement itself. Only with `readsTable` does the process look at the rows. */
-  | { readonly kind: 'plan'; readonly statement: Statement; readonly readsTable: boolean }
+  | { readonly kind: 'plan'; readonly statement: Statement; readonly facts: FeedFacts | undefined }
   | { readonly kind: 'explain'; readonly statement: Statement }
   | { readonly kind: 'next' };
 

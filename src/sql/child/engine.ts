@@ -2,12 +2,14 @@ import { loadModule } from 'libpg-query';
 import { systemClock } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import type { FeedFacts } from '../../table/api/table-api.ts';
 import { withHint } from '../advice/hints.ts';
 import { binaryForms } from '../binary-forms.ts';
 import { Catalogue, type Concerned } from '../catalogue/catalogue.ts';
 import { Postgres, settingsFor } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
 import type { TableShape } from '../copy/shape.ts';
+import { fixedPlan } from '../direct/fixed-plan.ts';
 import { Planner } from '../direct/planner.ts';
 import { cellsOf, dataRows } from '../encoded-rows.ts';
 import { mayHaveSecondTry, SecondTries } from '../former/second-try.ts';
@@ -108,7 +110,7 @@ export class Engine {
       for (const [name, value] of Object.entries(call.statement.settings ?? {})) checkSetting(name, value);
       if (call.kind === 'explain') return await this.#explain(call.statement, task);
       const route = cached(this.#routes, text, () => routeOf(text));
-      if (call.kind === 'plan') return await this.#plan(call.statement, route, call.readsTable, task);
+      if (call.kind === 'plan') return await this.#plan(call.statement, route, call.facts, task);
       const statement = { ...call.statement, text: route.text, settings: settingsFor(call.statement, route.words) };
       return await this.#withTables<Replies['run' | 'describe']>(route, task, (tables) =>
         call.kind === 'run'
@@ -122,20 +124,27 @@ export class Engine {
     }
   }
 
-  async #plan(statement: Statement, route: Route, readsTable: boolean, task: Task): Promise<Replies['plan']> {
+  async #plan(statement: Statement, route: Route, facts: FeedFacts | undefined, task: Task): Promise<Replies['plan']> {
     const outline = outlineOf(route);
     if (outline === 'constant') {
       if (statement.parameterTypes?.length) return { plan: { kind: 'refusal', why: 'A parameter is not used.' } };
       return { plan: (await this.#parts).planner.constant(statement) };
     }
-    if (outline.kind === 'refusal' || !readsTable) return { plan: outline };
+    if (outline.kind === 'refusal' || facts === undefined) return { plan: outline };
+    const select = (shape: TableShape, { catalogue, planner }: Parts) => {
+      catalogue.define(shape);
+      return planner.selection(statement, shape);
+    };
+    if (facts.hasStrictColumns && !route.words.has('*')) {
+      const parts = await this.#parts;
+      const planned = fixedPlan(outline.table, facts, (shape) => select(shape, parts));
+      if (planned !== undefined) return planned;
+    }
     return this.#withTables(route, task, async (tables) => {
       const shapes = await this.#duck.shapes(tables, task);
       const typing = shapes[0]!.typing?.();
-      const { catalogue, planner } = await this.#parts;
-      catalogue.define(shapes[0]!);
       try {
-        const plan = planner.selection(statement, shapes[0]!);
+        const plan = select(shapes[0]!, await this.#parts);
         return typing !== undefined && plan.kind === 'selection' ? { plan, typing } : { plan };
       } catch (error) {
         const why = 'The statement does not fit the present types of its columns.';

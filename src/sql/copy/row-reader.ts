@@ -139,6 +139,7 @@ export class RowReader implements ColumnListener {
   #merged: MergedBatch | undefined;
   /** No row with a higher id has a rare kind. That saves a look-up for most rows of a first pass. */
   #rareIdMax = Number.POSITIVE_INFINITY;
+  #ignoresOtherFields = false;
   #columnCount = 0;
   #rowSerial = 0;
   #id = 0;
@@ -197,7 +198,8 @@ export class RowReader implements ColumnListener {
     return structuredClone({ fields: of(this.#fields), members: of(this.#members), unfitPaths, rareKinds, looks });
   }
 
-  set typing({ fields, members, unfitPaths, rareKinds, looks }: TableTyping) {
+  set typing({ fields, members, unfitPaths, rareKinds, looks, ignoresOtherFields }: TableTyping) {
+    this.#ignoresOtherFields = ignoresOtherFields ?? false;
     this.#fields.clear();
     for (const [field, typing] of fields) this.#fields.set(field, this.#newColumn(field, field, field, typing));
     for (const [name, typing] of members) {
@@ -669,7 +671,7 @@ export class RowReader implements ColumnListener {
       fields.delete(field);
       fields.set(field, known);
     }
-    if (!hasRoom || known !== undefined) return known;
+    if (!hasRoom || this.#ignoresOtherFields || known !== undefined) return known;
     // In two cases, adding this column means discarding the buffered values and copying all rows again. If the
     // catch-all column `_rest` exists, earlier rows may have stored this field there. If there are already `fieldsMax`
     // columns, buffering values for still more would take too much memory, so the rest of the batch is parsed without

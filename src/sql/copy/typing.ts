@@ -20,4 +20,6 @@ export interface TableTyping {
   /** Lists the rows that have a rare kind of value. A column is named by its place among `fields` and `members`. */
   readonly rareKinds: readonly (readonly [id: number, column: number, kind: number])[];
   readonly looks: Looks['typing'];
+  /** If this is set, no further field gets a column. */
+  readonly ignoresOtherFields?: true;
 }

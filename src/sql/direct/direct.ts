@@ -1,5 +1,5 @@
 import { type Clock, unlessAborted } from '../../runtime/clock.ts';
-import type { FeedState, TableApi } from '../../table/api/table-api.ts';
+import type { FeedFacts, FeedState, TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, local } from '../../table/consistency.ts';
 import { noticesAbout } from '../advice/notices.ts';
 import { binaryForms } from '../binary-forms.ts';
@@ -27,8 +27,8 @@ export interface Asked extends StatementOptions {
   readonly rights: string;
   readonly statement: Statement;
   readonly isPinned: boolean;
-  /** Asks the SQL process for a plan. Without `readsTable`, it replies to a statement on a table with its outline. */
-  plan(readsTable: boolean): Promise<Planned>;
+  /** Asks the SQL process for a plan. Without the table's `facts`, it replies with the statement's outline. */
+  plan(facts?: FeedFacts): Promise<Planned>;
 }
 
 /** The whole result of a statement that the node has answered. */
@@ -129,7 +129,7 @@ export class Direct {
     const { plan, fingerprint, zone = SessionZone.utc } = (scanned && this.#kept(asked, scanned)) ?? {};
     if (plan?.kind !== 'selection') return undefined;
     const api = client.openTable?.(plan.table);
-    const table = this.#tables.get(`${rights}\0${plan.table}`);
+    const table = this.#tables.get(tableKeyOf(rights, plan));
     if (api === undefined || table === undefined || table.fingerprint !== fingerprint) return undefined;
     const { feeds, follows } = api;
     const facts = feeds.hasReached(asked.consistency?.(api, [api.topic]) ?? local) ? feeds.stateAtOnce() : undefined;
@@ -180,7 +180,7 @@ export class Direct {
     const facts = await feeds.state();
     if ((facts.completeSince ?? 'beginning') !== 'beginning') decline("Memory lacks the table's older records.");
     if (hasGaps(facts)) decline('The table is empty, or lacks values or records without a key.');
-    const key = `${rights}\0${plan.table}`;
+    const key = tableKeyOf(rights, plan);
     const table = this.#tables.get(key);
     const isServed = table !== undefined && follows.isServedBy(table.rows);
     const isCurrent = isServed && (table.isCurrent(facts) || (await table.catchUp(facts)));
@@ -193,7 +193,7 @@ export class Direct {
   }
 
   async #outline(asked: Asked, scanned: Scanned): Promise<Kept> {
-    const { plan } = await asked.plan(false);
+    const { plan } = await asked.plan();
     const kept = { plan, literals: plan.kind === 'constant' ? [...scanned.literals.entries()] : [] };
     this.#keep(asked, scanned, kept);
     return kept;
@@ -206,7 +206,7 @@ export class Direct {
     const rows = api.follows.open();
     let table: TypedTable | undefined;
     try {
-      const { plan, typing } = await asked.plan(true);
+      const { plan, typing } = await asked.plan(facts);
       if (plan.kind !== 'selection' || typing === undefined) {
         const why = plan.kind === 'refusal' ? plan.why : 'Some rows cannot be decoded, or the table is being copied.';
         const untilMs = this.#clock.monotonicMs() + refusalLastsMs;
@@ -217,9 +217,9 @@ export class Direct {
       const fresh = new TypedTable(name, rows, facts, typing);
       const { fingerprint } = fresh;
       // Other statements may be using the earlier object, which closing would hand to DuckDB.
-      const earlier = this.#tables.get(`${asked.rights}\0${name}`);
+      const earlier = this.#tables.get(tableKeyOf(asked.rights, plan));
       table = earlier?.fingerprint === fingerprint && api.follows.isServedBy(earlier.rows) ? earlier : fresh;
-      if (table === fresh) this.#tables.set(`${asked.rights}\0${name}`, fresh, 1);
+      if (table === fresh) this.#tables.set(tableKeyOf(asked.rights, plan), fresh, 1);
       const literals = plan.fixedLiterals.map((place) => [place, scanned.literals[place]!] as const);
       const zone = plan.zoneOffsets ? new SessionZone(plan.zoneOffsets) : SessionZone.utc;
       const kept = { plan: { ...plan, zoneOffsets: undefined }, literals, fingerprint, zone };
@@ -284,6 +284,10 @@ function keyOf({ rights, statement: { settings, parameterTypes = [] } }: Asked, 
     settingsTexts.set(settings!, text);
   }
   return `${rights}\0${text}\0${parameterTypes}\0${template}`;
+}
+
+function tableKeyOf(rights: string, plan: Outline | Selection): string {
+  return `${rights}\0${plan.table}\0${'isFixed' in plan}`;
 }
 
 function serves(kept: Kept, { literals }: Scanned): boolean {

@@ -309,11 +309,16 @@ export class Selecting {
     }
     const { field, family } = this.#options.table.columns[test.column]!;
     if (field === undefined) return undefined;
+    // A stored text may have another character where SQL has the replacement character.
+    if ('values' in test && test.values.some((value) => value.includes('\ufffd'))) return undefined;
     const operand = !('values' in test)
       ? `"${test.kind === 'null' ? '$eq' : '$ne'}":null`
       : family === 'time' && test.values.length > 0
         ? timeOperators(test.kind, test.values)
-        : plainOperators(test.kind, family === 'text' ? test.values.map((text) => JSON.stringify(text)) : test.values);
+        : plainOperators(
+            test.kind,
+            family === 'text' || family === 'uuid' ? test.values.map((text) => JSON.stringify(text)) : test.values,
+          );
     return operand && `{${JSON.stringify(field)}:{${operand}}}`;
   }
 }

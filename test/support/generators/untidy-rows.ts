@@ -68,6 +68,14 @@ export const untidyTypes: TypeList = {
   'inner.t': 'time',
 };
 
+export const fixedTypes: TypeList = {
+  ...untidyTypes,
+  int: 'integer',
+  amount: 'decimal(9,2)',
+  text: 'text',
+  flag: 'boolean',
+};
+
 export function untidyRows(random: Random, count: number): string[] {
   const anything = [...odd, ...odd, ...Object.values(spellings).flat()];
   const fields = Object.entries(spellings).map(([name, all]) => ({

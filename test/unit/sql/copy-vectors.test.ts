@@ -20,7 +20,7 @@ import { View } from '../../../src/table/view.ts';
 import { registered, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { runCount, testCount } from '../../support/generators/counts.ts';
 import { testSeed } from '../../support/generators/seeds.ts';
-import { untidyFields, untidyRows, untidyTypes } from '../../support/generators/untidy-rows.ts';
+import { fixedTypes, untidyFields, untidyRows, untidyTypes } from '../../support/generators/untidy-rows.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { type Bytes, CopyRig, readerOf, type TopicOptions } from '../../support/rigs/copy-rig.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
@@ -138,7 +138,7 @@ describe('rows that reach SQL as vectors', () => {
 
   function drawn(seed: number) {
     const random = new Random(seed);
-    const options = { types: seed % 4 === 0 ? undefined : untidyTypes, table: { strictColumns: seed % 2 === 1 } };
+    const options = { types: [untidyTypes, fixedTypes, undefined][seed % 3], table: { strictColumns: seed % 2 === 1 } };
     const names = [...untidyFields, '_unfit', '_key', '_version', '_record_key'].filter(() => random.below(3) === 0);
     const columns = seed % 3 === 0 ? new Set([...names, '_timestamp']) : undefined;
     return { random, options, columns, rows: untidyRows(random, 2_000) };

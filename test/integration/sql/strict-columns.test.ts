@@ -1,0 +1,124 @@
+import { expect } from 'chai';
+import { WriteRule } from '../../../src/query/write-rule.ts';
+import { orError } from '../../../src/runtime/errors.ts';
+import { Metrics } from '../../../src/runtime/metrics.ts';
+import { typeEntries, typesFor } from '../../../src/server/config/type-settings.ts';
+import { type SqlClient, SqlService } from '../../../src/sql/service.ts';
+import { TableApi } from '../../../src/table/api/table-api.ts';
+import { linearizable } from '../../../src/table/consistency.ts';
+import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { runCount, testCount } from '../../support/generators/counts.ts';
+import { fc } from '../../support/generators/fast-check.ts';
+import { testSeed } from '../../support/generators/seeds.ts';
+import { CopiedTopic } from '../../support/rigs/copy-rig.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
+import { until } from '../../support/until.ts';
+
+const types = typesFor(typeEntries.parse('id=uuid,n=integer,price=decimal(8,2),s=text,ok=boolean,unused=text')!, 't');
+const fields = Object.keys(types);
+const idOf = (n: number): string => `A0EEBC99-9c0b-4ef8-bb6d-${String(n).padStart(12, '0')}`;
+const edges = [
+  '1e37',
+  '1e-37',
+  '1e400',
+  '-0',
+  '0.125',
+  '999999.99',
+  '1000000',
+  '9223372036854775808',
+  '"007"',
+  '1.0',
+  '""',
+  '"a\\ud83d"',
+  '"\\u0000"',
+  '[7]',
+  '{}',
+  'true',
+  `"${idOf(7)}"`,
+];
+
+describe('strict columns with fixed types', function () {
+  this.timeout(120_000);
+  const { signal } = new AbortController();
+  let topic: CopiedTopic;
+  let sql: SqlService;
+  const api = (): TableApi => new TableApi(topic.table, undefined);
+  const viaDuck: SqlClient = {
+    rights: () => 'all',
+    view: () => undefined,
+    tables: async () => [{ name: 't', isOpen: true }],
+    table: async () => api(),
+  };
+  const viaNode: SqlClient = { ...viaDuck, openTable: api };
+
+  async function resultOf(text: string, client = viaNode) {
+    const result = await sql.run(client, { text }, { signal, consistency: () => linearizable });
+    const rows = [];
+    for (let batch = await result.next(); batch; batch = await result.next()) rows.push(...batch);
+    return { columns: result.columns, rows };
+  }
+
+  before(async () => {
+    const limits = { processesMax: 1, bytesMax: undefined, tablesBytesMax: 0, timeoutMs: 60_000, idleMs: 600_000 };
+    const metrics = new Metrics({ process: false });
+    sql = new SqlService({ ...limits, clock: new FakeClock(), logger: silentLogger, metrics });
+    topic = new CopiedTopic('t', { types, table: { strictColumns: true, indexes: [['id'], ['n'], ['s']] } });
+    await topic.table.run();
+    await until(() => topic.table.isReadyHere && topic.table.indexes!.all.every(({ isBuilt }) => isBuilt));
+    for (let n = 0; n < 3_000; n += 1) {
+      const price = n % 2 === 0 ? '0.490' : '"19.4"';
+      topic.write(
+        `k${n}`,
+        `{"id":"${idOf(n)}","n":${n}.0,"price":${price},"s":"é\\n${n}","ok":${n < 2_000},"other":1}`,
+      );
+    }
+  });
+  after(async () => {
+    await sql?.stop();
+    await topic?.table.stop();
+  });
+
+  it('serve look-ups without a pass over the table', async () => {
+    const unread: SqlClient = { ...viaNode, table: () => Promise.reject(new Error('The process has read the table.')) };
+    topic.write('odd', '{"n":[7],"id":7,"s":7}');
+    for (const where of [`id = '${idOf(7)}'`, 'n = 7', "_key = 'k7'", 'n > 6 and n < 8 order by s']) {
+      const { rows } = await resultOf(`select n, price, unused from t where ${where}`, unread);
+      expect(rows, where).to.deep.equal([['7', '19.40', null]]);
+    }
+    topic.write('odd', '{"n":"x","s":"a\\ud83d"}');
+    for (const rest of ['where n is null', "where s = 'a\ufffd'", 'order by n desc limit 1']) {
+      expect((await resultOf(`select _key from t ${rest}`)).rows, rest).to.deep.equal([['odd']]);
+    }
+  });
+
+  it(`give the same results about other rows whatever one row has, with TEST_SEED=${testSeed}`, async () => {
+    const statements = [
+      "select sum(price), sum(n / 2), max(s), count(distinct id), count(*) filter (where ok) from t where _key <> 'odd'",
+      "select * from t where _key = 'k7'",
+      `select ${fields} from t where id = '${idOf(7)}' and _key <> 'odd'`,
+      "select n, price from t where n < 9 and _key <> 'odd' order by n desc limit 3",
+    ];
+    const before = [];
+    for (const text of statements) before.push(await resultOf(text, viaDuck));
+    expect(before[0]!.rows).to.deep.equal([['29835.00', '2248500', 'é\n999', '3000', '2000']]);
+    const rule = new WriteRule('v', 'insert', { fields, nested: fields });
+    const any = fc.oneof(
+      fc.json({ maxDepth: 1 }),
+      fc.integer().map((cents) => `${cents}e-2`),
+    );
+    for (const json of [...edges, ...fc.sample(any, { seed: testSeed, numRuns: runCount(testCount(50)) })]) {
+      topic.write('odd', `{${fields.map((field) => `"${field}":${json}`)}}`);
+      for (const [i, text] of statements.entries()) expect(await resultOf(text), json).to.deep.equal(before[i]);
+      const own = `select ${fields} from t where _key = 'odd'`;
+      const { rows } = await resultOf(own);
+      expect(rows, json).to.deep.equal((await resultOf(own, viaDuck)).rows);
+      // A view takes exactly the values that SQL keeps.
+      for (const [i, field] of fields.entries()) {
+        const written = orError(() => rule.writtenBy(`{"${field}":${json}}`, topic.table.format.value.types));
+        const cell = rows[0]![i];
+        const isKept = cell === null ? json === 'null' : !String(cell).includes('\ufffd');
+        expect(Array.isArray(written), `${field}: ${json}`).to.equal(isKept);
+      }
+    }
+  });
+});
