@@ -299,12 +299,10 @@ class Writer {
     const { field, path, sql } = source;
     const setting = this.settingOf(source);
     if (setting !== undefined && !this.context.table?.strictColumns) throw new NotInSql(needsStrict(field, 'json'));
-    if (setting === 'uuid')
-      return this.inPath(
-        source,
-        constants.map((json) => json.toLowerCase()),
-        sign,
-      );
+    if (setting === 'uuid') {
+      const lowered = constants.map((json) => json.toLowerCase());
+      return this.inPath(source, lowered, sign);
+    }
     // The times in a JSON column are in UTC, so they are read without their zone.
     const type = /^(number|decimal|integer)/.test(setting ?? '')
       ? 'numeric'

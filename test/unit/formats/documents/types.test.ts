@@ -53,7 +53,7 @@ describe('the type of a field', () => {
     const numbers = ['"-12.50"', '"+007"', '"0"', '"1E3"', '"9007199254740993"'];
     expect(numbers.map((json) => converted('number', json)).join()).to.equal('-12.50,7,0,1E3,9007199254740993');
     const never = ['null', 'true', '{}', '[1]', '""', '"n/a"', '"-"', '"1."', '"1.2.3"', '"1,5"', J('1'.repeat(300))];
-    const unfit: Partial<Record<TypeName, string[]>> = {
+    const unfit = {
       number: ['"0x10"', '" 5"', '"NaN"'],
       time: ['1772359200', '"2026-02-30"', '"\\"2026-03-01"'],
       epoch_s: ['1772359200000', '1e9999', '"2026-03-01"'],
