@@ -158,8 +158,9 @@ class UseFinder implements Uses {
       return Array.isArray(found) ? this.#dividedIn(...found) : found === undefined ? [] : [found];
     }
     const isAggregate = field === 'aggtype' || field === 'wintype';
-    if (node.number('funcformat') === explicitCast || (isAggregate && aggregateOf(node, this.#definitions) === 'count'))
+    if (node.number('funcformat') === explicitCast || (isAggregate && aggregateOf(node, this.#definitions) === 'count')) {
       return [];
+    }
     return argumentsOf(node).flatMap((each) => this.#dividedIn(each, queries));
   }
 }

@@ -456,8 +456,9 @@ export class RowReader implements ColumnListener {
       this.#readFields(root, schema, row);
     } else {
       const column = this.#member('value');
-      if (root.bytes[root.start] === quote)
+      if (root.bytes[root.start] === quote) {
         column.hasOnlyPlainTexts = form === 'text' && (column.hasOnlyPlainTexts ?? true);
+      }
       column.take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
     }
     if (this.#rareKeys.size < this.#rareKinds.size) this.#rareKeys.set(this.#id, keyIn(batch, bytes, i));
