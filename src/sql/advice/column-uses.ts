@@ -158,9 +158,8 @@ class UseFinder implements Uses {
       return Array.isArray(found) ? this.#dividedIn(...found) : found === undefined ? [] : [found];
     }
     const isAggregate = field === 'aggtype' || field === 'wintype';
-    if (node.number('funcformat') === explicitCast || (isAggregate && aggregateOf(node, this.#definitions) === 'count')) {
-      return [];
-    }
+    const isCount = isAggregate && aggregateOf(node, this.#definitions) === 'count';
+    if (node.number('funcformat') === explicitCast || isCount) return [];
     return argumentsOf(node).flatMap((each) => this.#dividedIn(each, queries));
   }
 }
