@@ -199,7 +199,7 @@ export class Twin {
       keyFormat: keys.format,
       valueFormat: values,
       // Only foreign rows have a salary or an age that does not fit, so `timeFields` and hints must not rest on them.
-      types: { age: 'number', salary: 'epoch_s' },
+      types: { age: 'number', salary: 'epoch_s', email: 'text' },
       ...(crowd === 0 && { indexes: ['email', 'city', ['city', 'age']] }),
       ...(keep && { keep: 'rows', keepFields: keptFields }),
     };

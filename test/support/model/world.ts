@@ -100,7 +100,9 @@ export class World {
       VALUE_FORMAT: this.values.format,
       ...(`${scenario.keys}${scenario.values}`.includes('/') && { BITACORA_SCHEMA_PATH: schemaPath }),
       ALLOW_RETENTION: String(scenario.retention),
-      ...(scenario.types && { BITACORA_TYPES: `${scenario.file ? 'rows:' : ''}color=time` }),
+      ...(scenario.types && {
+        BITACORA_TYPES: `${scenario.file ? 'rows:' : ''}color=time,${scenario.file ? 'rows:' : ''}n=integer`,
+      }),
       ...(scenario.newestSchema && { BITACORA_NEWEST_SCHEMA: 'true' }),
       ...((this.keys.subject ?? this.values.subject) && { SCHEMA_REGISTRY_URL: stage.registry.url }),
     };
@@ -196,7 +198,7 @@ export class World {
         key: keys.library.format(stage.registry.url),
         value: values.libraryFormat(stage.registry.url),
         indexes: scenario.indexes ? ['color', 'n'] : [],
-        types: scenario.types ? { color: 'time' } : {},
+        types: scenario.types ? { color: 'time', n: 'integer' } : {},
         allowRetention: scenario.retention,
       }));
   }
