@@ -9,7 +9,7 @@ const [year1000, year1900, year2100] = [1000, 1900, 2100].map((year) => Date.UTC
 const stepSeconds = 3 * daySeconds;
 const offsetSql = (seconds: string): string => `date_part('timezone', to_timestamp(${seconds}))`;
 
-/** Selects the `ZoneOffsets` of the session's zone. It finds each change by halving a span in which the offset changes. */
+/** Selects the `ZoneOffsets` of the session's zone. It finds each change by halving the span around it. */
 export const zoneOffsetsSql = `with recursive spans (low, high) as (
     select s, s + ${stepSeconds} from generate_series(${year1900}, ${year2100}, ${stepSeconds}) s
     where ${offsetSql('s')} <> ${offsetSql(`s + ${stepSeconds}`)}
