@@ -125,8 +125,9 @@ function valueReaderOf(type: ColumnType, setting: FieldType | undefined): ValueR
   if (type === 'text') return (json) => (plainText.test(json) ? json.slice(1, -1) : undefined);
   if (type === 'boolean') return (json) => (json === 'true' || json === 'false' ? json : undefined);
   if (type === 'integer' || type === 'bigint') return numberReader(type === 'integer' ? 9 : 18, 0);
-  if (type === 'timestamp' || type === 'timestamptz')
+  if (type === 'timestamp' || type === 'timestamptz') {
     return timeReader(type === 'timestamp' ? 'local' : 'zoned', setting);
+  }
   const [, digits = 0, scale = 0] = /^numeric\((\d+),(\d+)\)$/.exec(type)?.map(Number) ?? [];
   return digits > scale ? numberReader(digits - scale, scale) : undefined;
 }
