@@ -210,7 +210,7 @@ export class Column {
   get former(): Omit<FormerColumn, 'name'> | undefined {
     if (this.#isStrict) return undefined;
     if (this.#isText || this.type === 'interval' || (this.texts.wereTexts && /^(date|time)/.test(this.type))) {
-      return { type: 'text', hasOneLayout: this.texts.haveOneLayout };
+      return { type: 'text', hasOneLayout: this.texts.haveOneLayout, spellings: this.texts.spellings };
     }
     if (!this.hasOnlyPlainTexts || this.type !== 'json') return undefined;
     const others = this.#summary.kinds & ~(kinds.text | kinds.oddText);

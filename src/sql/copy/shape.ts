@@ -39,6 +39,8 @@ export interface FormerColumn {
   readonly type: ColumnType;
   /** Whether the beginnings of the copied texts sort as their times do. */
   readonly hasOneLayout: boolean;
+  /** The results of `spellingsOf` that all copied texts share. */
+  readonly spellings?: readonly string[] | undefined;
 }
 
 export interface FieldFacts {

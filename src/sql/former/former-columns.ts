@@ -2,24 +2,37 @@
 
 import type { ColumnType, CopiedTable, FormerColumn, TableShape } from '../copy/shape.ts';
 import { quoted } from '../routing/names.ts';
-import type { SqlError } from '../sql-error.ts';
-import { textsNameOf } from './time-texts.ts';
+import { SqlError } from '../sql-error.ts';
+import { sharedSpellings, spellingsOf, textsNameOf } from './time-texts.ts';
 
 export interface ChosenColumn extends FormerColumn {
   readonly table: string;
+}
+
+/** The uses of texts that are right only if the rows spell their times alike. */
+export interface TextUses {
+  readonly sortedByBeginning: readonly ChosenColumn[];
+  /** Each item lists columns and constants that are tested for equality. */
+  readonly equated: readonly (readonly (ChosenColumn | string)[])[];
 }
 
 /** The columns that one statement reads with their former types. */
 export class FormerColumns {
   readonly #chosen: readonly ChosenColumn[];
   readonly #error: SqlError;
-  readonly #sortedByBeginning: readonly ChosenColumn[];
+  readonly #uses: TextUses;
+  /** The spellings in the tables that have been read. */
+  readonly #spellings = new Map<ChosenColumn, FormerColumn['spellings']>();
 
   /** `error` is the statement's error with the present types. */
-  constructor(chosen: readonly ChosenColumn[], error: SqlError, sortedByBeginning: readonly ChosenColumn[] = []) {
+  constructor(
+    chosen: readonly ChosenColumn[],
+    error: SqlError,
+    uses: TextUses = { sortedByBeginning: [], equated: [] },
+  ) {
     this.#chosen = chosen;
     this.#error = error;
-    this.#sortedByBeginning = sortedByBeginning;
+    this.#uses = uses;
   }
 
   get notices(): string[] {
@@ -58,13 +71,26 @@ export class FormerColumns {
   check(shape: TableShape): void {
     for (const chosen of this.#chosen.filter(({ table }) => table === shape.name)) {
       const found = formerIn(shape, chosen.name);
-      if (found === undefined || (this.#sortedByBeginning.includes(chosen) && !found.hasOneLayout)) throw this.#error;
+      if (found === undefined) throw this.#error;
+      if (this.#uses.sortedByBeginning.includes(chosen) && !found.hasOneLayout) throw withDetail(this.#error, 'order');
+      this.#spellings.set(chosen, found.spellings);
+    }
+    for (const texts of this.#uses.equated) {
+      const spellings = texts.map((text) => (typeof text === 'string' ? spellingsOf(text) : this.#spellings.get(text)));
+      if (spellings.reduce(sharedSpellings)?.length === 0) throw withDetail(this.#error, 'equality');
     }
   }
 
   #typeOf(shape: TableShape, name: string): ColumnType | undefined {
     return this.namesIn(shape.name).has(name) ? formerIn(shape, name)?.type : undefined;
   }
+}
+
+/** Adds to the statement's error why it does not run with texts. */
+export function withDetail({ fault }: SqlError, risk: 'order' | 'equality'): SqlError {
+  const harm = risk === 'order' ? 'put them in the order of texts' : 'miss equal times that are spelled differently';
+  const detail = `The statement treats times as texts, and would ${harm}. Use IS NULL, to_char or extract in place of operations on texts.`;
+  return new SqlError({ ...fault, detail });
 }
 
 function formerIn({ contents }: TableShape, name: string): FormerColumn | undefined {

@@ -58,13 +58,8 @@ export class OrderedTexts {
   }
 
   #followVariable(node: Node, queries: readonly Node[]): OrderedText[] {
-    const query = queries.at(-1)!;
-    if (query.has('setOperations')) {
-      return query.list('rtable').flatMap((entry) => {
-        const side = entry.child('subquery');
-        return this.#textsIn(side.list('targetList')[node.number('varattno') - 1]!, [...queries, side]);
-      });
-    }
+    const sides = sidesOf(node, queries);
+    if (sides !== undefined) return sides.flatMap((side) => this.#textsIn(...side));
     const source = sourceOf(node, queries);
     return Array.isArray(source) ? this.#textsIn(...source) : [{ origin: source, isCut: false }];
   }
@@ -80,4 +75,14 @@ export class OrderedTexts {
     const separator = name === 'split_part' && second === 1 ? node.list('args')[1]! : undefined;
     return separator?.kind === 'CONST' && /^[-T :]$/.test(constantBytesOf(separator).toString('utf8', 4));
   }
+}
+
+/** If the variable is a column of a set operation such as UNION, returns that column of each side, with its queries. */
+export function sidesOf(variable: Node, queries: readonly Node[]): [Node, readonly Node[]][] | undefined {
+  const query = queries.at(-1)!;
+  if (!query.has('setOperations')) return undefined;
+  return query.list('rtable').map((entry) => {
+    const side = entry.child('subquery');
+    return [side.list('targetList')[variable.number('varattno') - 1]!, [...queries, side]];
+  });
 }

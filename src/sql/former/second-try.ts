@@ -1,3 +1,4 @@
+import type { Origin } from '../advice/column-uses.ts';
 import type { Catalogue } from '../catalogue/catalogue.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import type { TableShape } from '../copy/shape.ts';
@@ -7,7 +8,8 @@ import { shortName } from '../routing/names.ts';
 import type { Route } from '../routing/route.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
-import { type ChosenColumn, FormerColumns } from './former-columns.ts';
+import { EquatedTexts } from './equated-texts.ts';
+import { type ChosenColumn, FormerColumns, withDetail } from './former-columns.ts';
 import { OrderedTexts } from './ordered-texts.ts';
 
 export interface SecondTry {
@@ -54,31 +56,40 @@ export class SecondTries {
     const candidates = candidatesIn(route, shapes);
     const tree = treeWith(candidates);
     if (tree === undefined) throw error;
-    const { whole, cut } = this.#orderedIn(tree, candidates, shapes);
+    const root = parseTree(tree);
+    const columnsAt = this.#finderOf(candidates, shapes);
+    const ordered = new OrderedTexts(this.#definitions).below(root);
+    const whole = ordered.flatMap(({ origin, isCut }) => (isCut ? [] : columnsAt(origin)));
     // A column that the statement orders stays a column of times.
-    const chosen = candidates.filter((column) => !whole.includes(column));
-    if (whole.length > 0 && treeWith(chosen) === undefined) throw withOrderDetail(error);
-    return { statement, former: new FormerColumns(chosen, error, cut) };
+    let chosen = candidates.filter((column) => !whole.includes(column));
+    // Rows of plain text are left out only where the statement cannot run with them.
+    for (const column of chosen.filter(({ type }) => type !== 'text')) {
+      const others = chosen.filter((each) => each !== column);
+      if (treeWith(others) !== undefined) chosen = others;
+    }
+    if (treeWith(chosen) === undefined) throw withDetail(error, 'order');
+    const sortedByBeginning = ordered.flatMap(({ origin }) => columnsAt(origin));
+    const equated = new EquatedTexts(this.#definitions, statement.parameters)
+      .below(root)
+      .map((texts) =>
+        texts.flatMap<ChosenColumn | string>((text) => (typeof text === 'string' ? text : columnsAt(text))),
+      )
+      .filter((texts) => chosen.some((column) => texts.includes(column)));
+    return { statement, former: new FormerColumns(chosen, error, { sortedByBeginning, equated }) };
   }
 
-  /** Returns the columns whose texts the statement orders, whole or cut. */
-  #orderedIn(
-    tree: string,
-    choice: readonly ChosenColumn[],
-    shapes: readonly TableShape[],
-  ): Record<'whole' | 'cut', ChosenColumn[]> {
-    const ordered = { whole: [] as ChosenColumn[], cut: [] as ChosenColumn[] };
-    const texts = new OrderedTexts(this.#definitions).below(parseTree(tree));
+  /** Returns a function that lists the columns of times that an origin in the last analysed tree may stand for. */
+  #finderOf(choice: readonly ChosenColumn[], shapes: readonly TableShape[]): (origin?: Origin) => ChosenColumn[] {
     const text = "select oid from pg_class where relname = $1 and relnamespace = 'public'::regnamespace";
-    for (const column of choice.filter(({ type }) => type === 'text')) {
-      const oid = Number(this.#postgres.rows({ text, parameters: [shortName(column.table)] })[0]![0]);
-      const { columns } = shapes.find(({ name }) => name === column.table)!;
-      for (const { origin, isCut } of texts) {
-        const isOwn = origin === undefined || (origin.tableOid === oid && columns[origin.column]!.name === column.name);
-        if (isOwn) ordered[isCut ? 'cut' : 'whole'].push(column);
-      }
-    }
-    return ordered;
+    const shapesByOid = new Map(
+      shapes.map((shape) => [Number(this.#postgres.rows({ text, parameters: [shortName(shape.name)] })[0]![0]), shape]),
+    );
+    const ofTimes = choice.filter(({ type }) => type === 'text');
+    return (origin) => {
+      if (origin === undefined) return ofTimes;
+      const shape = shapesByOid.get(origin.tableOid);
+      return ofTimes.filter(({ table, name }) => table === shape?.name && name === shape.columns[origin.column]!.name);
+    };
   }
 }
 
@@ -98,10 +109,4 @@ function candidatesIn({ part }: Route, shapes: readonly TableShape[]): ChosenCol
   return shapes
     .flatMap(({ name: table, contents }) => contents?.formerColumns.map((column) => ({ ...column, table })) ?? [])
     .filter(({ name }) => part.columns?.has(name) ?? true);
-}
-
-function withOrderDetail({ fault }: SqlError): SqlError {
-  const detail =
-    'The statement treats times as texts, and would put them in the order of texts. Use IS NULL, to_char or extract in place of operations on texts.';
-  return new SqlError({ ...fault, detail });
 }

@@ -80,6 +80,7 @@ describe('statements of release 0.3.0', function () {
     });
     await open('t', orders);
     await open('strict', orders, { types, table: { strictColumns: true } });
+    await open('padded', ['{"at":""}', '{"at":"2026-03-02T10:00:00Z"}', '{"at":"2026-03-02T10:00:00.000Z"}']);
     await open('counters', ['9', '10', 'hello'], {});
     await open('quoted', ['9', '"10"', 'hello'], {});
   });
@@ -101,6 +102,11 @@ describe('statements of release 0.3.0', function () {
     "select sum(rtrim(took, 's')::float) from t": '1.5',
     "select coalesce(took, 'never') from t limit 1": 'never',
     "select _key from t where shipped = '' union select 'a' order by 1": 'a;k1',
+    "select n from t where at <> '' and at in ('2026-03-01T10:00:00.123456789Z', 'never')": '0',
+    "select count(distinct at), count(distinct logged) from t where shipped <> ''": '2,1',
+    "select count(distinct left(shipped, 10)) from t where shipped <> ''": '1',
+    "select count(*) from t where shipped <> '' group by case shipped when '' then 'no' else 'yes' end": '2',
+    "select count(_value) from t, counters where shipped = ''": '3',
     'select sum(_value), count(*) from counters': '19,2',
     'select _value from counters order by 1 desc': '10;9',
   })) {
@@ -124,6 +130,14 @@ describe('statements of release 0.3.0', function () {
     "select 'a' union select trim(at) from t order by 1": '42883',
     "with w as (select trim(at) x, n from t) select n from w where (x, n) > ('2026', 1)": '42883',
     "select '2026' > all (select trim(at) from t)": '42883',
+    "select n from t where shipped <> '' and at = '2026-03-02 10:00:00+00'": '22007',
+    "select n from t where nullif(shipped, '') in ('2026-03-02T06:00:00Z', '2026-03-02T07:00:00Z')": '22007',
+    "select a.n from t a join t b on a.at = b.logged where a.at <> ''": '22007',
+    "select n from t where at in (select logged from t where logged <> '')": '22007',
+    "select at from t except select logged from t where logged <> ''": '22007',
+    "select count(distinct at) from padded where at <> ''": '22007',
+    "select count(*) from padded where at <> '' group by at": '22007',
+    "select at from padded where at <> '' and at = any ('{2026-03-02T10:00:00Z}')": '22007',
     'select sum(_value) from quoted': '42883',
   })) {
     it(`keep their error: ${text}`, async () => expect(await run(text)).to.equal(state));
@@ -147,6 +161,12 @@ describe('statements of release 0.3.0', function () {
       expect(await run(text, { parameterTypes, parameters: [value] })).to.equal('1');
     }
     expect(await run("explain select n from t where shipped = ''")).to.include('DuckDB');
+  });
+
+  it('compare a time with a parameter only if that is spelled as the rows are', async () => {
+    const text = "select n from t where at <> '' and at = $1";
+    expect(await run(text, { parameters: ['2026-03-02T10:00:00Z'] })).to.equal('2');
+    expect(await run(text, { parameters: ['2026-03-02T10:00:00.000Z'] })).to.equal('22007');
   });
 
   it('see the pinned rows in a transaction, and later writes outside it', async () => {
