@@ -25,7 +25,7 @@ describe('the client of a reader thread, after the main thread has closed', () =
   /** With a real connection, the operating system would take the last bytes or not, by chance. */
   const slowClient = async (idleTimeoutMs: number) => {
     const slow = new Duplex({ read() {}, write: (bytes, _, take) => slow.emit('offered', String(bytes), take) });
-    const socket = Object.assign(slow, { setTimeout() {} }) as unknown as Socket;
+    const socket = Object.assign(slow, { setTimeout: () => slow }) as unknown as Socket;
     const place = { path: join(folder, 'tunnels'), protocol: 'http', thread: 0, client: 1 } as const;
     const client = new Client({ ...place, socket, idleTimeoutMs, respond: (bytes) => bytes });
     slow.push('request');
