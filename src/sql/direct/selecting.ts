@@ -12,7 +12,7 @@ import { decline, type Operand, type Selection, type Test } from './plan.ts';
 import type { SessionZone } from './session-zone.ts';
 import type { TypedTable } from './typed-table.ts';
 import type { Row } from './usual-rows.ts';
-import { compare, shortest, valuesOf } from './values.ts';
+import { compare, type Family, shortest, valuesOf } from './values.ts';
 
 type BoundTest = Test<readonly string[]>;
 
@@ -183,7 +183,7 @@ export class Selecting {
       if (test.kind !== '=' || test.values.length !== 1) return undefined;
       const { field, family } = table.columns[test.column]!;
       if (field === undefined || family === 'time') return undefined;
-      equal.set(field, family === 'text' ? JSON.stringify(test.values[0]) : test.values[0]!);
+      equal.set(field, jsonOf(family, test.values[0]!));
     }
     const limit = this.#end + (second === undefined ? 0 : 1);
     const page = table.rows.leading({ equal, sortedBy, isDescending: first!.isDescending, limit });
@@ -317,13 +317,17 @@ export class Selecting {
         ? timeOperators(test.kind, test.values)
         : plainOperators(
             test.kind,
-            family === 'text' || family === 'uuid' ? test.values.map((text) => JSON.stringify(text)) : test.values,
+            test.values.map((value) => jsonOf(family, value)),
           );
     return operand && `{${JSON.stringify(field)}:{${operand}}}`;
   }
 }
 
 export const noIndex = 'Neither _key nor an index leads to the rows.';
+
+function jsonOf(family: Family | undefined, value: string): string {
+  return family === 'text' || family === 'uuid' ? JSON.stringify(value) : value;
+}
 
 function plainOperators(sign: Sign, values: readonly string[]): string {
   if (sign === '=' || values.length === 0) return `"$in":[${values}]`;

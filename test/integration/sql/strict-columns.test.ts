@@ -62,7 +62,10 @@ describe('strict columns with fixed types', function () {
     const limits = { processesMax: 1, bytesMax: undefined, tablesBytesMax: 0, timeoutMs: 60_000, idleMs: 600_000 };
     const metrics = new Metrics({ process: false });
     sql = new SqlService({ ...limits, clock: new FakeClock(), logger: silentLogger, metrics });
-    topic = new CopiedTopic('t', { types, table: { strictColumns: true, indexes: [['id'], ['n'], ['s']] } });
+    topic = new CopiedTopic('t', {
+      types,
+      table: { strictColumns: true, indexes: [['id'], ['n'], ['s'], ['id', 'n']] },
+    });
     await topic.table.run();
     await until(() => topic.table.isReadyHere && topic.table.indexes!.all.every(({ isBuilt }) => isBuilt));
     for (let n = 0; n < 3_000; n += 1) {
@@ -76,6 +79,11 @@ describe('strict columns with fixed types', function () {
   after(async () => {
     await sql?.stop();
     await topic?.table.stop();
+  });
+
+  it('find the first rows of a UUID in an index', async () => {
+    const { rows } = await resultOf(`select n from t where id = '${idOf(7)}' order by n desc limit 20`);
+    expect(rows).to.deep.equal([['7']]);
   });
 
   it('serve look-ups without a pass over the table', async () => {
