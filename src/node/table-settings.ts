@@ -34,6 +34,8 @@ export interface TableSettings {
   readonly partitioner: 'auto' | 'murmur2' | 'crc32' | 'fnv1a' | 'murmur2-tag';
   readonly orderedIndex: 'on' | 'off';
   readonly types: TypeList;
+  /** The fields of `types` that were not declared for this table in particular. */
+  readonly optionalFields?: readonly string[];
   readonly strictColumns: boolean;
   readonly newestSchema: boolean;
   readonly indexes: IndexList;

@@ -84,6 +84,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       indexes: settings.indexes,
       columns: settings.columns,
       strictColumns: settings.strictColumns,
+      optionalFields: settings.optionalFields,
       snapshots: intervalMs === 0 ? undefined : { ...paths, intervalMs },
       peers: cluster,
       operations: redisOperations({ msMax: config.redisTransactionMaxMs, valueBytesMax: config.valueBytesMax }),

@@ -79,6 +79,7 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   /** The fields whose columns are built before the table is ready. */
   readonly columns?: readonly string[] | undefined;
   readonly strictColumns?: boolean | undefined;
+  readonly optionalFields?: readonly string[] | undefined;
   /** The name of the table. By default, it is the name of the topic. */
   readonly name?: string;
   /** The format in which doors show keys and values. The table itself treats them as bytes. */
@@ -123,6 +124,7 @@ export class Table implements Service {
   readonly recordsAuthors: boolean;
   /** Whether SQL takes a value that does not fit its declared type for NULL. */
   readonly hasStrictColumns: boolean;
+  readonly optionalFields: readonly string[] | undefined;
   readonly splitKeys: SplitKeys;
   readonly queryLog: QueryLog;
   readonly viewChecks: ViewChecks;
@@ -194,6 +196,7 @@ export class Table implements Service {
     this.log = log;
     this.openLog = parts.openLog;
     this.hasStrictColumns = parts.strictColumns ?? false;
+    this.optionalFields = parts.optionalFields;
     this.recordsAuthors = parts.recordsAuthors ?? false;
     this.queryLog = new QueryLog({ ...parts, table: this.name, indexes, rowCount: () => this.rowCount });
     this.viewChecks = new ViewChecks({ store, format, clock, logger: parts.logger });

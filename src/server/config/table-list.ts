@@ -27,7 +27,7 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     );
   }
   const tables =
-    listed?.map((table) => ({ ...defaultsOf(values, table.name), ...ownSettings(values, file!, table) })) ??
+    listed?.map((table) => ({ ...defaultsOf(values, table.name, table.own), ...ownSettings(values, file!, table) })) ??
     values.kafkaTopic.map((topic) => defaultsOf(values, topic));
   const names = tables.map(({ name }) => name);
   const list = listed === undefined ? 'KAFKA_TOPIC' : `"tables" in ${file!.path}`;
@@ -174,9 +174,12 @@ function checkKeep(table: TableSettings, entry: FileTable | undefined): void {
   }
 }
 
-function defaultsOf(values: Values, name: string): TableSettings {
+function defaultsOf(values: Values, name: string, own: FileTable['own'] = {}): TableSettings {
   const settings = Object.entries(tableOptions).map(([setting, { fallback }]) => [setting, fallback(values, name)]);
-  return { name, ...Object.fromEntries(settings) };
+  const fieldsFor = (table: string | undefined): string[] =>
+    values.types?.flatMap((entry) => (entry.table === table ? entry.field : [])) ?? [];
+  const optionalFields = own.types ? [] : fieldsFor(undefined).filter((field) => !fieldsFor(name).includes(field));
+  return { name, ...Object.fromEntries(settings), ...(optionalFields.length > 0 && { optionalFields }) };
 }
 
 /**

@@ -108,7 +108,9 @@ export const tableOptions = {
     fallback: (): string | undefined => undefined,
   },
 } as const satisfies {
-  [Name in Exclude<keyof TableSettings, 'name' | 'views' | 'sinceTimeMs'>]: TableOption<TableSettings[Name]>;
+  [Name in Exclude<keyof TableSettings, 'name' | 'views' | 'sinceTimeMs' | 'optionalFields'>]: TableOption<
+    TableSettings[Name]
+  >;
 };
 
 function single<T>(type: OptionType<T>, fallback: TableOption<T>['fallback'], help: string): TableOption<T> {

@@ -155,7 +155,8 @@ export class Topics {
     const { ms: since, timeMs: sinceTimeMs } = opening.since ?? {};
     const limits = rows === 'records' && { since, sinceTimeMs, memoryMax: recordsBytesMax };
     const own = { name: topic, topic, keyFormat, valueFormat, rows, types, strictColumns, newestSchema };
-    open.open({ ...config.tables[0], ...own, allowRetention: true, keepPast: undefined, ...limits }, opening);
+    const lenient = { allowRetention: true, keepPast: undefined, optionalFields: Object.keys(types) };
+    open.open({ ...config.tables[0], ...own, ...lenient, ...limits }, opening);
     return opening;
   }
 

@@ -19,11 +19,15 @@ import {
   emptySummary,
   expectedKindOf,
   hasTimes,
+  heldDigitsOf,
   heldKindsOf,
   isCrowded,
   isExact,
+  isRoundedBy,
+  isWithin,
   merge,
   mergeDeclared,
+  mergeLong,
   type TypeSettings,
 } from '../types/column-type.ts';
 import { digitsMax, hasExponent, withNumber } from '../types/numbers.ts';
@@ -141,7 +145,8 @@ export class Column {
   #schema: DeclaredFields | undefined;
   /** The kinds of value that the column holds. A value of another kind is NULL. */
   #heldKinds = -1;
-  /** Whether long numbers are unfit, because the others would have to be rounded to make room for them. */
+  #heldDigits = noDigits;
+  /** Whether some long numbers are unfit, because the others would have to be rounded to make room for them. */
   #dropsLongNumbers = false;
   /**
    * A bit set of the kinds of value that more than `rareRowsMax` rows have in this column. Rows with any other kind are
@@ -206,8 +211,9 @@ export class Column {
     };
   }
 
-  /** Describes the type that the column had in release 0.3.0, if that differs from the present one. */
+  /** Describes the type that the column had in release 0.3.0 or before an odd text, if it has another now. */
   get former(): Omit<FormerColumn, 'name'> | undefined {
+    if (this.#isOfOddTexts) return { type: 'text', hasOneLayout: false, hasOddTexts: true };
     if (this.#isStrict) return undefined;
     if (this.#isText || this.type === 'interval' || (this.texts.wereTexts && /^(date|time)/.test(this.type))) {
       return { type: 'text', hasOneLayout: this.texts.haveOneLayout, spellings: this.texts.spellings };
@@ -224,6 +230,11 @@ export class Column {
     this.type = 'text';
   }
 
+  /** Whether the column would be `text`, if some of its texts did not have a character that SQL cannot hold. */
+  get #isOfOddTexts(): boolean {
+    return this.#setting === undefined && (this.#summary.kinds & ~textKinds) === kinds.oddText;
+  }
+
   get #isText(): boolean {
     return this.texts.cells === this.cells;
   }
@@ -234,6 +245,7 @@ export class Column {
     return {
       field: this.#path,
       isInferredInteger: isInteger && !this.#summary.wasDeclaredInteger,
+      isRounded: !this.#isFixed && isRoundedBy(this.type, this.#heldDigits),
       differsFromFilters: this.#dropsLongNumbers || has(kinds.mendedText),
       hasUnfit: has(kinds.unfit) || has(kinds.unfitArray) || this.#dropsLongNumbers,
       hasUnfitArrays: has(kinds.unfitArray),
@@ -273,7 +285,7 @@ export class Column {
   get widening(): (Pick<WidenedColumn, 'why' | 'usual'> & { readonly oddKinds: number }) | undefined {
     const why = this.whyWidened ?? (this.type === 'json' ? 'its values are of several kinds' : undefined);
     if (why === undefined || (this.#summary.kinds & ~nestedKinds) === 0) return undefined;
-    if (this.#setting === undefined && (this.#summary.kinds & ~textKinds) === kinds.oddText) {
+    if (this.#isOfOddTexts) {
       return { why, usual: 'oddText', oddKinds: kinds.oddText };
     }
     const countOf = (family: keyof typeof families): number =>
@@ -365,7 +377,11 @@ export class Column {
     const kind = this.#kindOf(value, from, to, declared);
     if (kind & timeKinds) this.texts.wereTexts ||= hasNanos(bytes, to);
     if (converted) this.texts.wereTexts ||= hasLaterSpelling(document.bytes, start, end, this.#setting);
-    if (this.texts.cells.isWanted) this.texts.take(this.#spellingOf(document, start, end, converted), row);
+    if (this.texts.cells.isWanted) {
+      const text = this.#spellingOf(document, start, end, converted);
+      if (!this.#isOfOddTexts) this.texts.take(text, row);
+      else if (row >= 0) this.texts.cells.putText(row, withoutOddCharacters(text));
+    }
     if (this.#isText) return;
     const fits =
       !this.#isStrict || (this.#settings.ranks?.some((rank) => rank & kind) ?? (fittingKinds(declared) & kind) !== 0);
@@ -416,8 +432,10 @@ export class Column {
   narrow(): void {
     let present = this.#commonKinds;
     for (const kind of this.#rareCounts.keys()) present |= kind;
-    if (this.#setting !== undefined && (present & kinds.longNumber) === 0 && isCrowded(this.#summary, this.#settings)) {
-      this.#retype({ ...this.#summary, longDigits: noDigits });
+    const areLongGone = this.#summary.longDigits.length > 0 && (present & kinds.longNumber) === 0;
+    if (areLongGone && isCrowded(this.#summary, this.#settings)) {
+      if (isExact(this.type) && this.facts.isRounded) this.#listener.lostCells();
+      this.#retype({ ...this.#summary, longDigits: [] });
     }
     present &= ~countedKinds;
     if (present === 0 || present === this.#summary.kinds || (this.type !== 'text' && this.type !== 'json')) return;
@@ -444,13 +462,15 @@ export class Column {
   #retype(summary: ColumnSummary): void {
     const before = this.type;
     const hadValues = this.#summary.kinds !== 0;
+    const held = heldDigitsOf(summary, this.#settings);
+    const changesFit = (long: Digits): boolean => isWithin(long, held) !== isWithin(long, this.#heldDigits);
+    // The column `_unfit` changes too, so it does not matter whether this one is buffered.
+    if (this.#isStrict && this.#summary.longDigits.some(changesFit)) this.#listener.lostCells();
+    this.#heldDigits = held;
+    this.#dropsLongNumbers = summary.longDigits.some((long) => !isWithin(long, held));
     this.#summary = summary;
     this.#heldKinds = heldKindsOf(summary, this.#settings);
     this.type = this.#isText ? 'text' : columnTypeOf(summary, this.#settings);
-    const drops = this.#settings.ranks !== undefined && isCrowded(summary, this.#settings);
-    // The column `_unfit` changes too, so it does not matter whether this one is buffered.
-    if (drops !== this.#dropsLongNumbers && hadValues) this.#listener.lostCells();
-    this.#dropsLongNumbers = drops;
     const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
     if (isCast && fitsDoubles(before) && !fitsDoubles(this.type)) this.cells.spellNumbers();
     if (this.type !== before && hadValues && !isCast && this.isBuffered) this.#listener.lostCells();
@@ -497,13 +517,12 @@ export class Column {
     if (!isPlain) this.#text = plainNumber(bytes.toString('latin1', start, end));
     if (this.#isFixed) return kinds.number;
     const isLong = setting?.isNumber && !fitsDigits(bytes, start, end, usualDigitLimits);
-    const member = isLong ? 'longDigits' : 'digits';
-    const known = this.#summary[member];
-    const digits = withNumber(known, bytes, start, end);
+    const digits = withNumber(isLong ? noDigits : this.#summary.digits, bytes, start, end);
     if (digits === undefined || (digits.whole > digitsMax && setting?.isDecimal)) return kinds.hugeNumber;
-    if (digits !== known) this.#retype({ ...this.#summary, [member]: digits });
+    const summary = isLong ? mergeLong(this.#summary, digits) : merge(this.#summary, 0, digits);
+    if (summary !== this.#summary) this.#retype(summary);
     if (isLong) this.#count(kinds.longNumber);
-    return isLong && this.#dropsLongNumbers ? kinds.hugeNumber : kinds.number;
+    return isLong && !isWithin(digits, this.#heldDigits) ? kinds.hugeNumber : kinds.number;
   }
 
   /**

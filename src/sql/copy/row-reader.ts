@@ -150,7 +150,9 @@ export class RowReader implements ColumnListener {
     this.#rules = { types, isStrict: facts.hasStrictColumns };
     if (facts.hasStrictColumns) this.#unfit = new Cells();
     this.#hasDeclaredOrder = facts.members !== undefined || [...types.values()].some(({ fixed }) => fixed);
-    const declared = facts.hasStrictColumns || this.#hasDeclaredOrder ? [...types.keys()] : [];
+    const declared = [...types.keys()].filter(
+      (field) => this.#hasDeclaredOrder || (facts.hasStrictColumns && !facts.optionalFields?.includes(field)),
+    );
     for (const field of facts.members ?? declared.filter((path) => !/^\$|\./.test(path))) this.#field(field);
     for (const [member, [, type]] of facts.hasRecords ? recordColumns : []) {
       if (type !== undefined) this.#member(member).declare(new Map(), type);

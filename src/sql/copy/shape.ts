@@ -33,12 +33,14 @@ export interface Contents {
   fieldIn(column: string): FieldFacts | undefined;
 }
 
-/** A column that had another `type` in release 0.3.0. */
+/** A column that had another `type` in release 0.3.0, or before it got an odd text. */
 export interface FormerColumn {
   readonly name: string;
   readonly type: ColumnType;
   /** Whether the beginnings of the copied texts sort as their times do. */
   readonly hasOneLayout: boolean;
+  /** Set if the column has no times, and is `json` only because a text has NUL or half of a surrogate pair. */
+  readonly hasOddTexts?: true;
   /** The results of `spellingsOf` that all copied texts share. */
   readonly spellings?: readonly string[] | undefined;
 }
@@ -47,6 +49,8 @@ export interface FieldFacts {
   readonly field: string;
   /** Whether the column has a type of integers only because no row has a fraction. */
   readonly isInferredInteger: boolean;
+  /** Whether some numbers have more digits than the column's type keeps. */
+  readonly isRounded: boolean;
   /** Whether filters may see other values than SQL does, although no row was reported as unfit. */
   readonly differsFromFilters: boolean;
   /** Whether some values in or below the field are NULL because they do not fit their type. */

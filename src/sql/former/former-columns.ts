@@ -36,7 +36,10 @@ export class FormerColumns {
   }
 
   get notices(): string[] {
-    return this.#chosen.map(({ table, name, type }) => {
+    return this.#chosen.map(({ table, name, type, hasOddTexts }) => {
+      if (hasOddTexts) {
+        return `The statement reads ${quoted(name)} of "${table}" as text, with the replacement character for NUL and for half of a surrogate pair. To get that in all statements, give the field the type text in the setting "types".`;
+      }
       const cause = `The statement does not fit the type of ${quoted(name)} of "${table}", so it reads that column as ${type}, as bitacora 0.3.0 did.`;
       return type === 'text'
         ? `${cause} To read times, use IS NULL, to_char or extract in place of operations on texts.`

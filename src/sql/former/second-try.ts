@@ -62,8 +62,8 @@ export class SecondTries {
     const whole = ordered.flatMap(({ origin, isCut }) => (isCut ? [] : columnsAt(origin)));
     // A column that the statement orders stays a column of times.
     let chosen = candidates.filter((column) => !whole.includes(column));
-    // Rows of plain text are left out only where the statement cannot run with them.
-    for (const column of chosen.filter(({ type }) => type !== 'text')) {
+    // Rows of plain text are left out, and characters replaced, only where the statement cannot run otherwise.
+    for (const column of chosen.filter(({ type, hasOddTexts }) => type !== 'text' || hasOddTexts)) {
       const others = chosen.filter((each) => each !== column);
       if (treeWith(others) !== undefined) chosen = others;
     }
@@ -84,7 +84,7 @@ export class SecondTries {
     const shapesByOid = new Map(
       shapes.map((shape) => [Number(this.#postgres.rows({ text, parameters: [shortName(shape.name)] })[0]![0]), shape]),
     );
-    const ofTimes = choice.filter(({ type }) => type === 'text');
+    const ofTimes = choice.filter(({ type, hasOddTexts }) => type === 'text' && !hasOddTexts);
     return (origin) => {
       if (origin === undefined) return ofTimes;
       const shape = shapesByOid.get(origin.tableOid);

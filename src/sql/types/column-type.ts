@@ -1,7 +1,7 @@
 // The step from what is known of a field, and from the table's settings, to the SQL type of its column.
 
 import type { DeclaredType } from '../../formats/declared.ts';
-import type { FieldType } from '../../formats/documents/types/field-type.ts';
+import { type FieldType, usualDigitLimits } from '../../formats/documents/types/field-type.ts';
 import { type Digits, mergeDigits, noDigits } from '../../formats/vectors/summary.ts';
 import { digitsMax } from './numbers.ts';
 import {
@@ -38,8 +38,8 @@ export interface ColumnSummary {
   /** A set of the bits of `kinds`. */
   readonly kinds: number;
   readonly digits: Digits;
-  /** The digits of the numbers of the kind `longNumber`, which `digits` leaves out. */
-  readonly longDigits: Digits;
+  /** Has an item for each size among the numbers of the kind `longNumber`, with the most extreme last. */
+  readonly longDigits: readonly Digits[];
   /** The field's type in the latest schema. */
   readonly declared: DeclaredType | undefined;
   /** The most digits before the point that a schema has declared. */
@@ -57,7 +57,7 @@ export interface TypeSettings {
 export const emptySummary: ColumnSummary = {
   kinds: 0,
   digits: noDigits,
-  longDigits: noDigits,
+  longDigits: [],
   declared: undefined,
   declaredDigits: 0,
   wasDeclaredInteger: false,
@@ -71,6 +71,18 @@ export function merge(summary: ColumnSummary, someKinds: number, someDigits: Dig
   const all = summary.kinds | someKinds;
   const digits = mergeDigits(summary.digits, someDigits);
   return all === summary.kinds && digits === summary.digits ? summary : { ...summary, kinds: all, digits };
+}
+
+/** Works like `merge` for the digits of one long number, which `digits` leaves out. */
+export function mergeLong(summary: ColumnSummary, own: Digits): ColumnSummary {
+  const known = summary.longDigits.find((each) => each.whole === own.whole && each.neededScale === own.neededScale);
+  const merged = mergeDigits(known ?? noDigits, own);
+  if (merged === known) return summary;
+  const excessOf = ({ whole, neededScale }: Digits): number =>
+    Math.max(whole - usualDigitLimits.whole, neededScale - usualDigitLimits.scale);
+  const longDigits = [...summary.longDigits.filter((each) => each !== known), merged];
+  longDigits.sort((a, b) => excessOf(a) - excessOf(b) || a.whole - b.whole || a.neededScale - b.neededScale);
+  return { ...summary, longDigits };
 }
 
 /**
@@ -133,13 +145,28 @@ function fitsDecimal({ whole, neededScale }: Digits): boolean {
 }
 
 function allDigitsOf({ digits, longDigits }: ColumnSummary): Digits {
-  return mergeDigits(digits, longDigits);
+  return longDigits.reduce(mergeDigits, digits);
 }
 
-/**
- * Whether no type that the column may take holds all of its numbers exactly. In a strict column, the long numbers are
- * then unfit. Any other column becomes `json`.
- */
+/** Returns the digits of the numbers that the column holds. A strict one gives up the most extreme if it lacks room. */
+export function heldDigitsOf(summary: ColumnSummary, settings: TypeSettings): Digits {
+  if (settings.ranks === undefined || !isCrowded(summary, settings)) return allDigitsOf(summary);
+  return summary.longDigits.reduce((held, long) => {
+    const both = mergeDigits(held, long);
+    return fitsDecimal(both) ? both : held;
+  }, summary.digits);
+}
+
+export function isWithin(digits: Digits, held: Digits): boolean {
+  return digits.whole <= held.whole && digits.neededScale <= held.neededScale;
+}
+
+/** Whether the type drops some of these digits. */
+export function isRoundedBy(type: ColumnType, held: Digits): boolean {
+  return type === 'double precision' ? held.hasInexact : type.startsWith('numeric') && !fitsDecimal(held);
+}
+
+/** Whether no type that the column may take holds all of its numbers exactly. */
 export function isCrowded(summary: ColumnSummary, { setting }: TypeSettings): boolean {
   const digits = allDigitsOf(summary);
   return !fitsDecimal(digits) && (digits.hasInexact || setting?.isDecimal === true);
@@ -152,9 +179,10 @@ export function isExact(type: ColumnType): boolean {
 
 /** Returns the type that holds all numbers of a column, exactly if there is such a type. */
 function numberTypeOf(summary: ColumnSummary, settings: TypeSettings): ColumnType {
-  const lacksRoom = isCrowded(summary, settings);
-  if (lacksRoom && settings.ranks === undefined) return 'json';
-  const digits = lacksRoom ? summary.digits : allDigitsOf(summary);
+  const digits = heldDigitsOf(summary, settings);
+  // Released statements rely on a `decimal` that has the noise of floats, such as 5.551115123125783e-17.
+  const losesOnlyNoise = settings.setting?.name === 'decimal' && digits.whole <= usualDigitLimits.whole;
+  if (isCrowded(summary, settings) && settings.ranks === undefined && !losesOnlyNoise) return 'json';
   const { whole, neededScale, integerBits, hasInexact, hasZeros } = digits;
   const fits = fitsDecimal(digits);
   if (!settings.setting?.isDecimal) {

@@ -37,6 +37,8 @@ export interface FeedFacts extends FeedState {
   readonly hasRecords: boolean;
   readonly types: TypeList;
   readonly hasStrictColumns: boolean;
+  /** The types of these fields may be meant for other tables, so they alone make no column. */
+  readonly optionalFields?: readonly string[] | undefined;
   /**
    * Lists the members of a named view's rows. SQL makes a column for each, in this order, even if no row has the
    * member.
@@ -180,7 +182,7 @@ export class FeedApi extends ApiGroup {
   }
 
   async facts(): Promise<FeedFacts> {
-    const { kind, format, hasStrictColumns } = this.table;
+    const { kind, format, hasStrictColumns, optionalFields } = this.table;
     const view = this.#view();
     const types = Object.entries(typeListOf(format.value.types) ?? {});
     return {
@@ -188,6 +190,7 @@ export class FeedApi extends ApiGroup {
       hasRecords: kind.hasRecords ?? false,
       types: Object.fromEntries(types.filter(([field]) => view.shows(field))),
       hasStrictColumns,
+      optionalFields: optionalFields?.filter((field) => view.shows(field)),
       members: view.shownFields?.names
         .map(Path.of)
         .filter(isValueField)

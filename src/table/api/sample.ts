@@ -48,6 +48,7 @@ export function unopenedFacts(format: TableFormat, hasStrictColumns: boolean): F
     hasRecords: format.hasRecords ?? false,
     types: typeListOf(format.value.types) ?? {},
     hasStrictColumns,
+    optionalFields: [...(format.value.types?.keys() ?? [])],
     expectedFields: undefined,
     completeSince: undefined,
     isCutByAge: false,

@@ -116,6 +116,17 @@ describe('statements of release 0.3.0', function () {
     });
   }
 
+  it('read a column as text although one text was cut inside an emoji', async () => {
+    const rows = ['b', 'a\ud83d', 'c1'].map((msg) => JSON.stringify({ msg }));
+    for (const strictColumns of [false, true]) {
+      const name = `cut_${strictColumns}`;
+      await open(name, rows, { table: { strictColumns } });
+      expect(await run(`select msg from ${name} where msg <> 'c1' order by msg`)).to.equal('a\ufffd;b');
+      expect(notices[0]).to.include('the type text');
+      expect(await run(`select msg from ${name} where _key = 'k0'`)).to.equal('"b"');
+    }
+  });
+
   for (const [text, state] of Object.entries({
     "select n from strict where shipped <> ''": '22007',
     "select n from t where at = '2026-03-x'": '22007',

@@ -229,6 +229,28 @@ describe('the columns of a table in SQL', () => {
     }
   });
 
+  it('give up only the most extreme numbers, in any order of the rows', async () => {
+    const fine = '1.0012345678901234567';
+    const large = `1${'0'.repeat(24)}`;
+    for (const [kept, extreme, type] of [
+      [fine, '1e37', 'numeric(20,19)'],
+      [large, '1e-37', 'numeric(25,0)'],
+    ] as const) {
+      await check([[[kept, extreme], type, [kept, undefined]]], 'decimal', true);
+      await check([[[extreme, kept], type, [undefined, kept]]], 'decimal', true);
+    }
+  });
+
+  it('stay decimals beside the noise of a float, as in release 0.4.0', async () => {
+    await rig.add(['{"a":10000000}', '{"a":5.551115123125783e-17}'], { types: { a: 'decimal' } });
+    expect((await rig.see()).types.a).to.equal('numeric(38,30)');
+  });
+
+  it('lack an absent field whose type is meant for all tables', async () => {
+    await rig.add(['{"n":1}'], { types: { at: 'time' }, table: { strictColumns: true, optionalFields: ['at'] } });
+    expect((await rig.see()).types).not.to.have.property('at');
+  });
+
   it('include declared fields that no row has, after the others', async () => {
     const types = { gone: 'time', late: 'number', n: 'number' } as const;
     const topic = await rig.add(['{"s":"a","n":1}'], { types, table: { strictColumns: true } });

@@ -48,11 +48,17 @@ describe('a copy that is large enough for vectors', () => {
     expect(bytesMax).to.be.below(4_000_000);
   });
 
-  it('rounds later fractions in a decimal that has no room for a scale', async () => {
+  it('rounds no later fraction in a decimal that has no room for a scale', async () => {
     const topic = await rig.add([`{"a":${'9'.repeat(38)}}`], { types: { a: 'decimal' } });
     await rig.see();
     for (const [i, a] of [1.5, -0.5, -2.7].entries()) topic.write(`k${i + 1}`, JSON.stringify({ a }));
-    expect((await rig.see()).rows.slice(1).map(({ a }) => a)).to.deep.equal(['2', '-1', '-3']);
+    expect((await rig.see()).rows.slice(1).map(({ a }) => a)).to.deep.equal(['1.5', '-0.5', '-2.7']);
+  });
+
+  it('gives up a long number among the usual ones of a strict column', async () => {
+    const rows = [...repeated(600, '{"a":1.49}'), '{"a":1e37}', '{"a":1.49}'];
+    await rig.add(rows, { types: { a: 'decimal' }, table: { strictColumns: true } });
+    expect((await rig.see()).types.a).to.equal('numeric(3,2)');
   });
 
   it('takes nothing from the outdated spelling of a key', async () => {
