@@ -35,12 +35,12 @@ export interface Test {
    * A second check for `$prefix` and `$contains`, which matches a time by the text that responses show for it. The
    * operator's main predicate, `visit`, ignores times. A row matches if either check returns true.
    */
-  readonly onTimes?: (document: Document, row: ShownRow) => boolean;
-  /**
-   * Takes the place of `onTimes` inside `$elemMatch`, which has no shown row. `compared` must accept the field as
-   * queries see it, and `written` must accept it without the table's types.
-   */
-  readonly onItemTimes?: { readonly compared: Visitor; readonly written: Visitor };
+  readonly onTimes?: (scope: Scope) => boolean;
+  /** Set for `$elemMatch`. Its `visit` serves columns, which have only short arrays. */
+  readonly items?: {
+    holds(scope: Scope): boolean;
+    holdsInSteps(scope: Scope, pause: Pause): Promise<boolean>;
+  };
   /**
    * For a comparison with a time, such as `$gte`, this is the range of the times that match. It applies to values that
    * a schema or the setting `types` declares to be times. With `readsText`, it also applies to ordinary strings that
@@ -61,6 +61,18 @@ export interface Test {
    */
   readonly isExact?: boolean;
 }
+
+/** Returns whether `visit` accepts any value to which the path leads. */
+export type Walk = (path: Path, visit: Visitor) => boolean;
+
+/** A row or one item of an array, both as queries compare it and as responses show it. */
+export interface Scope {
+  readonly compared: Walk;
+  readonly shown: Walk;
+  readonly bytes: number;
+}
+
+export type Pause = (bytes: number) => Promise<void>;
 
 /**
  * A range of times that includes both `low` and `high`. The bounds are in ms since 1970. A time that lies between two
@@ -169,29 +181,34 @@ export function holds(expr: Expr, document: Document, row?: ShownRow): boolean {
   if (expr.op === 'search') return row!.has(expr.sought);
   if (expr.op === 'test') {
     const { path, visit, onTimes } = expr;
+    if (expr.items !== undefined) return expr.items.holds(scopeOf(document, row));
     if (expr.isOfShownRow) return row !== undefined && path.some(row.document, visit);
     if (path.some(document, visit)) return true;
     if (onTimes === undefined || row === undefined || !(document.isTyped || document.types || path.readsKey)) {
       return false;
     }
-    return onTimes(document, row);
+    return onTimes(scopeOf(document, row));
   }
   const deciding = expr.op !== 'and';
   for (const each of expr.args) if (holds(each, document, row) === deciding) return expr.op === 'or';
   return expr.op !== 'or';
 }
 
+function scopeOf(document: Document, row: ShownRow | undefined): Scope {
+  return {
+    compared: (path, visit) => path.some(document, visit),
+    shown: (path, visit) => row !== undefined && path.some(row.document, visit),
+    bytes: document.end - document.start,
+  };
+}
+
 /**
  * Works like `holds`, but lets other requests run in between. Before each piece of work, it awaits `pause` with the
  * number of bytes to scan. The document must not change meanwhile.
  */
-export async function holdsInSteps(
-  expr: Expr,
-  document: Document,
-  pause: (bytes: number) => Promise<void>,
-  row?: ShownRow,
-): Promise<boolean> {
+export async function holdsInSteps(expr: Expr, document: Document, pause: Pause, row?: ShownRow): Promise<boolean> {
   if (expr.op === 'search') return row!.hasInSteps(expr.sought, pause);
+  if (expr.op === 'test' && expr.items !== undefined) return expr.items.holdsInSteps(scopeOf(document, row), pause);
   if (expr.op === 'test') return pause(document.end - document.start).then(() => holds(expr, document, row));
   const deciding = expr.op !== 'and';
   for (const each of expr.args) {

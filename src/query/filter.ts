@@ -310,13 +310,14 @@ export class Filter implements Clause {
     checkDepth(depth);
     const hasFields = namesItemFields(json);
     const outer = this.#array;
+    const passesBefore = this.passes;
     this.#array = array;
     const expr = hasFields
       ? this.#filter(json, depth)
       : this.#recordField(array, json, this.#field(array, json, depth));
     this.#array = outer;
     this.arrays.push(array.name);
-    const filter = { array, expr, hasFields };
+    const filter = { array, expr, hasFields, passes: 1 + this.passes - passesBefore };
     return joined('and', [anyItem(filter), ...(outer === undefined ? impliedTests(filter) : [])]);
   }
 

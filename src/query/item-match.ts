@@ -8,8 +8,9 @@ import {
   missing,
   nextItem,
   openBracket,
+  skipValue,
 } from '../formats/json/bytes.ts';
-import { type Expr, neededBy, needsShownRow, type Test } from './expr.ts';
+import { type Expr, neededBy, needsShownRow, type Pause, type Scope, type Test, type Walk } from './expr.ts';
 
 /** The operand of `$elemMatch`. Its tests have whole paths, such as `tags.key` for the field `key` of an item. */
 export interface ItemFilter {
@@ -17,27 +18,45 @@ export interface ItemFilter {
   readonly expr: Expr;
   /** Whether the operand names fields of an item. Otherwise its operators apply to the item itself. */
   readonly hasFields: boolean;
+  /** The cost of `expr`, as a number of passes over an item. */
+  readonly passes: number;
+}
+
+interface Item {
+  readonly document: Document;
+  readonly at: number;
+  readonly bytes: number;
 }
 
 const noFields = documentOf('{}');
 /** Each implied test costs a further pass over a row. */
 const impliedTestsMax = 4;
+/** A test of an item takes as long as a scan of this many further bytes. */
+const bytesPerTest = 32;
+/** An item up to this size is tested without a pause. */
+const smallItemBytes = 1_024;
 
 /** Returns the test of `$elemMatch`: the field is an array, and one of its items meets all conditions. */
 export function anyItem(filter: ItemFilter): Test {
-  const visit: Visitor = (outer, outerAt, _isSpread, isItem) => {
-    if (isItem || outerAt === missing) return false;
-    const inText = filter.hasFields ? documentInText(outer, outerAt) : undefined;
-    const document = inText ?? outer;
-    const at = inText?.start ?? outerAt;
-    const { bytes, end } = document;
-    if (bytes[at] !== openBracket) return false;
-    for (let item = firstItem(bytes, at, end); item !== missing; item = nextItem(bytes, item, end)) {
-      if ((!filter.hasFields || isNested(document, item)) && holdsFor(filter, filter.expr, document, item)) return true;
+  const holds = (scope: Scope): boolean => {
+    for (const item of scopesIn(filter, scope)) {
+      if (holdsFor(filter.expr, item)) return true;
     }
     return false;
   };
-  return { op: 'test', path: filter.array, visit, numbers: [] };
+  const holdsInSteps = async (scope: Scope, pause: Pause): Promise<boolean> => {
+    await pause(scope.bytes);
+    for (const item of scopesIn(filter, scope)) {
+      const isSmall = item.bytes <= smallItemBytes;
+      if (isSmall) await pause(filter.passes * (item.bytes + bytesPerTest));
+      if (isSmall ? holdsFor(filter.expr, item) : await holdsForLarge(filter.expr, item, pause)) return true;
+    }
+    return false;
+  };
+  const visit: Visitor = (document, at, isSpread, isItem) =>
+    !isItem && holds({ compared: (_, each) => each(document, at, isSpread), shown: () => false, bytes: 0 });
+  const test: Test = { op: 'test', path: filter.array, visit, numbers: [], items: { holds, holdsInSteps } };
+  return needsShownRow(filter.expr) ? { ...test, isOfShownRow: true } : test;
 }
 
 /**
@@ -56,23 +75,66 @@ export function impliedTests({ expr }: ItemFilter): Expr[] {
     .slice(0, impliedTestsMax);
 }
 
-function holdsFor(filter: ItemFilter, expr: Expr, document: Document, item: number): boolean {
+function holdsFor(expr: Expr, item: Scope): boolean {
   if (expr.op === 'search') throw new Error('$elemMatch has a search');
   if (expr.op !== 'test') {
-    const holds = (each: Expr): boolean => holdsFor(filter, each, document, item);
+    const holds = (each: Expr): boolean => holdsFor(each, item);
     return expr.op === 'and' ? expr.args.every(holds) : expr.args.some(holds) === (expr.op === 'or');
   }
-  const { path, visit, onItemTimes } = expr;
-  // Without the table's types, a path gives the values as they were written, which is how responses show them.
-  const someWritten = (test: Visitor): boolean => someIn(filter, path, { ...document, types: undefined }, item, test);
-  if (expr.isOfShownRow) return someWritten(visit);
-  if (someIn(filter, path, document, item, visit)) return true;
-  if (onItemTimes === undefined) return false;
-  return someIn(filter, path, document, item, onItemTimes.compared) && someWritten(onItemTimes.written);
+  const { path, visit, onTimes, items } = expr;
+  if (items !== undefined) return items.holds(item);
+  if (expr.isOfShownRow) return item.shown(path, visit);
+  return item.compared(path, visit) || onTimes?.(item) === true;
+}
+
+async function holdsForLarge(expr: Expr, item: Scope, pause: Pause): Promise<boolean> {
+  if (expr.op === 'test' && expr.items !== undefined) return expr.items.holdsInSteps(item, pause);
+  if (expr.op === 'test' || expr.op === 'search') return pause(item.bytes).then(() => holdsFor(expr, item));
+  const deciding = expr.op !== 'and';
+  for (const each of expr.args) {
+    if ((await holdsForLarge(each, item, pause)) === deciding) return expr.op === 'or';
+  }
+  return expr.op !== 'or';
+}
+
+/** Yields the items that may match. An item's shown form is the item with the same number in the shown row. */
+function* scopesIn(filter: ItemFilter, outer: Scope): Generator<Scope, void> {
+  let shownItems: Item[] | undefined;
+  let count = 0;
+  for (const item of itemsIn(filter, outer.compared)) {
+    const number = count++;
+    if (filter.hasFields && !isNested(item.document, item.at)) continue;
+    const shown: Walk = (path, visit) => {
+      shownItems ??= [...itemsIn(filter, outer.shown)];
+      return number < shownItems.length && someIn(filter, path, shownItems[number]!, visit);
+    };
+    yield { compared: (path, visit) => someIn(filter, path, item, visit), shown, bytes: item.bytes };
+  }
+}
+
+/** Yields the items of all arrays to which the filter's path leads. */
+function* itemsIn({ array, hasFields }: ItemFilter, walk: Walk): Generator<Item, void> {
+  const arrays: [Document, number][] = [];
+  walk(array, (outer, outerAt, _isSpread, isItem) => {
+    if (isItem || outerAt === missing) return false;
+    const inText = hasFields ? documentInText(outer, outerAt) : undefined;
+    const document = inText ?? outer;
+    const at = inText?.start ?? outerAt;
+    if (document.bytes[at] === openBracket) arrays.push([document, at]);
+    return false;
+  });
+  for (const [document, start] of arrays) {
+    const { bytes, end } = document;
+    for (let at = firstItem(bytes, start, end); at !== missing; ) {
+      const next = nextItem(bytes, at, end);
+      yield { document, at, bytes: (next === missing ? skipValue(bytes, at, end) : next) - at };
+      at = next;
+    }
+  }
 }
 
 /** Whether `visit` accepts any value to which the path leads within one item. */
-function someIn(filter: ItemFilter, path: Path, document: Document, item: number, visit: Visitor): boolean {
+function someIn(filter: ItemFilter, path: Path, { document, at: item }: Item, visit: Visitor): boolean {
   if (!filter.hasFields) {
     const converted = path.converted(document, item);
     return converted === undefined ? visit(document, item, false) : visit(converted, 0, false);

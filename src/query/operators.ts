@@ -122,7 +122,7 @@ export function prefixed(path: Path, { kind, text }: Constant, type?: FieldType)
     const time = isTime(document, at) && textAt(document, at);
     return time !== false && starts.some((each) => time.startsWith(each));
   };
-  return { ...test, isExact: false, ...onTimes(path, compared, begins) };
+  return { ...test, isExact: false, onTimes: onTimes(path, compared, begins) };
 }
 
 export function containing(path: Path, sought: string, type?: FieldType): Test {
@@ -130,7 +130,7 @@ export function containing(path: Path, sought: string, type?: FieldType): Test {
   const shown: Visitor = (document, at) => digitsAt(document, at)?.includes(sought) ?? visit(document, at, false);
   if (isNumeric(type)) return { op: 'test', path, visit: shown, numbers: [], isOfShownRow: true };
   const test: Test = { op: 'test', path, visit, numbers: [], sought };
-  return type !== undefined || timeCharacters.test(sought) ? { ...test, ...onTimes(path, isTime, shown) } : test;
+  return type !== undefined || timeCharacters.test(sought) ? { ...test, onTimes: onTimes(path, isTime, shown) } : test;
 }
 
 /**
@@ -139,7 +139,7 @@ export function containing(path: Path, sought: string, type?: FieldType): Test {
  * It runs first, so that other rows need not be decoded again. `shown` then gets the field as responses show it, and
  * looks for the operand.
  */
-function onTimes(path: Path, compared: Visitor, shown: Visitor): Pick<Test, 'onTimes' | 'onItemTimes'> {
+function onTimes(path: Path, compared: Visitor, shown: Visitor): NonNullable<Test['onTimes']> {
   // Responses show a MongoDB date as an object such as {"$date":0}, which has no text for `$prefix` or `$contains` to
   // match. Detect such objects, so that the date's ISO 8601 text in UTC can be matched.
   const isObject: Visitor = (document, at) => kindAt(document, at) === kinds.object;
@@ -148,13 +148,9 @@ function onTimes(path: Path, compared: Visitor, shown: Visitor): Pick<Test, 'onT
     const text = readableText(stringAt(document, at).slice(1), timeForms[timeMarkAt(document, at) - 1]!);
     return shown(documentOf(`"${text}"`), 0, false);
   };
-  const written: Visitor = (document, at) => (isTime(document, at) ? inUtc : shown)(document, at, false);
-  return {
-    onTimes: (document, row) =>
-      path.some(document, compared) &&
-      (path.some(row.document, shown) || (path.some(row.document, isObject) && path.some(document, inUtc))),
-    onItemTimes: { compared, written },
-  };
+  return (scope) =>
+    scope.compared(path, compared) &&
+    (scope.shown(path, shown) || (scope.shown(path, isObject) && scope.compared(path, inUtc)));
 }
 
 /** Whether reads show the values of the type as numbers or durations, and not as the text of a time. */

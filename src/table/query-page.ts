@@ -1,20 +1,20 @@
 import { shownJson } from '../formats/documents/documents.ts';
-import { type Hint, PresenceCheck } from '../query/hints/field-check.ts';
+import type { Hint } from '../query/hints/field-check.ts';
 import { keylessHint } from '../query/hints/keyless.ts';
 import { passedOverHints } from '../query/hints/passed-over.ts';
 import { SearchCheck } from '../query/hints/search-check.ts';
 import { namesFields, unfilledHints } from '../query/hints/unfilled.ts';
-import { optionalPaths } from '../query/hints/used-fields.ts';
 import type { Place } from '../query/order.ts';
 import { undecodedHint } from '../query/undecoded.ts';
 import { hasCode, orError, orThrow } from '../runtime/errors.ts';
 import { paced } from '../runtime/turns.ts';
 import type { StoredValue } from '../store/store.ts';
 import type { Deadline } from './consistency.ts';
-import { hintsFor, needing, sampleSizeAfter } from './execute/hints.ts';
+import { hintsFor, needing } from './execute/hints.ts';
 import type { PinnedRows } from './execute/pinned-rows.ts';
 import { pageBytesMax, type QueryEntry, type QueryResult } from './execute/result.ts';
-import { repeatedNameHints, typeHints } from './execute/typed-fields.ts';
+import { typeHints } from './execute/typed-fields.ts';
+import { usedFieldHints } from './execute/used-field-hints.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
 import type { PageMemory } from './memory/page-memory.ts';
 import { ShownValue } from './shown-value.ts';
@@ -175,12 +175,10 @@ export function* hintsOf(
     doubted.length === 0 && !search ? [] : yield* hintsFor(table, query, doubted, deadline, search && [search]);
   if (result.passedOver !== undefined) hints.push(...passedOverHints(query.grouping!, result.passedOver));
   if (explains && query.after === undefined) {
-    const optional = optionalPaths(query).filter(({ name }) => !hints.some(({ field }) => field === name));
-    const checks = optional.map((path) => new PresenceCheck(path));
-    const valuesMax = sampleSizeAfter(result.examined);
-    if (checks.length > 0) hints.push(...(yield* hintsFor(table, query, [], deadline, checks, valuesMax)));
+    for (const hint of yield* usedFieldHints(table, query, result.examined, deadline)) {
+      if (hint.code !== 'field_unknown' || !hints.some(({ field }) => field === hint.field)) hints.push(hint);
+    }
     for (const hint of typeHints(table, query, result.examined)) hints.push(hint);
-    for (const hint of repeatedNameHints(table, query, result.examined, isEmpty)) hints.push(hint);
     if (inclusion !== undefined) hints.push(...(yield* inclusion.hints()));
   }
   if (result.undecodedField !== undefined && !query.view.hidesFields) {

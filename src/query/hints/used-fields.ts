@@ -9,6 +9,8 @@ import type { Hint } from './field-check.ts';
 const noFields = documentOf('{}');
 /** The formats whose values are usually JSON that an application has written, in which a name may repeat. */
 const jsonFormats: readonly string[] = ['auto', 'json', 'padded-json', 'gzip'];
+/** The search for repeated names never pauses, and a small sample of compressed values may be huge when decoded. */
+const repeatBytesMax = 256 * 1024;
 
 export const repeatAdvice =
   'Most JSON parsers read the last. To make the last count in plain JSON, set "valueFormat: json-last" for the table (--value-format json-last).';
@@ -24,7 +26,7 @@ export function leadsThrough({ name }: Path, field: string): boolean {
 }
 
 /**
- * Lists the fields of values that a query uses, but that a match need not have: those of its sort, of its `fields`, of
+ * Lists the fields that a query uses, but that a match need not have: those of its sort, of its `fields`, of
  * an `$or`, and of conditions such as `$ne`. Groups report their own idle fields.
  */
 export function optionalPaths({ filter, grouping, order, fields }: Query): Path[] {
@@ -33,15 +35,25 @@ export function optionalPaths({ filter, grouping, order, fields }: Query): Path[
   for (const each of neededBy(filter.expr)) {
     if (each.op === 'test' && !each.visit(noFields, missing, false)) paths.delete(each.path.name);
   }
-  return [...paths.values()].filter(isValueField);
+  return [...paths.values()].filter((path) => isValueField(path) || (path.readsKey && path.parts.length > 2));
+}
+
+/** Lists the fields of values that a query compares or returns. */
+export function usedPaths(query: Query): Path[] {
+  return [...comparedPaths(query), ...(query.fields?.names.map(Path.of) ?? [])].filter(isValueField);
 }
 
 /** Returns a hint for each name that the query uses and that an object in the sample has twice. */
 export function repeatHints(query: Query, valueFormat: string, sample: Iterable<Document>): Hint[] {
-  const used = [...comparedPaths(query), ...(query.fields?.names.map(Path.of) ?? [])].filter(isValueField);
+  const used = usedPaths(query);
   if (used.length === 0 || !jsonFormats.includes(valueFormat)) return [];
   const repeated = new Set<string>();
-  for (const document of sample) addRepeatedPaths(document, repeated);
+  let bytes = 0;
+  for (const document of sample) {
+    bytes += document.end - document.start;
+    if (bytes > repeatBytesMax) break;
+    addRepeatedPaths(document, repeated);
+  }
   return [...repeated]
     .filter((field) => used.some((path) => leadsThrough(path, field)))
     .map((field) => ({

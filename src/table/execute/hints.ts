@@ -15,7 +15,6 @@ import { rowOf } from './search.ts';
  * the size of one value. If you change these numbers, update docs/reference/QUERIES.md.
  */
 const limits = { values: 1_000, keys: 10_000, bytes: 2 * 1024 * 1024, valueBytes: 256 * 1024 } as const;
-const shortSampleValues = 32;
 export const fieldsPerSample = 16;
 /**
  * A prime above all ids. Stepping by it, modulo the number of ids, visits each id once, and spreads even the first
@@ -92,11 +91,6 @@ export function* hintsFor(
     yield* turn();
   }
   return [...hints.values()];
-}
-
-/** Returns the size of the sample for fields that a match need not have. A quick query gets a short one. */
-export function sampleSizeAfter(examined: number): number {
-  return examined < limits.values ? shortSampleValues : limits.values;
 }
 
 /**

@@ -5,7 +5,7 @@ import type { Document } from '../../formats/json/bytes.ts';
 import type { Hint } from '../../query/hints/field-check.ts';
 import { timesIn } from '../../query/hints/time-fields.ts';
 import { spellingCheck, type TypeCheck, textTimeCheck, unfitCheck } from '../../query/hints/type-checks.ts';
-import { comparedPaths, repeatHints } from '../../query/hints/used-fields.ts';
+import { comparedPaths } from '../../query/hints/used-fields.ts';
 import { cutDocument } from '../../query/named-view.ts';
 import { parseQuery } from '../../query/query.ts';
 import type { Consistency } from '../consistency.ts';
@@ -27,12 +27,10 @@ const limits = {
   checks: 16,
   checkedRowsMin: 10,
   checkedRowsMax: 200,
-  repeatRowsMax: 32,
   ids: 2_000,
   bytes: 128 * 1024,
   valueBytes: 64 * 1024,
 } as const;
-const examinedPerRepeatRow = 16;
 /** Matches a range whose bound is a text or `$now`. */
 const textBound = /"\$[gl]te?"\s*:\s*["{]/;
 const recordTime = '$record.time';
@@ -130,16 +128,6 @@ export function typeHints(table: Sampled, query: ViewedQuery, examined: number):
   return [...hints.values()].sort((a, b) => (a.field < b.field ? -1 : 1));
 }
 
-/** Returns hints about repeated names. Every query pays for the sample, so it grows with the query's own work. */
-export function repeatedNameHints(table: Sampled, query: ViewedQuery, examined: number, isEmpty: boolean): Hint[] {
-  const rows = Math.max(isEmpty ? limits.checkedRowsMin : 1, Math.floor(examined / examinedPerRepeatRow));
-  return repeatHints(
-    query,
-    table.format.names.value,
-    sampleOf(table, query.view, Math.min(rows, limits.repeatRowsMax)),
-  );
-}
-
 function unfitChecks(query: ViewedQuery, types: FieldTypes): Checked[] {
   const named = comparedPaths(query);
   return [...new Map(named.map((path) => [path.name, path])).values()].flatMap((path): Checked[] => {
@@ -151,7 +139,11 @@ function unfitChecks(query: ViewedQuery, types: FieldTypes): Checked[] {
 /**
  * Yields a sample of the view's valid documents. The sample is so small that it need not give other requests a turn.
  */
-function* sampleOf({ store, format, clock, replica }: Sampled, view: View, rowsMax: number): Generator<Document, void> {
+export function* sampleOf(
+  { store, format, clock, replica }: Sampled,
+  view: View,
+  rowsMax: number,
+): Generator<Document, void> {
   // Check whether the store can list row ids for the sample. A table may be ready before its keys are sorted. A view of
   // all keys can be sampled even then, but a view with key prefixes needs the sorted keys.
   const hasIds = store.isOrdered || (store.rows !== undefined && view.hasAllKeys && replica.hasCaughtUp);

@@ -200,6 +200,12 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
     const filter = { ...where, '$record.key': { $ne: null } };
     return queryInEachWay(compare, doors, { where, filter });
   },
+  'query with $elemMatch': ({ world, compare, doors }) => {
+    // A color is no array, so it has no item that matches.
+    const where = anyColor(world);
+    const filter = { $and: [where, { color: { $not: { $elemMatch: { $in: colors } } } }] };
+    return queryInEachWay(compare, doors, { where, filter });
+  },
   search: ({ world, compare, doors }) => queryInEachWay(compare, doors, anySearch(world)),
   'groups by ranges': async ({ compare, doors }) => compare.rangeGroups(await rangeGroupsAt(doors)),
   'query with prefix': ({ world, compare, doors }) => queryInEachWay(compare, doors, { prefix: world.keys.prefix }),

@@ -60,6 +60,7 @@ describe('the paths of keys and bare values', () => {
           { [region]: 'south', sum: 40 },
         ]);
       }
+      expect((await query({ sort: ['$record.key.REGOIN'] })).hints![0]!.suggestions).to.deep.equal([region]);
       expect((await query({ where: { REGION: 'north' } })).hints![0]!.suggestions).to.deep.equal([region]);
     });
   }
