@@ -494,9 +494,11 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     expect(await client.query('fetch c')).to.include('D 1');
 
     // A pooler passes on only the Describe of a client that prepares again. Its other clients still have the old types.
-    const runsInBinary = () => client.ask(bind({ statement: 'described', formats: [1] }), execute(), sync);
+    const runsInBinary = (...first: Buffer[]) =>
+      client.ask(...first, bind({ statement: 'described', formats: [1] }), execute(), sync);
     expect(await client.ask(ask('S', 'described'), sync)).to.include('T n:1700');
-    expect(await runsInBinary()).to.include('C SELECT 1');
+    expect(await runsInBinary()).to.include('E ERROR 0A000');
+    expect(await runsInBinary(ask('S', 'described'))).to.include('C SELECT 1');
     expect(await runsInBinary()).to.include('E ERROR 0A000');
     expect(await runs('described')).to.include('D 1.5');
 

@@ -37,6 +37,8 @@ export class Conversation {
   #reportedSettings: Settings | undefined;
   /** The statement of the last Parse, until the next ReadyForQuery. */
   #justParsed: Prepared | undefined;
+  /** Counts the ends of transactions. After each one, a pooler may give the connection to another client. */
+  #turn = 0;
   /** Cancels the running message. Messages share one controller until it has aborted, because a new one is slow. */
   #running = new AbortController();
 
@@ -62,7 +64,10 @@ export class Conversation {
    */
   ready(): void {
     const { transaction } = this.session;
-    if (transaction.status === 'I') this.session.end('commit');
+    if (transaction.status === 'I') {
+      this.session.end('commit');
+      this.#turn += 1;
+    }
     const { given } = transaction.values;
     for (const [name, value] of given === this.#reportedSettings ? [] : reportedOf(given)) {
       if (this.#reported.get(name) !== value) this.#channel.put(message('S', name, value));
@@ -170,8 +175,9 @@ export class Conversation {
       throw violation(`bind message has ${formats.length} parameter formats but ${parameters.length} parameters`);
     }
     const portal = this.session.bind(name, { prepared, parameters, binary: fields.formats() });
-    if (prepared.hasChanged && !prepared.isJustDescribed) portal.mayBeMisread = portal.binary.includes(true);
-    prepared.isJustDescribed = false;
+    if (prepared.hasChanged && prepared.describedInTurn !== this.#turn) {
+      portal.mayBeMisread = portal.binary.includes(true);
+    }
     this.#channel.put(bindComplete);
   }
 
@@ -186,7 +192,7 @@ export class Conversation {
       prepared.hasChanged ||= !areSameColumns(told!, prepared.told!);
     }
     prepared.isDescribed = true;
-    prepared.isJustDescribed = true;
+    prepared.describedInTurn = this.#turn;
     this.#channel.put(parameterDescription(prepared.parameterTypes));
     this.#channel.put(rowDescription(prepared.told, []));
   }

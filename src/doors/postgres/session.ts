@@ -43,8 +43,8 @@ export interface Prepared {
    * runs.
    */
   isDescribed?: boolean;
-  /** Whether the statement has not been bound since its last description. */
-  isJustDescribed?: boolean;
+  /** The conversation's turn in which the statement was last described. */
+  describedInTurn?: number;
   /** Whether two of its descriptions have differed. Behind a pooler, some clients may still rely on the older one. */
   hasChanged?: boolean;
 }
