@@ -149,6 +149,7 @@ export class Access implements Service {
       latestEntry,
       hold: (place) => this.#limits.hold(latestEntry(), place),
       whenLoginEnds: entry.login && ((onEnd) => this.logins.whenEnded(token!, onEnd)),
+      loginError: entry.login && (() => (this.logins.find(token!) ? undefined : this.logins.refusalOf(token!))),
       audit,
     });
   }

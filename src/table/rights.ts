@@ -23,6 +23,8 @@ export interface Client {
    * unregisters it. Only a client with a JWT has this member.
    */
   readonly whenLoginEnds?: ((onEnd: (error: BitacoraError) => void) => () => void) | undefined;
+  /** Returns the error of `whenLoginEnds` if the login has ended by now. That callback may be a second late. */
+  readonly loginError?: (() => BitacoraError | undefined) | undefined;
   /**
    * Counts a request against one of the user's concurrency limits, until the returned function is called. Throws
    * `too_many_requests` at the limit.

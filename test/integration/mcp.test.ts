@@ -2,6 +2,7 @@ import { appendFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { limits } from '../../src/doors/mcp/answers.ts';
+import { Logins } from '../../src/runtime/logins/logins.ts';
 import { ask } from '../support/clients/http-client.ts';
 import { callMessage, McpClient, mcpHeaders, type ToolResult, toolResult } from '../support/clients/mcp.ts';
 import { runWell } from '../support/conformance/program.ts';
@@ -178,6 +179,22 @@ describe(`MCP, on ${kafkaName}`, function () {
     const { status, headers } = await expired.post(callMessage('list_tables', {}));
     expect(status).to.equal(401);
     expect(headers['www-authenticate']).to.include('/.well-known/oauth-protected-resource/mcp');
+  });
+
+  it('responds with 401 also if a tool notices the expiry of the JWT before the timer does', async () => {
+    const analyst = new McpClient(node, issuer.token({ role: 'analyst' }));
+    const { nowMs } = node.clock;
+    const { whenEnded } = Logins.prototype;
+    Logins.prototype.whenEnded = () => {
+      node.clock.nowMs = () => nowMs() + 3_600_000;
+      return () => {};
+    };
+    try {
+      expect((await analyst.post(callMessage('sql', { sql: 'select * from ids' }))).status).to.equal(401);
+    } finally {
+      node.clock.nowMs = nowMs;
+      Logins.prototype.whenEnded = whenEnded;
+    }
   });
 
   it('[nightly] runs SQL on a view without claims only, and ends it with 401 when the JWT expires', async () => {

@@ -28,7 +28,9 @@ export async function serveMcp(call: Call<{ readonly oneBlock: boolean }>): Prom
     const agent = { tables: api.tables, login, sql: api.sql, clock: api.clock, oneBlock: call.values.oneBlock };
     const answer = await mcpResponse(agent, api.logger, asked, body, signal);
     const text = await answer.text();
-    if (signal.reason instanceof BitacoraError) throw signal.reason;
+    // A tool reports an expired JWT as a lack of rights, but only the status 401 makes an agent log in again.
+    const reason: unknown = signal.reason ?? login.client?.loginError?.();
+    if (reason instanceof BitacoraError) throw reason;
     if (signal.aborted) return void response.destroy();
     const type = answer.headers.get('content-type');
     api.responses.send(request, response, answer.status, type === null ? '' : `Content-Type: ${type}\r\n`, text);
