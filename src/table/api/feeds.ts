@@ -169,7 +169,7 @@ export class FeedApi extends ApiGroup {
     const { table, rights } = this;
     const { name, client } = rights;
     if (rights.named !== undefined || table.openLog === undefined) {
-      const detail = `The statement needs records of "${name}" that memory lacks, and SQL reads only the log of a table, not of a view. Give _timestamp a later lower bound, or set bitacora.records to 'memory'.`;
+      const detail = `The statement needs records of "${name}" that memory lacks, and SQL reads only the log of a table, not of a view. Give _timestamp a later lower bound, or choose 'memory' with BITACORA_SQL_RECORDS or, on the SQL port, with bitacora.records.`;
       throw new BitacoraError('parameter_invalid', detail);
     }
     const own = rights.log;
