@@ -6,7 +6,7 @@ import { Projection } from '../formats/documents/projection.ts';
 import { lacksKeySchema } from '../formats/documents/row-key.ts';
 import type { FieldTypes } from '../formats/documents/types/types.ts';
 import type { Bytes, TableFormat } from '../formats/format.ts';
-import { backslash, type Document, documentOf } from '../formats/json/bytes.ts';
+import { backslash, type Document, documentOf, openBrace } from '../formats/json/bytes.ts';
 import { isWithin } from '../formats/kept/kept-fields.ts';
 import type { Claims } from '../runtime/claims.ts';
 import { BitacoraError } from '../runtime/errors.ts';
@@ -194,8 +194,8 @@ export class BoundView {
    */
   withoutDotted(document: Document, inner: readonly InnerPath[]): Document {
     const bytes = document.bytes.subarray(document.start, document.end);
-    const mayFind = ({ path: { parts } }: InnerPath): boolean =>
-      parts.slice(0, -1).some((part) => bytes.includes(`${part}.`));
+    const mayFind = ({ path: { parts, readsKeyOrValue } }: InnerPath): boolean =>
+      (readsKeyOrValue && bytes[0] !== openBrace) || parts.slice(0, -1).some((part) => bytes.includes(`${part}.`));
     const needsCut = (bytes.includes(backslash) || inner.some(mayFind)) && isJson(document);
     return needsCut ? cutDocument(document, this.definition.shown) : document;
   }

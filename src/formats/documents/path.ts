@@ -207,7 +207,10 @@ export class Path {
     this.hasMetArray = false;
     this.dottedDepth = Number.POSITIVE_INFINITY;
     this.#searched = undefined;
-    const root = this.outerRoot(document) ?? rootOf(document);
+    const outer = this.outerRoot(document);
+    // A view that shows `$record` hides a bare value, as it would a member named "$record.value".
+    if (outer !== undefined && !this.readsKey) this.dottedDepth = 0;
+    const root = outer ?? rootOf(document);
     return root.bytes[root.start] === openBrace ? this.#from(root, root.start, 0, visit) : visit(root, missing, false);
   }
 
@@ -221,7 +224,12 @@ export class Path {
   }
 
   reach(document: Document): Reached {
-    const root = this.outerRoot(document) ?? rootOf(document);
+    const outer = this.outerRoot(document);
+    if (outer !== undefined && !this.readsKey) {
+      this.dottedDepth = 0;
+      return this.#reachFrom(outer, outer.start, 0);
+    }
+    const root = outer ?? rootOf(document);
     return root.bytes[root.start] === openBrace
       ? this.reachFrom(root, root.start, 0)
       : { document, at: missing, depth: 0 };

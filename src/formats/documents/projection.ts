@@ -68,8 +68,8 @@ export class Projection {
     const reader = new JsonReader(inner ?? json);
     const opensTexts = isTyped && inner === undefined;
     if (reader.first === '{') return this.#cut(reader, '', opensTexts)!;
-    // A value that is not an object has the path `$record.value`.
-    const isWhole = this.#kept.get('$record') || this.#kept.get('$record.value');
+    // A value that is not an object has the path `$record.value`. `$record` alone does not include it.
+    const isWhole = this.#kept.get('$record.value');
     if (isWhole === undefined) return '{}';
     return isWhole ? json : (this.#cut(reader, '$record.value.', opensTexts) ?? '{}');
   }

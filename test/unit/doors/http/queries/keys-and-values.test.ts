@@ -112,6 +112,20 @@ describe('the paths of keys and bare values', () => {
     expect((await get(2)).status).to.equal(404);
   });
 
+  it('leave a bare value hidden in a view that names only $record', async () => {
+    const views = [new NamedView({ name: 'old', fields: ['$record'], where: '{}', relations: [] })];
+    const rows = Array.from({ length: 1_500 }, (_, i) => sale(i));
+    await start(rows, 'json', { key: 'json', views });
+    for (const list of [[], [[value]]]) {
+      await index(...list);
+      expect(await values({ where: { [value]: 10 } })).to.deep.equal([10]);
+      expect(await values({ where: { [value]: 10 } }, 'old')).to.deep.equal([]);
+      expect(await values({ where: { [value]: null }, limit: 1 }, 'old')).to.deep.equal([{}]);
+      expect(await values({ fields: [value], limit: 1 }, 'old')).to.deep.equal([{}]);
+      expect((await query({ group: { by: [value] } }, 'old')).groups).to.deep.equal([{ [value]: null }]);
+    }
+  });
+
   it('link includes in both directions, also if only some fields are kept', async () => {
     await start([...sales, ['north', '1']], 'json');
     await index([region]);
