@@ -281,9 +281,14 @@ export const fillsMark = 'newestSchema';
  * Returns a text that names the settings by which a table compares these paths, or undefined if it has none. The nodes
  * of a query with SHARD must have the same.
  */
-export function comparingText({ value, versions }: TableFormat, paths: readonly Path[]): string | undefined {
+export function comparingText(
+  { value, versions }: TableFormat,
+  paths: readonly Path[],
+  needsOuterPaths: boolean,
+): string | undefined {
   // Earlier releases find nothing at these paths. The mark makes them refuse their share of the query.
-  const outer = paths.some(({ readsKeyOrValue }) => readsKeyOrValue) ? 'the $record paths of 0.5.0' : [];
+  const outer =
+    needsOuterPaths && paths.some(({ readsKeyOrValue }) => readsKeyOrValue) ? 'the $record paths of 0.5.0' : [];
   return [typesText(value.types, paths) ?? [], outer, versions?.fills ? fillsMark : []].flat().join(', ') || undefined;
 }
 

@@ -86,8 +86,8 @@ async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadl
   const query = view.ask(queryAt(typedQuery(asked, table.format.value.types), nowMs ?? table.clock.nowMs()));
   const { filter, order, grouping } = query;
   const paths = [...[...filter.fields, ...order.fields].map(({ path }) => path), ...(grouping?.paths ?? [])];
-  const own = comparingText(table.format, paths);
-  if (own !== types) {
+  const own = comparingText(table.format, paths, false);
+  if (own !== types && comparingText(table.format, paths, true) !== types) {
     const setting = Boolean(own?.endsWith(fillsMark)) === Boolean(types?.endsWith(fillsMark)) ? 'types' : fillsMark;
     const detail = `The nodes of this table differ in "${setting}": one has ${own ?? 'none'} for the fields of this query, and another ${types ?? 'none'}. Give all nodes the same.`;
     throw new BitacoraError('topic_unusable', detail);

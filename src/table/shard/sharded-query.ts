@@ -13,6 +13,7 @@ import { PageSink } from '../execute/sinks/page.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Fits } from '../memory/allowance.ts';
 import { comparingText, type HeldMatches, type HolderQuery } from '../peers.ts';
+import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
 
@@ -34,6 +35,7 @@ const byKey = new Order([]);
 /** Answers a query with the help of nodes that together keep all partitions. */
 export class ShardedQuery {
   readonly #format: TableFormat;
+  readonly #samples: Table['samples'];
   /** This is undefined if each key has only one spelling. */
   readonly #finder: KeyFinder | undefined;
   readonly #query: ViewedQuery;
@@ -50,8 +52,15 @@ export class ShardedQuery {
   #examined = 0;
   #notJson = 0;
 
-  constructor(parts: ShardParts, format: TableFormat, finder: KeyFinder | undefined, query: ViewedQuery, first: Timed) {
+  constructor(
+    parts: ShardParts,
+    { format, samples }: Pick<Table, 'format' | 'samples'>,
+    finder: KeyFinder | undefined,
+    query: ViewedQuery,
+    first: Timed,
+  ) {
     this.#format = format;
+    this.#samples = samples;
     this.#finder = finder;
     this.#query = query;
     this.#deadline = first.deadline;
@@ -238,10 +247,12 @@ export class ShardedQuery {
   async #ask(question: Question, holds?: (matches: HeldMatches) => boolean) {
     const { filter, order, grouping, view } = this.#query;
     const compared = [...filter.fields, ...(question.sort === undefined ? [] : order.fields)].map(({ path }) => path);
-    const types = comparingText(this.#format, [
-      ...compared,
-      ...((question.group ?? question.rangeGroup) === undefined ? [] : grouping!.paths),
-    ]);
+    if ((question.group ?? question.rangeGroup) !== undefined) compared.push(...grouping!.paths);
+    // Earlier releases can answer for rows that have their own `$record`, such as exported records.
+    const needsOuterPaths =
+      compared.some(({ readsKeyOrValue }) => readsKeyOrValue) &&
+      !this.#samples.values.some(({ latin1 }) => latin1.includes('"$record'));
+    const types = comparingText(this.#format, compared, needsOuterPaths);
     const nowMs = filter.isRelative ? filter.nowMs : undefined;
     const query = { ...question, types, where: filter.json, nowMs, prefixes: view.prefixes };
     const how = { consistency: this.#consistency, timeoutMs: Math.max(1, this.#deadline.leftMs) };

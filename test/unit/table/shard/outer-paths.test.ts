@@ -1,0 +1,40 @@
+import { expect } from 'chai';
+import { parseQuery } from '../../../../src/query/query.ts';
+import type { BitacoraError } from '../../../../src/runtime/errors.ts';
+import { View } from '../../../../src/table/view.ts';
+import { shardNodes } from '../../../support/rigs/shard-rig.ts';
+
+describe('the path of a key, with SHARD and a node of an earlier release', () => {
+  /** Returns the count or the error's code, first among new nodes, and then beside one that knows no such paths. */
+  async function countsOf(row: object) {
+    const { nodes } = await shardNodes(2, { replicas: 1 });
+    const [own, other] = nodes.map(({ table }) => table);
+    const query = View.all.ask(parseQuery({ where: '{"$record.key":{"$exists":true}}', count: true }));
+    const count = () =>
+      own!.query(query, { level: 'local' }).then(
+        (result) => result.count,
+        (error: BitacoraError) => error.code,
+      );
+    try {
+      const value = Buffer.from(JSON.stringify(row));
+      for (const key of 'abcdefgh') await own!.writes.write({ key: Buffer.from(key), value }, 'applied');
+      const amongNew = await count();
+      const hold = other!.hold.bind(other);
+      other!.hold = async (question) => {
+        const answer = await hold(question);
+        return { ...answer, matches: answer.matches && { ...answer.matches, types: undefined } };
+      };
+      return [amongNew, await count()];
+    } finally {
+      await Promise.all(nodes.map(({ table }) => table.stop()));
+    }
+  }
+
+  it('is refused, because that node would find nothing', async () => {
+    expect(await countsOf({ n: 1 })).to.deep.equal([8, 'partition_unavailable']);
+  });
+
+  it('goes on working for rows that have such a field', async () => {
+    expect(await countsOf({ $record: { key: 'k' } })).to.deep.equal([8, 8]);
+  });
+});
