@@ -7,7 +7,7 @@ interface ResettableSocket {
   /** `resetAndDestroy` sets this flag before it destroys the socket. */
   resetAndClosing?: boolean;
   /** `getpeername` returns a negative code if the connection is gone. Unlike `remoteAddress`, it has no cache. */
-  readonly _handle?: { getpeername(address: object): number } | null;
+  readonly _handle?: { getpeername?(address: object): number } | null;
 }
 
 /**
@@ -26,7 +26,8 @@ export function resetOnDestroy(socket: Socket, isOn: boolean): void {
  */
 export function destroyOnHiddenReset(socket: Socket): void {
   const check = (): void => {
-    if (((socket as ResettableSocket)._handle?.getpeername({}) ?? 0) < 0) socket.destroy();
+    // A TLS server also gets the tunnels of reader threads, which are pipes and have no peer's name.
+    if (((socket as ResettableSocket)._handle?.getpeername?.({}) ?? 0) < 0) socket.destroy();
   };
   // `ConnectionInput` takes the last listener for that of node:http.
   socket.prependOnceListener('end', () => setImmediate(check));
