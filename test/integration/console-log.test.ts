@@ -396,6 +396,14 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     expect([...new Set(names)]).to.deep.equal(['level ']);
   });
 
+  it('shows the surrounding records with the same time field as the rows', async () => {
+    await logIn('oncall', '/keys/visits?time=at&zone=UTC');
+    await button('Surrounding records').first().click();
+    await shows('There is no later record.');
+    const times = await page.locator('#around tr > :nth-child(2)').allTextContents();
+    expect(times).to.deep.equal(['at', ...[10, 11, 12].map((hour) => `2026-03-01 ${hour}:00:00Z`)]);
+  });
+
   it('follows an id through topics on one time line, and opens none of them', async () => {
     await explore('/');
     await page.getByRole('link', { name: 'Search in all topics' }).click();
@@ -545,4 +553,23 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       expect(sent).to.deep.equal([]);
     });
   }
+
+  // This test comes last, because it adds orders.
+  it('finds new records if the same filter or range is applied again', async () => {
+    const write = () => produceRaw(kafka, 'orders', [{ value: '{"level":"fatal"}' }]);
+    await write();
+    await explore('/keys/orders?q=level%3Dfatal');
+    await button('Search the whole log').click();
+    await shows('This result is from the log');
+    await write();
+    await button('Filter').click();
+    await hasRows('2 rows');
+    // The first choice adds the time field to the address, and the second leaves the address as it is.
+    for (const rows of ['3 rows', '4 rows']) {
+      await write();
+      await button('All time').first().click();
+      await button('All time').last().click();
+      await hasRows(rows);
+    }
+  });
 });

@@ -1,8 +1,11 @@
 // A dialog with the records that lie before and after one in its partition, whatever the page's filter.
 
+import { cellsOf, recordTime } from '../base/cells.ts';
 import { button, h, openDialog, show } from '../base/dom.ts';
-import type { Zone } from '../base/time.ts';
+import type { Host } from '../base/host.ts';
+import { cellView } from '../base/time.ts';
 import type { Sought } from '../rows/filter/matches.ts';
+import { timeFieldOf } from '../rows/query.ts';
 import { LogRead, type LogRow } from './read.ts';
 import { gapsView, progressView } from './read-view.ts';
 import { jsonView, keyAndContent, timeView } from './record-view.ts';
@@ -11,9 +14,12 @@ const stepRows = 10;
 
 export async function showAround(
   { table, partition, offset }: Pick<LogRow, 'table' | 'partition' | 'offset'>,
-  zone: Zone,
+  host: Host,
   sought: Sought[],
 ) {
+  const context = host.context();
+  // The records show the same time field as the row that was clicked. The page Search has no table.
+  const timeField = (context.table && timeFieldOf(host.place(), context.table)) ?? recordTime;
   const content = h('div', { id: 'around', tabindex: -1, 'data-keeps-focus': true });
   const dialog = openDialog(
     'Surrounding records',
@@ -56,12 +62,16 @@ export async function showAround(
     };
     const onclick = () => getSelection()?.isCollapsed && toggle();
     const state = { 'aria-expanded': String(unfolded.has(row)), 'aria-current': row.offset === offset && 'true' };
+    const time =
+      timeField === recordTime
+        ? timeView(row, host.zone)
+        : cellView(cellsOf(row).get(timeField)?.json, timeField, context);
     return [
       h(
         'tr',
         { id: `around-${row.offset}`, onclick },
         h('th', { scope: 'row' }, h('button.link', { type: 'button', ...state }, row.offset)),
-        h('td.number', timeView(row, zone)),
+        h('td.number', time),
         keyAndContent(row, sought),
       ),
       unfolded.has(row) && h('tr', h('td', { colspan: 4 }, jsonView(row, sought))),
@@ -72,7 +82,8 @@ export async function showAround(
     if (!dialog.isConnected) return stop();
     const rows = [...[...earlier.rows.values()].reverse(), ...later.rows.values()];
     const isGone = earlier.result !== undefined && !rows.some((row) => row.offset === offset);
-    const titles = ['Offset', 'Time', 'Key', 'Content'].map((title) => h('th', { scope: 'col' }, title));
+    const timeTitle = timeField === recordTime ? 'Time' : timeField;
+    const titles = ['Offset', timeTitle, 'Key', 'Content'].map((title) => h('th', { scope: 'col' }, title));
     show(
       content,
       gapsView([earlier, later]),

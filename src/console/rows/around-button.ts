@@ -14,7 +14,7 @@ export function hasAround(table: Table | undefined) {
 
 /** Returns the function that opens the records around this one. */
 export function aroundOpener(host: Host, table: string, { partition, offset }: Entry, sought: Sought[]) {
-  return async () => (await import('../log/around.ts')).showAround({ table, partition, offset }, host.zone, sought);
+  return async () => (await import('../log/around.ts')).showAround({ table, partition, offset }, host, sought);
 }
 
 export function aroundButton(open: () => unknown) {

@@ -36,7 +36,7 @@ function paceNote({ restMs, timeline }: KeysPage) {
 
 function applyFilter(page: KeysPage, text: string) {
   const filter = encodeURIComponent(text);
-  if (filter === page.host.place().filter) void load(page);
+  if (filter === page.host.place().filter) page.askAgain();
   else location.assign(page.address({ filter, after: '' }));
 }
 

@@ -153,11 +153,19 @@ export class KeysPage {
 
   /** Goes on through the log, with these changes to the URL. */
   readLog(change?: Partial<Place>) {
+    const address = this.address({ ...change, log: '1', after: '' });
+    if (this.readsLog && address === this.address({})) return this.askAgain();
     this.wantsLog = true;
-    location.assign(this.address({ ...change, log: '1', after: '' }));
+    location.assign(address);
     // No event follows if the URL has named the log already.
     this.visit(this.host.place());
     this.host.render();
+  }
+
+  /** Repeats the page's question, to find new records. A running read of the log goes on instead. */
+  askAgain() {
+    if (this.log?.isRunning === false) this.reload();
+    else void load(this);
   }
 
   /** Shows a range of time. It comes from the log if it begins before the records in memory. */
@@ -239,7 +247,7 @@ export class KeysPage {
     showTab(this.panel);
   }
 
-  /** Reloads the rows after the table was closed, opened or swapped. The detail panel updates itself. */
+  /** Loads the whole result again, as after a swap of the table. The detail panel updates itself. */
   reload() {
     this.quotedNumbers.clear();
     this.timeline.question = '';
