@@ -43,7 +43,7 @@ export class Facets {
   /** Examines the records with these indexes, which exist for the query and have passed its sieves. */
   async examine(topic: TopicMatcherOptions, slices: MarkedSlices, chosen: Uint16Array): Promise<void> {
     await this.#forEach(async (facet) => {
-      await facet.matcherFor(topic).examineChosen(slices, chosen.slice());
+      await facet.examine(topic, slices, chosen);
       while (this.bytes > bytesMax) {
         const sizes = this.#sizes;
         this.#all[sizes.indexOf(Math.max(...sizes))] = new BitacoraError('too_many_groups', tooLarge);
@@ -78,6 +78,8 @@ class Facet {
   readonly #query: Query;
   /** The undecoded records of each topic. A facet may need values that its query does not read. */
   readonly #undecoded = new Map<string, number>();
+  /** The topics that the facet has given up, because a value that it needs lacks its schema. */
+  readonly #errors = new Map<string, BitacoraError>();
   /** A query may have thousands of topics, so only the one that is being read has a matcher. */
   #matcher: TopicMatcher | undefined;
 
@@ -103,9 +105,23 @@ class Facet {
     return this.#matcher;
   }
 
+  async examine(topic: TopicMatcherOptions, slices: MarkedSlices, chosen: Uint16Array): Promise<void> {
+    if (this.#errors.has(topic.name)) return;
+    try {
+      await this.matcherFor(topic).examineChosen(slices, chosen.slice());
+    } catch (error) {
+      if (!hasCode(error, 'schema_unavailable')) throw error;
+      this.#errors.set(topic.name, error);
+    }
+  }
+
   async result(tables: readonly TopicReport[], gapsOf: GapsOf): Promise<FacetResult> {
     const { groups, after } = await this.collector.result();
-    const own = tables.map((each) => ({ ...each, undecoded: this.#undecoded.get(each.table) ?? 0 }));
+    const own = tables.map((each) => ({
+      ...each,
+      undecoded: this.#undecoded.get(each.table) ?? 0,
+      error: this.#errors.get(each.table) ?? each.error,
+    }));
     return { groups, hasMore: after !== undefined, gaps: gapsOf(own) };
   }
 }

@@ -121,6 +121,10 @@ export class ExcerptRig {
     await this.append(lost + 2);
   }
 
+  breakRegistry(): void {
+    this.#server.isDown = true;
+  }
+
   /** Registers a newer schema, in which the events in Avro have this level. */
   registerDefault(level: string): void {
     this.#lastId += 1;

@@ -45,6 +45,23 @@ describe('the facets of a query over the log', () => {
     expect(outcomes).to.deep.equal(['too_many_groups', 'parameter_invalid', groups]);
   });
 
+  it('give up a topic by themselves if only they need a missing schema', async () => {
+    const lacking = await ExcerptRig.start(new Random(2));
+    try {
+      lacking.breakRegistry();
+      await lacking.topic.fill(0, 40, () => recordOf('\0\0\0\0\x01\x02', rig.nowMs));
+      const sources = [rig, { name: 'lacking', open: () => lacking.open() }];
+      const facets = [{ group: by('host') }, { group: '{"by":["$record.partition"]}' }];
+      const alone = await Promise.all(facets.map((facet) => askLog(sources, facet)));
+      expect(alone.map(({ gaps }) => gaps.includes('unreadable'))).to.deep.equal([true, false]);
+      const { count, gaps } = await askLog(sources, { count: true });
+      const expected = alone.map(({ groups, report }) => ({ groups, hasMore: false, gaps: report.gaps }));
+      expect(await askLog(sources, { count: true, facets })).to.deep.include({ count, gaps, facets: expected });
+    } finally {
+      await lacking.stop();
+    }
+  });
+
   it('lose the largest ones when all together need too much memory', async () => {
     await rig.topic.fill(0, 100, (i) => recordOf({ long: `${i}`.padEnd(60_000, 'x') }, rig.nowMs));
     // Each facet of the long texts counts as 12 MB.
