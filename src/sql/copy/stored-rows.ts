@@ -14,6 +14,8 @@ import type { Snapshots } from './snapshots.ts';
  * live rows.
  */
 const deletedBytesSlack = 8 * 1024 * 1024;
+/** A cell takes at most this much in DuckDB, apart from the content of a text or a `bytea`. */
+const cellBytesMax = 16;
 /** Pending changes are flushed to DuckDB when they exceed this many bytes, or when a statement needs them. */
 export const waitingBytesMax = 8 * 1024 * 1024;
 
@@ -192,6 +194,18 @@ export class StoredRows {
     const connection = await this.#connection;
     const result = await connection.runAndReadAll('select sum(memory_usage_bytes) from duckdb_memory()');
     return Number(result.getRows()[0]![0]);
+  }
+
+  /** Estimates the memory of the written rows by a scan. Unlike `bytes`, it also covers rows without ids. */
+  async measure(): Promise<number> {
+    const sizes = [...this.#types!].map(([name, type]) => {
+      if (type === 'bytea') return `coalesce(octet_length(${name}), 0)`;
+      return storedType(type) === 'text' ? `coalesce(strlen(${name}), 0)` : '0';
+    });
+    const sums = sizes.map((size) => `sum(${cellBytesMax} + ${size})`);
+    const connection = await this.#connection;
+    const result = await connection.runAndReadAll(`select ${['count(*)', ...sums]} from ${this.relation}`);
+    return result.getRows()[0]!.reduce((total: number, sum) => total + Number(sum), 0);
   }
 
   /** Counts the written rows for which a condition holds. */

@@ -7,6 +7,8 @@ const readsMax = 8;
 export const keptForMs = 10 * 60_000;
 /** Reads are kept only while DuckDB uses no more than this share of its memory. */
 const usedShareMax = 1 / 2;
+/** Unused reads may hold only this share beside a result that has begun, because one allocation outruns any check. */
+const unusedShareMax = 1 / 16;
 /** While DuckDB works on a result that has begun, its memory is checked at this interval. */
 export const checkEveryMs = 10;
 
@@ -15,8 +17,8 @@ export const checkEveryMs = 10;
  * so a read may be dropped at any time. See docs/adr/0056-sql-over-the-log.md.
  */
 export class KeptReads {
-  /** Holds each read with the function that cancels its expiry, the least recently used one first. */
-  readonly #reads = new Map<KeptRead, () => void>();
+  /** Holds each read with its size and the function that cancels its expiry, the least recently used one first. */
+  readonly #reads = new Map<KeptRead, { readonly bytes: number; cancelExpiry(): void }>();
   readonly #loans = new Set<Promise<void>>();
   readonly #usedBytes: () => Promise<number>;
   readonly #bytesMax: number;
@@ -44,13 +46,14 @@ export class KeptReads {
   /** Takes over a read's rows. Never rejects. */
   async add(read: KeptRead): Promise<void> {
     this.noteSpending();
+    const bytes = await read.stored.measure().catch(() => this.#bytesMax);
     while ((await this.#isCrowded()) || this.#reads.size >= readsMax) {
       if (this.#reads.size === 0) return free(read);
       const [oldest] = this.#reads.keys();
       await this.drop((each) => each === oldest);
     }
     const expire = (): void => void this.drop((each) => each === read);
-    this.#reads.set(read, this.#clock.after(keptForMs, expire));
+    this.#reads.set(read, { bytes, cancelExpiry: this.#clock.after(keptForMs, expire) });
   }
 
   /** Hands a read's rows to `use`, which must add them again or drop them, and must not leave them pinned. */
@@ -62,7 +65,7 @@ export class KeptReads {
   }
 
   #take(read: KeptRead): void {
-    this.#reads.get(read)!();
+    this.#reads.get(read)!.cancelExpiry();
     this.#reads.delete(read);
   }
 
@@ -106,6 +109,7 @@ export class KeptReads {
       if (await this.#isCrowded()) await this.drop(isUnused);
       this.#checkAtMs = this.#clock.monotonicMs() + checkEveryMs;
     };
+    await this.#trim(isUnused);
     if (hasUnused() && this.#clock.monotonicMs() >= this.#checkAtMs) await check();
     const working = work();
     const ended = Promise.allSettled([working]);
@@ -115,6 +119,17 @@ export class KeptReads {
       if (isOutOfMemory(error)) await this.drop(() => true);
       throw error;
     });
+  }
+
+  /** Drops the unused reads that do not fit into their share. The most recently used ones get room first. */
+  #trim(isUnused: (read: KeptRead) => boolean): Promise<void> {
+    let roomBytes = this.#bytesMax * unusedShareMax;
+    const surplus = new Set<KeptRead>();
+    for (const [read, { bytes }] of [...this.#reads].filter(([each]) => isUnused(each)).reverse()) {
+      if (bytes > roomBytes) surplus.add(read);
+      else roomBytes -= bytes;
+    }
+    return this.drop((read) => surplus.has(read));
   }
 
   async #isCrowded(): Promise<boolean> {

@@ -15,7 +15,7 @@ describe('the memory of kept reads of the log', () => {
     const drop = async (): Promise<void> => {
       usedBytes -= bytes;
     };
-    return reads.add({ table: 't', stored: { drop } } as KeptRead);
+    return reads.add({ table: 't', stored: { drop, measure: async () => bytes } } as KeptRead);
   }
 
   async function need(bytes: number): Promise<string> {
@@ -58,25 +58,25 @@ describe('the memory of kept reads of the log', () => {
     expect([await Promise.race([outcome, settled()]), usedBytes]).to.deep.equal(['canceled', 40]);
   });
 
-  it('goes to a result that has begun only when memory gets short', async () => {
-    await keep(40);
+  it('goes to a result that has begun at once if a read is large, and else when memory gets short', async () => {
+    for (const bytes of [5, 40]) await keep(bytes);
     void reads.givingWayEarly(
       () => new Promise(() => {}),
       () => true,
     );
     await clock.pass(3 * checkEveryMs);
-    expect(usedBytes).to.equal(40);
-    usedBytes += 20;
+    expect(usedBytes).to.equal(5);
+    usedBytes += 50;
     await clock.pass(checkEveryMs);
-    expect(usedBytes).to.equal(20);
+    expect(usedBytes).to.equal(50);
   });
 
   it('is freed for the next attempt if a result that has begun runs out at once', async () => {
-    await keep(40);
+    await keep(5);
     const attempt = () =>
       reads
         .givingWayEarly(
-          () => need(80),
+          () => need(98),
           () => true,
         )
         .catch(({ message }) => message);
