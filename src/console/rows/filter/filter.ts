@@ -51,7 +51,7 @@ export function filterBar(
       'aria-label': own?.label ?? 'Filter',
       placeholder: own?.placeholder ?? 'Filter, such as city=Porto price<500',
       ...verbatim,
-      ...completing(completion, (text) => text === '' && !own && apply('')),
+      ...completing(completion, (text) => text === '' && filter !== '' && !own && apply('')),
     }),
     h('div', { id: 'offers' }, offerList(completion)),
     own ? h('button.primary', { type: 'submit' }, own.action) : h('button', 'Filter'),
