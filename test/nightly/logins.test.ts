@@ -61,6 +61,7 @@ describe('logins with tokens at a real Kafka', function () {
       // The default of this version of Kafka accepts a token for another audience.
       'sasl.oauthbearer.jwt.validator.class': 'org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator',
       'sasl.oauthbearer.expected.audience': 'kafka',
+      'sasl.oauthbearer.expected.issuer': endpoint.origin,
       'sasl.oauthbearer.clock.skew.seconds': '0',
       'listener.name.oauth.oauthbearer.sasl.jaas.config': `${loginModule};`,
       'listener.name.oauth.oauthbearer.sasl.server.callback.handler.class':

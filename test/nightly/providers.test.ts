@@ -100,6 +100,7 @@ describe(`the properties of ${page}, with a local Kafka`, function () {
       'listener.name.mtls.ssl.client.auth': 'required',
       'sasl.oauthbearer.jwks.endpoint.url': `${endpoint.origin}/jwks`,
       'sasl.oauthbearer.expected.audience': 'kafka',
+      'sasl.oauthbearer.expected.issuer': endpoint.origin,
       'listener.name.sasl.sasl.enabled.mechanisms': 'PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER',
       'listener.name.sasl.plain.sasl.jaas.config': `${security}.plain.PlainLoginModule required ${options(users, 'user_')};`,
       'listener.name.sasl.scram-sha-256.sasl.jaas.config': `${security}.scram.ScramLoginModule required;`,

@@ -49,7 +49,8 @@ export class TokenEndpoint {
 
   token(lifetimeS = this.lifetimeS, claims: object = {}): string {
     const nowS = Math.floor(Date.now() / 1_000);
-    const all = { sub: client.username, aud: 'kafka', iat: nowS, exp: nowS + lifetimeS, jti: randomUUID(), ...claims };
+    const parties = { iss: this.origin, sub: client.username, aud: 'kafka' };
+    const all = { ...parties, iat: nowS, exp: nowS + lifetimeS, jti: randomUUID(), ...claims };
     const signed = [{ alg: 'RS256', kid: 'only' }, all]
       .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
       .join('.');
