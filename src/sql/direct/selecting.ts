@@ -4,7 +4,7 @@
 import { comparableText, parseTime } from '../../formats/times/time.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import type { FeedState, RowPage } from '../../table/api/table-api.ts';
+import type { FeedState, RowCutter, RowPage } from '../../table/api/table-api.ts';
 import type { ColumnType } from '../copy/shape.ts';
 import type { Ordering, Sign } from '../needs/needs.ts';
 import type { Cell } from '../statement.ts';
@@ -14,6 +14,7 @@ import type { TypedTable } from './typed-table.ts';
 import type { Row } from './usual-rows.ts';
 import { compare, type Family, shortest, valuesOf } from './values.ts';
 
+type Page = RowPage<Row>;
 type BoundTest = Test<readonly string[]>;
 
 export interface SelectingOptions {
@@ -67,6 +68,7 @@ const operators = { '<': '$lt', '<=': '$lte', '>': '$gt', '>=': '$gte' } as cons
 export class Selecting {
   readonly #options: SelectingOptions;
   readonly #tests: readonly BoundTest[];
+  readonly #cutter: RowCutter<Row>;
   readonly #offset: number;
   /** The number of rows up to the last one that the statement returns. */
   readonly #end: number;
@@ -76,6 +78,7 @@ export class Selecting {
     const { tests, limit, offset, summary } = options.plan;
     this.#options = options;
     this.#tests = tests.map((test) => this.#bind(test));
+    this.#cutter = options.table.cutterOf(options.plan.columns);
     this.#offset = this.#countOf(offset) ?? 0;
     const count = this.#countOf(limit) ?? Number.POSITIVE_INFINITY;
     this.#end = this.#offset + (summary === 'exists' ? Math.min(count, 1) : count);
@@ -147,25 +150,25 @@ export class Selecting {
   }
 
   /** Returns undefined if the statement names no keys. */
-  #pagesOfKeys(): RowPage[] | undefined {
+  #pagesOfKeys(): Page[] | undefined {
     const { table } = this.#options;
     const test = this.#tests.find((each) => each.kind === '=' && table.columns[each.column]!.name === '_key');
     if (test?.kind !== '=') return undefined;
     const keys = test.values;
     if (keys.length > keysMax) decline(`The statement names more than ${keysMax} keys.`);
-    const pages: RowPage[] = [];
+    const pages: Page[] = [];
     let bytes = 0;
     // Without a key, any look-up gives the positions, and its rows fail the test.
     for (const key of keys.length < 2 ? [keys[0] ?? ''] : new Set(keys)) {
-      const page = table.rows.withKey(key) ?? changed();
-      bytes += page.rows.bytes.length;
+      const page = table.rows.withKey(key, this.#cutter) ?? changed();
+      bytes += page.rows.byteLength;
       if (bytes > 2 ** 20) tooMany();
       pages.push(page);
     }
     return pages;
   }
 
-  #byKeys(pages: readonly RowPage[]): Found {
+  #byKeys(pages: readonly Page[]): Found {
     const { plan, table } = this.#options;
     const rows: Row[] = [];
     for (const page of pages) rows.push(...table.read(page.rows, plan.columns));
@@ -186,7 +189,7 @@ export class Selecting {
       equal.set(field, jsonOf(family, test.values[0]!));
     }
     const limit = this.#end + (second === undefined ? 0 : 1);
-    const page = table.rows.leading({ equal, sortedBy, isDescending: first!.isDescending, limit });
+    const page = table.rows.leading({ equal, sortedBy, isDescending: first!.isDescending, limit }, this.#cutter);
     if (page === undefined) return undefined;
     const read = table.read(page.rows, plan.columns);
     // The index has sorted the rows, but times that differ in it may tie in SQL.
@@ -239,19 +242,19 @@ export class Selecting {
    * Whether the statement wants NULLs at another end than the query puts them, and a match has one. A query sorts a
    * missing field lowest, and SQL by default highest.
    */
-  async #missesNulls(where: string, page: RowPage): Promise<boolean> {
+  async #missesNulls(where: string, page: Page): Promise<boolean> {
     const { column, isDescending, hasNullsFirst } = this.#options.plan.order[0]!;
     if (hasNullsFirst !== isDescending) return false;
     if (this.#tests.some((test) => 'column' in test && test.column === column && test.kind !== 'null')) return false;
     const nulls = `{"$and":[${where},${this.#filterOf({ kind: 'null', column })}]}`;
     const probe = await this.#page({ where: nulls, limit: 1 }, false);
     checkMoment(page, probe);
-    return probe.rows.ids.length > 0 || !probe.isWhole;
+    return probe.rows.cut.length > 0 || probe.rows.rest !== undefined || !probe.isWhole;
   }
 
-  async #page(texts: { where: string; sort?: string[]; limit: number }, needsAll: boolean): Promise<RowPage> {
+  async #page(texts: { where: string; sort?: string[]; limit: number }, needsAll: boolean): Promise<Page> {
     const { table, signal } = this.#options;
-    const page = await table.rows.matching(texts, needsAll, signal).catch((error: unknown) => {
+    const page = await table.rows.matching(texts, needsAll, this.#cutter, signal).catch((error: unknown) => {
       if (error instanceof BitacoraError) decline(`The table's query has failed with ${error.code}.`);
       throw error;
     });
@@ -264,7 +267,7 @@ export class Selecting {
     if (!(table.rows.hasChanges ? await table.catchUp(facts) : table.rows.isOpen)) changed();
   }
 
-  async #read({ rows }: RowPage): Promise<Row[]> {
+  async #read({ rows }: Page): Promise<Row[]> {
     await this.#catchUp();
     return this.#options.table.read(rows, this.#options.plan.columns);
   }
@@ -349,7 +352,7 @@ function byId(rows: Row[]): Row[] {
   return rows.length < 2 ? rows : rows.sort((a, b) => a.id - b.id);
 }
 
-function checkMoment(first: RowPage, second: RowPage): void {
+function checkMoment(first: Page, second: Page): void {
   if (`${first.positions}` !== `${second.positions}`) changed();
 }
 

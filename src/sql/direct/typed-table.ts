@@ -5,7 +5,9 @@ import {
   type FeedState,
   type FollowedRows,
   noRowId,
+  type PageRows,
   type RowBatch,
+  type RowCutter,
 } from '../../table/api/table-api.ts';
 import { bufferOf, type ReadColumn, RowReader } from '../copy/row-reader.ts';
 import type { TableShape } from '../copy/shape.ts';
@@ -84,17 +86,21 @@ export class TypedTable {
     return rows.isOpen;
   }
 
+  /** Returns the cutter with which to fetch the rows for a `read` of the same columns. */
+  cutterOf(places: readonly number[]): RowCutter<Row> {
+    return this.#usualRows.cutterOf(places);
+  }
+
   /**
-   * Returns some columns of the rows, and uses the batch up. Call `catchUp` after fetching the rows, so that they
+   * Returns some columns of the rows, and uses the page up. Call `catchUp` after fetching the rows, so that they
    * surely fit the columns.
    */
-  read(batch: RowBatch, places: readonly number[]): Row[] {
-    return this.#usualRows.read(batch, places) ?? this.#readCells(batch, places);
+  read({ cut, rest }: PageRows<Row>, places: readonly number[]): Row[] {
+    return rest === undefined ? cut : cut.concat(this.#readCells(rest, places));
   }
 
   #readCells(batch: RowBatch, places: readonly number[]): Row[] {
     const rows = batch.ids.map((id): Row => ({ id, values: [] }));
-    if (rows.length === 0) return rows;
     for (const place of places) this.columns[place]!.cells.isWanted = true;
     try {
       // The reader has counted these rows already, so they pass without their ids.

@@ -1,12 +1,10 @@
 // Cuts the values of found rows straight out of their JSON. It takes only values that their columns hold as they are
-// written. All other rules are those of the `RowReader`, which reads a batch if any value of it is unusual.
+// written. All other rules are those of the `RowReader`, which reads a page from its first unusual row on.
 
-import { isAscii } from 'node:buffer';
 import { FieldType } from '../../formats/documents/types/field-type.ts';
 import { type Document, isValid, MemberPlaces, openBrace } from '../../formats/json/bytes.ts';
 import { timeForms } from '../../formats/times/time.ts';
-import type { FeedFacts, RowBatch } from '../../table/api/table-api.ts';
-import { bufferOf } from '../copy/row-reader.ts';
+import type { DecodedRow, FeedFacts, RowCutter } from '../../table/api/table-api.ts';
 import type { ColumnType } from '../copy/shape.ts';
 import { cellFormOf } from './values.ts';
 
@@ -18,7 +16,7 @@ export interface Row {
 
 /** Returns the normal form of the value `json`, which begins at `start`, or undefined if the value is unusual. */
 type ValueReader = (json: string, document: Document, start: number) => string | undefined;
-type OwnReader = (batch: RowBatch, row: number) => string | undefined;
+type OwnReader = (decoded: DecodedRow) => string | undefined;
 
 interface Member {
   /** The bytes of the field's name in JSON, as Latin-1. */
@@ -26,20 +24,16 @@ interface Member {
   readonly place: number;
 }
 
-/** A value keeps the text of its whole batch alive, so larger batches are left to the `RowReader`. */
-const batchBytesMax = 32 * 1024;
 const yearTenThousandMs = Date.UTC(10_000, 0);
 const readEpochMs = cellFormOf('epochMs').read;
 const plainText = /^"[ -[\]-\uffff]*$/;
 const ownReaders = new Map<string, OwnReader>([
-  ['_key', (batch, row) => bufferOf(batch).toString('utf8', batch.valueEnds[row - 1] ?? 0, batch.keyEnds[row])],
-  ['_version', ({ partitions, offsets }, row) => `${partitions[row]}-${offsets[row]}`],
+  ['_key', ({ key }) => key],
+  ['_version', ({ row }) => `${row.partition}-${row.offset}`],
   [
     '_timestamp',
-    ({ timestampsMs }, row) => {
-      const timeMs = timestampsMs[row]!;
-      return timeMs >= 0 && timeMs < yearTenThousandMs ? readEpochMs(String(timeMs)) : undefined;
-    },
+    ({ row: { timestampMs } }) =>
+      timestampMs >= 0 && timestampMs < yearTenThousandMs ? readEpochMs(String(timestampMs)) : undefined,
   ],
 ]);
 const memberPlaces = new MemberPlaces();
@@ -65,35 +59,34 @@ export class UsualRows {
     });
   }
 
-  /** Returns the rows with the columns at `places`, or undefined if a row or one of those values is unusual. */
-  read(batch: RowBatch, places: readonly number[]): Row[] | undefined {
-    const bytes = bufferOf(batch);
-    if (bytes.length > batchBytesMax) return undefined;
-    if (!places.every((place) => this.#valueReaders[place] ?? this.#ownReaders[place])) return undefined;
-    const text = bytes.toString('latin1');
-    const isLatin1 = isAscii(bytes);
-    const rows: Row[] = [];
-    for (let row = 0; row < batch.ids.length; row += 1) {
-      const isTyped = batch.forms[row] === 'typed';
-      const document = { bytes, start: batch.keyEnds[row]!, end: batch.valueEnds[row]!, isTyped, types: undefined };
-      if (!(isTyped || batch.forms[row] === 'stored') || !this.#findMembers(document, text)) return undefined;
-      const values: Row['values'] = [];
-      for (const place of places) {
-        const at = this.#found[place]!;
-        const readOwn = this.#ownReaders[place];
-        let value = readOwn ? readOwn(batch, row) : null;
-        if (at >= 0) {
-          const start = memberPlaces.places[at + 2]!;
-          const end = memberPlaces.places[at + 3]!;
-          const json = isLatin1 ? text.slice(start, end) : bytes.toString('utf8', start, end);
-          if (json !== 'null') value = this.#valueReaders[place]!(json, document, start);
-        }
-        if (value === undefined) return undefined;
-        values[place] = value;
+  cutterOf(places: readonly number[]): RowCutter<Row> {
+    const areUsual = places.every((place) => this.#valueReaders[place] ?? this.#ownReaders[place]);
+    return (id, decoded) => (areUsual ? this.#cut(id, decoded, places) : undefined);
+  }
+
+  /** Returns the row with the columns at `places`, or undefined if the row or one of those values is unusual. */
+  #cut(id: number, decoded: DecodedRow, places: readonly number[]): Row | undefined {
+    const { form, document } = decoded;
+    if (document === undefined || (form !== 'typed' && form !== 'stored')) return undefined;
+    const { bytes, start: first } = document;
+    const text = bytes.toString('latin1', first, document.end);
+    if (!this.#findMembers(document, text)) return undefined;
+    const isAscii = Buffer.byteLength(text) === text.length;
+    const values: Row['values'] = [];
+    for (const place of places) {
+      const at = this.#found[place]!;
+      const readOwn = this.#ownReaders[place];
+      let value = readOwn ? readOwn(decoded) : null;
+      if (at >= 0) {
+        const start = memberPlaces.places[at + 2]!;
+        const end = memberPlaces.places[at + 3]!;
+        const json = isAscii ? text.slice(start - first, end - first) : bytes.toString('utf8', start, end);
+        if (json !== 'null') value = this.#valueReaders[place]!(json, document, start);
       }
-      rows.push({ id: batch.ids[row]!, values });
+      if (value === undefined) return undefined;
+      values[place] = value;
     }
-    return rows;
+    return { id, values };
   }
 
   /** Fills `#found`. Returns false if the row is no valid object, or if it repeats or escapes a name. */
@@ -106,9 +99,10 @@ export class UsualRows {
     else if (!isValid(document, 0, memberPlaces)) return false;
     const { places, count } = memberPlaces;
     for (let i = 0; i < count; i += 1) {
+      const nameStart = places[4 * i]! - document.start;
       let member = this.#expected[i];
-      if (member === undefined || !text.startsWith(member.name, places[4 * i])) {
-        const name = text.slice(places[4 * i], places[4 * i + 1]);
+      if (member === undefined || !text.startsWith(member.name, nameStart)) {
+        const name = text.slice(nameStart, places[4 * i + 1]! - document.start);
         if (name.includes('\\')) return false;
         member = this.#members.get(name);
         this.#expected[i] = member;

@@ -18,7 +18,8 @@ import { rowOf } from '../execute/search.ts';
 import { DueBlocks } from '../feed/due-blocks.ts';
 import { batchBytesMax, batchIdsMax, batchSlicesMax, sliceMs, stepWork } from '../feed/limits.ts';
 import { type ListedBatch, ListedRows } from '../feed/listed-rows.ts';
-import { BatchWriter, type Lacking, type RowBatch, type StoredRow, shownKey } from '../feed/row-batch.ts';
+import { BatchWriter, type RowBatch, type RowWriter } from '../feed/row-batch.ts';
+import { type Lacking, RowDecoder, type StoredRow, shownKey } from '../feed/row-decoder.ts';
 import { contentTypeOf, type FeedRows } from '../feed/stored-block.ts';
 import type { FeedNeeds, VectorBatch } from '../feed/vector-batch.ts';
 import { VectorWriter } from '../feed/vector-writer.ts';
@@ -352,7 +353,7 @@ export class RowFeed {
     if (beginsPass || !isInStep || (this.#moment === undefined && this.#isDone())) await this.#beginPass(needs);
     if (!this.#isOpen()) return undefined;
     const { format, clock } = this.#table!;
-    const writer = new BatchWriter(format, this.#view);
+    const writer = new BatchWriter(new RowDecoder(format, this.#view));
     const removedIds: number[] = [];
     const vectors = this.#blocks?.writer;
     // The first batch is short, because the reader may find types in it with which it has to begin again.
@@ -416,15 +417,14 @@ export class RowFeed {
     return this.#found((writer, nowMs) => this.#addWithKey(writer, text, nowMs));
   }
 
-  /** Works like `find`, but also returns undefined where that would wait. */
-  findAtOnce(text: string): FoundRows | undefined {
+  /** Gives the rows of `find` to `writer`, and returns their moment. Also returns undefined where `find` would wait. */
+  findAtOnce(text: string, writer: RowWriter): FeedPoint | undefined {
     if (this.#lacksKeys || !this.#isOpen()) return undefined;
     const moment = this.#now();
-    const writer = new BatchWriter(this.#table!.format, this.#view);
-    return this.#addWithKey(writer, text, moment.nowMs) === undefined ? { rows: writer.batch, moment } : undefined;
+    return this.#addWithKey(writer, text, moment.nowMs) === undefined ? moment : undefined;
   }
 
-  #addWithKey(writer: BatchWriter, text: string, nowMs: number): Lacking | undefined {
+  #addWithKey(writer: RowWriter, text: string, nowMs: number): Lacking | undefined {
     const { store, format } = this.#table!;
     const seen: number[] = [];
     let lacking: Lacking | undefined;
@@ -463,14 +463,14 @@ export class RowFeed {
       if (this.#lacksKeys) await this.#awaitKeys();
       if (!this.#isOpen()) return undefined;
       const moment = this.#now();
-      const writer = new BatchWriter(this.#table!.format, this.#view);
+      const writer = new BatchWriter(new RowDecoder(this.#table!.format, this.#view));
       const lacking = fill(writer, moment.nowMs);
       if (lacking === undefined) return { rows: writer.batch, moment };
       await awaitSchema(...lacking);
     }
   }
 
-  #addFound(writer: BatchWriter, id: number, entry: EntryCursor): Lacking | undefined {
+  #addFound(writer: RowWriter, id: number, entry: EntryCursor): Lacking | undefined {
     const added = writer.add(id, entry, contentTypeOf(entry));
     if (added === true) this.#sent.add(id);
     return typeof added === 'object' ? added : undefined;

@@ -4,7 +4,9 @@ import type { EntryCursor } from '../../store/entry-layout.ts';
 import { stretchesOf } from '../execute/paths/stretches.ts';
 import { pageBytesMax, type QueryResult } from '../execute/result.ts';
 import { rowOf } from '../execute/search.ts';
-import { BatchWriter, type RowBatch, type StoredRow } from '../feed/row-batch.ts';
+import { type PageRows, PageWriter, type RowCutter } from '../feed/page-writer.ts';
+import { BatchWriter, type RowBatch, type RowWriter } from '../feed/row-batch.ts';
+import { RowDecoder, type StoredRow } from '../feed/row-decoder.ts';
 import { isIndexFor, type Leading, leadingIds } from '../index/leading-ids.ts';
 import { SavedRows } from '../memory/saved-rows.ts';
 import type { Table } from '../table.ts';
@@ -13,8 +15,8 @@ import { ApiGroup } from './api-group.ts';
 import { RowFeed } from './feeds.ts';
 
 /** Some rows of one moment. */
-export interface RowPage {
-  readonly rows: RowBatch;
+export interface RowPage<Row> {
+  readonly rows: PageRows<Row>;
   readonly positions: readonly number[];
   /** Whether the page has all matches. */
   readonly isWhole: boolean;
@@ -56,7 +58,7 @@ export class FollowApi extends ApiGroup {
   firstRows(): RowBatch {
     const { store, format, clock } = this.table;
     const view = this.rights.readable;
-    const writer = new BatchWriter(format, view);
+    const writer = new BatchWriter(new RowDecoder(format, view));
     if (view.hidesRows || view.hidesFields || !view.hasAllRows) return writer.batch;
     for (let id = 0; id < Math.min(store.rows!.idEnd, takenRowsMax) && writer.byteLength < takenBytesMax; id += 1) {
       const entry = rowOf(store.rows!, view, id, clock.nowMs());
@@ -121,7 +123,7 @@ export class FollowedRows {
   /** Returns the next few changes. Returns undefined if a row is very large, or if its schema has yet to be fetched. */
   takeChanges(): RowChanges | undefined {
     if (this.#table === undefined) return undefined;
-    const writer = new BatchWriter(this.#table.format, this.#view);
+    const writer = new BatchWriter(new RowDecoder(this.#table.format, this.#view));
     const ids: number[] = [];
     for (let count = 0; count < takenRowsMax && writer.byteLength < takenBytesMax && this.hasChanges; count += 1) {
       const replaced = this.#replaced.take();
@@ -139,13 +141,15 @@ export class FollowedRows {
   }
 
   /** Returns the rows whose key, as responses show it, is `text`. Returns undefined if they are not at hand. */
-  withKey(text: string): RowPage | undefined {
-    const found = this.#feed.findAtOnce(text);
-    return found && { rows: found.rows, positions: found.moment.positions, isWhole: true, index: undefined };
+  withKey<Row>(text: string, cutter: RowCutter<Row>): RowPage<Row> | undefined {
+    if (this.#table === undefined) return undefined;
+    const writer = new PageWriter(new RowDecoder(this.#table.format, this.#view), cutter);
+    const moment = this.#feed.findAtOnce(text, writer);
+    return moment && { rows: writer.rows, positions: moment.positions, isWhole: true, index: undefined };
   }
 
   /** Reads rows straight from an index, as `leadingIds` says. Returns undefined if it takes a query to find them. */
-  leading(asked: Leading): RowPage | undefined {
+  leading<Row>(asked: Leading, cutter: RowCutter<Row>): RowPage<Row> | undefined {
     const view = this.#view;
     if (this.#table === undefined || view.hidesRows || view.hidesFields || !view.hasAllRows) return undefined;
     const { indexes, kind, keys, store, format, replica, clock } = this.#table;
@@ -153,7 +157,7 @@ export class FollowedRows {
     const index = indexes.all.find((each) => isIndexFor(each, asked));
     const ids = index && leadingIds(index, asked);
     if (ids === undefined) return undefined;
-    const writer = new BatchWriter(format, view);
+    const writer = new PageWriter(new RowDecoder(format, view), cutter);
     const nowMs = clock.nowMs();
     for (const id of ids.slice(0, asked.limit)) {
       const entry = indexes.mayBeOutdated(id) ? undefined : rowOf(store.rows!, view, id, nowMs);
@@ -161,7 +165,7 @@ export class FollowedRows {
       if (!isAdded || writer.byteLength > pageBytesMax) return undefined;
     }
     const isWhole = ids.length <= asked.limit;
-    return { rows: writer.batch, positions: [...replica.positions], isWhole, index: index!.name };
+    return { rows: writer.rows, positions: [...replica.positions], isWhole, index: index!.name };
   }
 
   /**
@@ -169,11 +173,12 @@ export class FollowedRows {
    * if no index helps, and `too many` if `needsAll` is set and one page cannot hold the matches. Returns undefined if
    * the rows of the page cannot be decoded at once.
    */
-  async matching(
+  async matching<Row>(
     texts: QueryTexts,
     needsAll: boolean,
+    cutter: RowCutter<Row>,
     signal: AbortSignal,
-  ): Promise<RowPage | 'no index' | 'too many' | undefined> {
+  ): Promise<RowPage<Row> | 'no index' | 'too many' | undefined> {
     const table = this.#table;
     if (table === undefined) return undefined;
     const format = table.format.value;
@@ -181,20 +186,20 @@ export class FollowedRows {
     let result = table.kind.hasRecords ? undefined : table.queryAtOnce(query);
     if (result === undefined && stretchesOf(query, format, table.indexes!.all) === undefined) return 'no index';
     result ??= await table.query(query, { level: 'local', signal });
-    return needsAll && result.after !== undefined ? 'too many' : this.#pageOf(result);
+    return needsAll && result.after !== undefined ? 'too many' : this.#pageOf(result, cutter);
   }
 
-  #pageOf({ entries, after, positions, index }: QueryResult): RowPage | undefined {
+  #pageOf<Row>({ entries, after, positions, index }: QueryResult, cutter: RowCutter<Row>): RowPage<Row> | undefined {
     if (this.#table === undefined) return undefined;
     const { store, format } = this.#table;
-    const writer = new BatchWriter(format, this.#view);
+    const writer = new PageWriter(new RowDecoder(format, this.#view), cutter);
     for (const [key, { partition, offset }] of entries) {
       const found = store.keysWithHash(store.hashOf(key, 0, key.length), 0).find((each) => each.key.equals(key));
       const entry = found && this.#rowOf(found.id);
       if (entry?.offset !== offset || entry.partition !== partition) return undefined;
       if (!add(writer, found!.id, entry, contentTypeOf(entry))) return undefined;
     }
-    return { rows: writer.batch, positions, isWhole: after === undefined, index };
+    return { rows: writer.rows, positions, isWhole: after === undefined, index };
   }
 
   /** Returns the row even if it has expired meanwhile. */
@@ -215,7 +220,7 @@ export class FollowedRows {
 }
 
 /** Returns false if the row is very large, or if its schema has yet to be fetched. */
-function add(writer: BatchWriter, id: number, row: StoredRow, contentType: string | undefined): boolean {
+function add(writer: RowWriter, id: number, row: StoredRow, contentType: string | undefined): boolean {
   if (row.valueEnd - row.valueStart > pageBytesMax) return false;
   return typeof writer.add(id, row, contentType) === 'boolean' && writer.byteLength <= 4 * pageBytesMax;
 }

@@ -4,7 +4,8 @@ import { Filter } from '../../query/filter.ts';
 import { type Clock, unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
-import { BatchWriter, type Lacking, type RowBatch } from '../feed/row-batch.ts';
+import { BatchWriter, type RowBatch } from '../feed/row-batch.ts';
+import { type Lacking, RowDecoder } from '../feed/row-decoder.ts';
 import { covers, type FeedNeeds, type VectorBatch } from '../feed/vector-batch.ts';
 import { VectorWriter } from '../feed/vector-writer.ts';
 import type { TopicPlan } from '../log/cursor.ts';
@@ -202,7 +203,7 @@ export class LogFeed {
   }
 
   #newWriter(): BatchWriter {
-    return new BatchWriter(this.#source.format, undefined, this.#selection.needsRecord);
+    return new BatchWriter(new RowDecoder(this.#source.format, undefined, this.#selection.needsRecord));
   }
 
   get #isFull(): boolean {

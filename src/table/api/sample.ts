@@ -3,6 +3,7 @@ import { typeListOf } from '../../formats/documents/types/types.ts';
 import type { TableFormat } from '../../formats/format.ts';
 import { paced } from '../../runtime/turns.ts';
 import { BatchWriter, type RowBatch } from '../feed/row-batch.ts';
+import { RowDecoder } from '../feed/row-decoder.ts';
 import type { FeedFacts } from './feeds.ts';
 
 /** Some rows of a topic that is not open as a table, in the form in which a feed would send them. */
@@ -26,7 +27,7 @@ export async function tableSample(
   rows: readonly SampledRow[],
   hasStrictColumns: boolean,
 ): Promise<TableSample> {
-  const writer = new BatchWriter(format);
+  const writer = new BatchWriter(new RowDecoder(format));
   const pace = paced();
   for (const [id, { keyText, value: bytes, contentType }] of rows.entries()) {
     if (writer.byteLength >= bytesMax) break;

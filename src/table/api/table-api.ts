@@ -22,7 +22,9 @@ import { type OnWritten, WriteApi } from './writes.ts';
 
 export { slowLimits } from '../execute/query-log.ts';
 export type { ListedBatch } from '../feed/listed-rows.ts';
+export type { PageRows, RowCutter } from '../feed/page-writer.ts';
 export type { RowBatch } from '../feed/row-batch.ts';
+export type { DecodedRow } from '../feed/row-decoder.ts';
 export type { FeedNeeds, Run, VectorBatch } from '../feed/vector-batch.ts';
 export type { KeyVersion } from '../history/history.ts';
 export type { Included, IncludedTables } from '../include/inclusion.ts';

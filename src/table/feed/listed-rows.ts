@@ -4,7 +4,8 @@ import type { Clock } from '../../runtime/clock.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { View } from '../view.ts';
 import { batchBytesMax, batchSlicesMax, sliceMs, stepWork } from './limits.ts';
-import { BatchWriter, type Lacking, type RowBatch } from './row-batch.ts';
+import { BatchWriter, type RowBatch } from './row-batch.ts';
+import { type Lacking, RowDecoder } from './row-decoder.ts';
 import { contentTypeOf, type FeedRows, StoredBlock } from './stored-block.ts';
 import type { FeedNeeds, VectorBatch } from './vector-batch.ts';
 import { VectorWriter } from './vector-writer.ts';
@@ -42,7 +43,7 @@ export class ListedRows {
 
   /** If this rejects, the object must not be used again. */
   async read(ids: Int32Array, clock: Clock): Promise<ListedBatch> {
-    const writer = new BatchWriter(this.#format, this.#view);
+    const writer = new BatchWriter(new RowDecoder(this.#format, this.#view));
     const vectors = this.#block?.writer;
     this.#ids = ids;
     this.#next = 0;

@@ -4,7 +4,7 @@ import { backslash, openBrace, quote, skipValue } from '../../formats/json/bytes
 import { partsAt } from '../../formats/records/record-row.ts';
 import { firstRowsMax } from '../../formats/vectors/summary.ts';
 import { type RowSource, valueKinds } from '../../formats/vectors/vectors.ts';
-import type { StoredRow } from './row-batch.ts';
+import type { StoredRow } from './row-decoder.ts';
 
 export type StoredRecord = Pick<StoredRow, 'chunk' | 'valueStart' | 'valueEnd'>;
 

@@ -4,7 +4,8 @@ import { type VectorPlan, type Vectors, valueKinds } from '../../formats/vectors
 import { getOrAdd } from '../../runtime/maps.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import { type AddMember, RecordMembers, type StoredRecord } from './record-members.ts';
-import { type BatchWriter, shownKey } from './row-batch.ts';
+import type { BatchWriter } from './row-batch.ts';
+import { shownKey } from './row-decoder.ts';
 import { RowSorter, type SortedBlock } from './row-sorter.ts';
 import { type FeedNeeds, type FieldTotals, isSampledWhole, type Run, type VectorBatch } from './vector-batch.ts';
 import { VectorBuilder } from './vector-builder.ts';

@@ -1,15 +1,22 @@
 import { expect } from 'chai';
+import { avroCodec } from '../../../src/formats/avro/codec.ts';
+import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { NamedView } from '../../../src/query/named-view.ts';
+import { systemClock } from '../../../src/runtime/clock.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { binaryForms } from '../../../src/sql/binary-forms.ts';
+import { dataRows } from '../../../src/sql/encoded-rows.ts';
 import { Pins, type RunOptions, type SqlClient, SqlService } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
+import { BatchWriter } from '../../../src/table/feed/row-batch.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
+import { registered, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { runCount } from '../../support/generators/counts.ts';
 import { testSeed } from '../../support/generators/seeds.ts';
+import { TurnCounter } from '../../support/judges/turn-counter.ts';
 import { sqlProcessesOf } from '../../support/nodes/sql-processes.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { CopiedTopic, readerOf, type TopicOptions } from '../../support/rigs/copy-rig.ts';
@@ -238,6 +245,50 @@ describe('statements that the node answers itself', function () {
     }
     topic.write('tie', '{"who":"é"}');
     expect(await isAtOnce("who = 'é' order by at desc limit 1")).to.equal(false);
+  });
+
+  it('need a batch only from the first unusual row on, also in Avro, in a view and in binary form', async () => {
+    const server = await scriptedRegistry();
+    const registry = new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: silentLogger });
+    const fields = Object.entries({ g: 'int', n: 'int', s: 'string' }).map(([name, type]) => ({ name, type }));
+    const schema = JSON.stringify({ type: 'record', name: 'R', fields });
+    server.answers['schemas/ids/1'] = registered(schema);
+    const avro = (json: string) => Buffer.concat([Buffer.of(0, 0, 0, 0, 1), avroCodec(schema, []).write(json)]);
+    const batched = new TurnCounter(0);
+    batched.count(BatchWriter.prototype, 'addDecoded');
+    try {
+      for (const [name, encode] of Object.entries({ avro, spaced: (json: string) => ` ${json}\n` })) {
+        const topic = await open(name, [['g', 'n']], { registry });
+        const view = new NamedView({ name: `${name}_v`, where: '{"n":{"$gt":0}}', fields: ['n', 's'], relations: [] });
+        topic.table.views = new Map([[`${name}_v`, view]]);
+        topics.set(`${name}_v`, topic);
+        for (const [n, s] of ['long', 'é😀', '', 'a\nb', 'z'].entries()) {
+          topic.write(`é${n}`, encode(JSON.stringify({ g: 1, n, s })));
+        }
+        for (const [rest, expected] of [
+          [`${name} where _key = 'é1'`, 0],
+          [`${name} where g = 1 and n < 3 order by n`, 0],
+          [`${name} where g = 1 order by n limit 3`, 0],
+          [`${name} where g = 1 order by n limit 5`, 2],
+          [`${name}_v where _key in ('é0', 'é1', 'é3') order by n`, 1],
+        ] as const) {
+          const text = `select * from ${rest}`;
+          const wireOf = async (client: SqlClient): Promise<Buffer> => {
+            const { seen } = await outcomeOf(client, { text, binary: [true] });
+            return dataRows(seen.rows!, seen.columns!, [true]);
+          };
+          const theirs = await wireOf(viaDuck);
+          expect(await compare(text), text).to.equal(true);
+          batched.steps = 0;
+          expect(await wireOf(viaNode), text).to.deep.equal(theirs);
+          expect(batched.steps, text).to.equal(expected);
+        }
+      }
+    } finally {
+      batched.stop();
+      await registry.stop();
+      await server.stop();
+    }
   });
 
   it('take a literal for a parameter only where it is one, and keep a plan for its zone and types', async () => {
