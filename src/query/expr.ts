@@ -162,6 +162,11 @@ export function neededBy(expr: Expr): (Test | RowSearch)[] {
   return expr.op === 'search' || expr.op === 'test' ? [expr] : expr.op === 'and' ? expr.args.flatMap(neededBy) : [];
 }
 
+/** Returns the parts of the expression that must all hold. */
+export function conjunctsOf(expr: Expr): Expr[] {
+  return expr.op === 'and' ? expr.args.flatMap(conjunctsOf) : [expr];
+}
+
 export function not(expr: Expr): Expr {
   return { op: 'not', args: [expr] };
 }

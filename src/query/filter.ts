@@ -324,8 +324,7 @@ export class Filter implements Clause {
     if (!path.readsKey || this.#array !== undefined || (json !== 'true' && json !== 'false')) {
       throw invalid('$isKey takes true or false, and is only for $record.key and its fields, outside of $elemMatch.');
     }
-    // A record's document has no separate key, and its value cannot pose as one.
-    const test = rowTest(path, (document) => document.key === undefined || path.outerRoot(document) !== undefined);
+    const test = rowTest(path, (document) => !path.isInValue(document));
     return json === 'true' ? test : not(test);
   }
 

@@ -15,7 +15,7 @@ import { hintsFor, needing } from './execute/hints.ts';
 import type { PinnedRows } from './execute/pinned-rows.ts';
 import { pageBytesMax, type QueryEntry, type QueryResult } from './execute/result.ts';
 import { typeHints } from './execute/typed-fields.ts';
-import { usedFieldHints } from './execute/used-field-hints.ts';
+import { correctedHints, usedFieldHints } from './execute/used-field-hints.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
 import type { PageMemory } from './memory/page-memory.ts';
 import { ShownValue } from './shown-value.ts';
@@ -177,7 +177,9 @@ export function* hintsOf(
   if (result.passedOver !== undefined) hints.push(...passedOverHints(query.grouping!, result.passedOver));
   if (explains && query.after === undefined) {
     if (!table.kind.hasRecords) hints.push(...keyFieldHints(query));
-    for (const hint of yield* usedFieldHints(table, query, result.examined, deadline)) {
+    const sampled = yield* usedFieldHints(table, query, result.examined, deadline);
+    const outcome = { query, isEmpty, idleFields: result.idleFields ?? [] };
+    for (const hint of yield* correctedHints(table, outcome, result.entries, sampled)) {
       if (hint.code !== 'field_unknown' || !hints.some(({ field }) => field === hint.field)) hints.push(hint);
     }
     for (const hint of typeHints(table, query, result.examined)) hints.push(hint);

@@ -199,6 +199,14 @@ export class Path {
     return outer;
   }
 
+  /** Whether this path of the key leads to a field of the value, which then counts instead of the key. */
+  isInValue(document: Document): boolean {
+    // A record's document has no separate key, and its value cannot pose as one.
+    if (document.key === undefined) return false;
+    const root = rootOf(document);
+    return root.bytes[root.start] === openBrace && this.#leads(root, root.start, 0, new Set());
+  }
+
   /**
    * Calls `visit` for each value that the path leads to, until a call returns true. Returns whether one did. If the
    * document is not an object, `visit` is called once, with `missing`.

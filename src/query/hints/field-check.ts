@@ -30,6 +30,7 @@ export const hintCodes = [
   'search_misses',
   'records_without_key',
   'name_repeated',
+  'key_shadowed',
 ] as const;
 
 /** A reason why a result may be empty, incomplete, or not what was meant. */
@@ -122,13 +123,9 @@ export class PresenceCheck implements Check {
   }
 
   see(document: Document): void {
-    this.isOpen &&= !this.#isIn(document);
+    this.isOpen &&= !hasField(document, this.#path);
     // Paths lead into texts only in a decoded document.
-    if (this.isOpen && !document.isTyped) this.#isInText ||= this.#isIn({ ...document, isTyped: true });
-  }
-
-  #isIn(document: Document): boolean {
-    return this.#path.some(document, (_, at) => at !== missing);
+    if (this.isOpen && !document.isTyped) this.#isInText ||= hasField({ ...document, isTyped: true }, this.#path);
   }
 
   hint({ values, isAll, isShort, names }: Evidence): Hint | undefined {
@@ -136,13 +133,17 @@ export class PresenceCheck implements Check {
     const field = this.#path.name;
     const suggestions = names.like(field);
     const question = suggestions.length === 0 ? '' : ` Did you mean ${suggestions.map(shown).join(' or ')}?`;
-    const advice = this.#isInText ? textAdvice : question;
-    if (isShort && advice === '') return undefined;
+    const caution = isShort ? ' Check its name, unless few values have it.' : '';
+    const advice = this.#isInText ? textAdvice : question || caution;
     const lack = isAll
       ? `No value has the field ${shown(field)}.`
       : `${shown(field)} is no field in ${examinedText(values)}.`;
     return { code: 'field_unknown', field, message: lack + advice, suggestions };
   }
+}
+
+export function hasField(document: Document, path: Path): boolean {
+  return path.some(document, (_, at) => at !== missing);
 }
 
 function examinedText(values: number): string {

@@ -1,9 +1,15 @@
-import { type Hint, PresenceCheck } from '../../query/hints/field-check.ts';
-import { optionalPaths, repeatHints, usedPaths } from '../../query/hints/used-fields.ts';
+import { DocumentReader } from '../../formats/documents/documents.ts';
+import { Path } from '../../formats/documents/path.ts';
+import { type Hint, hasField, PresenceCheck } from '../../query/hints/field-check.ts';
+import { type Outcome, unknownFieldsIn, withoutProven } from '../../query/hints/proven-fields.ts';
+import { ShadowCheck, unguardedKeyPaths } from '../../query/hints/shadowed-keys.ts';
+import { comparedPaths, optionalPaths, repeatHints, usedPaths } from '../../query/hints/used-fields.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import { paced } from '../../runtime/turns.ts';
 import type { Deadline } from '../consistency.ts';
-import type { ViewedQuery } from '../view.ts';
-import { hintsFor } from './hints.ts';
+import { View, type ViewedQuery } from '../view.ts';
+import { fieldsPerSample, hintsFor } from './hints.ts';
+import type { QueryEntry } from './result.ts';
 import { sampleOf } from './typed-fields.ts';
 
 type Sampled = Parameters<typeof hintsFor>[0] & Parameters<typeof sampleOf>[0];
@@ -18,8 +24,9 @@ const nameLengthMax = 4_000;
 const kept = new WeakMap<object, Map<string, { readonly hints: readonly Hint[]; readonly atMs: number }>>();
 
 /**
- * Returns hints about used fields that rows lack, or have twice. A sample takes far longer than a look-up in an index,
- * so queries of a whole table share their findings. Other queries get a sample that grows with their own work.
+ * Returns hints about used fields that rows lack, have twice, or have in place of their key. A sample takes far longer
+ * than a look-up in an index, so queries of a whole table share their findings. Other queries get a sample that grows
+ * with their own work.
  */
 export function* usedFieldHints(
   table: Sampled,
@@ -33,15 +40,25 @@ export function* usedFieldHints(
   if (view.filter !== undefined || !store.isOrdered) return [];
   const optional = optionalPaths(query);
   const used = usedPaths(query);
-  if (optional.length + used.length === 0) return [];
+  const ofKey = keyPathsOf(table, query);
+  if (optional.length + used.length + ofKey.length === 0) return [];
   const affordable = Math.min(Math.floor(examined / examinedPerRow), sampleRows.long);
   if (view.hidesRows || !view.hasAllKeys) {
-    return yield* sample(table, query, Math.max(affordable, sampleRows.ofSomeKeys), deadline);
+    const own = yield* sample(table, query, Math.max(affordable, sampleRows.ofSomeKeys), deadline);
+    if (view.hidesRows || unknownFieldsIn(own).length === 0) return own;
+    // The larger sample of the whole table tells a rare field from an unknown one.
+    const ofAll = { ...query, view: View.all, texts: {} };
+    const unknown = unknownFieldsIn(yield* usedFieldHints(table, ofAll, examined, deadline));
+    return own.filter(({ code, field }) => code !== 'field_unknown' || unknown.includes(field));
   }
   const { idEnd } = store.rows!;
   // In a tiny table, one new row may well change the hints.
   const size = Math.min(idEnd, sampleRows.short + 1);
-  const name = JSON.stringify([view.name, size, ...[optional, used].map((paths) => paths.map((path) => path.name))]);
+  const name = JSON.stringify([
+    view.name,
+    size,
+    ...[optional, used, ofKey].map((paths) => paths.map((path) => path.name)),
+  ]);
   const recent = getOrAdd(kept, store, () => new Map());
   const known = recent.get(name);
   const atMs = clock.nowMs();
@@ -52,14 +69,48 @@ export function* usedFieldHints(
   return hints;
 }
 
+/** Corrects the hints of a sample by the result, whose rows the sample may have missed. */
+export function* correctedHints(
+  table: Sampled,
+  outcome: Outcome & { readonly query: ViewedQuery },
+  entries: readonly QueryEntry[],
+  hints: readonly Hint[],
+): Generator<Promise<void>, readonly Hint[]> {
+  const { query } = outcome;
+  const unknown = new Set(unknownFieldsIn(hints).map(Path.of));
+  const shadows = keyPathsOf(table, query).map((path) => new ShadowCheck(path));
+  if (query.view.hidesFields || unknown.size + shadows.length === 0) return hints;
+  const reader = new DocumentReader(table.format.value);
+  const pace = paced(table.clock, query.user);
+  const returned = new Set<string>();
+  for (const [key, stored] of entries) {
+    const document = reader.ofRow(key, stored);
+    if (typeof document === 'string') continue;
+    for (const check of shadows) check.see(document);
+    for (const path of unknown) if (hasField(document, path)) returned.add(path.name);
+    const waiting = pace();
+    if (waiting !== undefined) yield waiting;
+  }
+  const all = [...withoutProven(hints, [outcome], [...returned]), ...shadows.flatMap((check) => check.hint() ?? [])];
+  return [...new Map(all.map((hint) => [hint.message, hint])).values()];
+}
+
+function keyPathsOf({ format }: Sampled, query: ViewedQuery): Path[] {
+  return format.hasRecords ? [] : unguardedKeyPaths(query.filter, comparedPaths(query)).slice(0, fieldsPerSample);
+}
+
 function* sample(
   table: Sampled,
   query: ViewedQuery,
   rows: number,
   deadline: Deadline | undefined,
 ): Generator<Promise<void>, Hint[]> {
-  const checks = optionalPaths(query).map((path) => new PresenceCheck(path));
-  const absent = checks.length === 0 ? [] : yield* hintsFor(table, query, [], deadline, checks, rows);
+  const checks = [
+    ...keyPathsOf(table, query).map((path) => new ShadowCheck(path)),
+    ...optionalPaths(query).map((path) => new PresenceCheck(path)),
+  ];
+  const rowsMax = Math.max(rows, sampleRows.short);
+  const found = checks.length === 0 ? [] : yield* hintsFor(table, query, [], deadline, checks, rowsMax);
   const documents = sampleOf(table, query.view, Math.min(rows, sampleRows.short));
-  return [...absent, ...repeatHints(query, table.format.names.value, documents)];
+  return [...found, ...repeatHints(query, table.format.names.value, documents)];
 }

@@ -1,4 +1,5 @@
 import type { Filter } from '../../query/filter.ts';
+import { ShadowCheck, unguardedKeyPaths } from '../../query/hints/shadowed-keys.ts';
 import type { Relations } from '../../query/include-plan.ts';
 import type { NamedView } from '../../query/named-view.ts';
 import { nextTurn } from '../../runtime/turns.ts';
@@ -55,7 +56,9 @@ export class ViewChecks {
       // Yield to the event loop before each sample, because a sample may run for a full time slice before its own first
       // pause.
       await nextTurn();
-      const hints = await inSteps(hintsFor(this.#parts, allRows, fields.slice(at, at + fieldsPerSample), undefined));
+      const shadows = at === 0 ? unguardedKeyPaths(filter).map((path) => new ShadowCheck(path)) : [];
+      const some = fields.slice(at, at + fieldsPerSample);
+      const hints = await inSteps(hintsFor(this.#parts, allRows, some, undefined, shadows));
       for (const { code, field, message } of hints) {
         const mistake = `${code} ${field}`;
         if (code === 'conditions_joined' || logged.has(mistake)) continue;
@@ -63,7 +66,7 @@ export class ViewChecks {
         // Find out whether the view compares this field with a claim from the client's token. If so, the last clause of
         // `message` may quote the claim's value, which is personal data and must not be logged. The next line then
         // replaces that clause with general advice.
-        const isOfClaim = code !== 'field_unknown' && definition.claimed.includes(field);
+        const isOfClaim = code !== 'field_unknown' && code !== 'key_shadowed' && definition.claimed.includes(field);
         const text = isOfClaim ? `${message.split(', and ')[0]}, ${claimAdvice}` : message;
         this.#parts.logger.warn(`view "${definition.name}" may show other rows or fields than you meant. ${text}`);
       }

@@ -14,7 +14,7 @@ import type { Examined } from './topic-matcher.ts';
 import type { SinkTopic, VectorSink } from './vector-sink.ts';
 
 export interface Collected
-  extends Partial<Pick<QueryResult, 'count' | 'groups' | 'idleFields' | 'passedOver' | 'after'>> {
+  extends Partial<Pick<QueryResult, 'count' | 'groups' | 'groupedRows' | 'idleFields' | 'passedOver' | 'after'>> {
   /** The matches of a page with `sort`, in its order. */
   readonly sorted?: readonly LogMatch[];
 }

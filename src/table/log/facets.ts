@@ -1,3 +1,4 @@
+import type { Outcome } from '../../query/hints/proven-fields.ts';
 import type { Query } from '../../query/query.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
@@ -57,6 +58,11 @@ export class Facets {
     return this.#all.map((each) => (each instanceof Facet ? results.get(each)! : each));
   }
 
+  /** Lists what the facets have found, once `results` has resolved. */
+  get outcomes(): Outcome[] {
+    return this.#all.flatMap((each) => (each instanceof Facet ? (each.outcome ?? []) : []));
+  }
+
   get #sizes(): number[] {
     return this.#all.map((each) => (each instanceof Facet ? each.collector.bytes : 0));
   }
@@ -75,6 +81,7 @@ export class Facets {
 
 class Facet {
   readonly collector: Collector;
+  outcome: Outcome | undefined;
   readonly #query: Query;
   /** The undecoded records of each topic. A facet may need values that its query does not read. */
   readonly #undecoded = new Map<string, number>();
@@ -116,7 +123,8 @@ class Facet {
   }
 
   async result(tables: readonly TopicReport[], gapsOf: GapsOf): Promise<FacetResult> {
-    const { groups, after } = await this.collector.result();
+    const { groups, groupedRows, after, idleFields = [] } = await this.collector.result();
+    this.outcome = { query: this.#query, isEmpty: !groupedRows, idleFields };
     const own = tables.map((each) => ({
       ...each,
       undecoded: this.#undecoded.get(each.table) ?? 0,

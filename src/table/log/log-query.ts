@@ -14,7 +14,7 @@ import type { ScanPiece } from './excerpts/excerpt-reader.ts';
 import type { Excerpts } from './excerpts/excerpts.ts';
 import { Follower } from './excerpts/leader.ts';
 import { type FacetResult, Facets } from './facets.ts';
-import { olderSchemaHints, sampleHints } from './hints.ts';
+import { olderSchemaHints, ReturnedFields, sampleHints } from './hints.ts';
 import { type LogClient, type LogLimits, Meter, outOfMemory } from './limits.ts';
 import type { LogMatch } from './match.ts';
 import type { PartitionScan } from './partition-scan.ts';
@@ -120,6 +120,7 @@ class LogRun {
   readonly #blocks: BlockReader;
   readonly #row: Examined;
   readonly #collector: Collector;
+  readonly #returned: ReturnedFields;
   readonly #facets: Facets | undefined;
   readonly #excerpts: Excerpts | undefined;
   #topics: readonly TopicScan[] = [];
@@ -152,6 +153,7 @@ class LogRun {
     const collectorFor = (query: LogRequest['query']): Collector =>
       collectorOf({ ...request, query }, this.#row, { clock, onMatch, reserve: newReserve() });
     this.#collector = collectorFor(request.query);
+    this.#returned = new ReturnedFields(request.query);
     this.#facets = request.facets && new Facets(request.facets, collectorFor);
     this.#progressAtMs = clock.monotonicMs() + progressEveryMs;
   }
@@ -366,6 +368,7 @@ class LogRun {
     topic.matcher!.source.checkRights?.();
     this.#sent += 1;
     await this.#listener.onMatch(match);
+    this.#returned.see(topic.matcher!, match);
     if (!this.#row.goesOn(8 * match.bytes + this.#lanes.length)) await this.#row.yield();
     await this.#tellProgress();
   }
@@ -565,15 +568,16 @@ class LogRun {
     if (sorted.length > 0 && cancel !== undefined) this.#memory.stepAside(() => cancel(outOfMemory()));
     for (const match of sorted) await this.#send(this.#topics.find(({ name }) => name === match.name)!, match);
     const matchers = this.#topics.flatMap(({ matcher }) => matcher ?? []);
-    const isFirstPage = cursor === undefined && query.after === undefined;
-    const hints = isFirstPage ? await sampleHints(matchers, this.#matches === 0, idleFields) : [];
-    if (isFirstPage) hints.push(...(await olderSchemaHints(matchers)));
-    if (passedOver !== undefined) hints.push(...passedOverHints(query.grouping!, passedOver));
     const tables = this.#topics.map(({ report }) => report);
     const rest = isStream ? this.#topics.flatMap((topic) => topic.rest ?? []) : [];
     const views = matchers.flatMap((matcher) => (matcher.query.view.hidesFields ? matcher.name : []));
     const gaps = gapsOf(tables, cut, cursor?.givenUp ?? [], views);
     const facets = await this.#facets?.results(tables, (own) => gapsOf(own, cut, [], views));
+    const isFirstPage = cursor === undefined && query.after === undefined;
+    const outcome = { query, isEmpty: this.#matches === 0, idleFields };
+    const hints = isFirstPage ? await sampleHints(matchers, outcome, this.#facets?.outcomes ?? [], this.#returned) : [];
+    if (isFirstPage) hints.push(...(await olderSchemaHints(matchers)));
+    if (passedOver !== undefined) hints.push(...passedOverHints(query.grouping!, passedOver));
     this.#checkRights();
     const givenUp = [...(cursor?.givenUp ?? []), ...tables.flatMap(({ table, error }) => (error ? table : []))];
     const complete = gaps.length === 0 && tables.every(({ offsetsLeft }) => offsetsLeft === 0);

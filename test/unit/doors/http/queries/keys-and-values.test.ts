@@ -129,6 +129,21 @@ describe('the paths of keys and bare values', () => {
     expect(() => Filter.parse('{"n":{"$isKey":true}}')).to.throw('only for $record.key');
   });
 
+  it('get a hint if a sampled or returned value poses as a key', async () => {
+    const posing = J({ [region]: 'west' });
+    const views = [new NamedView({ name: 'v', fields: ['$record.key'], where: '{}', relations: [] })];
+    const rows = Array.from({ length: 200 }, (_, i): Recorded => [sale(i)[0], i === 99 ? posing : '{}']);
+    await start(rows, 'json', { key: 'json', views });
+    const where = { [region]: 'west' };
+    for (const body of [{ where, count: true }, { where, prefix: '{' }, { group: { by: [region] } }]) {
+      expect(await query(body), J(body)).to.nested.include({ 'hints[0].code': 'key_shadowed', 'hints.length': 1 });
+    }
+    for (const body of [{ sort: [item] }, { where: { [region]: { $isKey: false } } }]) {
+      expect(await query(body), J(body)).not.to.have.property('hints');
+    }
+    expect(await query({ where }, 'v')).not.to.have.property('hints');
+  });
+
   it('get a hint in "fields", which returns no part of a key', async () => {
     await start(sales, 'json', { key: 'json' });
     expect(await query({ fields: [region] })).to.nested.include({ 'hints[0].field': region });
