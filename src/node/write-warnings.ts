@@ -1,7 +1,8 @@
+import { guardAdvice, unguardedKeyPaths } from '../query/hints/shadowed-keys.ts';
 import { parseIncludes } from '../query/include.ts';
 import { type Includable, type PlannedInclude, planIncludes, Relations } from '../query/include-plan.ts';
 import { NamedView, type ViewSettings, viewKeyBytes } from '../query/named-view.ts';
-import { writeLimits } from '../query/write-rule.ts';
+import { overlap, writeLimits } from '../query/write-rule.ts';
 import { type JwtLine, prefixesOf } from '../runtime/access.ts';
 import { includableOf } from './includable.ts';
 import { type TableSettings, takesWrites } from './table-settings.ts';
@@ -67,6 +68,23 @@ export function trustWarnings(lines: readonly JwtLine[], tables: readonly TableS
               `ACCESS_FILE lets JWTs write to table "${name}", whose fields decide what view "${view}" shows to whom. Even with a prefix, a user can change these fields to reach other users' rows or add to them. Remove that right, and let users write through a view instead (docs/VIEWS.md#writes).`,
           );
       }),
+  );
+}
+
+/** Returns a warning for each view whose users can write a field that a view would read in place of the row's key. */
+export function posingWarnings(tables: readonly TableSettings[]): string[] {
+  return tables.flatMap(({ views = [] }) =>
+    views.flatMap(({ name, insert, update }) => {
+      const written = [...(insert?.fields ?? []), ...(update?.fields ?? [])];
+      const isWritten = (field: string): boolean => written.some((each) => overlap(each, field));
+      if (!isWritten('$record.key')) return [];
+      for (const other of views) {
+        const path = unguardedKeyPaths(new NamedView(other).where.example).find((each) => isWritten(each.name));
+        if (path === undefined) continue;
+        return `Users of view "${name}" can write "${path.name}", which "where" of view "${other.name}" then reads instead of the row's key. So they can put rows into the view of others. ${guardAdvice(path)}`;
+      }
+      return [];
+    }),
   );
 }
 

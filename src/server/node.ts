@@ -17,7 +17,7 @@ import { TableKeeper } from '../node/keeper.ts';
 import { Register } from '../node/swaps/register.ts';
 import { namesIn } from '../node/table-settings.ts';
 import type { Tables } from '../node/tables.ts';
-import { trustWarnings } from '../node/write-warnings.ts';
+import { posingWarnings, trustWarnings } from '../node/write-warnings.ts';
 import type { JwtLine } from '../runtime/access.ts';
 import { AuditLog } from '../runtime/audit/audit-log.ts';
 import { type Clock, pause, systemClock } from '../runtime/clock.ts';
@@ -160,7 +160,10 @@ export function createNode(
   tables.logLimits = logLimitsOf(config, tables, memory, clock);
   const { accessFile: path, allowAnonymous, issuers, tableSource } = config;
   const names = (): string[] => namesIn(keeper.list);
-  const warningsAbout = (lines: readonly JwtLine[]): string[] => trustWarnings(lines, keeper.list);
+  const warningsAbout = (lines: readonly JwtLine[]): string[] => [
+    ...trustWarnings(lines, keeper.list),
+    ...posingWarnings(keeper.list),
+  ];
   const access =
     path === undefined
       ? undefined

@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { attempt } from '../../formats/codec.ts';
 import { namesIn, type TableSettings } from '../../node/table-settings.ts';
-import { shareWarnings, sizeWarnings, trustWarnings } from '../../node/write-warnings.ts';
+import { posingWarnings, shareWarnings, sizeWarnings, trustWarnings } from '../../node/write-warnings.ts';
 import { insertWarning } from '../../query/insert-warning.ts';
 import { NamedView } from '../../query/named-view.ts';
 import { writeLimits } from '../../query/write-rule.ts';
@@ -210,6 +210,7 @@ async function rehearse(
   const warnings = [
     ...warningsOf(jwtLines, issuers, namesIn(tables)),
     ...trustWarnings(jwtLines, tables),
+    ...posingWarnings(tables),
     ...shareWarnings(jwtLines, tables),
     // With SHARD, a table cannot have `sizeMax`.
     ...(config.shard === undefined ? sizeWarnings(jwtLines, tables) : []),

@@ -30,9 +30,13 @@ export function defaultsReport(
   const unset = Object.entries(defaults.options).filter(([name]) => name in options && !sources.has(name));
   const parsed = unset.map(([name, text]) => [name, options[name as keyof typeof options].type.parse(text)]);
   const before = nodeConfig({ ...values, defaults: undefined }, file);
-  // A view that `strictTypes` would refuse is listed, because the present configuration is valid.
+  // A view that the defaults would refuse is only reported, because the present configuration is valid.
   const after = nodeConfig(
-    { ...values, ...Object.fromEntries(parsed), defaults: { ...defaults, strictTypes: false } },
+    {
+      ...values,
+      ...Object.fromEntries(parsed),
+      defaults: { ...defaults, strictTypes: false, refusesPosingKeys: false },
+    },
     file,
   );
   const limits = sources.has('fitMemory') ? [] : Object.entries(memoryLimitsOf(after));

@@ -17,6 +17,8 @@ export interface Defaults {
   readonly exactNumbers: boolean;
   /** The default for each view through which users insert or update rows. */
   readonly strictTypes: boolean;
+  /** Whether a node refuses views through which users can make a value pose as a key. Otherwise it warns. */
+  readonly refusesPosingKeys: boolean;
   /** The default for the TypeScript client. */
   readonly strictConditions: boolean;
   /** The default for streams with a table. */
@@ -40,6 +42,7 @@ export const defaultSets: Readonly<Record<DefaultsName, Defaults>> = {
     viewBytesMax: 16 * 2 ** 20,
     exactNumbers: true,
     strictTypes: true,
+    refusesPosingKeys: true,
     strictConditions: true,
     resumeAfterPause: true,
   },

@@ -5,6 +5,7 @@ import type { KafkaConnection } from '../../kafka/options.ts';
 import { kafkaConnection } from '../../kafka/settings/kafka-connection.ts';
 import type { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import type { TableList, TableSettings } from '../../node/table-settings.ts';
+import { posingWarnings } from '../../node/write-warnings.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { canonicalHostPort, isLoopback } from '../../runtime/host-port.ts';
@@ -123,7 +124,10 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     for (const table of tables) fingerprintsOf(table, schemaFiles);
     if (peers === undefined && zookeeperHost === undefined) checkTopicNames(tables, file);
     const limited = views.map((view) => withWriteDefaults(view, values.defaults));
-    return withViews(tables, limited, shard !== undefined);
+    const served = withViews(tables, limited, shard !== undefined);
+    const [posing] = values.defaults?.refusesPosingKeys ? posingWarnings(served) : [];
+    if (posing !== undefined) throw new FatalError(posing);
+    return served;
   };
   const tables = checked(tableList(values, file));
   if (avroPort > 65_535) {

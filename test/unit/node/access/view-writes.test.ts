@@ -99,6 +99,14 @@ describe('writes through a view', () => {
   const insert = (id: string, body: unknown, claims = {}) =>
     send('POST', '/rpc/insert?table=notes', body, { 'Idempotency-Key': id }, claims);
 
+  it('take no member that poses as a key unless the view lists it', async () => {
+    await start({ a1: own });
+    for (const body of [{ $record: { key: 'b' } }, { '$record.key': 'b' }, { $record: '{"key":"b"}' }]) {
+      expect((await patch('a1', body)).outcome).to.equal('value_mismatch');
+      expect((await insert('1', body)).outcome).to.equal('value_mismatch');
+    }
+  });
+
   it('let no row that is in the view by its real key pose as another key', async () => {
     const fields = ['text', '$record'];
     const where = '{"$record.key":{"$prefix":"a"}}';

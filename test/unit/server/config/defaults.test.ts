@@ -66,6 +66,23 @@ views:
     expect(code).to.equal(0);
   });
 
+  it('refuses a view through which a value could pose as a key, and warns of it otherwise', async () => {
+    const fileOf = (field: string, guard = {}) => {
+      const writing = { table: 't', fields: [field], insert: { fields: [field], nested: [field] } };
+      const reading = { table: 't', fields: ['a'], where: { '$record.key.id': { $eq: 1, ...guard } } };
+      return fileWith(JSON.stringify({ tables: { t: {} }, views: { writing, reading } }));
+    };
+    const problem = /view "writing".*view "reading".*\$isKey/s;
+    for (const field of ['$record', '$record.key', '$record.key.id']) {
+      expect(() => configOf({ ...on, CONFIG_FILE: fileOf(field) }), field).to.throw(problem);
+      for (const $isKey of [true, false]) configOf({ ...on, CONFIG_FILE: fileOf(field, { $isKey }) });
+    }
+    configOf({ ...on, CONFIG_FILE: fileOf('$record.time') });
+    const { code, stdout } = await runCli({ brokerList: '' }, ['config', 'check', fileOf('$record')]);
+    expect(`${stdout}`).to.match(problem);
+    expect(code).to.equal(0);
+  });
+
   it('skips what a table cannot take, and still refuses it as a setting', () => {
     for (const unfit of [{ ROWS: 'records' }, { VALUE_FORMAT: 'connect', SHARD: '0/2' }]) {
       expect(configOf({ ...on, ...unfit }).tables[0].newestSchema).to.equal(false);
