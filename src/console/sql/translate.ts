@@ -126,6 +126,15 @@ class Writer {
     return /^(text|boolean|integer|uuid|decimal\()/.test(this.settingOf(source) ?? '');
   }
 
+  hasNumberType(source: Source) {
+    return /^(number|decimal|integer)/.test(this.settingOf(source) ?? '');
+  }
+
+  /** Whether a constant that fits the column may match an unfit value, such as a number that is too long. */
+  hasComparableUnfit(source: Source) {
+    return this.isFixed(source) || (this.hasNumberType(source) && this.context.table?.strictColumns);
+  }
+
   /** Returns a constant as a filter compares it, which for the type `uuid` is in lower case. */
   spelled(source: Source, json: string) {
     return this.settingOf(source) === 'uuid' && uuidJson.test(json.toLowerCase()) ? json.toLowerCase() : json;
@@ -145,12 +154,14 @@ class Writer {
   /** Returns the tests that compare the constants with the values that do not fit the field's type. */
   unfitTests(source: Source, constants: string[], sign: string) {
     if (constants.length === 0 || !this.mayBeUnfit(source)) return [];
+    const numberOf = (json: string) =>
+      this.hasNumberType(source) ? typedConstant(json, 'numeric', source.field, false, this.context) : undefined;
+    const numbers = [...new Set(constants.flatMap((json) => numberOf(json) ?? []))];
+    const others = constants.filter((json) => numberOf(json) === undefined);
+    const tests = others.map((json) => `${sign} ${this.spelled(source, json)}`);
     return [
-      pathMatch(
-        '_unfit',
-        [source.field],
-        constants.map((json) => `${sign} ${this.spelled(source, json)}`),
-      ),
+      ...(numbers.length === 0 ? [] : [unfitNumberMatch(source.field, numbers, sign)]),
+      ...(tests.length === 0 ? [] : [pathMatch('_unfit', [source.field], tests)]),
     ];
   }
 
@@ -224,7 +235,7 @@ class Writer {
       if (source.type === 'json') return this.inJson(source, [value], sign);
       const constant = this.constant(source, value, true);
       if (constant === undefined) return joined(this.unfitTests(source, [value], sign), 'or');
-      const unfit = this.isFixed(source) ? this.unfitTests(source, [value], sign) : [];
+      const unfit = this.hasComparableUnfit(source) ? this.unfitTests(source, [value], sign) : [];
       return joined([`${source.sql} ${sign} ${constant}`, ...unfit], 'or');
     });
     return joined(tests, 'and');
@@ -240,7 +251,7 @@ class Writer {
     const list = constants.length === 1 ? `= ${constants[0]}` : `in (${constants.join(', ')})`;
     const tests = [
       ...(constants.length === 0 ? [] : [`${source.sql} ${list}`]),
-      ...this.unfitTests(source, this.isFixed(source) ? own : others, '=='),
+      ...this.unfitTests(source, this.hasComparableUnfit(source) ? own : others, '=='),
       ...(all.includes('null') ? [this.withoutUnfit(source, `${source.sql} is null`)] : []),
     ];
     return joined(tests, 'or');
@@ -322,11 +333,7 @@ class Writer {
       return joined([...found, ...this.unfitTests(source, values, sign), ...nulls], 'or');
     }
     // The times in a JSON column are in UTC, so they are read without their zone.
-    const type = /^(number|decimal|integer)/.test(setting ?? '')
-      ? 'numeric'
-      : setting === 'duration'
-        ? 'interval'
-        : 'timestamp';
+    const type = this.hasNumberType(source) ? 'numeric' : setting === 'duration' ? 'interval' : 'timestamp';
     const typed = (json: string) => typedConstant(json, type, field, sign !== '==', this.context);
     const fitting = [...new Set(constants.flatMap((json) => typed(json) ?? []))];
     const others = values.filter((json) => this.isFixed(source) || typed(json) === undefined);
@@ -449,6 +456,14 @@ function jsonPath(path: string[]) {
 function pathMatch(column: string, path: string[], tests: string[]) {
   // The form `$ ? (@ == 1)` would search nested arrays, which bitacora's filters do not.
   return `jsonb_path_match(${column}::jsonb, ${literal(tests.map((test) => `${jsonPath(path)} ${test}`).join(' || '))})`;
+}
+
+/** Returns SQL that compares a field's numbers in `_unfit` with the constants. Like a filter, it reads quoted ones too. */
+function unfitNumberMatch(field: string, numbers: string[], sign: string) {
+  const items = `jsonb_path_query(_unfit::jsonb, ${literal(`${jsonPath([field])}[*]`)}) as item`;
+  const number = "substring(item #>> '{}' from '^[-+]?[0-9]+(?:[.][0-9]+)?(?:[eE][-+]?[0-9]{1,4})?$')::numeric";
+  const test = sign === '==' ? `in (${numbers.join(', ')})` : `${sign} ${numbers[0]}`;
+  return `exists (select from ${items} where ${number} ${test})`;
 }
 
 function joined(conditions: string[], word: string) {

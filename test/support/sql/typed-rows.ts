@@ -47,7 +47,7 @@ function schemaless(isStrict: boolean): fc.Arbitrary<object> {
       of('', null),
     ),
     n: dirty(number),
-    price: dirty(number),
+    price: dirty(fc.oneof({ arbitrary: number, weight: 5 }, of<unknown>(1e40, '-1e40'))),
     took: dirty(durationText, of('', null)),
     in: fc.record({ at: dirty(timeText), n: dirty(number), took: dirty(durationText) }),
     items: fc.array(fc.record({ at: dirty(timeText), n: dirty(number) }), { maxLength: 2 }),
@@ -177,7 +177,7 @@ function withFixedTypes(): TypedTopic {
   const dirty = (arbitrary: fc.Arbitrary<unknown>) => fc.oneof({ arbitrary, weight: 2 }, dirt);
   const row = {
     id: dirty(uuid),
-    n: dirty(fc.oneof(integer, of(2.5, '9'))),
+    n: dirty(fc.oneof(integer, of(2.5, '9', '2.50', '+02.5'))),
     price: dirty(number),
     tag: dirty(tag),
     ok: dirty(fc.boolean()),
