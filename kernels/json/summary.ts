@@ -1,5 +1,6 @@
 // Summarizes the members of rows. A row's members wait in a list until the whole row has proven valid.
 // A field has its digits, the last row that had it, its place in `fieldOrder` plus one, and a count for each kind.
+// Long numbers count as a kind of their own, and their digits come last.
 
 import { numberKind } from './kinds';
 import { fieldBytes, fieldOrder, fields, firstRows, memberBytes, members } from './layout';
@@ -7,9 +8,15 @@ import { digits } from './numbers';
 
 /** This is `firstRowsMax` of src/formats/vectors/summary.ts. */
 const firstRowsMax = 101;
+/** This is `longKind` of src/formats/vectors/summary.ts. */
+const longKind = 12;
+/** These are `amountLimits` of src/formats/documents/types/stray-numbers.ts. */
+const amountWholeMax = 20;
+const amountScaleMax = 9;
 const lastRowAt = 16;
 const placeAt = 20;
 const countsAt = 32;
+const longDigitsAt = 96;
 
 export let fieldCount = 0;
 export let firstRowCount = 0;
@@ -45,10 +52,15 @@ export function dropMembers(): void {
 export function countMembers(row: i32): void {
   for (let member = members; member < membersEnd; member += memberBytes) {
     const at = load<usize>(member, 16);
-    const kind = load<i32>(member, 20);
+    let kind = load<i32>(member, 20);
+    if (kind === numberKind) {
+      const isLong = load<i16>(member) > amountWholeMax || load<i16>(member, 4) > amountScaleMax;
+      const digitsAt = isLong ? at + longDigitsAt : at;
+      v128.store(digitsAt, i16x8.max_s(v128.load(digitsAt), v128.load(member)));
+      if (isLong) kind = longKind;
+    }
     const count = load<i32>(at + 4 * kind, countsAt);
     store<i32>(at + 4 * kind, count + 1, countsAt);
-    if (kind === numberKind) v128.store(at, i16x8.max_s(v128.load(at), v128.load(member)));
     if (count >= firstRowsMax) continue;
     if (load<i32>(at, placeAt) === 0) {
       store<i32>(fieldOrder + 4 * fieldCount, (at - fields) / fieldBytes);

@@ -5,7 +5,7 @@ import { programHost } from '../programs/host.ts';
 import type { Program } from '../programs/program.ts';
 import type { PathTree } from './path-tree.ts';
 import type { Spans } from './spans.ts';
-import type { FieldSummary, Summary } from './summary.ts';
+import { type Digits, type FieldSummary, longKind, mergeDigits, type Summary } from './summary.ts';
 import { type PrintDouble, Tape } from './tape.ts';
 import { type Vector, valueKinds } from './vectors.ts';
 
@@ -213,10 +213,18 @@ export class JsonKernel {
   /** kernels/json/summary.ts describes the layout of a field. */
   #summaryOf(field: number): FieldSummary {
     const at = this.#at.fields + field * this.#at.fieldBytes;
-    const lane = (number: number): number => this.#bytes.readInt16LE(at + 2 * number);
     const counts: number[] = [];
     for (let kind = 0; kind < kindCount; kind += 1) counts.push(this.#words[(at >> 2) + 8 + kind]!);
-    const digits = {
+    const longCount = this.#words[(at >> 2) + 8 + longKind]!;
+    counts[valueKinds.number]! += longCount;
+    const amountDigits = this.#digitsAt(at);
+    const digits = longCount === 0 ? amountDigits : mergeDigits(amountDigits, this.#digitsAt(at + 96));
+    return { name: this.#tree.fieldNames[field]!, counts, digits, amountDigits, longCount };
+  }
+
+  #digitsAt(at: number): Digits {
+    const lane = (number: number): number => this.#bytes.readInt16LE(at + 2 * number);
+    return {
       whole: lane(0),
       scale: lane(1),
       neededScale: lane(2),
@@ -224,7 +232,6 @@ export class JsonKernel {
       hasInexact: lane(4) > 0,
       hasZeros: lane(5) > 0,
     };
-    return { name: this.#tree.fieldNames[field]!, counts, digits };
   }
 
   #wordsAt(address: number, count: number): Uint32Array {

@@ -19,6 +19,9 @@ export interface FieldSummary {
   readonly counts: readonly number[];
   /** Measures the values of the kind `number`. */
   readonly digits: Digits;
+  /** Measures the numbers within `amountLimits`. The others are *long*. */
+  readonly amountDigits: Digits;
+  readonly longCount: number;
 }
 
 /** Describes the members at the top of some rows of a batch. Declined rows leave no trace in it. */
@@ -33,6 +36,8 @@ export interface Summary {
 }
 
 export const firstRowsMax = 101;
+/** `firstRows` lists long numbers under this kind, apart from the other numbers. */
+export const longKind = 12;
 
 export const noDigits: Digits = {
   whole: 0,

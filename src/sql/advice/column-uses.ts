@@ -28,6 +28,7 @@ export interface Use extends Origin {
     | 'compared'
     | 'equated'
     | 'divided'
+    | 'computed'
     | 'testedForNull';
   /** The other side of a comparison: a column, the text of a constant, or the number of a parameter. */
   readonly other?: Origin | string | number | undefined;
@@ -87,6 +88,10 @@ class UseFinder implements Uses {
     if (node.kind === 'SQLVALUEFUNCTION') this.keywords.add(keywords[node.number('op')]!);
     const operator = this.#operatorOf(node);
     if (operator === '->' || operator === '->>') add('member', node);
+    const isSum = /^(AGGREF|WINDOWFUNC)$/.test(node.kind) && /^(sum|avg)$/.test(aggregateOf(node, this.#definitions));
+    if (isSum || /^[-+*/]$/.test(operator ?? '')) {
+      for (const operand of argumentsOf(node).flatMap(outcomesOf)) add('computed', operand);
+    }
     const [left, right] = operator === undefined ? [] : node.list('args');
     if (right !== undefined && /^([<>]=?|=)$/.test(operator!)) {
       add(operator === '=' ? 'equated' : 'compared', left!, this.#sideOf(right, queries));
@@ -180,6 +185,12 @@ export function sortedBy(node: Node, definitions: Definitions): Node[] {
 
 function aggregateOf(node: Node, definitions: Definitions): string {
   return definitions.function(node.number(node.kind === 'AGGREF' ? 'aggfnoid' : 'winfnoid')).name;
+}
+
+/** Returns the branches of a CASE, or else the expression itself. */
+function outcomesOf(node: Node): Node[] {
+  if (node.kind !== 'CASEEXPR') return [node];
+  return [...node.list('args').map((when) => when.child('result')), node.child('defresult')].flatMap(outcomesOf);
 }
 
 function argumentsOf(node: Node): Node[] {

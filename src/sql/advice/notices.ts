@@ -118,6 +118,11 @@ function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined 
       `Some values of ${title} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`,
     ];
   }
+  if (use.kind === 'computed') {
+    if (!facts.isInferredFloat || !contents.looks.hasMostlyAmounts(field)) return undefined;
+    const sentence = `${title} is double precision because some of its numbers look like floats, so sums and products are not exact. The type decimal makes them exact.`;
+    return [sentence, { contents, field, type: 'decimal', isClean: true }];
+  }
   if (use.kind !== 'divided') return aboutText(use, column, field);
   if (!facts.isInferredInteger) return undefined;
   const sentence = `${title} is an integer only while no row has a fraction, so a division drops its remainder until then. Write ${quoted(column.name)}::numeric, or give it the type decimal.`;

@@ -1,6 +1,7 @@
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
 import { type FieldType, oddCharacter, usualDigitLimits, uuidText } from '../../formats/documents/types/field-type.ts';
 import { hasLaterSpelling, hasNanos } from '../../formats/documents/types/former-spelling.ts';
+import { isStray, straysMax } from '../../formats/documents/types/stray-numbers.ts';
 import type { FieldTypes } from '../../formats/documents/types/types.ts';
 import { type Document, documentOf, openBrace, openBracket, quote } from '../../formats/json/bytes.ts';
 import { openedColumn } from '../../formats/kept/json-columns.ts';
@@ -14,6 +15,8 @@ import { addToCount } from '../../runtime/maps.ts';
 import type { Run } from '../../table/api/table-api.ts';
 import { TimeTexts } from '../former/time-texts.ts';
 import {
+  allDigitsOf,
+  areAmounts,
   type ColumnSummary,
   columnTypeOf,
   emptySummary,
@@ -27,6 +30,7 @@ import {
   merge,
   mergeDeclared,
   mergeLong,
+  mergeStray,
   type TypeSettings,
 } from '../types/column-type.ts';
 import { hasExponent, withNumber } from '../types/numbers.ts';
@@ -247,6 +251,7 @@ export class InferredColumn {
     return {
       field: this.#path,
       isInferredInteger: isInteger && !this.#summary.wasDeclaredInteger,
+      isInferredFloat: this.type === 'double precision' && this.#summary.kinds === kinds.number,
       differsFromFilters: this.#dropsLongNumbers || has(kinds.mendedText),
       hasUnfit: has(kinds.unfit) || has(kinds.unfitArray) || this.#dropsLongNumbers,
       hasUnfitArrays: has(kinds.unfitArray),
@@ -436,13 +441,20 @@ export class InferredColumn {
   narrow(): void {
     let present = this.#commonKinds;
     for (const kind of this.#rareCounts.keys()) present |= kind;
-    const areLongGone = this.#summary.longDigits.length > 0 && (present & kinds.longNumber) === 0;
-    if (areLongGone && (this.type === 'numeric' || isCrowded(this.#summary, this.#settings))) {
-      this.#retype({ ...this.#summary, longDigits: [] });
-    }
+    if ((this.#commonKinds & kinds.longNumber) === 0) this.#forgetLongNumbers();
     present &= ~countedKinds;
     if (present === 0 || present === this.#summary.kinds || (this.type !== 'text' && this.type !== 'json')) return;
     this.#retype({ ...this.#summary, kinds: present });
+  }
+
+  /** Narrows the type if all long numbers are gone, or all but a few. */
+  #forgetLongNumbers(): void {
+    const summary = this.#summary;
+    if (summary.longDigits.length === 0) return;
+    const count = this.#rareCounts.get(kinds.longNumber) ?? 0;
+    if (count === 0 && (!isExact(this.type) || isCrowded(summary, this.#settings))) {
+      this.#retype({ ...summary, longDigits: [], strays: [] });
+    } else if (count <= straysMax && summary.strays.length > straysMax) this.#retype({ ...summary, strays: [] });
   }
 
   #count(kind: number): void {
@@ -517,17 +529,30 @@ export class InferredColumn {
     return isPlain ? undefined : plainNumber(bytes.toString('latin1', start, end));
   }
 
+  /** Whether the number in `bytes[start, end)` is measured apart from the others. */
+  #isLong(bytes: Buffer, start: number, end: number): boolean {
+    const setting = this.#setting;
+    const seeksStrays =
+      !setting?.isDecimal && (this.#commonKinds & kinds.longNumber) === 0 && areAmounts(this.#summary.digits);
+    if (seeksStrays) return isStray(bytes, start, end);
+    return setting?.isNumber === true && !fitsDigits(bytes, start, end, usualDigitLimits);
+  }
+
   /** Widens the column to the digits of the number in `bytes[start, end)`, and returns its kind. */
   #numberKindOf(bytes: Buffer, start: number, end: number): number {
-    const setting = this.#setting;
     if (this.#isFixed) return kinds.number;
-    const isLong = setting?.isNumber && !fitsDigits(bytes, start, end, usualDigitLimits);
+    const isLong = this.#isLong(bytes, start, end);
     const digits = withNumber(isLong ? noDigits : this.#summary.digits, bytes, start, end);
     if (digits === undefined) return kinds.hugeNumber;
-    const summary = isLong ? mergeLong(this.#summary, digits) : merge(this.#summary, 0, digits);
+    let summary = isLong ? mergeLong(this.#summary, digits) : merge(this.#summary, 0, digits);
+    if (isLong && !this.#setting?.isDecimal)
+      summary = mergeStray(summary, Number(bytes.toString('latin1', start, end)));
     if (summary !== this.#summary) this.#retype(summary);
-    if (isLong) this.#count(kinds.longNumber);
-    return isLong && !isWithin(digits, this.#heldDigits) ? kinds.hugeNumber : kinds.number;
+    if (!isLong) return kinds.number;
+    this.#count(kinds.longNumber);
+    // The totals of vectors do not keep common long numbers apart either.
+    if (this.#commonKinds & kinds.longNumber && !this.#setting?.isNumber) this.widen(0, allDigitsOf(summary));
+    return isWithin(digits, this.#heldDigits) ? kinds.number : kinds.hugeNumber;
   }
 
   /**

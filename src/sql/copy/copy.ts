@@ -194,16 +194,19 @@ export class Copy {
       await this.#addColumns(part, ask);
     }
     // If a column changes its type while the rows are fetched, those stored so far may become invalid. With a `part`,
-    // the loop then fetches them all again. It ends because types can narrow only in its first round, and afterwards
-    // can only widen.
+    // the loop then fetches them all again. It ends because types can narrow only after its first whole pass, and
+    // afterwards can only widen.
     let needed = part;
-    for (let mayNarrow = true; ; mayNarrow = false) {
+    for (let mayNarrow = true; ; ) {
       if (needed !== undefined && !this.stores(needed)) needed = await this.#beginRows(needed);
       const isOpen = this.#skipPass(opened) || (await this.#pass(ask, needed !== undefined));
       if (!isOpen) return false;
       // A field that appears from now on has NULL in all stored rows, and costs little.
       if (this.moment !== undefined) this.#reader.wantedFields = undefined;
-      if (mayNarrow && this.moment !== undefined) this.#reader.narrow();
+      if (mayNarrow && this.moment !== undefined) {
+        this.#reader.narrow();
+        mayNarrow = false;
+      }
       this.#dropRowsIfCellsLost();
       if (needed === undefined || this.stores(needed)) return true;
     }

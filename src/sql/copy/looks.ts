@@ -1,9 +1,11 @@
 import { stringAt } from '../../formats/documents/string-at.ts';
 import { epochUnitOf, type TypeName, timeLookOf } from '../../formats/documents/types/field-type.ts';
 import { visitLeaves } from '../../formats/documents/types/leaves.ts';
+import { amountLimits } from '../../formats/documents/types/stray-numbers.ts';
 import { timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, quote, skipValue } from '../../formats/json/bytes.ts';
 import { addRepeatedPaths } from '../../formats/json/repeated-names.ts';
+import { isPlainWithin } from '../../formats/numbers.ts';
 import { isClock, timeForms } from '../../formats/times/time.ts';
 import { valuesIn } from '../../formats/vectors/values.ts';
 import type { Vector } from '../../formats/vectors/vectors.ts';
@@ -15,6 +17,8 @@ export type Look = TypeName | 'localSpelling';
 
 interface Seen {
   readonly counts: Map<Look | undefined, number>;
+  /** The number of values that are short enough for amounts, minus the number of the others. */
+  amountLead: number;
   /** The layout of the field's times, such as `0000-00-00T00:00:00Z`. It is empty if they differ in that. */
   layout: string | undefined;
   /** The last value, and the last text other than the empty one that stands for a missing value, such as `NA`. */
@@ -84,13 +88,15 @@ export class Looks {
 
   #see(field: string, document: Document, at: number): void {
     if (this.#fields.size === fieldsMax && !this.#fields.has(field)) return;
-    const seen = getOrAdd(this.#fields, field, () => ({ counts: new Map(), layout: undefined }));
+    const seen = getOrAdd(this.#fields, field, () => ({ counts: new Map(), amountLead: 0, layout: undefined }));
     const text = textAt(document, at);
     if (missingValue.test(text)) {
       if (text !== '' && document.bytes[at] === quote) seen.placeholder = text;
       return;
     }
     seen.example = text;
+    const start = document.bytes[at] === quote ? at + 1 : at;
+    seen.amountLead += isPlainWithin(document.bytes, start, start + text.length, amountLimits) ? 1 : -1;
     const form = timeForms[timeMarkAt(document, at) - 1];
     const look = form === undefined ? lookOf(text) : form === 'duration' ? form : isClock(form) ? undefined : 'time';
     addToCount(seen.counts, look, 1);
@@ -110,6 +116,11 @@ export class Looks {
   /** Returns what the sample shows of the field, or undefined if no sampled row has it. */
   textsOf(path: string): Readonly<Pick<Seen, 'example' | 'placeholder'>> | undefined {
     return this.#fields.get(path);
+  }
+
+  /** Whether at least half of the values in a field of numbers look like amounts, and not like floats. */
+  hasMostlyAmounts(path: string): boolean {
+    return (this.#fields.get(path)?.amountLead ?? 0) >= 0;
   }
 
   /** Whether the field's times all have one layout and zone, so that they sort as text as they do as times. */

@@ -49,6 +49,8 @@ export interface FieldFacts {
   readonly field: string;
   /** Whether the column has a type of integers only because no row has a fraction. */
   readonly isInferredInteger: boolean;
+  /** Whether the column is `double precision` only because some numbers look like floats. */
+  readonly isInferredFloat: boolean;
   /** Whether filters may see other values than SQL does, although no row was reported as unfit. */
   readonly differsFromFilters: boolean;
   /** Whether some values in or below the field are NULL because they do not fit their type. */

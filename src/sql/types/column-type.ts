@@ -2,6 +2,7 @@
 
 import type { DeclaredType } from '../../formats/declared.ts';
 import { type FieldType, usualDigitLimits } from '../../formats/documents/types/field-type.ts';
+import { amountLimits, straysMax } from '../../formats/documents/types/stray-numbers.ts';
 import { type Digits, mergeDigits, noDigits } from '../../formats/vectors/summary.ts';
 import { digitsMax } from './numbers.ts';
 import {
@@ -44,6 +45,8 @@ export interface ColumnSummary {
   readonly digits: Digits;
   /** Has an item for each size among the numbers of the kind `longNumber`, with the most extreme last. */
   readonly longDigits: readonly Digits[];
+  /** The different stray numbers among them, in order. The list ends once it has more than `straysMax`. */
+  readonly strays: readonly number[];
   /** The field's type in the latest schema. */
   readonly declared: DeclaredType | undefined;
   /** The most digits before the point that a schema has declared. */
@@ -62,13 +65,12 @@ export const emptySummary: ColumnSummary = {
   kinds: 0,
   digits: noDigits,
   longDigits: [],
+  strays: [],
   declared: undefined,
   declaredDigits: 0,
   wasDeclaredInteger: false,
 };
 
-/** A number with more digits after the point is probably a float rather than an amount of money. */
-const amountScaleMax = 9;
 /** A decimal with a larger scale leaves sums and constants fewer than 12 digits before the point. */
 const roomyScaleMax = digitsMax - 12;
 
@@ -89,6 +91,12 @@ export function mergeLong(summary: ColumnSummary, own: Digits): ColumnSummary {
   const longDigits = [...summary.longDigits.filter((each) => each !== known), merged];
   longDigits.sort((a, b) => excessOf(a) - excessOf(b) || a.whole - b.whole || a.neededScale - b.neededScale);
   return { ...summary, longDigits };
+}
+
+export function mergeStray(summary: ColumnSummary, stray: number): ColumnSummary {
+  const { strays } = summary;
+  if (strays.length > straysMax || strays.includes(stray)) return summary;
+  return { ...summary, strays: [...strays, stray].sort((a, b) => a - b) };
 }
 
 /**
@@ -152,7 +160,20 @@ function fitsDecimal({ whole, neededScale }: Digits): boolean {
   return whole + neededScale <= digitsMax;
 }
 
-function allDigitsOf({ digits, longDigits }: ColumnSummary): Digits {
+export function areAmounts({ whole, neededScale }: Digits): boolean {
+  return whole <= amountLimits.whole && neededScale <= amountLimits.scale;
+}
+
+function lookLikeFloats(digits: Digits): boolean {
+  return !digits.hasInexact && (!fitsDecimal(digits) || (digits.neededScale > amountLimits.scale && !digits.hasZeros));
+}
+
+/** Whether the column has amounts other than zero, and besides them at most a few stray numbers. */
+function holdsAmounts({ digits, strays }: ColumnSummary): boolean {
+  return strays.length <= straysMax && digits.whole + digits.neededScale > 0 && areAmounts(digits);
+}
+
+export function allDigitsOf({ digits, longDigits }: ColumnSummary): Digits {
   return longDigits.reduce(mergeDigits, digits);
 }
 
@@ -188,13 +209,16 @@ export function isExact(type: ColumnType): boolean {
 /** Returns the type that holds all numbers of a column, exactly if there is such a type. */
 function numberTypeOf(summary: ColumnSummary, settings: TypeSettings): ColumnType {
   const digits = heldDigitsOf(summary, settings);
-  const { whole, neededScale, integerBits, hasInexact, hasZeros } = digits;
-  const fits = fitsDecimal(digits);
+  const { whole, integerBits } = digits;
   if (!settings.setting?.isDecimal) {
     if (digits.scale === 0 && integerBits < 128) return integerBits <= 32 ? 'integer' : 'bigint';
-    if (!hasInexact && (!fits || (neededScale > amountScaleMax && !hasZeros))) return 'double precision';
+    if (lookLikeFloats(digits)) {
+      // The noise of floats is common, and `numeric` is slow, so mere noise leads to it only in a strict column.
+      const staysExact = holdsAmounts(summary) && (staysNumeric(settings) || !fitsDecimal(digits));
+      return staysExact ? 'numeric' : 'double precision';
+    }
   }
-  if (!fits) return staysNumeric(settings) ? 'numeric' : 'json';
+  if (!fitsDecimal(digits)) return staysNumeric(settings) ? 'numeric' : 'json';
   const scale = Math.min(digits.scale, digitsMax - whole);
   if (scale > roomyScaleMax && summary.declaredDigits === 0 && staysNumeric(settings)) return 'numeric';
   return `numeric(${Math.max(1, whole + scale, Math.min(summary.declaredDigits + scale, digitsMax))},${scale})`;

@@ -29,7 +29,7 @@ export const kinds = {
   /** These two bits only serve to count the rows in which a strict column has put NULL for a value, or for an array. */
   unfit: 1 << 17,
   unfitArray: 1 << 18,
-  /** This bit counts the rows with a number beyond `usualDigitLimits`, in a field with a type. */
+  /** This bit counts the rows with a stray number, or with any beyond `usualDigitLimits` in a field with a type. */
   longNumber: 1 << 19,
   /** This bit counts the rows in whose text a character has been replaced. */
   mendedText: 1 << 20,

@@ -1,6 +1,6 @@
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
 import type { FieldTypes } from '../../formats/documents/types/types.ts';
-import { firstRowsMax, noDigits, type Summary } from '../../formats/vectors/summary.ts';
+import { firstRowsMax, longKind, noDigits, type Summary } from '../../formats/vectors/summary.ts';
 import { valuesIn } from '../../formats/vectors/values.ts';
 import { type RowSource, type VectorPlan, type Vectors, valueKinds } from '../../formats/vectors/vectors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
@@ -126,7 +126,7 @@ export class RowSorter {
     const wholeKinds: number[] = [];
     const totals: SortedBlock['fields'] = [];
     if (this.plan === undefined) return false;
-    for (const [field, { name, counts, digits }] of fields.entries()) {
+    for (const [field, { name, counts, digits, amountDigits, longCount }] of fields.entries()) {
       const rule = rules[field]!;
       const isServed = rule.pathCount <= block.decoded.vectors.length && !(rule.isFloat && digits.hasInexact);
       const usualKinds = isServed ? rule.usualKinds : onlyNull;
@@ -141,8 +141,13 @@ export class RowSorter {
         rule.kindCounts[kind]! += count;
         rowCount += count;
       }
+      // The reader tells stray numbers from floats in whole rows, so the totals leave out the first long numbers.
+      const mayHaveStrays = rule.hasDigits && longCount > 0 && rule.kindCounts[longKind]! < firstRowsMax;
+      if (mayHaveStrays || kinds & (1 << valueKinds.number)) kinds |= 1 << longKind;
+      rule.kindCounts[longKind]! += longCount;
+      const measured = rule.kindCounts[longKind]! < firstRowsMax ? amountDigits : digits;
       wholeKinds.push(kinds);
-      totals.push({ name, rowCount, digits: rule.hasDigits ? digits : noDigits });
+      totals.push({ name, rowCount, digits: rule.hasDigits ? measured : noDigits });
       if (!isServed) continue;
       for (const path of rule.checked) checkValues(block, number, path);
       for (const place of rule.sent) block.sent.add(place);
@@ -184,7 +189,7 @@ export class RowSorter {
       checked,
       sent,
       pathCount: 1 + Math.max(-1, ...sent, ...checked.map(({ place }) => place)),
-      kindCounts: new Float64Array(Object.keys(valueKinds).length),
+      kindCounts: new Float64Array(longKind + 1),
     };
     rules.set(name, rule);
     this.#fieldNames.add(name);

@@ -5,8 +5,9 @@ import type { DeclaredType } from '../../formats/declared.ts';
 import { readDayTime } from '../../formats/documents/types/day-time.ts';
 import { type FieldType, usualDigitLimits } from '../../formats/documents/types/field-type.ts';
 import { hasLaterSpelling, hasNanos } from '../../formats/documents/types/former-spelling.ts';
+import { amountLimits } from '../../formats/documents/types/stray-numbers.ts';
 import { type Document, quote } from '../../formats/json/bytes.ts';
-import { fitsDigits } from '../../formats/numbers.ts';
+import { fitsDigits, isPlainWithin } from '../../formats/numbers.ts';
 import { timeForms } from '../../formats/times/time.ts';
 import { valueKinds } from '../../formats/vectors/vectors.ts';
 
@@ -74,7 +75,10 @@ function settingCheck(setting: FieldType): ValueCheck {
     const converted = setting.convert(value, value.start);
     const { bytes, start, end } = converted ?? value;
     if (!setting.holds(bytes, start, end)) return 0;
-    if (setting.isNumber && !fitsDigits(bytes, start, end, usualDigitLimits)) return 0;
+    if (setting.isNumber && !isPlainWithin(bytes, start, end, amountLimits)) {
+      // The numbers that may be stray have a form of their own, so that SQL learns which rows have them.
+      return fitsDigits(bytes, start, end, usualDigitLimits) ? 3 : 0;
+    }
     return converted === undefined ? 1 : 2;
   };
 }

@@ -96,6 +96,16 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
     }
   });
 
+  it('one stray number leaves the sum of the others exact, in a command and over the log', async () => {
+    const usual = (i: number): string => (i % 2 === 0 ? '{"a":0.49,"b":0.49}' : '{"a":19.4,"b":19.4}');
+    await fill('strays', [...Array.from({ length: 2_000 }, (_, i) => usual(i)), '{"a":1e37,"b":1e-40}']);
+    const sql = 'select sum(a) = 19890 and sum(b) = 19890 as exact from strays where a < 20';
+    for (const rows of ['keys', 'records']) {
+      const { stdout, stderr } = await runCli(kafka, ['sql', '--json', '--rows', rows, sql]);
+      expect(stdout.toString(), stderr).to.equal('{"exact":true}\n');
+    }
+  });
+
   describe('the remedy of a hint or a notice gives the right result', () => {
     const flights = [
       ['997', '5', '9s', 15, '03/01/2026'],
@@ -108,6 +118,8 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
       fare,
       day,
       id: i,
+      tip: [0.1, 0.2, 0.1 + 0.2][i],
+      ratio: (i + 1) / 7,
       departed: `2026-03-01T1${i}:00:00Z`,
       seen: 1772359200000 + i,
       userId: i,
@@ -139,6 +151,7 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         ["select max(nullif(distance, '0')) from flights", 4983],
         ['select count(*) from flights where distance is null', 1],
         ['select min(distance / fare) from flights where id = 1', 1245.75],
+        ['select sum(tip) from flights where id < 2', 0.3],
         ['select max(took) from flights', '00:02:00'],
         ['select sum(fare) / count(*) / 2 from flights', 4.5],
         ["select count(*) from flights where departed >= '2026-03-01 11:00'", 2],
@@ -159,6 +172,7 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
       }
       expect((await run("select ship->>'tax' from flights")).advice).to.include('The column _unfit has them');
       expect((await run("select ship->>'tax' from flights order by 1 desc")).advice).to.include('NULLS LAST');
+      expect((await run('select sum(ratio), max(tip) from flights')).advice).to.equal('');
       expect(await run('select max(id) from flights')).to.deep.equal({ rows: [[2]], advice: '' });
     });
 

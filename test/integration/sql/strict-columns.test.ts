@@ -25,6 +25,8 @@ const edges = [
   '1e35',
   '-1e300',
   '1e400',
+  '1e-40',
+  '0.30000000000000004',
   '-0',
   '0.125',
   '999999.99',
@@ -69,14 +71,14 @@ describe('columns with declared types', function () {
     return { columns: result.columns, rows };
   }
 
-  /** Opens a table of 200 rows, whose declared fields have the values 0.49 and 19.4 in turn. */
-  async function openPrices(name: string, options: TopicOptions) {
+  /** Opens a table of 200 rows, whose fields `names` have the values 0.49 and 19.4 in turn. */
+  async function openPrices(name: string, options: TopicOptions, names = Object.keys(options.types!)) {
     const prices = new CopiedTopic(name, options);
     others.push(prices);
     await prices.table.run();
     await until(() => prices.table.isReadyHere);
     const write = (key: string, json: string): void => {
-      prices.write(key, `{${Object.keys(options.types!).map((field) => `"${field}":${json}`)}}`);
+      prices.write(key, `{${names.map((field) => `"${field}":${json}`)}}`);
     };
     for (let n = 0; n < 200; n += 1) write(`k${n}`, n % 2 === 0 ? '0.49' : '19.4');
     const openTable = (): TableApi => new TableApi(prices.table, undefined);
@@ -175,6 +177,34 @@ describe('columns with declared types', function () {
       expect(await numbersOf("select d, n from prices where _key = 'k0'"), json).to.equal('0.49,0.49');
     }
   });
+
+  it('keep the sum of a strict number beside the noise of a float', async () => {
+    const { write, numbersOf } = await openPrices('noise', { types: { n: 'number' }, table: { strictColumns: true } });
+    for (const odd of [0.1 + 0.2, 19.99 * 7, 100.1 - 100, 0.1 + 0.2 - 0.3]) {
+      write('odd', `${odd}`);
+      expect(await numbersOf("select sum(n) from noise where _key <> 'odd'"), `${odd}`).to.equal('1989');
+    }
+  });
+
+  for (const strictColumns of [true, false]) {
+    const name = strictColumns ? 'strict_strays' : 'strays';
+    it(`keep the sums of a number or an undeclared field in ${name}, with TEST_SEED=${testSeed}`, async () => {
+      const options = { types: { n: 'number' }, table: { strictColumns } } as const;
+      const { write, numbersOf } = await openPrices(name, options, ['n', 'u']);
+      const stray = fc.oneof(
+        fc.double({ min: 1e37, max: 1e150, noNaN: true }),
+        fc.double({ min: 1e-150, max: 1e-38, noNaN: true }),
+      );
+      const sampled = fc.sample(stray, { seed: testSeed, numRuns: runCount(testCount(4)) });
+      for (const odd of [1e37, -1e300, 1e-40, ...sampled]) {
+        write('odd', `${odd}`);
+        const sums = await numbersOf(`select sum(n), sum(u), avg(u), sum(n * 1.19) from ${name} where _key <> 'odd'`);
+        expect(sums, `${odd}`).to.equal('1989,1989,9.945,2366.91');
+        const found = await numbersOf(`select n, u from ${name} where _key in ('k0', 'odd') order by _key`);
+        expect(found.split(',').map(Number)).to.deep.equal([0.49, 0.49, odd, odd]);
+      }
+    });
+  }
 
   it(`give the same results about other rows whatever one row has, with TEST_SEED=${testSeed}`, async () => {
     const statements = [

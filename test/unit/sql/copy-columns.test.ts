@@ -72,7 +72,10 @@ describe('the columns of a table in SQL', () => {
       [['1e3', '1.5E-2'], 'numeric(7,3)', ['1000.000', '0.015']],
       [['12345678901234.56'], 'numeric(16,2)'],
       [['0.5', '0.1234567890123456', '3'], 'double precision', ['0.5', '0.1234567890123456', '3.0']],
-      [['1', '1e300'], 'double precision', ['1.0', '1e+300']],
+      [['1', '1e150'], 'numeric', ['1', `${10n ** 150n}`]],
+      [['0.30000000000000004', '19.4'], 'double precision'],
+      [['0', '2e42', '1e300'], 'double precision', ['0.0', '2e+42', '1e+300']],
+      [['0.05', '1e-40', '3.2e-12'], 'double precision'],
       [
         ['0.1234567890123456', '0.12345678901234567891'],
         'numeric(20,20)',
@@ -229,6 +232,24 @@ describe('the columns of a table in SQL', () => {
       topic.write('odd', null);
       expect(await rig.see()).to.deep.include({ types: before.types, rows: before.rows });
     }
+  });
+
+  it('hold floats only while they have many stray numbers', async () => {
+    const rows = Array.from({ length: 3_000 }, (_, i) => (i === 2_500 ? 1e50 : 0.49));
+    const rowOf = (n: number): string => JSON.stringify({ n, u: n });
+    const topic = await rig.add(rows.map(rowOf), { types: { n: 'number' } });
+    const expectType = async (type: string) => expect((await rig.see()).types).to.include({ n: type, u: type });
+    await expectType('numeric');
+    for (const [i, n] of [1e37, 1e-40, 1e300].entries()) topic.write(`k${i}`, rowOf(n));
+    await expectType('double precision');
+    for (const key of ['k0', 'k1', 'k2']) topic.write(key, null);
+    await expectType('numeric');
+    topic.write('k2500', null);
+    await expectType('numeric(2,2)');
+    topic.write('noisy', rowOf(0.1 + 0.2));
+    await expectType('double precision');
+    topic.write('noisy', null);
+    await expectType('numeric(2,2)');
   });
 
   it('give up only the most extreme numbers, in any order of the rows', async () => {
