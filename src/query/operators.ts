@@ -155,7 +155,7 @@ function onTimes(path: Path, compared: Visitor, shown: Visitor): NonNullable<Tes
 
 /** Whether reads show the values of the type as numbers or durations, and not as the text of a time. */
 function isNumeric(type: FieldType | undefined): boolean {
-  return type !== undefined && type.name !== 'time';
+  return type !== undefined && !type.readsTimeTexts;
 }
 
 /** Returns a number as it is written, or undefined for any other value. */

@@ -241,6 +241,7 @@ function fits(json: string, type: FieldType | undefined): boolean {
 
 /** Returns the time as a number if the field's type counts from 1970, and else in ISO 8601. */
 function timeJson(timeMs: number, type: FieldType | undefined): string {
+  if (type?.name === 'date') return JSON.stringify(new Date(timeMs).toISOString().split('T')[0]);
   const digits = type && epochDigits.get(type.name);
   if (digits === undefined) return JSON.stringify(new Date(timeMs));
   return String((BigInt(timeMs) * 10n ** BigInt(digits)) / 1_000n);

@@ -2,7 +2,7 @@ import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
 import type { TableSample } from '../table/api/table-api.ts';
 import type { Parsed } from './command.ts';
 import type { FeedRequest } from './copy/messages.ts';
-import type { Explained, Planned } from './direct/plan.ts';
+import type { Explained, PlanFacts, Planned } from './direct/plan.ts';
 import type { RowList } from './encoded-rows.ts';
 import type { LogAsk } from './log/answers.ts';
 import { SqlError, type SqlFault } from './sql-error.ts';
@@ -45,8 +45,8 @@ export type Call =
   | { readonly kind: 'begin'; readonly transaction: string }
   /** With `transaction`, the statement sees each table as it was when that transaction first used it. */
   | { readonly kind: 'describe' | 'run'; readonly statement: Statement; readonly transaction?: string | undefined }
-  /** Asks how the node can answer a statement itself. Without `sample`, the process looks at no table. */
-  | { readonly kind: 'plan'; readonly statement: Statement; readonly sample: TableSample | undefined }
+  /** Asks how the node can answer a statement itself. Without `facts`, the process looks at no table. */
+  | { readonly kind: 'plan'; readonly statement: Statement; readonly facts: PlanFacts | undefined }
   | { readonly kind: 'explain'; readonly statement: Statement }
   | { readonly kind: 'next' };
 

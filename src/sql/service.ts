@@ -296,7 +296,7 @@ export class SqlService {
 
   #asked(client: SqlClient, statement: Statement, { consistency, signal, pins }: RunOptions): Asked {
     const rights = this.#admit(client, { kind: 'run', statement });
-    const plan: Asked['plan'] = (sample) => this.#once(client, { kind: 'plan', statement, sample }, { signal });
+    const plan: Asked['plan'] = (facts) => this.#once(client, { kind: 'plan', statement, facts }, { signal });
     return { client, rights, statement, consistency, signal, isPinned: pins !== undefined, plan };
   }
 

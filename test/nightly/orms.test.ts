@@ -13,8 +13,8 @@ const types = {
   seats: 'integer',
   price: 'decimal(10,2)',
   paid: 'boolean',
-  opened: 'time',
-  closed: 'time',
+  opened: 'timestamptz',
+  closed: 'timestamptz',
   note: 'text',
 };
 const createTickets = `create table tickets (_key text primary key, ref uuid, title text, seats bigint,

@@ -122,7 +122,7 @@ export function shifted(ms: number, amount: number, unit: string) {
 /** Whether queries compare the field as a time. */
 export function isTimeField(table: Table | undefined, field: string) {
   // The node detects `timeFields` from a sample, which may miss a field. So check the declared `types` too.
-  const isTyped = /^(time|epoch)/.test(table?.types?.[field] ?? '');
+  const isTyped = /^(date|time|epoch)/.test(table?.types?.[field] ?? '');
   return (
     isTyped || Boolean(table?.timeFields?.includes(field)) || (field === '$record.time' && table?.rows === 'records')
   );
@@ -130,7 +130,7 @@ export function isTimeField(table: Table | undefined, field: string) {
 
 /** Whether a date typed without a time means midnight in the page's zone. False for a date-only field. */
 export function hasZonedDates(table: Table | undefined, field: string) {
-  return isTimeField(table, field) && !table?.dateFields?.includes(field);
+  return isTimeField(table, field) && table?.types?.[field] !== 'date' && !table?.dateFields?.includes(field);
 }
 
 /**
@@ -142,7 +142,7 @@ export function timeOf(json: string, type = '') {
   const digits = epochDigits[type];
   const [, whole, decimals = ''] = /^(-?\d{1,20})(?:\.(\d{1,9})\d*)?$/.exec(text) ?? [];
   if (digits === undefined || whole === undefined) {
-    return utc.read((type === 'time' && isoSpelling(text.replaceAll('\\/', '/'))) || text);
+    return utc.read((/^(date|time)/.test(type) && isoSpelling(text.replaceAll('\\/', '/'))) || text);
   }
   const length = digits + decimals.length;
   const units = BigInt(whole + decimals);

@@ -19,6 +19,9 @@ const typeNames = {
   text: 'Text',
   boolean: 'Boolean',
   uuid: 'UUID',
+  date: 'Date',
+  timestamp: 'Timestamp, without a zone in SQL',
+  timestamptz: 'Timestamp, with a zone in SQL',
 };
 const fieldsMax = 300;
 

@@ -25,7 +25,7 @@ export function literal(text: string) {
 
 /**
  * Translates a constant for a field that holds numbers, times or durations. `type` is the field's type in SQL. Returns
- * undefined if the constant does not fit the field. Times are cut to microseconds, as the columns are.
+ * undefined if the constant does not fit the field. Times are cut to microseconds if their column's are.
  */
 export function typedConstant(json: string, type: string, field: string, isBound: boolean, context: Context) {
   const setting = context.table?.types?.[field];
@@ -62,7 +62,7 @@ function timeConstant(json: string, type: string, setting: string | undefined, i
   if (time === undefined) {
     return setting?.startsWith('epoch') && numberPattern.test(json) ? unread(`"${json}"`) : unread(json);
   }
-  const fraction = time.fraction.slice(0, 7);
+  const fraction = setting?.startsWith('timestamp') ? time.fraction : time.fraction.slice(0, 7);
   return isZoned ? `'${zone.text(time.ms, fraction)}'` : `timestamp '${utc.text(time.ms, fraction).slice(0, -1)}'`;
 }
 

@@ -48,6 +48,8 @@ export interface ValueType {
    * next call. Returns undefined if the value needs no conversion.
    */
   convert(document: Document, at: number): Document | undefined;
+  /** Whether the type is fixed, and its strict column in SQL has NULL or another text for this converted value. */
+  differsInSql(document: Document, at: number): boolean;
 }
 
 /** Returned in place of a position if there is no such item, member or value. */

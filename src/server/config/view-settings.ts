@@ -249,7 +249,7 @@ function writeProblemOf(
   for (const rule of Object.values(rules)) rule.checkSet(withTypes(plain.value, table.types).types);
   const loose = settings.strictTypes ? looseFieldsOf(settings, table) : [];
   if (loose.length > 0) {
-    return `One user could change the type of ${loose.map((name) => `"${name}"`).join(', ')} in SQL for all users. In "types" of table "${table.name}", declare text, boolean, integer, uuid or decimal(p,s), or a time together with strictColumns. Or give the view "strictTypes: false".`;
+    return `One user could change the type of ${loose.map((name) => `"${name}"`).join(', ')} in SQL for all users. In "types" of table "${table.name}", declare text, boolean, integer, uuid, decimal(p,s), date, timestamp or timestamptz, or another time together with strictColumns. Or give the view "strictTypes: false".`;
   }
   const unknown = settings.sharedTables?.find((name) => !tables.has(name));
   return unknown && `"sharedTables" has ${JSON.stringify(unknown)}, which is no table of this node.`;

@@ -41,7 +41,7 @@ export async function timesInTopics(
     for (const stored of newest) await format.prepare?.(stored.latin1, stored.contentType);
     const found = timesIn(rows(), format.types);
     for (const [field, type] of Object.entries(typeListOf(format.types) ?? {})) {
-      if (!found.has(field) && /^(time|epoch)/.test(type)) found.set(field, false);
+      if (!found.has(field) && /^(date|time|epoch)/.test(type)) found.set(field, type === 'date');
     }
     for (const [field, hasOnlyDates] of found) (hasOnlyDates ? dates : times).add(field);
     for (const row of rows()) {

@@ -47,7 +47,7 @@ export function typeOf({ types }: Contents, field: string): TypeName | undefined
 /** Says in words what the values of a field with this type are, such as `numbers`. */
 export function valuesOf(type: TypeName): string {
   if (/^(decimal|integer)/.test(type)) return 'numbers';
-  return type.startsWith('epoch') ? 'times' : `${type}s`;
+  return /^(date|time|epoch)/.test(type) ? 'times' : `${type}s`;
 }
 
 /** Returns the SQL that reads a member of a JSON column as text, such as `"address"->>'city'`. */

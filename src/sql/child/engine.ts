@@ -2,7 +2,6 @@ import { loadModule } from 'libpg-query';
 import { systemClock } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
-import type { TableSample } from '../../table/api/table-api.ts';
 import { withHint } from '../advice/hints.ts';
 import { binaryForms } from '../binary-forms.ts';
 import { Catalogue, type Concerned } from '../catalogue/catalogue.ts';
@@ -10,6 +9,7 @@ import { Postgres, settingsFor } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
 import type { TableShape } from '../copy/shape.ts';
 import { fixedPlan } from '../direct/fixed-plan.ts';
+import type { PlanFacts } from '../direct/plan.ts';
 import { Planner } from '../direct/planner.ts';
 import { cellsOf, dataRows } from '../encoded-rows.ts';
 import { mayHaveSecondTry, SecondTries } from '../former/second-try.ts';
@@ -110,7 +110,7 @@ export class Engine {
       for (const [name, value] of Object.entries(call.statement.settings ?? {})) checkSetting(name, value);
       if (call.kind === 'explain') return await this.#explain(call.statement, task);
       const route = cached(this.#routes, text, () => routeOf(text));
-      if (call.kind === 'plan') return await this.#plan(call.statement, route, call.sample, task);
+      if (call.kind === 'plan') return await this.#plan(call.statement, route, call.facts, task);
       const statement = { ...call.statement, text: route.text, settings: settingsFor(call.statement, route.words) };
       return await this.#withTables<Replies['run' | 'describe']>(route, task, (tables) =>
         call.kind === 'run'
@@ -124,25 +124,20 @@ export class Engine {
     }
   }
 
-  async #plan(
-    statement: Statement,
-    route: Route,
-    sample: TableSample | undefined,
-    task: Task,
-  ): Promise<Replies['plan']> {
+  async #plan(statement: Statement, route: Route, facts: PlanFacts | undefined, task: Task): Promise<Replies['plan']> {
     const outline = outlineOf(route);
     if (outline === 'constant') {
       if (statement.parameterTypes?.length) return { plan: { kind: 'refusal', why: 'A parameter is not used.' } };
       return { plan: (await this.#parts).planner.constant(statement) };
     }
-    if (outline.kind === 'refusal' || sample === undefined) return { plan: outline };
+    if (outline.kind === 'refusal' || facts === undefined) return { plan: outline };
     const select = (shape: TableShape, { catalogue, planner }: Parts) => {
       catalogue.define(shape);
       return planner.selection(statement, shape);
     };
-    if (sample.facts.hasStrictColumns && !route.words.has('*')) {
+    if (facts.hasStrictColumns && !route.words.has('*')) {
       const parts = await this.#parts;
-      const planned = fixedPlan(outline.table, sample, (shape) => select(shape, parts));
+      const planned = fixedPlan(outline.table, facts, (shape) => select(shape, parts));
       if (planned !== undefined) return planned;
     }
     return this.#withTables(route, task, async (tables) => {

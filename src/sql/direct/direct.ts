@@ -1,5 +1,5 @@
 import { type Clock, unlessAborted } from '../../runtime/clock.ts';
-import type { FeedState, TableApi, TableSample } from '../../table/api/table-api.ts';
+import type { FeedState, TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, local } from '../../table/consistency.ts';
 import { noticesAbout } from '../advice/notices.ts';
 import { binaryForms } from '../binary-forms.ts';
@@ -14,7 +14,16 @@ import {
 } from '../parent/job.ts';
 import type { Cell, NamedColumn, NamedDescription, Settings, Statement } from '../statement.ts';
 import { type Scanned, scan } from './literals.ts';
-import { type Constant, Declined, decline, type Outline, type Plan, type Planned, type Selection } from './plan.ts';
+import {
+  type Constant,
+  Declined,
+  decline,
+  type Outline,
+  type Plan,
+  type PlanFacts,
+  type Planned,
+  type Selection,
+} from './plan.ts';
 import { Recent } from './recent.ts';
 import { noIndex, type Selected, Selecting } from './selecting.ts';
 import { SessionZone } from './session-zone.ts';
@@ -27,8 +36,8 @@ export interface Asked extends StatementOptions {
   readonly rights: string;
   readonly statement: Statement;
   readonly isPinned: boolean;
-  /** Asks the SQL process for a plan. Without the table's `sample`, it replies with the statement's outline. */
-  plan(sample?: TableSample): Promise<Planned>;
+  /** Asks the SQL process for a plan. Without the table's `facts`, it replies with the statement's outline. */
+  plan(facts?: PlanFacts): Promise<Planned>;
 }
 
 /** The whole result of a statement that the node has answered. */
@@ -206,7 +215,7 @@ export class Direct {
     const rows = api.follows.open();
     let table: TypedTable | undefined;
     try {
-      const { plan, typing } = await asked.plan({ facts, rows: api.follows.firstRows() });
+      const { plan, typing } = await asked.plan({ ...facts, cleanFields: api.follows.cleanFields() });
       if (plan.kind !== 'selection' || typing === undefined) {
         const why = plan.kind === 'refusal' ? plan.why : 'Some rows cannot be decoded, or the table is being copied.';
         const untilMs = this.#clock.monotonicMs() + refusalLastsMs;
@@ -287,7 +296,7 @@ function keyOf({ rights, statement: { settings, parameterTypes = [] } }: Asked, 
 }
 
 function tableKeyOf(rights: string, plan: Outline | Selection): string {
-  return `${rights}\0${plan.table}\0${'isFixed' in plan}`;
+  return `${rights}\0${plan.table}\0${'fixedFor' in plan ? plan.fixedFor : ''}`;
 }
 
 function serves(kept: Kept, { literals }: Scanned): boolean {

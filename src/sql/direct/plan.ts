@@ -1,6 +1,7 @@
 // The plans by which the node answers simple statements without a SQL process. They are plain data, because the
 // process makes them. See docs/adr/0055-what-a-statement-needs.md.
 
+import type { FeedFacts } from '../../table/api/table-api.ts';
 import type { Use } from '../advice/column-uses.ts';
 import type { TableTyping } from '../copy/typing.ts';
 import type { TimeRange } from '../log/coverage.ts';
@@ -43,10 +44,19 @@ export interface Selection {
   readonly uses: readonly Use[];
   /** The places of the literals that are no operands. The plan serves only texts in which these stay the same. */
   readonly fixedLiterals: readonly number[];
-  /** Set if the plan knows only the declared columns, and took no pass over the table. */
-  readonly isFixed?: true;
+  /**
+   * Set if the plan knows only the declared columns, and no row was read to make it. It has the JSON of the
+   * `cleanFields` for which the plan was made.
+   */
+  readonly fixedFor?: string;
   /** Set if the statement reads a time, and the session's zone is not UTC. */
   readonly zoneOffsets: ZoneOffsets | undefined;
+}
+
+/** Has all that the node knows of a table without reading its rows. */
+export interface PlanFacts extends FeedFacts {
+  /** The fields that surely have no value which does not fit a fixed type. */
+  readonly cleanFields: readonly string[];
 }
 
 export interface Constant {

@@ -38,7 +38,7 @@ export const noRowId = -1;
  */
 const changesMax = 10_000;
 const replacedBytesMax = 1024 * 1024;
-/** One call of `takeChanges` or `firstRows` ends at the first of these limits. */
+/** One call of `takeChanges` ends at the first of these limits. */
 const takenRowsMax = 256;
 const takenBytesMax = 128 * 1024;
 
@@ -54,17 +54,15 @@ export class FollowApi extends ApiGroup {
     return rows.serves(this.table, this.rights.readable);
   }
 
-  /** Returns a few rows. A client that may not read everything gets none, because hidden data would decide which. */
-  firstRows(): RowBatch {
-    const { store, format, clock } = this.table;
+  /**
+   * Returns the fields of which an index shows that no value is unfit for a fixed type. A client that may not read
+   * everything gets none, because hidden data would decide which.
+   */
+  cleanFields(): string[] {
+    const { indexes } = this.table;
     const view = this.rights.readable;
-    const writer = new BatchWriter(new RowDecoder(format, view));
-    if (view.hidesRows || view.hidesFields || !view.hasAllRows) return writer.batch;
-    for (let id = 0; id < Math.min(store.rows!.idEnd, takenRowsMax) && writer.byteLength < takenBytesMax; id += 1) {
-      const entry = rowOf(store.rows!, view, id, clock.nowMs());
-      if (entry !== undefined && !add(writer, id, entry, contentTypeOf(entry))) break;
-    }
-    return writer.batch;
+    if (view.hidesRows || view.hidesFields || !view.hasAllRows || indexes?.backlog.size !== 0) return [];
+    return indexes.all.flatMap(({ isClean, fields }) => (isClean ? fields : []));
   }
 
   hasIndexOn(fields: readonly string[]): boolean {

@@ -1,12 +1,12 @@
 import type { NoDocument } from '../../formats/documents/documents.ts';
 import { Path } from '../../formats/documents/path.ts';
 import { writeText } from '../../formats/documents/value-text.ts';
-import { type Document, missing } from '../../formats/json/bytes.ts';
+import { type Document, missing, type ValueType } from '../../formats/json/bytes.ts';
 import { copyText, IdSet, SortedTexts, TextList, TextSorter, uint32Text } from '../../store/sorted-texts.ts';
 
 /**
  * An index is one sorted set of strings, called entries. The first character of an entry is one of these prefixes,
- * which divide the index into sections. A query looks into all sections except `dotted`.
+ * which divide the index into sections. A query looks into all sections except `dotted` and `unfit`.
  */
 export const sections = {
   /**
@@ -30,6 +30,8 @@ export const sections = {
    * other entries.
    */
   dotted: 'd',
+  /** The prefix of an additional entry for a row in which SQL sees a field with a fixed type otherwise than queries. */
+  unfit: 'f',
 } as const;
 
 /** An index stores each field value as an order-preserving string, which it truncates to this many bytes. */
@@ -47,6 +49,9 @@ const unindexedByte = sections.unindexed.charCodeAt(0);
 const values = new TextList();
 const firstValues = [0];
 let valuesMax = 0;
+/** The type of the field whose values are being added. */
+let valueType: ValueType | undefined;
+let hasUnfit = false;
 
 /** The saved form of an index, as read from a snapshot. */
 export interface SavedIndex {
@@ -111,6 +116,15 @@ export class FieldIndex {
     return this.builtTo === Number.POSITIVE_INFINITY;
   }
 
+  /** Whether the index shows that all values of its fields fit their fixed types. */
+  get isClean(): boolean {
+    const hasEntries = (section: string): boolean => {
+      const [first] = this.texts.from(section);
+      return first?.startsWith(section) ?? false;
+    };
+    return this.isBuilt && !hasEntries(sections.unfit) && !hasEntries(sections.unindexed);
+  }
+
   /** Whether the index's entries come from a snapshot. */
   get isRestored(): boolean {
     return this.sortedTo === Number.MAX_SAFE_INTEGER;
@@ -139,9 +153,11 @@ export class FieldIndex {
     let isSingle = true;
     let dottedDepth = Number.POSITIVE_INFINITY;
     values.clear();
+    hasUnfit = false;
     for (let i = 0; i < paths.length; i += 1) {
       const { count: first, end } = values;
       valuesMax = first + entriesMax;
+      valueType = paths[i]!.declaredIn(document.types);
       paths[i]!.some(document, addValue);
       if (values.count === first) addValue(document, missing, false);
       count *= values.count - first;
@@ -150,6 +166,7 @@ export class FieldIndex {
       dottedDepth = Math.min(dottedDepth, paths[i]!.dottedDepth);
       firstValues[i + 1] = values.count;
     }
+    if (hasUnfit) list.pushString(sections.unfit + uint32Text(id));
     if (Number.isFinite(dottedDepth)) {
       list.pushString(sections.dotted + String.fromCharCode(dottedDepth) + uint32Text(id));
     }
@@ -214,6 +231,7 @@ export class FieldIndex {
 }
 
 function addValue(document: Document, at: number, isSpread: boolean): boolean {
+  if (valueType?.differsInSql(document, at)) hasUnfit = true;
   if (!isSpread) values.push(writeText(document, at, values.reserve(textBytesMax), values.end, textBytesMax));
   return values.count > valuesMax;
 }

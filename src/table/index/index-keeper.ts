@@ -73,9 +73,12 @@ export class IndexKeeper implements PartKeeper {
     const types = typesText(this.#types, paths);
     // Releases without the marker read fewer spellings of times, so their indexes lack the others.
     const marker = paths.some((path) => path.typeIn(this.#types)?.isTime) ? ' (times 2)' : '';
+    // Fixed types decide the entries of the section `unfit`, even if they convert no value.
+    const fixed = paths.map((path) => path.declaredIn(this.#types)?.fixed);
+    const checks = fixed.some(Boolean) ? ` checked as ${JSON.stringify(fixed)}` : '';
     const keys = paths.some(({ readsKeyOrValue }) => readsKeyOrValue) ? this.#keyReading : '';
     const name = `index ${JSON.stringify(fields)} ${this.#reading}${types ? ` with ${types}` : ''}${marker}${keys}`;
-    return { name, version: paths.some(({ parts }) => parts.length > 1) ? nestedVersion : version };
+    return { name: name + checks, version: paths.some(({ parts }) => parts.length > 1) ? nestedVersion : version };
   }
 
   *#piecesOf(index: FieldIndex, changed: IdSet, clearings: number): Generator<Buffer, void> {

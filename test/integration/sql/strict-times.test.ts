@@ -8,8 +8,18 @@ import { CopiedTopic } from '../../support/rigs/copy-rig.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { until } from '../../support/until.ts';
 
-const types = { n: 'integer', at: 'time', ms: 'epoch_ms', day: 'time', late: 'time' } as const;
+const fixed = {
+  customer: 'integer',
+  n: 'integer',
+  s: 'text',
+  at: 'timestamptz',
+  local: 'timestamp',
+  d: 'date',
+} as const;
+const types = { ...fixed, day: 'time', late: 'time' } as const;
 const times = ['2026-03-02', '2026-03-02 10:00', '10:00:00', '', 'soon', ['2026-03-02'], 7, '0000-01-01T00:00:00Z'];
+const indexes = [['at'], ...['n', 's', 'd'].map((field) => ['customer', field])];
+const unread = () => Promise.reject(new Error('The process has read the table.'));
 
 describe('look-ups of strict times', function () {
   this.timeout(120_000);
@@ -36,23 +46,52 @@ describe('look-ups of strict times', function () {
     const limits = { processesMax: 1, bytesMax: undefined, tablesBytesMax: 0, timeoutMs: 60_000, idleMs: 600_000 };
     const metrics = new Metrics({ process: false });
     sql = new SqlService({ ...limits, clock: new FakeClock(), logger: silentLogger, metrics });
-    topic = new CopiedTopic('t', { types, table: { strictColumns: true, indexes: [['at']] } });
+    topic = new CopiedTopic('t', { types, table: { strictColumns: true, indexes } });
     await topic.table.run();
     await until(() => topic.table.isReadyHere && topic.table.indexes!.all.every(({ isBuilt }) => isBuilt));
-    const usual = JSON.stringify({ at: '2026-03-01T10:00:00+02:00', ms: 1, day: '2026-03-01' });
+    const usual = JSON.stringify({ at: '2026-03-01T10:00:00+02:00', d: '2026-03-01', day: '2026-03-01' });
     for (let n = 0; n < 2_000; n += 1) topic.write(`usual${n}`, usual);
-    for (const [n, at] of times.entries()) topic.write(`k${n}`, JSON.stringify({ n, at, ms: at, late: '10:00:00' }));
+    for (const [n, at] of times.entries()) topic.write(`k${n}`, JSON.stringify({ n, at, local: at, late: '10:00:00' }));
   });
   after(async () => {
     await sql?.stop();
     await topic?.table.stop();
   });
 
-  it('need no pass over the table if an early row has a time with a zone', async () => {
-    const unread = () => Promise.reject(new Error('The process has read the table.'));
+  it('need no pass over the table if their types are fixed', async () => {
     const byIndex = ["at >= '2026-03-02' order by at", "at = '2026-03-02'", "at < '2026-03-01'"];
     for (const where of ["_key = 'usual7'", ...times.map((_, n) => `_key = 'k${n}'`), ...byIndex]) {
-      await expectAsInDuck(`select n, at, ms from t where ${where}`, unread);
+      await expectAsInDuck(`select n, at, local, d from t where ${where}`, unread);
+    }
+  });
+
+  it('need no pass for an order with a limit, for NULL or for a range of texts, until a value does not fit', async () => {
+    for (let n = 10; n < 30; n += 1) topic.write(`c${n}`, `{"customer":1,"n":${n},"s":"é${n}","d":"2026-02-${n - 9}"}`);
+    for (const [odd, rest] of [
+      ['"d":"2026-02-02T10:00:00Z"', 'order by d desc limit 3'],
+      ['"d":[]', 'order by d desc, n limit 3'],
+      ['"n":12.5', 'order by n desc limit 3'],
+      ['"n":[1]', 'order by n limit 3'],
+      ['"s":7', 'and s is null'],
+      ['"s":"\\u0000"', "and s > 'é27' order by s"],
+    ]) {
+      // Each case has its own alias, so that it finds no plan of an earlier one.
+      const text = `select _key as "${odd!.replaceAll('"', '')}" from t where customer = 1 ${rest}`;
+      topic.write('odd', '{}');
+      await expectAsInDuck(text, unread);
+      topic.write('odd', `{"customer":1,${odd}}`);
+      await expectAsInDuck("select n from t where _key = 'c10'", unread);
+      await expectAsInDuck(text, viaDuck.table);
+    }
+  });
+
+  it('find a row by a time with nanoseconds', async () => {
+    for (const fraction of ['123456789', '0000005', '0000015', '0001255', '0001265', '9999999']) {
+      const at = `1969-12-31T23:59:59.${fraction}Z`;
+      topic.write('fine', JSON.stringify({ at, local: `${at}[UTC]` }));
+      const text = `select _key from t where at = '${at}' and local = '${at}'`;
+      const result = await sql.run(viaDuck, { text }, { signal, consistency: () => linearizable });
+      expect([await result.next(), await result.next()], at).to.deep.equal([[['fine']], undefined]);
     }
   });
 

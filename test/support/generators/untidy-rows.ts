@@ -70,6 +70,8 @@ export const untidyTypes: TypeList = {
 
 export const fixedTypes: TypeList = {
   ...untidyTypes,
+  at: 'timestamp',
+  'inner.t': 'date',
   int: 'integer',
   amount: 'decimal(9,2)',
   text: 'text',

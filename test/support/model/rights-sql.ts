@@ -89,6 +89,8 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
     ...inNode('SELECT count(*) FROM strict WHERE n = 7 AND 1=1', /^D 1$/),
     ...inNode("SELECT EXISTS (SELECT 1 FROM strict WHERE _key = 'a/0')", /^D f$/),
     ...inNode('SELECT came FROM strict WHERE NOT n <> 7', /^D 2026-03-01$/),
+    ...inNode('SELECT paid FROM strict WHERE n = 7', /^D 2026-03-01 10:00:00$/),
+    ...inNode('SELECT n FROM strict WHERE n < 9 ORDER BY n DESC LIMIT 1', /^D 8$/),
     ...inNode('SELECT m FROM strict WHERE n < 9 ORDER BY n DESC LIMIT 1', /^D -8$/),
     withRows(2, 'SELECT FROM people LIMIT 2'),
     onPort(`SET bitacora.records = 'complete'; EXPLAIN ${all}; EXPLAIN SELECT bonus FROM people`, /^E ERROR 42703/),

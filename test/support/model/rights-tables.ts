@@ -218,7 +218,12 @@ export class Twin {
       links: { topic: links.name, indexes: ['city'] },
       // This table gets statements of 0.3.0, which strict columns refuse.
       visits: { topic: visits.name, types: { came: 'time', went: 'time', paid: 'time' }, strictColumns: false },
-      strict: { topic: strict.name, types: { n: 'integer', came: 'time' }, strictColumns: true, indexes: ['n'] },
+      strict: {
+        topic: strict.name,
+        types: { n: 'integer', came: 'time', paid: 'timestamp' },
+        strictColumns: true,
+        indexes: ['n'],
+      },
     };
     cluster.set(cluster.configFile({ tables }));
     return new Twin(topic, links, [visits, strict], cluster, values);

@@ -57,7 +57,7 @@ const moreFormats = [
 ] as const;
 
 export type Scenario = Omit<Combination<typeof dimensions>, 'keys' | 'values'> & {
-  /** Whether the field `color` has the type `time`, which only some colors fit. */
+  /** Whether the field `color` has a type of times, which only some colors fit. */
   readonly types: boolean;
   /** Whether the nodes have the setting `newestSchema`. */
   readonly newestSchema: boolean;

@@ -102,7 +102,7 @@ export class World {
       ...(`${scenario.keys}${scenario.values}`.includes('/') && { BITACORA_SCHEMA_PATH: schemaPath }),
       ALLOW_RETENTION: String(scenario.retention),
       ...(scenario.types && {
-        BITACORA_TYPES: `${scenario.file ? 'rows:' : ''}color=time,${scenario.file ? 'rows:' : ''}n=integer`,
+        BITACORA_TYPES: scenario.file ? 'rows:color=timestamptz,rows:n=integer' : 'color=time,n=integer',
       }),
       ...(scenario.defaults && { BITACORA_DEFAULTS: '0.5' }),
       ...(scenario.newestSchema !== scenario.defaults && { BITACORA_NEWEST_SCHEMA: String(scenario.newestSchema) }),
@@ -201,7 +201,7 @@ export class World {
         key: keys.library.format(stage.registry.url),
         value: values.libraryFormat(stage.registry.url),
         indexes: scenario.indexes ? ['color', 'n'] : [],
-        types: scenario.types ? { color: 'time', n: 'integer' } : {},
+        types: scenario.types ? { color: 'timestamptz', n: 'integer' } : {},
         allowRetention: scenario.retention,
       }));
   }

@@ -44,7 +44,7 @@ export async function filterInZone(
   const constant = (field: string, json: string): string => {
     const text = withoutOffset.exec(json)?.[0] === json ? json.slice(1, -1) : '';
     const time = parseTime(/^.{10}[T ]\d\d$/.test(text) ? `${text}:00` : text);
-    if (time === undefined || dateFields.includes(field)) return json;
+    if (time === undefined || types[field] === 'date' || dateFields.includes(field)) return json;
     if (!timeFields.includes(field) && !/^(time|epoch)/.test(types[field] ?? '')) {
       const remedy = 'Give the field a type in the table\'s "types" (with a broker, in --types), or leave --zone out';
       throw new UsageError(`--zone cannot apply to ${json}, because "${field}" does not compare as a time. ${remedy}`);

@@ -1,8 +1,8 @@
 import { type Document, quote } from '../../json/bytes.ts';
 import { epochDigits, type FieldType } from './field-type.ts';
+import { yearOneSeconds } from './fixed-times.ts';
 import { type DayTime, readEpochTime, readIsoTime } from './time-bytes.ts';
 
-const yearOneSeconds = -62_135_596_800;
 const epochBytesMax = 32;
 
 /**
@@ -13,7 +13,8 @@ const epochBytesMax = 32;
 export function readDayTime(value: Document, type: FieldType | undefined): DayTime | undefined {
   const { bytes, start, end } = value;
   const quotes = Number(bytes[start] === quote);
-  if (quotes === 1 && bytes[start + 1]! < 0x20) return readIsoTime(bytes, start + 2, end - 1);
+  const isFixed = type?.isTime && type.fixed !== undefined;
+  if (quotes === 1 && bytes[start + 1]! < 0x20 && !isFixed) return readIsoTime(bytes, start + 2, end - 1);
   if (type === undefined) return undefined;
   let time: DayTime | undefined;
   if (type.name === 'time') time = quotes === 1 ? readIsoTime(bytes, start + 1, end - 1) : undefined;

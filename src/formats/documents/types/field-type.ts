@@ -1,5 +1,5 @@
 import type { DeclaredType } from '../../declared.ts';
-import { type Document, documentOf, missing, quote, skipValue, type ValueType } from '../../json/bytes.ts';
+import { backslash, type Document, documentOf, missing, quote, skipValue, type ValueType } from '../../json/bytes.ts';
 import { type DigitLimits, fitsDigits, isPlainWithin, partsOf, plainNumber } from '../../numbers.ts';
 import { parseDuration } from '../../times/duration.ts';
 import { dependsOnCountry, isoSpelling } from '../../times/spellings.ts';
@@ -13,6 +13,7 @@ import {
   yearTenThousand,
   yearZero,
 } from '../../times/time.ts';
+import { type DayForm, fixedTimeForms, isInFixedRange, writeFixedJson, writeFixedTime } from './fixed-times.ts';
 import { readEpochTime, readIsoTime, writeTime } from './time-bytes.ts';
 
 export const typeNames = [
@@ -28,6 +29,9 @@ export const typeNames = [
   'text',
   'boolean',
   'uuid',
+  'date',
+  'timestamp',
+  'timestamptz',
 ] as const;
 export type TypeName = (typeof typeNames)[number] | `decimal(${number},${number})`;
 export const typeChoices = `${typeNames.join(', ')}, decimal(p,s)`;
@@ -39,7 +43,7 @@ export const uuidText = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
 /** One decimal of 38 digits holds all numbers within these limits, whichever of them a column has. */
 export const usualDigitLimits: DigitLimits = { whole: 20, scale: 18 };
 
-type FixedType = Extract<DeclaredType, object | 'long' | 'text' | 'boolean' | 'uuid'>;
+type FixedType = Extract<DeclaredType, object | 'long' | 'text' | 'boolean' | 'uuid' | DayForm>;
 
 export function isTypeName(name: unknown): name is TypeName {
   return typeof name === 'string' && (typeNames.some((each) => each === name) || fixedTypeOf(name) !== undefined);
@@ -49,7 +53,7 @@ function fixedTypeOf(name: string): FixedType | undefined {
   if (name === 'text' || name === 'boolean' || name === 'uuid') return name;
   if (name === 'integer') return 'long';
   const [, precision = 0, scale = 1] = sizedDecimal.exec(name)?.map(Number) ?? [];
-  return scale <= precision ? { precision, scale } : undefined;
+  return scale <= precision ? { precision, scale } : fixedTimeForms.get(name);
 }
 
 /**
@@ -71,6 +75,9 @@ export const plausibleSeconds = { from: 946_684_800, to: 4_102_444_800 } as cons
 /** A value with more bytes than this is not converted to any type. */
 const valueBytesMax = 256;
 const numberText = /^(?:\+|(-))?0*(\d+(?:\.\d+)?(?:e[+-]?\d{1,4})?)$/i;
+const oddEscape = /\\u(0000|d[89a-f])/i;
+/** Matches escaped backslashes and whole surrogate pairs in JSON. */
+const escapedPairs = /\\\\|\\ud[89ab]..\\ud[c-f]../gi;
 const yearZeroSeconds = 62_167_219_200;
 
 /**
@@ -81,6 +88,8 @@ export class FieldType implements ValueType {
   readonly name: TypeName;
   /** Whether the converted values are times or durations. */
   readonly isTime: boolean;
+  /** Whether the type reads the usual spellings of times. */
+  readonly readsTimeTexts: boolean;
   readonly isNumber: boolean;
   readonly isDecimal: boolean;
   readonly keepsValues: boolean;
@@ -88,12 +97,15 @@ export class FieldType implements ValueType {
   readonly fixed: FixedType | undefined;
   /** A number within these limits surely fits a type of numbers. */
   readonly digitLimits: DigitLimits = usualDigitLimits;
+  readonly #fixedForm: DayForm | undefined;
   readonly #unitDigits: number | undefined;
   readonly #converted: Document = documentOf(Buffer.alloc(valueBytesMax + 1));
 
   constructor(name: TypeName) {
     this.name = name;
-    this.isTime = name === 'time' || name === 'duration' || epochDigits.has(name);
+    this.#fixedForm = fixedTimeForms.get(name);
+    this.readsTimeTexts = name === 'time' || this.#fixedForm !== undefined;
+    this.isTime = this.readsTimeTexts || name === 'duration' || epochDigits.has(name);
     this.isDecimal = name.startsWith('decimal');
     this.isNumber = this.isDecimal || name === 'number' || name === 'integer';
     this.keepsValues = name === 'text' || name === 'boolean';
@@ -110,6 +122,7 @@ export class FieldType implements ValueType {
     const first = bytes[start]!;
     if (first === quote) {
       const form = timeForms[bytes[start + 1]! - 1];
+      if (this.#fixedForm !== undefined) return form === fixed && isInFixedRange(bytes, start, end);
       if (form !== undefined) return this.isTime && (form === 'duration') === (name === 'duration');
       return name === 'text' || (name === 'uuid' && uuidText.test(bytes.toString('latin1', start + 1, end - 1)));
     }
@@ -120,6 +133,15 @@ export class FieldType implements ValueType {
     if (!fitsDigits(bytes, start, end, { whole: 19, scale: 0 })) return false;
     const integer = BigInt(plainNumber(bytes.toString('latin1', start, end)));
     return BigInt.asIntN(64, integer) === integer;
+  }
+
+  differsInSql(document: Document, at: number): boolean {
+    const { bytes } = document;
+    if (this.fixed === undefined || at === missing || bytes[at] === 0x6e) return false;
+    const end = skipValue(bytes, at, document.end);
+    if (!this.holds(bytes, at, end)) return true;
+    const hasEscape = this.name === 'text' && bytes.subarray(at, end).includes(backslash);
+    return hasEscape && oddEscape.test(bytes.toString('latin1', at, end).replace(escapedPairs, ''));
   }
 
   /** Returns a stored value in the form that queries compare, or undefined if it does not fit the type. */
@@ -133,18 +155,21 @@ export class FieldType implements ValueType {
     if (at === missing || this.keepsValues) return undefined;
     const { bytes } = document;
     const isText = bytes[at] === quote;
+    const form = this.#fixedForm;
     // Leave these values as they are:
-    // - a string that begins with a control byte (below 0x20), which marks a time that is already decoded;
+    // - a string that begins with a control byte (below 0x20), which marks a time that is already decoded, unless
+    //   the type fixes the time's form;
     // - an object, array, boolean or null, whose first byte is above the digits (0x39);
     // - a number, unless the type is a Unix timestamp such as `epoch_ms`. Only those types have `#unitDigits`.
-    if (isText ? bytes[at + 1]! < 0x20 : bytes[at]! > 0x39 || this.#unitDigits === undefined) return undefined;
+    if (isText ? bytes[at + 1]! < 0x20 && !form : bytes[at]! > 0x39 || this.#unitDigits === undefined) return undefined;
     const end = skipValue(bytes, at, Math.min(document.end, at + valueBytesMax + 1));
     if (end - at > valueBytesMax) return undefined;
     const converted = this.#converted;
     const to = converted.bytes;
     converted.end = isText ? this.#writeUsual(bytes, at + 1, end - 1, to) : this.#writeUsual(bytes, at, end, to);
     if (converted.end === 0) {
-      converted.end = to.write(this.#convertUnusual(bytes.toString('utf8', at, end)) ?? '', 'latin1');
+      const json = this.#convertUnusual(bytes.toString('utf8', at, end)) ?? '';
+      converted.end = form === undefined ? to.write(json, 'latin1') : writeFixedJson(json, form, to);
     }
     // Put a zero byte after the value, because some parsers look one byte beyond its end.
     to[converted.end] = 0;
@@ -160,7 +185,8 @@ export class FieldType implements ValueType {
    * that year instead of the timestamp 2026, and a huge bound means infinity.
    */
   constant(json: string, isBound: boolean): string {
-    if (this.name === 'time') return json.startsWith('"') ? respelled(json) : json;
+    const isRounded = this.name.startsWith('timestamp') && /[.,]\d{7}/.test(json);
+    if (this.readsTimeTexts && !isRounded) return json.startsWith('"') ? respelled(json) : json;
     // A bound such as "2026" means that year, and not a number since 1970.
     if (this.isTime && isBound && /^"\d{4}"$/.test(json)) return json;
     const converted = this.convert(documentOf(json), 0);
@@ -176,6 +202,10 @@ export class FieldType implements ValueType {
   #writeUsual(bytes: Buffer, start: number, end: number, to: Buffer): number {
     if (this.isNumber) return writeDecimal(bytes, start, end, to);
     if (this.name === 'duration' || this.name === 'uuid') return 0;
+    if (this.#fixedForm !== undefined) {
+      const time = readIsoTime(bytes, bytes[start]! < 0x20 ? start + 1 : start, end);
+      return time === undefined ? 0 : writeFixedTime(time, this.#fixedForm, to);
+    }
     const digits = this.#unitDigits;
     const time = digits === undefined ? readIsoTime(bytes, start, end) : readEpochTime(bytes, start, end, digits);
     return time === undefined ? 0 : writeTime(time.mark, time.seconds, time.nanos, to, 0);
@@ -193,9 +223,10 @@ export class FieldType implements ValueType {
       .replace(/\\u00([2-7A-F][\dA-F])|\\\//gi, (_, code = '2f') => String.fromCharCode(Number.parseInt(code, 16)));
     if (/["\\]/.test(text)) return undefined;
     if (this.name === 'uuid') return uuidText.test(text) ? `"${text.toLowerCase()}"` : undefined;
-    if (this.name === 'time' || this.name === 'duration') {
-      const converted =
-        this.name === 'time' ? timeTextJson(respelled(`"${text}"`), 'queried') : queriedDuration(`"${text}"`);
+    if (this.readsTimeTexts || this.name === 'duration') {
+      const converted = this.readsTimeTexts
+        ? timeTextJson(respelled(`"${text}"`), 'queried')
+        : queriedDuration(`"${text}"`);
       return converted.charCodeAt(1) <= timeForms.length ? converted : undefined;
     }
     const [, sign = '', size] = numberText.exec(text) ?? [];
