@@ -222,12 +222,15 @@ export class Direct {
         this.#keep(asked, scanned, { plan: { kind: 'refusal', why }, literals: [], untilMs });
         return decline(why);
       }
+      // Waiting writes may close the earlier object, which must not be chosen then.
+      await this.#tables.get(tableKeyOf(asked.rights, plan))?.catchUp(facts);
       if (definitionOf(asked.client.view(name)) !== definitionOf(api)) decline('The view has just changed.');
       const fresh = new TypedTable(name, rows, facts, typing);
       const { fingerprint } = fresh;
       // Other statements may be using the earlier object, which closing would hand to DuckDB.
       const earlier = this.#tables.get(tableKeyOf(asked.rights, plan));
-      table = earlier?.fingerprint === fingerprint && api.follows.isServedBy(earlier.rows) ? earlier : fresh;
+      const isUsable = earlier?.rows.isOpen && api.follows.isServedBy(earlier.rows);
+      table = isUsable && earlier.fingerprint === fingerprint ? earlier : fresh;
       if (table === fresh) this.#tables.set(tableKeyOf(asked.rights, plan), fresh, 1);
       const literals = plan.fixedLiterals.map((place) => [place, scanned.literals[place]!] as const);
       const zone = plan.zoneOffsets ? new SessionZone(plan.zoneOffsets) : SessionZone.utc;
