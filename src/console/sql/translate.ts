@@ -121,8 +121,12 @@ class Writer {
     return this.context.table?.types?.[field];
   }
 
-  /** Whether the field has a fixed type. Any constant may then match an unfit value, as `> 2` matches 2.5. */
-  isFixed(source: Source) {
+  /**
+   * Whether the field has a fixed type, with which any constant may match an unfit value, as `> 2` matches 2.5. A range
+   * of times matches no unfit text.
+   */
+  isFixed(source: Source, sign = '==') {
+    if (/^(date|timestamp)/.test(this.settingOf(source) ?? '')) return sign === '==';
     return /^(text|boolean|integer|uuid|decimal\()/.test(this.settingOf(source) ?? '');
   }
 
@@ -131,8 +135,8 @@ class Writer {
   }
 
   /** Whether a constant that fits the column may match an unfit value, such as a number that is too long. */
-  hasComparableUnfit(source: Source) {
-    return this.isFixed(source) || (this.hasNumberType(source) && this.context.table?.strictColumns);
+  hasComparableUnfit(source: Source, sign = '==') {
+    return this.isFixed(source, sign) || (this.hasNumberType(source) && this.context.table?.strictColumns);
   }
 
   /** Returns a constant as a filter compares it, which for the type `uuid` is in lower case. */
@@ -235,7 +239,7 @@ class Writer {
       if (source.type === 'json') return this.inJson(source, [value], sign);
       const constant = this.constant(source, value, true);
       if (constant === undefined) return joined(this.unfitTests(source, [value], sign), 'or');
-      const unfit = this.hasComparableUnfit(source) ? this.unfitTests(source, [value], sign) : [];
+      const unfit = this.hasComparableUnfit(source, sign) ? this.unfitTests(source, [value], sign) : [];
       return joined([`${source.sql} ${sign} ${constant}`, ...unfit], 'or');
     });
     return joined(tests, 'and');
@@ -336,7 +340,7 @@ class Writer {
     const type = this.hasNumberType(source) ? 'numeric' : setting === 'duration' ? 'interval' : 'timestamp';
     const typed = (json: string) => typedConstant(json, type, field, sign !== '==', this.context);
     const fitting = [...new Set(constants.flatMap((json) => typed(json) ?? []))];
-    const others = values.filter((json) => this.isFixed(source) || typed(json) === undefined);
+    const others = values.filter((json) => this.isFixed(source, sign) || typed(json) === undefined);
     const items = `jsonb_path_query(${sql}::jsonb, ${literal(`${jsonPath(path)}[*]`)}) as item`;
     const text = type === 'interval' ? "item #>> '{}'" : "left(item #>> '{}', 26)";
     const value = `case when pg_input_is_valid(${text}, '${type}') then (${text})::${type} end`;

@@ -75,11 +75,14 @@ export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): string[] 
 /** Warns of a time that PostgreSQL rounds up, because a row with that same time has a lower value in its column. */
 export function noticesAboutNanos({ text, parameters = [] }: Statement, tables: readonly TableShape[]): string[] {
   const isRoundedUp = (given: unknown): boolean => typeof given === 'string' && /\d:\d\d\.\d{6}[5-9]/.test(given);
-  const hasTimes = ({ columns, contents }: TableShape): boolean =>
-    columns.some(({ name, type }) => type.startsWith('time') && contents?.fieldIn(name) !== undefined);
-  if (![text, ...parameters].some(isRoundedUp) || !tables.some(hasTimes)) return [];
+  const cutsTimes = ({ columns, contents }: TableShape): boolean =>
+    columns.some(({ name, type }) => {
+      const field = contents?.fieldIn(name)?.field;
+      return type.startsWith('time') && field !== undefined && !typeOf(contents!, field)?.startsWith('timestamp');
+    });
+  if (![text, ...parameters].some(isRoundedUp) || !tables.some(cutsTimes)) return [];
   return [
-    'SQL rounds a given time to microseconds, but cuts the times of rows. To find a row by its time, give only the first six decimals.',
+    'SQL rounds a given time to microseconds, but cuts the times of rows. To find a row by its time, give only the first six decimals, or give the field the type timestamptz.',
   ];
 }
 

@@ -416,7 +416,7 @@ export class InferredColumn {
 
   /** Returns any value as a text. A time in text keeps its spelling, and a count since 1970 becomes a readable time. */
   #spellingOf(document: Document, start: number, end: number, converted: Document | undefined): string {
-    const isKept = converted === undefined || /^(time|duration)$/.test(this.#setting!.name);
+    const isKept = converted === undefined || this.#setting!.readsTimeTexts || this.#setting!.name === 'duration';
     const json = isKept ? jsonOf(document, start, end) : jsonOf(converted, 0, converted.end);
     return json.startsWith('"') ? (JSON.parse(json) as string) : json;
   }

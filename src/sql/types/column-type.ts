@@ -9,7 +9,6 @@ import {
   clockKinds,
   dayKinds,
   declaredKinds,
-  fittingKinds,
   kinds,
   nestedKinds,
   numberKinds,
@@ -119,6 +118,8 @@ export function mergeDeclared(summary: ColumnSummary, declared: DeclaredType | u
 export function columnTypeOf(summary: ColumnSummary, settings: TypeSettings): ColumnType {
   const fixed = settings.ranks && settings.setting?.fixed;
   if (typeof fixed === 'object') return `numeric(${fixed.precision},${fixed.scale})`;
+  if (fixed === 'local') return 'timestamp';
+  if (fixed === 'zoned') return 'timestamptz';
   if (fixed !== undefined) return fixed === 'long' ? 'bigint' : fixed;
   const all = summary.kinds & heldKindsOf(summary, settings) || expectedKindOf(summary, settings);
   const only = (some: number): boolean => (all & ~some) === 0;
@@ -144,8 +145,8 @@ export function heldKindsOf(summary: ColumnSummary, { ranks }: TypeSettings): nu
 /** Returns the kind of value that the schema and the settings announce. It decides the type while all rows are null. */
 export function expectedKindOf({ declared = 'text' }: ColumnSummary, { setting, ranks }: TypeSettings): number {
   const kind = typeof declared === 'object' ? kinds.number : declaredKinds[declared];
-  if (setting === undefined) return kind;
-  if (setting.fixed !== undefined) return fittingKinds(setting.fixed);
+  // A fixed type takes the place of the schema's in the summary.
+  if (setting === undefined || setting.fixed !== undefined) return kind;
   // Arrays and times of a schema keep their kind. A strict column holds neither an object nor a time as a number.
   if (kind === kinds.nested || (ranks ?? [timeKinds]).some((rank) => rank & kind)) return kind;
   return setting.name === 'duration' ? kinds.duration : setting.isTime ? kinds.zoned : kinds.number;

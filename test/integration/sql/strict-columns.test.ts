@@ -15,7 +15,8 @@ import { CopiedTopic, type TopicOptions } from '../../support/rigs/copy-rig.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { until } from '../../support/until.ts';
 
-const types = typesFor(typeEntries.parse('id=uuid,n=integer,price=decimal(8,2),s=text,ok=boolean,unused=text')!, 't');
+const entries = 'id=uuid,n=integer,price=decimal(8,2),s=text,ok=boolean,unused=text,d=date,ts=timestamp,tz=timestamptz';
+const types = typesFor(typeEntries.parse(entries)!, 't');
 const fields = Object.keys(types);
 const idOf = (n: number): string => `A0EEBC99-9c0b-4ef8-bb6d-${String(n).padStart(12, '0')}`;
 const edges = [
@@ -37,6 +38,14 @@ const edges = [
   '""',
   '"a\\ud83d"',
   '"\\u0000"',
+  '"2026-03-01"',
+  '"2026-02-30"',
+  '"2026-03-01 10:00"',
+  '"2026-03-01T10:00:00.123456789+02:00"',
+  '"0001-01-01T00:00:00+02:00"',
+  '"9999-12-31T23:59:59.9999999Z"',
+  '"-infinity"',
+  '"10:00:00"',
   '[7]',
   '{}',
   'true',
@@ -103,9 +112,10 @@ describe('columns with declared types', function () {
     await until(() => topic.table.isReadyHere && topic.table.indexes!.all.every(({ isBuilt }) => isBuilt));
     for (let n = 0; n < 3_000; n += 1) {
       const price = n % 2 === 0 ? '0.490' : '"19.4"';
+      const times = '"d":"2026-03-01","ts":"2026-03-01","tz":"2026-03-01 10:00:00"';
       topic.write(
         `k${n}`,
-        `{"id":"${idOf(n)}","n":${n}.0,"price":${price},"s":"é\\n${n}","ok":${n < 2_000},"other":1}`,
+        `{"id":"${idOf(n)}","n":${n}.0,"price":${price},"s":"é\\n${n}","ok":${n < 2_000},${times},"other":1}`,
       );
     }
   });

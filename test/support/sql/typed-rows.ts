@@ -190,9 +190,21 @@ function withFixedTypes(): TypedTopic {
   };
 }
 
+function withFixedTimes(): TypedTopic {
+  const time = fc.oneof({ arbitrary: timeText, weight: 3 }, dirt);
+  const types = { at: 'timestamptz', local: 'timestamp', day: 'date', 'in.at': 'timestamptz', 'in.day': 'date' };
+  const row = fc.record({ at: time, local: time, day: time, in: fc.record({ at: time, day: time }) });
+  return {
+    settings: { valueFormat: 'json', types, strictColumns: true },
+    fields: Object.fromEntries(Object.keys(types).map((field) => [field, 'time'])),
+    value: row.map((value) => JSON.stringify(value)),
+  };
+}
+
 export const typedTopics: Readonly<Record<string, TypedTopic>> = {
   json: withTypes('json', JSON.stringify),
   fixed: withFixedTypes(),
+  fixed_times: withFixedTimes(),
   widening: withTypes('json', JSON.stringify, false),
   records: withTypes('json', JSON.stringify, true, 'records'),
   msgpack: withTypes('msgpack', msgpack),
