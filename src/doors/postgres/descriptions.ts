@@ -1,4 +1,4 @@
-import { Recent } from '../../sql/direct/recent.ts';
+import { Recent } from '../../runtime/recent.ts';
 import { areSameColumns, type ResultColumn } from '../../sql/statement.ts';
 import { isBinaryAt } from './messages.ts';
 

@@ -22,7 +22,7 @@ import {
   type Test,
   type ZoneOffsets,
 } from './plan.ts';
-import { Recent } from './recent.ts';
+import { Recent } from '../../runtime/recent.ts';
 import { zoneOffsetsSql } from './session-zone.ts';
 import { familyOfColumn, familyOfOperand, itemOidOf } from './values.ts';
 

@@ -232,6 +232,12 @@ const hintCases: readonly HintCase[] = [
   ['name_repeated', { values: ['{"a":1,"a":2}'], where: { a: 2 } }, useFormat, 1],
   ['name_repeated', { values: ['{"a":{"b":1,"b":2}}'], rows: 'records', where: { 'a.b': 1 } }, useFormat, 0],
   ['field_unknown', { values: each('{"b":1}'), where: { 'a.b': 1 } }, useFormat, 1],
+  [
+    'key_shadowed',
+    { values: [{}, { $record: { key: 'k0' } }], where: { '$record.key': 'k0' } },
+    (message) => ({ where: { '$record.key': JSON.parse(`{"$eq":"k0",${taken(message, /Add (\S+)/)}}`) } }),
+    1,
+  ],
   ['records_without_key', { values: each(1, 2, 3), keys: [null, 'k', ''] }, flagsIn as Follow<Asking>, 3],
   ...[
     ['"status":"Failed"'],
