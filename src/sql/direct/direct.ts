@@ -1,4 +1,5 @@
 import { type Clock, unlessAborted } from '../../runtime/clock.ts';
+import { Recent } from '../../runtime/recent.ts';
 import type { FeedState, TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, local } from '../../table/consistency.ts';
 import { noticesAbout } from '../advice/notices.ts';
@@ -24,7 +25,6 @@ import {
   type Planned,
   type Selection,
 } from './plan.ts';
-import { Recent } from './recent.ts';
 import { noIndex, type Selected, Selecting } from './selecting.ts';
 import { SessionZone } from './session-zone.ts';
 import { TypedTable } from './typed-table.ts';

@@ -1,5 +1,6 @@
 // Runs in the SQL process, and turns PostgreSQL's analysed tree into a plan for the node.
 
+import { Recent } from '../../runtime/recent.ts';
 import { type Use, usesIn } from '../advice/column-uses.ts';
 import { noticesAbout } from '../advice/notices.ts';
 import type { Catalogue } from '../catalogue/catalogue.ts';
@@ -22,7 +23,6 @@ import {
   type Test,
   type ZoneOffsets,
 } from './plan.ts';
-import { Recent } from '../../runtime/recent.ts';
 import { zoneOffsetsSql } from './session-zone.ts';
 import { familyOfColumn, familyOfOperand, itemOidOf } from './values.ts';
 

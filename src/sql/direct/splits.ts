@@ -1,6 +1,6 @@
+import { Recent } from '../../runtime/recent.ts';
 import type { Parsed } from '../command.ts';
 import { scan } from './literals.ts';
-import { Recent } from '../../runtime/recent.ts';
 
 const charactersMax = 500_000;
 

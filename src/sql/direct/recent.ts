@@ -1,1 +1,0 @@
-export { Recent } from '../../runtime/recent.ts';
