@@ -13,10 +13,10 @@ import { bufferOf, type ReadColumn, RowReader } from '../copy/row-reader.ts';
 import type { TableShape } from '../copy/shape.ts';
 import type { TableTyping } from '../copy/typing.ts';
 import { decline } from './plan.ts';
-import { type Row, UsualRows } from './usual-rows.ts';
+import { type Row, type UsualColumn, UsualRows } from './usual-rows.ts';
 import { type CellForm, cellFormOf, type Family, familyOfColumn } from './values.ts';
 
-export interface TypedColumn extends ReadColumn, CellForm {
+export interface TypedColumn extends ReadColumn, CellForm, UsualColumn {
   readonly family: Family | undefined;
   /** The column's field, if filters and sorts see the same values in it as SQL does. */
   readonly field: string | undefined;
@@ -55,15 +55,15 @@ export class TypedTable {
       const { field = '', differsFromFilters } = contents.fieldIn(column.name) ?? {};
       // A filter reads dots and a leading `$` in a name, and a sort a leading `-`. A UUID has several spellings,
       // which filters tell apart unless the field has the type `uuid`.
-      const isPlain =
-        /^[^$.-][^.]*$/.test(field) && family !== undefined && (family !== 'uuid' || facts.types[field] === 'uuid');
-      const isAlike =
-        isPlain &&
+      const isComparable = family !== undefined && (family !== 'uuid' || facts.types[field] === 'uuid');
+      const isUsual =
+        /^[^$.-][^.]*$/.test(field) &&
         !differsFromFilters &&
         !reader.unfitPaths.has(field) &&
         !widened.some((each) => each.name === column.name);
       const form = cellFormOf(column.cellType ?? column.type);
-      return { ...column, ...form, family, field: isAlike ? field : undefined };
+      const usualField = isUsual ? field : undefined;
+      return { ...column, ...form, family, usualField, field: isComparable ? usualField : undefined };
     });
     this.#usualRows = new UsualRows(this.columns, facts);
     this.#summary = this.#summarise();

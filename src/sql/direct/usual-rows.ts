@@ -1,7 +1,7 @@
 // Cuts the values of found rows straight out of their JSON. It takes only values that their columns hold as they are
 // written. All other rules are those of the `RowReader`, which reads a page from its first unusual row on.
 
-import { FieldType } from '../../formats/documents/types/field-type.ts';
+import { FieldType, uuidText } from '../../formats/documents/types/field-type.ts';
 import { type Document, isValid, MemberPlaces, openBrace } from '../../formats/json/bytes.ts';
 import { timeForms } from '../../formats/times/time.ts';
 import type { DecodedRow, FeedFacts, RowCutter } from '../../table/api/table-api.ts';
@@ -12,6 +12,13 @@ export interface Row {
   readonly id: number;
   /** The normal forms of the values, by the places of their columns. Only the requested columns have one. */
   readonly values: (string | null)[];
+}
+
+export interface UsualColumn {
+  readonly name: string;
+  readonly type: ColumnType;
+  /** The column's field, if its name is plain, and the column has neither widened nor met an unfit value. */
+  readonly usualField: string | undefined;
 }
 
 /** Returns the normal form of the value `json`, which begins at `start`, or undefined if the value is unusual. */
@@ -47,11 +54,10 @@ export class UsualRows {
   /** Holds for each column where `memberPlaces` has its member of the current row, or -1. */
   readonly #found: number[];
 
-  /** A column must have a `field` only if it has neither widened nor met an unfit value. */
-  constructor(columns: readonly { name: string; type: ColumnType; field: string | undefined }[], { types }: FeedFacts) {
+  constructor(columns: readonly UsualColumn[], { types }: FeedFacts) {
     this.#found = columns.map(() => -1);
     this.#ownReaders = columns.map(({ name }) => ownReaders.get(name));
-    this.#valueReaders = columns.map(({ type, field }, place) => {
+    this.#valueReaders = columns.map(({ type, usualField: field }, place) => {
       if (field === undefined) return undefined;
       const name = Buffer.from(JSON.stringify(field)).toString('latin1');
       this.#members.set(name, { name, place });
@@ -119,25 +125,36 @@ function valueReaderOf(type: ColumnType, setting: FieldType | undefined): ValueR
   if (type === 'text') return (json) => (plainText.test(json) ? json.slice(1, -1) : undefined);
   if (type === 'boolean') return (json) => (json === 'true' || json === 'false' ? json : undefined);
   if (type === 'integer' || type === 'bigint') return numberReader(type === 'integer' ? 9 : 18, 0);
+  if (type === 'double precision') return (json) => (/^-?[\d.]+$/.test(json) ? json : undefined);
+  if (type === 'uuid') return readUuid;
+  if (type === 'date') return timeReader('date', setting);
   if (type === 'timestamp' || type === 'timestamptz') {
     return timeReader(type === 'timestamp' ? 'local' : 'zoned', setting);
   }
   const [, digits = 0, scale = 0] = /^numeric\((\d+),(\d+)\)$/.exec(type)?.map(Number) ?? [];
-  return digits > scale ? numberReader(digits - scale, scale) : undefined;
+  return digits > 0 ? numberReader(digits - scale, scale) : undefined;
+}
+
+function readUuid(json: string): string | undefined {
+  const text = json.slice(1, -1);
+  return uuidText.test(text) ? text.toLowerCase() : undefined;
 }
 
 function numberReader(wholeDigits: number, scale: number): ValueReader {
   const fraction = scale === 0 ? '' : `(?:\\.\\d{1,${scale}})?`;
-  const fitting = new RegExp(`^-?\\d{1,${wholeDigits}}${fraction}$`);
+  const whole = wholeDigits === 0 ? '0' : `\\d{1,${wholeDigits}}`;
+  const fitting = new RegExp(`^-?${whole}${fraction}$`);
   return (json) => (fitting.test(json) ? json : undefined);
 }
 
-/** A decoded time is a string with a byte for its form, and then the time in UTC with nanoseconds. */
-function timeReader(form: 'local' | 'zoned', setting: FieldType | undefined): ValueReader {
+/** A decoded time is a string with a byte for its form, and then the date, or the time in UTC with nanoseconds. */
+function timeReader(form: 'date' | 'local' | 'zoned', setting: FieldType | undefined): ValueReader {
   const fitting = new RegExp(`^"${String.fromCharCode(timeForms.indexOf(form) + 1)}[1-9]\\d{3}-`);
   return (json, document, start) => {
     const converted = setting?.convert(document, start);
     const decoded = converted?.bytes.toString('latin1', 0, converted.end) ?? json;
-    return fitting.test(decoded) ? decoded.slice(2, 2 + '2026-01-31T10:00:00.000000'.length) : undefined;
+    if (!fitting.test(decoded)) return undefined;
+    if (form === 'date') return `${decoded.slice(2, -1)}T00:00:00.000000`;
+    return decoded.slice(2, 2 + '2026-01-31T10:00:00.000000'.length);
   };
 }
