@@ -170,6 +170,11 @@ export class SortedTexts {
     return this.#initials[byte] === seen;
   }
 
+  /** Makes `mayBeginWith` search again, so that it notices deleted texts. */
+  forgetInitials(): void {
+    this.#initials.fill(unknown);
+  }
+
   /** Estimates how many bytes the texts in the range `[from, to)` take. */
   bytesBetween(from: string, to: string): number {
     if (this.#leaves.length === 0) return 0;

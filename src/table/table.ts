@@ -552,7 +552,9 @@ export class Table implements Service {
     // Wait as a scan does, and then check once more that the keys are complete and sorted. Memory may have been cleared
     // just after the wait ended.
     (await this.scanHere(consistency, 'bytes')).check();
-    return runQuery(this.#queryParts, query, consistency.deadline, end);
+    const result = await runQuery(this.#queryParts, query, consistency.deadline, end);
+    if (result.index !== undefined) this.indexes?.replacePlaceholders();
+    return result;
   }
 
   /**
@@ -560,7 +562,9 @@ export class Table implements Service {
    */
   queryAtOnce(query: ViewedQuery): QueryResult | undefined {
     const isWhole = this.shard === undefined && this.replica.hasCaughtUp && this.store.isOrdered;
-    return isWhole ? runAtOnce(this.#queryParts, query) : undefined;
+    const result = isWhole ? runAtOnce(this.#queryParts, query) : undefined;
+    if (result !== undefined) this.indexes?.replacePlaceholders();
+    return result;
   }
 
   /**

@@ -13,6 +13,7 @@ import { documentIn, typeFor } from '../row-bytes.ts';
 import { Backlog } from './backlog.ts';
 import { FieldIndex, type SavedIndex, sections } from './field-index.ts';
 import { IndexBuilder, type IndexParts } from './index-builder.ts';
+import { Placeholders } from './placeholders.ts';
 
 /** Lists the fields of each index. */
 export type IndexList = readonly (readonly string[])[];
@@ -68,6 +69,7 @@ export class FieldIndexes implements Listener, Indexes {
   #before: readonly TextList[] = [];
   readonly #entries = new TextList();
   readonly #builder: IndexBuilder;
+  readonly #placeholders: Placeholders;
   /**
    * Caches the ids of rows whose values are known to be readable as valid JSON. An id is removed when its row changes.
    */
@@ -86,6 +88,11 @@ export class FieldIndexes implements Listener, Indexes {
     this.#reader = new DocumentReader(format);
     this.backlog = new Backlog(rows, clock);
     this.#builder = new IndexBuilder({ ...options, documentOf: (entry) => this.#documentIn(entry) });
+    this.#placeholders = new Placeholders({
+      ...options,
+      isComplete: () => this.isComplete,
+      documentOf: (id) => this.#documentOf(id),
+    });
     rows.listeners.add(this);
     memory?.indexes.set(rows, this);
     format.schemas?.onChange(() => this.rebuild());
@@ -140,6 +147,11 @@ export class FieldIndexes implements Listener, Indexes {
   stop(): void {
     this.isComplete = false;
     this.#cancelRetry();
+  }
+
+  /** Indexes the rows that came before their schema. Call it after a query, which has fetched what it needed. */
+  replacePlaceholders(): void {
+    this.#placeholders.replaceSoon(this.all);
   }
 
   giveUpLargest(): void {
@@ -226,6 +238,7 @@ export class FieldIndexes implements Listener, Indexes {
    */
   #removeUnread({ texts }: FieldIndex, id: number): void {
     if (!texts.delete(sections.unindexed + uint32Text(id))) this.#withLeftovers.add(id);
+    texts.forgetInitials();
   }
 
   rowChanged(id: number, isNew: boolean): void {
@@ -250,13 +263,17 @@ export class FieldIndexes implements Listener, Indexes {
         continue;
       }
       document ??= this.#documentOf(id);
+      if (index.cannotRead(document)) this.#placeholders.mayExist = true;
       const { texts } = index;
       const after = index.writeEntries(document, id, this.#entries.clear());
       const before = this.#before[i]!;
       // If the old value's schema was missing when the row was indexed, the row has only a placeholder entry. In that
       // case, remove the placeholder instead of the entries in `before`, which were never added.
       const decodes = this.#reader.decodes || index.readsKey;
-      if (decodes && before.count > 0 && texts.delete(sections.unindexed + uint32Text(id))) before.clear();
+      if (decodes && before.count > 0 && texts.delete(sections.unindexed + uint32Text(id))) {
+        before.clear();
+        texts.forgetInitials();
+      }
       if (!before.equals(after)) {
         texts.deleteAll(before);
         texts.addAll(after);
@@ -348,6 +365,7 @@ export class FieldIndexes implements Listener, Indexes {
         const fresh = open.filter(({ isRestored }) => !isRestored);
         if (fresh.length < open.length || memory?.hasRoomForIndex(rows) !== false) {
           await (first === undefined ? this.#builder.buildSome(next) : this.#loadSome(first, first.saved!));
+          this.#placeholders.mayExist = true;
         }
         if (memory?.hasRoomForIndex(rows) === false && !memory.makeRoomForIndex(rows)) {
           this.#giveUp(fresh.filter(({ failure }) => failure === undefined));

@@ -259,6 +259,8 @@ describe('statements that the node answers itself', function () {
     try {
       for (const [name, encode] of Object.entries({ avro, spaced: (json: string) => ` ${json}\n` })) {
         const topic = await open(name, [['g', 'n']], { registry });
+        // Rows that come before their schema are indexed and typed once more, which takes a batch.
+        await topic.table.format.value.prepare?.(avro('{"g":1,"n":1,"s":""}').toString('latin1'));
         const view = new NamedView({ name: `${name}_v`, where: '{"n":{"$gt":0}}', fields: ['n', 's'], relations: [] });
         topic.table.views = new Map([[`${name}_v`, view]]);
         topics.set(`${name}_v`, topic);
@@ -282,6 +284,42 @@ describe('statements that the node answers itself', function () {
           batched.steps = 0;
           expect(await wireOf(viaNode), text).to.deep.equal(theirs);
           expect(batched.steps, text).to.equal(expected);
+        }
+      }
+    } finally {
+      batched.stop();
+      await registry.stop();
+      await server.stop();
+    }
+  });
+
+  it('cut UUIDs, dates and doubles too, and use an index alone once a late schema has arrived', async () => {
+    const id = { type: 'string', logicalType: 'uuid' };
+    const types = { n: 'int', id, day: { type: 'int', logicalType: 'date' }, x: 'double' };
+    const fields = Object.entries(types).map(([name, type]) => ({ name, type }));
+    const schema = JSON.stringify({ type: 'record', name: 'R', fields });
+    const server = await scriptedRegistry({ 'schemas/ids/1': registered(schema), 'schemas/ids/2': registered(schema) });
+    const registry = new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: silentLogger });
+    const batched = new TurnCounter(0);
+    batched.count(BatchWriter.prototype, 'addDecoded');
+    try {
+      const late = await open('late', [], { registry });
+      const typed = await open('typed', [['n']], { types: { id: 'uuid', day: 'time' } });
+      // The first schema is missing during the build of the index, and the second at a write.
+      for (const n of [1, 2]) {
+        const row = JSON.stringify({ n, id: `ABCDEF0${n}-0000-4000-8000-00000000000a`, day: '1969-12-31', x: -n / 2 });
+        typed.write(`k${n}`, row);
+        late.write(`k${n}`, Buffer.concat([Buffer.of(0, 0, 0, 0, n), avroCodec(schema, []).write(row)]));
+        await until(() => late.table.store.rows!.idEnd === n);
+        late.table.indexes!.set([['n']]);
+        await until(() => late.table.indexes!.all[0]!.isBuilt);
+        for (const name of ['typed', 'late']) {
+          const text = `select * from ${name} order by n desc limit 5`;
+          expect(await compare(text), text).to.equal(true);
+          await until(async () => (await compare(text)) && sql.runAtOnce(viaNode, { text }, { signal }) !== undefined);
+          batched.steps = 0;
+          expect(await rowsOf(text)).to.have.length(n);
+          expect(batched.steps, text).to.equal(0);
         }
       }
     } finally {
