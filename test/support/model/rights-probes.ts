@@ -72,6 +72,9 @@ const mistakes = [
   { $search: 'salary:1' },
 ];
 
+/** Filters that match although the token's rows lack their fields. Foreign rows have them, or a similar one. */
+const negations = ['salary', 'salry', '$record.key.posed'].map((field) => ({ [field]: { $ne: -1 } }));
+
 function hinted(where: object, isExpected: boolean): Probe {
   const probe = http('GET', '/rpc/query', { query: { where: JSON.stringify(where) } });
   if (!isExpected) return probe;
@@ -159,6 +162,8 @@ export function listings(random: Random, keys: KeySpace, rows?: number, keep = f
     paged('/rpc/query', { where: '{"$record.key":{"$isKey":true}}', count: true }),
     paged('/rpc/query', {}),
     ...mistakes.map((where) => hinted(where, rows !== undefined && !keep && 'emial' in where)),
+    ...negations.map((where) => hinted(where, rows !== undefined && !keep)),
+    paged('/rpc/query', { prefix, sort: 'salary' }),
     avro('scan', (client) => collected(client.scan({ prefix }))),
     avro('scan of all keys', (client) => collected(client.scan())),
     avro(`query ${label(where)}`, (client) => collected(client.query({ where }))),
@@ -252,7 +257,11 @@ export function logQueries(random: Random, keep: boolean): Probe[] {
     ? (['a refusal', ({ code }: LogAnswer) => code === 'topic_unreadable'] as const)
     : (['some records', ({ examined = 0 }: LogAnswer) => examined > 0] as const);
   const filters = [{}, anyFilter(random), { $search: 'secret' }, { $search: 'a@' }, { salary: { $gt: 0 } }];
-  const queries = [...filters.flatMap((where) => [{ where }, { where, count: true }]), { group }];
+  const queries = [
+    ...filters.flatMap((where) => [{ where }, { where, count: true }]),
+    ...negations.map((where) => ({ where })),
+    { group },
+  ];
   const narrowed = [
     { where: { '$record.partition': { $lte: 1 }, '$record.offset': { $gte: 0 } } },
     ...['north/1', 'south/1'].map((key) => ({ where: { '$record.key': key }, partitioner: 'murmur2' })),

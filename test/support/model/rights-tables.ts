@@ -49,10 +49,10 @@ export function person(
   return { email, city, age, seen: `2001-10-2${age}T23:30:00Z`, pin: unkept };
 }
 
-/** It has a field and a kind of value that the token's rows lack, so a hint that rests on it would differ. */
+/** It has fields and a kind of value that the token's rows lack, so a hint that rests on it would differ. */
 function foreignPerson(random: Random): object {
   const own = person(random, 'secret.com');
-  return { ...own, salary: own.age, ...(own.age < 2 && { age: 'secret', seen: 1 }) };
+  return { ...own, salary: own.age, '$record.key.posed': 1, ...(own.age < 2 && { age: 'secret', seen: 1 }) };
 }
 
 /** A row that is in more groups by `tags` than a query allows. */
