@@ -112,20 +112,25 @@ export class PresenceCheck implements Check {
   /** Whether no value has had the field so far. */
   isOpen = true;
   readonly #path: Path;
+  readonly #studiedMax: number;
+  #seen = 0;
   #isInText = false;
 
-  constructor(path: Path) {
+  /** Advice takes far longer to find than the field, so it rests on the first `studiedMax` values. */
+  constructor(path: Path, studiedMax = Number.POSITIVE_INFINITY) {
     this.#path = path;
+    this.#studiedMax = studiedMax;
   }
 
   get needsNames(): boolean {
-    return this.isOpen;
+    return this.isOpen && this.#seen <= this.#studiedMax;
   }
 
   see(document: Document): void {
+    this.#seen += 1;
     this.isOpen &&= !hasField(document, this.#path);
     // Paths lead into texts only in a decoded document.
-    if (this.isOpen && !document.isTyped) this.#isInText ||= hasField({ ...document, isTyped: true }, this.#path);
+    if (this.needsNames && !document.isTyped) this.#isInText ||= hasField({ ...document, isTyped: true }, this.#path);
   }
 
   hint({ values, isAll, isShort, names }: Evidence): Hint | undefined {

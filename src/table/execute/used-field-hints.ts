@@ -15,7 +15,7 @@ import { sampleOf } from './typed-fields.ts';
 type Sampled = Parameters<typeof hintsFor>[0] & Parameters<typeof sampleOf>[0];
 
 /** If you change these numbers, update docs/reference/QUERIES.md. */
-const sampleRows = { ofSomeKeys: 2, short: 32, long: 1_000 } as const;
+const sampleRows = { ofSomeKeys: 2, short: 32, returned: 64, long: 1_000 } as const;
 const keptMs = 10_000;
 const examinedPerRow = 16;
 const keptMax = 200;
@@ -77,22 +77,34 @@ export function* correctedHints(
   hints: readonly Hint[],
 ): Generator<Promise<void>, readonly Hint[]> {
   const { query } = outcome;
-  const unknown = new Set(unknownFieldsIn(hints).map(Path.of));
+  const unknown = unknownFieldsIn(hints).map(Path.of);
   const shadows = keyPathsOf(table, query).map((path) => new ShadowCheck(path));
-  if (query.view.hidesFields || unknown.size + shadows.length === 0) return hints;
+  if (query.view.hidesFields || unknown.length + shadows.length === 0) return hints;
   const reader = new DocumentReader(table.format.value);
   const pace = paced(table.clock, query.user);
   const returned = new Set<string>();
-  for (const [key, stored] of entries) {
+  const traces = [...unknown.map(traceOf), ...(shadows.length > 0 ? ['$record'] : [])];
+  let decoded = 0;
+  for (let at = 0; at < entries.length && decoded < sampleRows.returned; at += 1) {
+    const { 0: key, 1: stored } = entries[at]!;
+    const waiting = pace();
+    if (waiting !== undefined) yield waiting;
+    // Decoding all rows would double the time of a page. The first ones stand in for formats that store no names.
+    const isSampled = at < sampleRows.short && !stored.latin1.startsWith('{');
+    if (!isSampled && !traces.some((trace) => stored.latin1.includes(trace))) continue;
+    decoded += 1;
     const document = reader.ofRow(key, stored);
     if (typeof document === 'string') continue;
     for (const check of shadows) check.see(document);
     for (const path of unknown) if (hasField(document, path)) returned.add(path.name);
-    const waiting = pace();
-    if (waiting !== undefined) yield waiting;
   }
   const all = [...withoutProven(hints, [outcome], [...returned]), ...shadows.flatMap((check) => check.hint() ?? [])];
   return [...new Map(all.map((hint) => [hint.message, hint])).values()];
+}
+
+/** Returns a text that the JSON of a value has if its row has the field. Producers escape no ASCII letters. */
+function traceOf({ name, readsKey }: Path): string {
+  return readsKey ? '' : (name.match(/[a-z]\w*/gi)?.at(-1) ?? '');
 }
 
 function keyPathsOf({ format }: Sampled, query: ViewedQuery): Path[] {
@@ -105,12 +117,11 @@ function* sample(
   rows: number,
   deadline: Deadline | undefined,
 ): Generator<Promise<void>, Hint[]> {
-  const checks = [
-    ...keyPathsOf(table, query).map((path) => new ShadowCheck(path)),
-    ...optionalPaths(query).map((path) => new PresenceCheck(path)),
-  ];
+  const shadows = keyPathsOf(table, query).map((path) => new ShadowCheck(path));
+  const posing = shadows.length === 0 ? [] : yield* hintsFor(table, query, [], deadline, shadows, rows);
+  const checks = optionalPaths(query).map((path) => new PresenceCheck(path, rows));
   const rowsMax = Math.max(rows, sampleRows.short);
-  const found = checks.length === 0 ? [] : yield* hintsFor(table, query, [], deadline, checks, rowsMax);
+  const absent = checks.length === 0 ? [] : yield* hintsFor(table, query, [], deadline, checks, rowsMax);
   const documents = sampleOf(table, query.view, Math.min(rows, sampleRows.short));
-  return [...found, ...repeatHints(query, table.format.names.value, documents)];
+  return [...posing, ...absent, ...repeatHints(query, table.format.names.value, documents)];
 }

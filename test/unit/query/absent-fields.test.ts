@@ -29,6 +29,7 @@ const usesOfRare = [
   { where: { list: { $elemMatch: { k: 1 } } }, count: true },
   { where: { rare: { $ne: 2 } }, group: { by: ['rare'] } },
   { where: { n: 200 }, fields: ['rare'] },
+  { fields: ['rare', 'list.k'], limit: 400 },
   { sort: ['-rare'], limit: 1 },
 ];
 
