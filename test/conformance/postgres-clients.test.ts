@@ -484,8 +484,6 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     await write('{"n":1}');
     await client.ask(parse(text, 'described'), ask('S', 'described'), parse(text, 'plain'), sync);
     await client.ask(parse(text, 'PGBOUNCER_1'), parse(text, 'PGBOUNCER_2'), ask('S', 'PGBOUNCER_2'), sync);
-    await client.ask(parse(text, 'PGBOUNCER_4'), ask('S', 'PGBOUNCER_4'), sync);
-    await client.query('deallocate "PGBOUNCER_4"');
     await client.query(`declare c cursor with hold for ${text}`);
     await write('{"n":1.5}');
     const runs = (statement: string, ...more: Buffer[]) => client.ask(bind({ statement }), ...more, execute(), sync);
@@ -512,12 +510,6 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     const runsThere = (statement: string) => further.ask(parse(text, statement), bind({ statement }), execute(), sync);
     expect(await runsThere('PGBOUNCER_2')).to.include('E ERROR 0A000');
     for (const name of ['PGBOUNCER_3', 'described']) expect(await runsThere(name)).to.include('D 1.5');
-    // A pooler's client keeps its types when no connection has the statement any more.
-    const runsForgotten = () => further.ask(bind({ statement: 'PGBOUNCER_4', formats: [1] }), execute(), sync);
-    expect(await runsThere('PGBOUNCER_4')).to.include('D 1.5');
-    expect(await runsForgotten()).to.include('E ERROR 0A000');
-    await further.ask(ask('S', 'PGBOUNCER_4'), sync);
-    expect(await runsForgotten()).to.include('C SELECT 1');
 
     const list = "select atttypid from pg_attribute where attrelid = 'loose'::regclass";
     const copy = 'copy loose (n) to stdout binary';

@@ -21,7 +21,6 @@ import { certificateOf } from '../tls.ts';
 import { httpRefusal } from '../wrong-port.ts';
 import { Channel, ChannelClosed } from './channel.ts';
 import { Conversation } from './conversation.ts';
-import type { ToldColumns } from './descriptions.ts';
 import { Fields, failure, message, report, violation } from './messages.ts';
 import type { Session, Sql } from './session.ts';
 import { millisecondsOf, startSettings } from './settings.ts';
@@ -33,7 +32,6 @@ export interface ConnectionOptions extends SocketServerOptions {
   readonly socket: Socket;
   readonly sql: Sql;
   readonly connections: ReadonlySet<Connection>;
-  readonly toldColumns: ToldColumns;
   readonly memory: WorkingMemory;
   /**
    * Upgrades the socket to TLS. The encrypted socket then gets a new `Connection`. This callback is undefined if the
@@ -158,14 +156,7 @@ export class Connection implements ServedConnection {
       [...this.#options.connections].flatMap(
         (each) => (each.#user === this.#user && each.#conversation?.session) || [],
       );
-    const conversation = new Conversation(this.#channel, clock, {
-      sql,
-      client,
-      settings,
-      room,
-      siblings,
-      newDescriptions: (name, text) => this.#options.toldColumns.descriptionsOf(this.#user, name, text),
-    });
+    const conversation = new Conversation(this.#channel, clock, { sql, client, settings, room, siblings });
     this.#conversation = conversation;
     this.#channel.put(message('R', authentication.ok));
     this.#channel.put(message('K', this.#key));

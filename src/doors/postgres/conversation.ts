@@ -193,7 +193,7 @@ export class Conversation {
     }
     if (parsed?.kind === 'query') {
       prepared.descriptions ??= new Descriptions();
-      prepared.descriptions.tell(prepared.told);
+      prepared.descriptions.add(prepared.told);
     }
     prepared.isDescribed = true;
     prepared.describedInTurn = this.#turn;
@@ -212,7 +212,7 @@ export class Conversation {
     // types. PostgreSQL is stricter, and returns an error to both kinds of client.
     if (prepared.isDescribed) checkColumns(prepared, columns);
     else prepared.told = columns;
-    prepared.descriptions?.tell(columns);
+    prepared.descriptions?.add(columns);
     portal.isDescribed = true;
     this.#channel.put(rowDescription(columns, portal.binary));
   }
@@ -232,8 +232,7 @@ export class Conversation {
       return tag.then((text) => channel.put(message('C', text)));
     }
     if (!portal.isDescribed) checkColumns(portal.prepared, rows.columns);
-    const isOutdated = portal.prepared.descriptions?.contradictFormer(rows.columns, portal.binary);
-    if (!portal.isDescribed && (portal.mayBeMisread || isOutdated)) {
+    if (!portal.isDescribed && portal.mayBeMisread) {
       const hint = 'A column has widened. Prepare the statement again. If you use PgBouncer, restart it.';
       throw failure('0A000', changedResult, hint);
     }

@@ -2,7 +2,6 @@ import type { Socket } from 'node:net';
 import { createServer } from 'node:tls';
 import { SocketServer, type SocketServerOptions } from '../socket-server.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
-import { ToldColumns } from './descriptions.ts';
 import type { Sql } from './session.ts';
 
 /** The protocols that TLS offers. HTTP is among them so that an HTTPS client on the wrong port gets a helpful error. */
@@ -22,13 +21,7 @@ export class PostgresServer extends SocketServer<Connection> {
       connections.delete(connection);
       tls!.emit('connection', socket);
     };
-    this.#shared = {
-      ...options,
-      connections,
-      toldColumns: new ToldColumns(),
-      memory: options.tables.memory,
-      secure: tls && secure,
-    };
+    this.#shared = { ...options, connections, memory: options.tables.memory, secure: tls && secure };
     options.metrics.gauge('bitacora_sql_connections', 'Open connections of the SQL port.', () => connections.size);
   }
 

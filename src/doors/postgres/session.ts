@@ -14,7 +14,7 @@ import {
 } from '../../sql/service.ts';
 import { SqlError, unsupported } from '../../sql/sql-error.ts';
 import type { Cell, Description, ResultColumn, Settings, Statement } from '../../sql/statement.ts';
-import type { Descriptions } from './descriptions.ts';
+import { Descriptions } from './descriptions.ts';
 import { failure, isBinaryAt } from './messages.ts';
 import { Rows, shifted, sizeOf } from './rows.ts';
 import { ownSettings, ownValueOf, sharedOf } from './settings.ts';
@@ -31,8 +31,6 @@ export interface SessionOptions {
   room(signal: AbortSignal): Promise<void> | undefined;
   /** Returns the open sessions of the same user. */
   siblings(): readonly Session[];
-  /** Returns the descriptions for a pooler's statement that none of the `siblings` has. */
-  newDescriptions(name: string, text: string): Descriptions;
   notify(severity: 'NOTICE' | 'WARNING', state: string, message: string): void;
 }
 
@@ -161,8 +159,7 @@ export class Session {
   /** Returns the descriptions that a pooler's statement has had on any of the pooler's connections. */
   pooledDescriptions(name: string, text: string): Descriptions {
     const namesakes = this.#options.siblings().map((session) => session.#statements.get(name));
-    const shared = namesakes.find((each) => each?.parsed?.text === text)?.descriptions;
-    return shared ?? this.#options.newDescriptions(name, text);
+    return namesakes.find((each) => each?.parsed?.text === text)?.descriptions ?? new Descriptions();
   }
 
   closeStatement(name: string): void {
