@@ -1,6 +1,6 @@
 import { type Clock, unlessAborted } from '../../runtime/clock.ts';
 import { Recent } from '../../runtime/recent.ts';
-import type { FeedState, TableApi } from '../../table/api/table-api.ts';
+import type { FeedFacts, FeedState, TableApi } from '../../table/api/table-api.ts';
 import { type Consistency, local } from '../../table/consistency.ts';
 import { noticesAbout } from '../advice/notices.ts';
 import { binaryForms } from '../binary-forms.ts';
@@ -215,7 +215,7 @@ export class Direct {
     const rows = api.follows.open();
     let table: TypedTable | undefined;
     try {
-      const { plan, typing } = await asked.plan({ ...facts, cleanFields: api.follows.cleanFields() });
+      const { plan, typing } = await this.#askForPlan(asked, api, facts);
       if (plan.kind !== 'selection' || typing === undefined) {
         const why = plan.kind === 'refusal' ? plan.why : 'Some rows cannot be decoded, or the table is being copied.';
         const untilMs = this.#clock.monotonicMs() + refusalLastsMs;
@@ -245,6 +245,20 @@ export class Direct {
     } finally {
       if (table?.rows !== rows) rows.close();
     }
+  }
+
+  /** Asks for a plan, and for another if the first relies on a field that is not clean. */
+  async #askForPlan(asked: Asked, { follows }: TableApi, facts: FeedFacts): Promise<Planned> {
+    const planned = await asked.plan({ ...facts, mayAssumeClean: true });
+    const { plan } = planned;
+    if (plan.kind !== 'selection') return planned;
+    // These fields have been checked for the earlier object, and an unfit value would have closed it since.
+    const earlier = this.#tables.get(tableKeyOf(asked.rights, plan));
+    if (earlier !== undefined && follows.isServedBy(earlier.rows) && (await earlier.catchUp(facts))) return planned;
+    for (const field of plan.cleanFields ?? []) {
+      if (!(await follows.isClean(field, asked.signal))) return asked.plan({ ...facts, mayAssumeClean: false });
+    }
+    return planned;
   }
 
   #kept(asked: Asked, scanned: Scanned): Kept | undefined {
@@ -299,7 +313,7 @@ function keyOf({ rights, statement: { settings, parameterTypes = [] } }: Asked, 
 }
 
 function tableKeyOf(rights: string, plan: Outline | Selection): string {
-  return `${rights}\0${plan.table}\0${'fixedFor' in plan ? plan.fixedFor : ''}`;
+  return `${rights}\0${plan.table}\0${'cleanFields' in plan ? JSON.stringify(plan.cleanFields) : ''}`;
 }
 
 function serves(kept: Kept, { literals }: Scanned): boolean {

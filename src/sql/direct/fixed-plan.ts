@@ -9,8 +9,8 @@ import type { PlanFacts, Planned, Refusal, Selection, Test } from './plan.ts';
 const ownNames = ['_key', '_version', '_timestamp'];
 
 /**
- * Returns a plan if the statement reads only strict columns with fixed types, and if no row that it does not find can
- * change its result. The statement must not have `*`. `select` plans it for the given columns.
+ * Returns a plan if the statement reads only strict columns with fixed types. The statement must not have `*`.
+ * `select` plans it for the given columns.
  */
 export function fixedPlan(
   table: string,
@@ -27,12 +27,10 @@ export function fixedPlan(
   };
   try {
     const plan = select(shape);
-    if (plan.kind !== 'selection' || !plan.columns.every(isKnown) || !findsAllRows(plan, shape, facts))
-      return undefined;
-    return {
-      plan: { ...plan, fixedFor: JSON.stringify(facts.cleanFields) },
-      typing: { ...reader.typing, ignoresOtherFields: true },
-    };
+    if (plan.kind !== 'selection' || !plan.columns.every(isKnown)) return undefined;
+    const cleanFields = cleanFieldsOf(plan, shape);
+    if (cleanFields.length > 0 && !(facts.mayAssumeClean && needsObject(plan, shape))) return undefined;
+    return { plan: { ...plan, cleanFields }, typing: { ...reader.typing, ignoresOtherFields: true } };
   } catch (error) {
     // The statement may name a column that only the rows reveal.
     if (error instanceof SqlError) return undefined;
@@ -41,23 +39,25 @@ export function fixedPlan(
 }
 
 /**
- * Whether the table's query finds the plan's rows even among unfit values and replaced characters. A query sorts those
- * otherwise than SQL does, and takes no unfit value for null. A clean field has neither, and the node drops the plan
- * when a write brings one.
+ * Returns the fields in which an unfit value or a replaced character could make the table's query miss a row. A query
+ * sorts those otherwise than SQL does, and takes no unfit value for null.
  */
-function findsAllRows({ tests, order, limit }: Selection, { columns }: TableShape, facts: PlanFacts): boolean {
-  if (tests.some((test) => test.kind === '=' && columns[test.column]!.name === '_key')) return true;
-  // A value that is no object is NULL in all columns of fields, and may be in no index. A test must rule it out.
-  const needsObject = tests.some(
+function cleanFieldsOf({ tests, order, limit }: Selection, { columns }: TableShape): string[] {
+  if (tests.some((test) => test.kind === '=' && columns[test.column]!.name === '_key')) return [];
+  const placesIn = (test: Test): number[] => {
+    if ('parts' in test) return test.parts.flatMap(placesIn);
+    const isTextRange = columns[test.column]!.type === 'text' && /^[<>]=?$/.test(test.kind);
+    return test.kind === 'null' || isTextRange ? [test.column] : [];
+  };
+  const places = new Set(tests.flatMap(placesIn));
+  // A query sorts only by the first column.
+  if (limit !== undefined && order.length > 0) places.add(order[0]!.column);
+  return columns.flatMap(({ name }, place) => (places.has(place) && !ownNames.includes(name) ? name : []));
+}
+
+/** Whether a test rules out the values that are no objects. They are NULL in all fields, and may be in no index. */
+function needsObject({ tests }: Selection, { columns }: TableShape): boolean {
+  return tests.some(
     (test) => 'column' in test && !/^(null|<>)$/.test(test.kind) && !ownNames.includes(columns[test.column]!.name),
   );
-  const isClean = (column: number): boolean => needsObject && facts.cleanFields.includes(columns[column]!.name);
-  const isSafe = (test: Test): boolean => {
-    if ('parts' in test) return test.parts.every(isSafe);
-    const isTextRange = columns[test.column]!.type === 'text' && /^[<>]=?$/.test(test.kind);
-    return (test.kind !== 'null' && !isTextRange) || isClean(test.column);
-  };
-  // A query sorts only by the first column, and never by one such as `_key`.
-  const first = limit && order[0]?.column;
-  return tests.every(isSafe) && (first === undefined || ownNames.includes(columns[first]!.name) || isClean(first));
 }

@@ -45,18 +45,18 @@ export interface Selection {
   /** The places of the literals that are no operands. The plan serves only texts in which these stay the same. */
   readonly fixedLiterals: readonly number[];
   /**
-   * Set if the plan knows only the declared columns, and no row was read to make it. It has the JSON of the
-   * `cleanFields` for which the plan was made.
+   * Set if the plan knows only the declared columns, and no row was read to make it. The plan holds only while
+   * these fields are *clean*, which means that they have no unfit value and no replaced character.
    */
-  readonly fixedFor?: string;
+  readonly cleanFields?: readonly string[];
   /** Set if the statement reads a time, and the session's zone is not UTC. */
   readonly zoneOffsets: ZoneOffsets | undefined;
 }
 
 /** Has all that the node knows of a table without reading its rows. */
 export interface PlanFacts extends FeedFacts {
-  /** The fields that surely have no value which does not fit a fixed type. */
-  readonly cleanFields: readonly string[];
+  /** Whether the plan may have any `cleanFields`. The node checks them. */
+  readonly mayAssumeClean: boolean;
 }
 
 export interface Constant {

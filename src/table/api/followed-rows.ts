@@ -1,4 +1,6 @@
+import { Path } from '../../formats/documents/path.ts';
 import { parseQuery, type QueryTexts, typedQuery } from '../../query/query.ts';
+import { paced } from '../../runtime/turns.ts';
 import type { User } from '../../runtime/working-memory.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { stretchesOf } from '../execute/paths/stretches.ts';
@@ -55,14 +57,35 @@ export class FollowApi extends ApiGroup {
   }
 
   /**
-   * Returns the fields of which an index shows that no value is unfit for a fixed type. A client that may not read
-   * everything gets none, because hidden data would decide which.
+   * Whether an index shows that SQL sees all values of a field with a fixed type as queries do. Hidden rows and fields
+   * affect only how long this takes. The caller must already follow the writes, because later ones may be missed.
    */
-  cleanFields(): string[] {
-    const { indexes } = this.table;
-    const view = this.rights.readable;
-    if (view.hidesRows || view.hidesFields || !view.hasAllRows || indexes?.backlog.size !== 0) return [];
-    return indexes.all.flatMap(({ isClean, fields }) => (isClean ? fields : []));
+  async isClean(field: string, signal: AbortSignal): Promise<boolean> {
+    const { indexes, format, clock } = this.table;
+    const index = indexes?.all.find(({ isBuilt, fields }) => isBuilt && fields.includes(field));
+    if (index === undefined) return false;
+    const { clearings } = index;
+    const decoder = new RowDecoder(format, this.rights.readable);
+    const pace = paced(clock, this.rights.user);
+    for (const ids of [[...indexes!.backlog.ids], index.doubtfulIds()]) {
+      for (const id of ids) {
+        if (this.#mayBeUnfit(id, field, decoder)) return false;
+        await pace();
+        if (signal.aborted || index.clearings !== clearings) return false;
+      }
+    }
+    return true;
+  }
+
+  #mayBeUnfit(id: number, field: string, decoder: RowDecoder): boolean {
+    const { store, format, clock } = this.table;
+    const entry = rowOf(store.rows!, this.rights.readable, id, clock.nowMs());
+    const decoded = entry && decoder.decode(entry, contentTypeOf(entry));
+    if (!decoded) return false;
+    if (!('form' in decoded) || decoded.form === 'partial' || decoded.document === undefined) return true;
+    const { types } = format.value;
+    const type = types!.get(field)!;
+    return Path.of(field).some({ ...decoded.document, types }, (document, at) => type.differsInSql(document, at));
   }
 
   hasIndexOn(fields: readonly string[]): boolean {

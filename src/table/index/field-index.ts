@@ -116,13 +116,15 @@ export class FieldIndex {
     return this.builtTo === Number.POSITIVE_INFINITY;
   }
 
-  /** Whether the index shows that all values of its fields fit their fixed types. */
-  get isClean(): boolean {
-    const hasEntries = (section: string): boolean => {
-      const [first] = this.texts.from(section);
-      return first?.startsWith(section) ?? false;
-    };
-    return this.isBuilt && !hasEntries(sections.unfit) && !hasEntries(sections.unindexed);
+  /** Yields the rows that may have a value which does not fit its fixed type. The index may change meanwhile. */
+  *doubtfulIds(): Generator<number, void> {
+    for (const section of [sections.unfit, sections.unindexed]) {
+      let [entry] = this.texts.from(section);
+      while (entry?.startsWith(section)) {
+        yield Buffer.from(entry, 'latin1').readUInt32BE(section.length);
+        [entry] = this.texts.from(`${entry}\0`);
+      }
+    }
   }
 
   /** Whether the index's entries come from a snapshot. */

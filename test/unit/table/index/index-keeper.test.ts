@@ -2,6 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32c } from '@node-rs/crc32';
 import { expect } from 'chai';
+import { withTypes } from '../../../../src/formats/documents/types/types.ts';
 import { type Format, plain } from '../../../../src/formats/format.ts';
 import type { UsedSchemas } from '../../../../src/formats/used-schemas.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
@@ -34,7 +35,7 @@ class Indexed {
   constructor(
     rig: SnapshotRig,
     list: IndexList,
-    { name = 'auto', schema = '', memory = new MemoryBudget(2 ** 30) } = {},
+    { name = 'auto', schema = '', types = {}, memory = new MemoryBudget(2 ** 30) } = {},
   ) {
     ({ store: this.store, file: this.file } = rig.empty());
     memory.add(this.store);
@@ -53,7 +54,7 @@ class Indexed {
     };
     const schemas = { toText: () => schema, adopt, onChange: () => {} } as unknown as UsedSchemas;
     const format: Format = {
-      ...plain.value,
+      ...withTypes(plain.value, types),
       ...(schema !== '' && { prepare, lacksSchema: () => !hasSchema, schemas }),
       documents: { isAsStored, shown: decode, comparable: decode },
     };
@@ -128,6 +129,18 @@ describe('indexes in a snapshot', function () {
     await table.build();
     expect([...parts[0]!.pieces].at(-1)).to.have.length(0);
     end();
+  });
+
+  it('keep their marks of unfit rows, and are built again for a new fixed type', async () => {
+    await saveNumbers();
+    for (const isRestored of [false, true]) {
+      const table = new Indexed(rig, [['n']], { types: { n: 'text' } });
+      await table.restore();
+      table.put(isRestored ? 'k1' : 'k2', '{"n":"fits"}');
+      await table.save();
+      const index = table.indexes.all[0]!;
+      expect([index.isRestored, [...index.doubtfulIds()].length]).to.deep.equal([isRestored, isRestored ? 98 : 99]);
+    }
   });
 
   it('count as memory before they are loaded, and can be given up then', async () => {
