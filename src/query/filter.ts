@@ -349,7 +349,8 @@ export class Filter implements Clause {
       throw invalid(`$now stands only as the bound of $gt, $gte, $lt or $lte, as in ${relativeExample}.`);
     }
     this.isRelative = true;
-    return comparedWithTime(path, relativeMs(json, this.nowMs), name.startsWith('$g'), name.endsWith('e'));
+    const boundMs = relativeMs(json, this.nowMs);
+    return comparedWithTime(path, boundMs, name.startsWith('$g'), name.endsWith('e'), path.typeIn(this.#types));
   }
 
   #countOperator(): void {

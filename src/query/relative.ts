@@ -1,6 +1,7 @@
 import { invalid, type Path } from '../formats/documents/path.ts';
 import { momentAt } from '../formats/documents/time-value.ts';
-import { kinds } from '../formats/documents/value-text.ts';
+import type { FieldType } from '../formats/documents/types/field-type.ts';
+import { kinds, timeMarkAt } from '../formats/documents/value-text.ts';
 import { membersOf } from '../formats/json/text.ts';
 import { tags } from '../formats/sort-text.ts';
 import { Span, spanUnits, spanYearsMax } from '../formats/times/span.ts';
@@ -30,13 +31,21 @@ export function relativeMs(json: string, nowMs: number): number {
 
 /**
  * Returns the filter test for a comparison with `$now`, such as `{"$gte":{"$now":"-1h"}}`. Such a comparison implies
- * that the field is a time, so the test also parses plain strings as times.
+ * that the field is a time, so the test also parses plain strings as times. With a fixed type of times, those
+ * strings are unfit and match no range.
  */
-export function comparedWithTime(path: Path, boundMs: number, isAbove: boolean, includes: boolean): Test {
-  const times = { ...timesBeyond(boundMs, isAbove, includes), readsText: true };
+export function comparedWithTime(
+  path: Path,
+  boundMs: number,
+  isAbove: boolean,
+  includes: boolean,
+  type: FieldType | undefined,
+): Test {
+  const readsText = !(type?.isTime && type.fixed);
+  const times = { ...timesBeyond(boundMs, isAbove, includes), readsText };
   const visit: Test['visit'] = (document, at) => {
     const moment = momentAt(document, at);
-    return moment >= times.low && moment <= times.high;
+    return moment >= times.low && moment <= times.high && (readsText || timeMarkAt(document, at) > 0);
   };
   // An index sorts times as strings that begin with their date, so the scan is bounded by a date. Allow a margin of two
   // days. The date in a string may differ from the UTC date by one day because of its zone, and by another because of

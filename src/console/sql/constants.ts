@@ -62,7 +62,9 @@ function timeConstant(json: string, type: string, setting: string | undefined, i
   if (time === undefined) {
     return setting?.startsWith('epoch') && numberPattern.test(json) ? unread(`"${json}"`) : unread(json);
   }
-  const fraction = setting?.startsWith('timestamp') ? time.fraction : time.fraction.slice(0, 7);
+  // No column rounds the end of the year 9999 into the next year, as PostgreSQL would round the constant.
+  const isLast = time.ms >= Date.UTC(9999, 11, 31, 23, 59, 59) && time.fraction.startsWith('.999999');
+  const fraction = setting?.startsWith('timestamp') && !isLast ? time.fraction : time.fraction.slice(0, 7);
   return isZoned ? `'${zone.text(time.ms, fraction)}'` : `timestamp '${utc.text(time.ms, fraction).slice(0, -1)}'`;
 }
 

@@ -74,13 +74,19 @@ export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): string[] 
 
 /** Warns of a time that PostgreSQL rounds up, because a row with that same time has a lower value in its column. */
 export function noticesAboutNanos({ text, parameters = [] }: Statement, tables: readonly TableShape[]): string[] {
-  const isRoundedUp = (given: unknown): boolean => typeof given === 'string' && /\d:\d\d\.\d{6}[5-9]/.test(given);
+  const isGiven = (time: RegExp): boolean =>
+    [text, ...parameters].some((given) => typeof given === 'string' && time.test(given));
+  if (tables.length > 0 && isGiven(/9999-12-31.23:59:59\.9{6}[5-9]/)) {
+    return [
+      "SQL rounds the given end of the year 9999 into the year 10000, but rows keep their year. To find them, give '9999-12-31 23:59:59.999999'.",
+    ];
+  }
   const cutsTimes = ({ columns, contents }: TableShape): boolean =>
     columns.some(({ name, type }) => {
       const field = contents?.fieldIn(name)?.field;
       return type.startsWith('time') && field !== undefined && !typeOf(contents!, field)?.startsWith('timestamp');
     });
-  if (![text, ...parameters].some(isRoundedUp) || !tables.some(cutsTimes)) return [];
+  if (!isGiven(/\d:\d\d\.\d{6}[5-9]/) || !tables.some(cutsTimes)) return [];
   return [
     'SQL rounds a given time to microseconds, but cuts the times of rows. To find a row by its time, give only the first six decimals, or give the field the type timestamptz.',
   ];

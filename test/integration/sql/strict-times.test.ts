@@ -1,10 +1,11 @@
 import { expect } from 'chai';
+import { NamedView } from '../../../src/query/named-view.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { type SqlClient, SqlService } from '../../../src/sql/service.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
-import { CopiedTopic } from '../../support/rigs/copy-rig.ts';
+import { CopiedTopic, readerOf } from '../../support/rigs/copy-rig.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { until } from '../../support/until.ts';
 
@@ -82,6 +83,38 @@ describe('look-ups of strict times', function () {
       topic.write('odd', `{"customer":1,${odd}}`);
       await expectAsInDuck("select n from t where _key = 'c10'", unread);
       await expectAsInDuck(text, viaDuck.table);
+    }
+  });
+
+  it('wait for a pass only if the client sees an unfit value in the field that it sorts by', async () => {
+    const view = new NamedView({ name: 't', where: '{"own":true}', fields: ['customer', 'n', 'd'], relations: [] });
+    topic.table.views = new Map([['t', view]]);
+    const text = 'select n from t where customer = 2 order by n desc limit 1';
+    for (const [rights, own] of Object.entries({
+      view: new TableApi(topic.table, undefined, undefined, undefined, view),
+      prefix: new TableApi(topic.table, readerOf('own/')),
+    })) {
+      const resultWith = async (table: SqlClient['table']) => {
+        const client = { ...viaDuck, rights: () => rights, view: () => own, openTable: () => own, table };
+        const result = await sql.run(client, { text }, { signal, consistency: () => linearizable });
+        return [await result.next(), await result.next()][0];
+      };
+      topic.write('foreign', '{"customer":2,"n":0.5}');
+      topic.write('own/0', '{"own":true,"customer":"none","n":"1"}');
+      for (const n of [1, 2, 3]) topic.write(`own/${n}`, `{"own":true,"customer":2,"n":${n},"d":"soon"}`);
+      expect(await resultWith(unread), rights).to.deep.equal([['3']]);
+      topic.write('own/1', '{"own":true,"customer":2,"n":0.5}');
+      expect(await resultWith(async () => own), rights).to.deep.equal([[null]]);
+    }
+  });
+
+  it('warn of the one time that a row and a constant round differently', async () => {
+    topic.write('never', '{"local":"9999-12-31T23:59:59.9999999"}');
+    for (const [fraction, count] of Object.entries({ 999999: '1', 9999999: '0' })) {
+      const text = `select count(*) from t where local = '9999-12-31T23:59:59.${fraction}'`;
+      const result = await sql.run(viaDuck, { text }, { signal, consistency: () => linearizable });
+      expect([await result.next(), await result.next()]).to.deep.equal([[[count]], undefined]);
+      expect(result.notices.join().includes('year 10000')).to.equal(count === '0');
     }
   });
 

@@ -205,6 +205,11 @@ export const typedTopics: Readonly<Record<string, TypedTopic>> = {
   json: withTypes('json', JSON.stringify),
   fixed: withFixedTypes(),
   fixed_times: withFixedTimes(),
+  avro_dates: {
+    settings: { valueFormat: 'auto', types: { at: 'date', 'in.at': 'date' }, strictColumns: true },
+    fields: { at: 'time', 'in.at': 'time' },
+    value: avroValue(),
+  },
   widening: withTypes('json', JSON.stringify, false),
   records: withTypes('json', JSON.stringify, true, 'records'),
   msgpack: withTypes('msgpack', msgpack),

@@ -13,7 +13,7 @@ import {
   yearTenThousand,
   yearZero,
 } from '../../times/time.ts';
-import { type DayForm, fixedTimeForms, isInFixedRange, writeFixedJson, writeFixedTime } from './fixed-times.ts';
+import { type DayForm, fixedTimeForms, writeFixedJson, writeFixedTime, writeUnfitTime } from './fixed-times.ts';
 import { readEpochTime, readIsoTime, writeTime } from './time-bytes.ts';
 
 export const typeNames = [
@@ -122,7 +122,7 @@ export class FieldType implements ValueType {
     const first = bytes[start]!;
     if (first === quote) {
       const form = timeForms[bytes[start + 1]! - 1];
-      if (this.#fixedForm !== undefined) return form === fixed && isInFixedRange(bytes, start, end);
+      if (this.#fixedForm !== undefined) return form === fixed;
       if (form !== undefined) return this.isTime && (form === 'duration') === (name === 'duration');
       return name === 'text' || (name === 'uuid' && uuidText.test(bytes.toString('latin1', start + 1, end - 1)));
     }
@@ -168,8 +168,9 @@ export class FieldType implements ValueType {
     const to = converted.bytes;
     converted.end = isText ? this.#writeUsual(bytes, at + 1, end - 1, to) : this.#writeUsual(bytes, at, end, to);
     if (converted.end === 0) {
-      const json = this.#convertUnusual(bytes.toString('utf8', at, end)) ?? '';
-      converted.end = form === undefined ? to.write(json, 'latin1') : writeFixedJson(json, form, to);
+      const stored = bytes.toString('utf8', at, end);
+      const json = this.#convertUnusual(stored) ?? '';
+      converted.end = form ? writeFixedJson(json, form, to) || writeUnfitTime(stored, to) : to.write(json, 'latin1');
     }
     // Put a zero byte after the value, because some parsers look one byte beyond its end.
     to[converted.end] = 0;

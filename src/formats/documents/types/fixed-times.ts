@@ -34,19 +34,26 @@ export function writeFixedTime({ seconds, nanos }: Omit<DayTime, 'mark'>, form: 
 
 /** Works like `writeFixedTime` for the JSON that queries see of any time, including infinity. */
 export function writeFixedJson(json: string, form: DayForm, to: Buffer): number {
-  const own = timeForms[json.charCodeAt(1) - 1];
-  const time = own === undefined || isClock(own) ? undefined : parseTime(readableText(json.slice(2, -1), own));
-  if (time === undefined) return 0;
+  const time = parseTime(decodedText(json) ?? '');
+  if (time === undefined || isClock(time.form)) return 0;
   const { nanos } = time;
   if (nanos === infinity || nanos === -infinity) return to.write(comparableTimeJson({ form, nanos }, 'queried'));
   const fraction = remainder(nanos, secondNanos);
   return writeFixedTime({ seconds: Number((nanos - fraction) / secondNanos), nanos: Number(fraction) }, form, to);
 }
 
-/** Whether the decoded time in `bytes[start, end)` is infinite, or lies in the years 1 to 9999. */
-export function isInFixedRange(bytes: Buffer, start: number, end: number): boolean {
-  if (bytes[start + 6] === 0x2d) return bytes.readUInt32BE(start + 2) !== 0x30303030;
-  return readableText(bytes.toString('latin1', start + 2, end - 1), 'zoned').endsWith('infinity');
+/** Writes a decoded time as a mere text, which no range of times matches. Returns 0 for any other JSON. */
+export function writeUnfitTime(json: string, to: Buffer): number {
+  const text = decodedText(json);
+  return text === undefined ? 0 : to.write(`"${text}"`, 'latin1');
+}
+
+/** Returns the readable text of a decoded time. Damaged JSON may begin like one, so the rest is checked too. */
+function decodedText(json: string): string | undefined {
+  const form = timeForms[json.charCodeAt(1) - 1];
+  const text = json.slice(2, -1);
+  const isWhole = /^[-:;]\d{30}$/.test(text) || (form !== 'duration' && /^\d[-\d:.TZ]+$/.test(text));
+  return form !== undefined && isWhole ? readableText(text, form) : undefined;
 }
 
 /** Rounds as PostgreSQL rounds a constant: it scales the fraction as a double, and a half goes to the even number. */

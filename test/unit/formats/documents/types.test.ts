@@ -31,6 +31,23 @@ describe('the type of a field', () => {
     expect(converted('time', '"2026-03-01T11:00:00\\u002B01:00"')).to.equal(converted('epoch_s', '1772359200'));
   });
 
+  it("makes a mere text of a schema's time that does not fit a fixed type, so that ranges leave it out", () => {
+    for (const [type, text] of [
+      ['date', '2026-03-01T10:00:00.000Z'],
+      ['timestamp', '10:00:00.000'],
+      ['timestamptz', '+010000-01-01T00:00:00.000Z'],
+    ] as const) {
+      expect(converted(type, timeTextJson(J(text), 'queried'))).to.equal(J(text));
+    }
+    expect(converted('date', timeTextJson('"2026-03-01T00:00Z"', 'queried'))).to.equal('"\x012026-03-01"');
+  });
+
+  it('leaves damaged JSON alone that begins like a decoded time', () => {
+    for (const json of ['"\x01abc"', '"\x03:x"', '"\x062026-x"', '"\x02"']) {
+      expect(converted('date', json)).to.equal(undefined);
+    }
+  });
+
   it('keeps each digit of an epoch number', () => {
     const units = fc.constantFrom<[TypeName, number]>(
       ['epoch_s', 9],
