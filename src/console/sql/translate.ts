@@ -462,7 +462,7 @@ function pathMatch(column: string, path: string[], tests: string[]) {
   return `jsonb_path_match(${column}::jsonb, ${literal(tests.map((test) => `${jsonPath(path)} ${test}`).join(' || '))})`;
 }
 
-/** Returns SQL that compares a field's numbers in `_unfit` with the constants. Like a filter, it reads quoted ones too. */
+/** Returns SQL that compares a field's numbers in `_unfit`, quoted or not, with the constants. */
 function unfitNumberMatch(field: string, numbers: string[], sign: string) {
   const items = `jsonb_path_query(_unfit::jsonb, ${literal(`${jsonPath([field])}[*]`)}) as item`;
   const number = "substring(item #>> '{}' from '^[-+]?[0-9]+(?:[.][0-9]+)?(?:[eE][-+]?[0-9]{1,4})?$')::numeric";
