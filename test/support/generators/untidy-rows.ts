@@ -78,7 +78,8 @@ export const fixedTypes: TypeList = {
   flag: 'boolean',
 };
 
-export function untidyRows(random: Random, count: number): string[] {
+/** The fields `oftenPlain` have their first spelling in about half of the rows. */
+export function untidyRows(random: Random, count: number, oftenPlain: readonly string[] = []): string[] {
   const anything = [...odd, ...odd, ...Object.values(spellings).flat()];
   const fields = Object.entries(spellings).map(([name, all]) => ({
     name,
@@ -88,6 +89,9 @@ export function untidyRows(random: Random, count: number): string[] {
     rareEvery: random.pick([8, 100, count / 2, count / 2]),
     firstRow: random.below(6) === 0 ? random.below(count) : 0,
   }));
+  for (const { name, usual } of fields) {
+    if (oftenPlain.includes(name)) usual.push(...usual.map(() => spellings[name]![0]!));
+  }
   return Array.from({ length: count }, (_, row) => {
     if (random.below(150) === 0) return random.pick(oddRows);
     const members = fields.flatMap(({ name, usual, rare, rareEvery, firstRow }) => {

@@ -141,7 +141,9 @@ describe('rows that reach SQL as vectors', () => {
     const options = { types: [untidyTypes, fixedTypes, undefined][seed % 3], table: { strictColumns: seed % 2 === 1 } };
     const names = [...untidyFields, '_unfit', '_key', '_version', '_record_key'].filter(() => random.below(3) === 0);
     const columns = seed % 3 === 0 ? new Set([...names, '_timestamp']) : undefined;
-    return { random, options, columns, rows: untidyRows(random, 2_000) };
+    // Some spellings of these fields are unusual for their types, which could make all rows travel whole.
+    const oftenPlain = options.types === fixedTypes ? ['int', 'amount', 'size', 'at'] : [];
+    return { random, options, columns, rows: untidyRows(random, 2_000, oftenPlain) };
   }
 
   for (let seed = testSeed; seed < testSeed + runCount(testCount(30)); seed += 1) {
