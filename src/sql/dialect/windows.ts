@@ -28,6 +28,38 @@ export interface Window {
 }
 
 /**
+ * Works like `ranged` for numerics of any length, with whole numbers that give exactly the same frames. Their first 28
+ * digits count units of the offsets' last place. The other 10 have the rank of the remainder among all rows.
+ */
+function rangedTexts(scope: Scope, key: Value, offsets: readonly Value[]): string[] {
+  const scale = Math.max(...offsets.map(({ constant }) => constant!.split('.')[1]?.length ?? 0));
+  const unitsOf = (text: string): string =>
+    `(split_part(${text}, '.', 1) || rpad(split_part(${text}, '.', 2), ${scale}, '0'))`;
+  const rankBy = (order: string): string => layerColumn(scope, 0, `dense_rank() over (order by ${order})`);
+  const text = numericText(key);
+  const units = unitsOf(text);
+  const isNegative = `starts_with(${text}, '-')`;
+  const rest = `rtrim(substr(split_part(${text}, '.', 2), ${scale + 1}), '0')`;
+  // A negative number is rounded down too, so its remainder is the complement of its last digits.
+  const complement = `translate(left(${rest}, -1), '0123456789', '9876543210')
+    || translate(right(${rest}, 1), '123456789', '987654321')`;
+  const restRank = rankBy(`if(${isNegative}, ${complement}, ${rest})`);
+  // Floats above 1e27 units lie at least 1e11 apart. No smaller offset reaches from one to another, so ranks will do.
+  const hasSmallOffsets = offsets.every(({ constant }) => Number(constant) * 10 ** scale <= 1e10);
+  const isFar = `${hasSmallOffsets} and ${rest} = '' and regexp_full_match(${units}, '-?0*[1-9]\\d{16}0{11,}')`;
+  const farRank = rankBy(`length(${units}), ${units}`);
+  // The last branch fails with the error about numbers that are too long.
+  const whole = `case
+    when abs(try_cast(${units} as hugeint)) <= ${10n ** 27n} then ${units}::hugeint - (${isNegative} and ${rest} <> '')::int
+    when ${isFar} then if(${isNegative}, -1, 1) * (${10n ** 27n} + ${farRank}::hugeint * ${1e11})
+    else (${text} || '!')::hugeint end`;
+  return [
+    `((${whole}) * ${1e10} + ${restRank})`,
+    ...offsets.map((offset) => `(${unitsOf(numericText(offset))}::hugeint * ${1e10})`),
+  ];
+}
+
+/**
  * Returns SQL for the sort key and the offsets of a frame such as RANGE 5 PRECEDING. They are cast to types in which
  * DuckDB can add an offset to the key.
  */
@@ -37,15 +69,7 @@ function ranged(scope: Scope, key: Value, offsets: readonly Value[]): string[] {
     const { precision, scale } = commonDigits(all);
     return all.map((value) => widened(value, { precision: Math.min(38, precision + 1), scale }));
   }
-  if (key.type === 'numeric' && !hasVolatile(key)) {
-    // Only the rows tell the scale of a text. Moving each point by the largest scale gives exact whole numbers.
-    const fractionOf = (value: Value): string => `split_part(${numericText(value)}, '.', 2)`;
-    const scale = layerColumn(scope, 0, `max(greatest(${all.map((value) => `length(${fractionOf(value)})`)})) over ()`);
-    return all.map((value) => {
-      const digits = `split_part(${numericText(value)}, '.', 1) || rpad(${fractionOf(value)}, ${scale}::int, '0')`;
-      return `(${digits})::decimal(38,0)`;
-    });
-  }
+  if (key.type === 'numeric' && !hasVolatile(key)) return rangedTexts(scope, key, offsets);
   if (integerTypes.includes(key.type)) return all.map(({ sql }) => `${sql}::hugeint`);
   if (/^(float8|date|timestamp)$/.test(key.type)) {
     return all.map(({ type, sql }) => (type === 'date' ? `${sql}::timestamp` : sql));

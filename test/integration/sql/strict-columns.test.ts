@@ -168,6 +168,19 @@ describe('columns with declared types', function () {
     expect(await numbersOf(counts)).to.equal('1,2,101,100');
   });
 
+  it('have exact frames with an offset of RANGE beside huge and tiny numbers', async () => {
+    const { write, numbersOf } = await openPrices('far', {}, ['u']);
+    const values = [-1e300, -1e37, -1.51, -1, -0.511, -0.51, -1e-40, 0, 1e-40, 1, 1e27, 1e37, 2e37, 1e300];
+    for (const value of values) write(`${value}`, `${value}`);
+    for (const frame of ['range 1 preceding', 'desc range 1.00 preceding']) {
+      const test = frame.startsWith('desc') ? 'b.u between a.u and a.u + 1' : 'b.u between a.u - 1 and a.u';
+      const distinct = 'with d as (select distinct u from far)';
+      expect(await numbersOf(`${distinct} select count(*) over (order by u ${frame}) from d order by u`)).to.equal(
+        await numbersOf(`${distinct} select count(*) from d a join d b on ${test} group by a.u order by a.u`),
+      );
+    }
+  });
+
   it('have running sums over many numbers with the noise of a float', async () => {
     const { write, numbersOf } = await openPrices('noisy', { types: { d: 'decimal' } });
     for (let n = 0; n < 5_000; n += 1) write(`noise${n}`, '-5.551115123125783e-17');
