@@ -45,6 +45,10 @@ const keywords = `current_date current_time - current_timestamp - localtime - lo
   user session_user current_catalog current_schema`.split(/\s+/);
 /** The value of `funcformat` for a cast that the statement has written. */
 const explicitCast = 1;
+/** The value of `funcformat` for a call of a function by its name. */
+const plainCall = 0;
+const computingAggregates = /^(sum|avg|stddev|var|covar|corr|regr|percentile_cont)/;
+const choosingAggregates = /^(min|max|mode|percentile_disc|lag|lead|\w+_value)$/;
 
 /** Call this after the tree has been translated, which evaluates its constants. */
 export function usesIn(tree: Node, definitions: Definitions, { constants }: Remembered): Uses {
@@ -61,6 +65,7 @@ class UseFinder implements Uses {
   readonly #constants: Remembered['constants'];
   /** Caches the results of `#dividedIn`, because subqueries may refer to one expression many times. */
   readonly #divided = new Map<Node, readonly Origin[]>();
+  readonly #operands = new Set<Node>();
 
   constructor(definitions: Definitions, constants: Remembered['constants']) {
     this.#definitions = definitions;
@@ -88,9 +93,8 @@ class UseFinder implements Uses {
     if (node.kind === 'SQLVALUEFUNCTION') this.keywords.add(keywords[node.number('op')]!);
     const operator = this.#operatorOf(node);
     if (operator === '->' || operator === '->>') add('member', node);
-    const isSum = /^(AGGREF|WINDOWFUNC)$/.test(node.kind) && /^(sum|avg)$/.test(aggregateOf(node, this.#definitions));
-    if (isSum || /^[-+*/]$/.test(operator ?? '')) {
-      for (const operand of argumentsOf(node).flatMap(outcomesOf)) add('computed', operand);
+    if (this.#computes(node)) {
+      for (const operand of argumentsOf(node)) this.#addOperand(operand, queries);
     }
     const [left, right] = operator === undefined ? [] : node.list('args');
     if (right !== undefined && /^([<>]=?|=)$/.test(operator!)) {
@@ -103,6 +107,24 @@ class UseFinder implements Uses {
     // A join's entry lists all columns of both tables, whether the statement reads them or not.
     if (node.has('joinaliasvars')) return;
     for (const child of node.children()) this.visit(child, queries);
+  }
+
+  /** Whether the node calculates a number from its arguments. A cast does not. */
+  #computes(node: Node): boolean {
+    if (/^(AGGREF|WINDOWFUNC)$/.test(node.kind)) return computingAggregates.test(aggregateOf(node, this.#definitions));
+    if (node.kind !== 'FUNCEXPR') return /^([-+*%^@]|\|*\/)$/.test(this.#operatorOf(node) ?? '');
+    const type = this.#definitions.type(node.number('funcresulttype'));
+    return node.number('funcformat') === plainCall && (type === 'float8' || type === 'numeric');
+  }
+
+  /** Notes the columns whose values the operand of a calculation can have. */
+  #addOperand(node: Node, queries: readonly Node[]): void {
+    if (this.#operands.has(node)) return;
+    this.#operands.add(node);
+    const found = node.kind === 'VAR' ? sourceOf(node, queries) : undefined;
+    if (Array.isArray(found)) this.#addOperand(...found);
+    else if (found !== undefined) this.ofColumns.push({ ...found, kind: 'computed' });
+    for (const outcome of outcomesOf(node, this.#definitions)) this.#addOperand(outcome, queries);
   }
 
   #operatorOf(node: Node): string | undefined {
@@ -187,10 +209,15 @@ function aggregateOf(node: Node, definitions: Definitions): string {
   return definitions.function(node.number(node.kind === 'AGGREF' ? 'aggfnoid' : 'winfnoid')).name;
 }
 
-/** Returns the branches of a CASE, or else the expression itself. */
-function outcomesOf(node: Node): Node[] {
-  if (node.kind !== 'CASEEXPR') return [node];
-  return [...node.list('args').map((when) => when.child('result')), node.child('defresult')].flatMap(outcomesOf);
+/** Returns the expressions among whose values the node chooses, such as the branches of a CASE. */
+function outcomesOf(node: Node, definitions: Definitions): Node[] {
+  if (node.kind === 'CASEEXPR') {
+    return [...node.list('args').map((when) => when.child('result')), node.child('defresult')];
+  }
+  const chooses = /^(AGGREF|WINDOWFUNC)$/.test(node.kind)
+    ? choosingAggregates.test(aggregateOf(node, definitions))
+    : /^(NULLIF|COALESCE|MINMAX)EXPR$/.test(node.kind);
+  return chooses ? argumentsOf(node) : [];
 }
 
 function argumentsOf(node: Node): Node[] {

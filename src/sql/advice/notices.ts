@@ -127,6 +127,11 @@ function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined 
       `Some values of ${title} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`,
     ];
   }
+  if (facts.isSlowedByStrays && (use.kind === 'computed' || column.type === 'numeric')) {
+    return [
+      `Some numbers of ${title} have very many digits, so exact results can take much longer. For speed, correct those rows or write ${quoted(column.name)}::float8.`,
+    ];
+  }
   if (use.kind === 'computed') {
     if (!facts.isInferredFloat || !contents.looks.hasMostlyAmounts(field)) return undefined;
     const sentence = `${title} is double precision because some of its numbers look like floats, so sums and products are not exact. The type decimal makes them exact.`;

@@ -1,7 +1,7 @@
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
 import { type FieldType, oddCharacter, usualDigitLimits, uuidText } from '../../formats/documents/types/field-type.ts';
 import { hasLaterSpelling, hasNanos } from '../../formats/documents/types/former-spelling.ts';
-import { isStray, straysMax } from '../../formats/documents/types/stray-numbers.ts';
+import { isStray } from '../../formats/documents/types/stray-numbers.ts';
 import type { FieldTypes } from '../../formats/documents/types/types.ts';
 import { type Document, documentOf, openBrace, openBracket, quote } from '../../formats/json/bytes.ts';
 import { openedColumn } from '../../formats/kept/json-columns.ts';
@@ -21,6 +21,7 @@ import {
   columnTypeOf,
   emptySummary,
   expectedKindOf,
+  hasStrays,
   hasTimes,
   heldDigitsOf,
   heldKindsOf,
@@ -30,7 +31,7 @@ import {
   merge,
   mergeDeclared,
   mergeLong,
-  mergeStray,
+  staysNumeric,
   type TypeSettings,
 } from '../types/column-type.ts';
 import { hasExponent, withNumber } from '../types/numbers.ts';
@@ -252,6 +253,7 @@ export class InferredColumn {
       field: this.#path,
       isInferredInteger: isInteger && !this.#summary.wasDeclaredInteger,
       isInferredFloat: this.type === 'double precision' && this.#summary.kinds === kinds.number,
+      isSlowedByStrays: this.type.startsWith('numeric') && hasStrays(this.#summary, this.#settings),
       differsFromFilters: this.#dropsLongNumbers || has(kinds.mendedText),
       hasUnfit: has(kinds.unfit) || has(kinds.unfitArray) || this.#dropsLongNumbers,
       hasUnfitArrays: has(kinds.unfitArray),
@@ -441,20 +443,18 @@ export class InferredColumn {
   narrow(): void {
     let present = this.#commonKinds;
     for (const kind of this.#rareCounts.keys()) present |= kind;
-    if ((this.#commonKinds & kinds.longNumber) === 0) this.#forgetLongNumbers();
+    if ((present & kinds.longNumber) === 0) this.#forgetLongNumbers();
     present &= ~countedKinds;
     if (present === 0 || present === this.#summary.kinds || (this.type !== 'text' && this.type !== 'json')) return;
     this.#retype({ ...this.#summary, kinds: present });
   }
 
-  /** Narrows the type if all long numbers are gone, or all but a few. */
   #forgetLongNumbers(): void {
     const summary = this.#summary;
     if (summary.longDigits.length === 0) return;
-    const count = this.#rareCounts.get(kinds.longNumber) ?? 0;
-    if (count === 0 && (!isExact(this.type) || isCrowded(summary, this.#settings))) {
-      this.#retype({ ...summary, longDigits: [], strays: [] });
-    } else if (count <= straysMax && summary.strays.length > straysMax) this.#retype({ ...summary, strays: [] });
+    if (!isExact(this.type) || isCrowded(summary, this.#settings) || hasStrays(summary, this.#settings)) {
+      this.#retype({ ...summary, longDigits: [] });
+    }
   }
 
   #count(kind: number): void {
@@ -544,14 +544,12 @@ export class InferredColumn {
     const isLong = this.#isLong(bytes, start, end);
     const digits = withNumber(isLong ? noDigits : this.#summary.digits, bytes, start, end);
     if (digits === undefined) return kinds.hugeNumber;
-    let summary = isLong ? mergeLong(this.#summary, digits) : merge(this.#summary, 0, digits);
-    if (isLong && !this.#setting?.isDecimal)
-      summary = mergeStray(summary, Number(bytes.toString('latin1', start, end)));
+    const summary = isLong ? mergeLong(this.#summary, digits) : merge(this.#summary, 0, digits);
     if (summary !== this.#summary) this.#retype(summary);
     if (!isLong) return kinds.number;
     this.#count(kinds.longNumber);
-    // The totals of vectors do not keep common long numbers apart either.
-    if (this.#commonKinds & kinds.longNumber && !this.#setting?.isNumber) this.widen(0, allDigitsOf(summary));
+    // Many stray numbers are taken for floats, unless the settings promise exact results.
+    if (this.#commonKinds & kinds.longNumber && !staysNumeric(this.#settings)) this.widen(0, allDigitsOf(summary));
     return isWithin(digits, this.#heldDigits) ? kinds.number : kinds.hugeNumber;
   }
 

@@ -297,6 +297,8 @@ export class Copy {
     if ('rowCount' in sought && rows.length < sought.rowCount) return 'too few';
     // The copy's own buffers may lack some columns, and may hold other rows that are not written to DuckDB yet.
     const reader = this.#reader.fork();
+    // Counting the rows twice could give the fork other types than the copy has.
+    reader.forgetRows();
     for (const [row, i] of rows.entries()) reader.read(found.rows, bytes, i, row);
     const storedNames = this.#reader.columns.map(({ storedName }) => storedName);
     const forked = new Map(reader.columns.map((column) => [column.storedName, column]));

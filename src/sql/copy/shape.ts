@@ -51,6 +51,8 @@ export interface FieldFacts {
   readonly isInferredInteger: boolean;
   /** Whether the column is `double precision` only because some numbers look like floats. */
   readonly isInferredFloat: boolean;
+  /** Whether the column has a slow, exact type because of stray numbers among its amounts. */
+  readonly isSlowedByStrays: boolean;
   /** Whether filters may see other values than SQL does, although no row was reported as unfit. */
   readonly differsFromFilters: boolean;
   /** Whether some values in or below the field are NULL because they do not fit their type. */

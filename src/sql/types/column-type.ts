@@ -2,7 +2,7 @@
 
 import type { DeclaredType } from '../../formats/declared.ts';
 import { type FieldType, usualDigitLimits } from '../../formats/documents/types/field-type.ts';
-import { amountLimits, straysMax } from '../../formats/documents/types/stray-numbers.ts';
+import { amountLimits } from '../../formats/documents/types/stray-numbers.ts';
 import { type Digits, mergeDigits, noDigits } from '../../formats/vectors/summary.ts';
 import { digitsMax } from './numbers.ts';
 import {
@@ -44,8 +44,6 @@ export interface ColumnSummary {
   readonly digits: Digits;
   /** Has an item for each size among the numbers of the kind `longNumber`, with the most extreme last. */
   readonly longDigits: readonly Digits[];
-  /** The different stray numbers among them, in order. The list ends once it has more than `straysMax`. */
-  readonly strays: readonly number[];
   /** The field's type in the latest schema. */
   readonly declared: DeclaredType | undefined;
   /** The most digits before the point that a schema has declared. */
@@ -64,7 +62,6 @@ export const emptySummary: ColumnSummary = {
   kinds: 0,
   digits: noDigits,
   longDigits: [],
-  strays: [],
   declared: undefined,
   declaredDigits: 0,
   wasDeclaredInteger: false,
@@ -72,6 +69,8 @@ export const emptySummary: ColumnSummary = {
 
 /** A decimal with a larger scale leaves sums and constants fewer than 12 digits before the point. */
 const roomyScaleMax = digitsMax - 12;
+/** Beside the noise of a float, a sum of numbers with more digits before the point could overflow a decimal. */
+const noisyWholeMax = 12;
 
 /** Merges the kinds and digits of some values into a summary. Returns the summary itself if they add nothing. */
 export function merge(summary: ColumnSummary, someKinds: number, someDigits: Digits): ColumnSummary {
@@ -90,12 +89,6 @@ export function mergeLong(summary: ColumnSummary, own: Digits): ColumnSummary {
   const longDigits = [...summary.longDigits.filter((each) => each !== known), merged];
   longDigits.sort((a, b) => excessOf(a) - excessOf(b) || a.whole - b.whole || a.neededScale - b.neededScale);
   return { ...summary, longDigits };
-}
-
-export function mergeStray(summary: ColumnSummary, stray: number): ColumnSummary {
-  const { strays } = summary;
-  if (strays.length > straysMax || strays.includes(stray)) return summary;
-  return { ...summary, strays: [...strays, stray].sort((a, b) => a - b) };
 }
 
 /**
@@ -169,9 +162,11 @@ function lookLikeFloats(digits: Digits): boolean {
   return !digits.hasInexact && (!fitsDecimal(digits) || (digits.neededScale > amountLimits.scale && !digits.hasZeros));
 }
 
-/** Whether the column has amounts other than zero, and besides them at most a few stray numbers. */
-function holdsAmounts({ digits, strays }: ColumnSummary): boolean {
-  return strays.length <= straysMax && digits.whole + digits.neededScale > 0 && areAmounts(digits);
+/** Whether the column has amounts other than zero, and only its stray numbers make it look like one of floats. */
+export function hasStrays(summary: ColumnSummary, settings: TypeSettings): boolean {
+  const { digits } = summary;
+  const hasAmounts = digits.whole + digits.neededScale > 0 && areAmounts(digits);
+  return hasAmounts && !settings.setting?.isDecimal && lookLikeFloats(heldDigitsOf(summary, settings));
 }
 
 export function allDigitsOf({ digits, longDigits }: ColumnSummary): Digits {
@@ -192,7 +187,7 @@ export function isWithin(digits: Digits, held: Digits): boolean {
 }
 
 /** Whether the column becomes `numeric` instead of `json` if no faster type holds its numbers. */
-function staysNumeric({ setting, ranks }: TypeSettings): boolean {
+export function staysNumeric({ setting, ranks }: TypeSettings): boolean {
   return ranks !== undefined || setting?.isDecimal === true;
 }
 
@@ -214,9 +209,10 @@ function numberTypeOf(summary: ColumnSummary, settings: TypeSettings): ColumnTyp
   if (!settings.setting?.isDecimal) {
     if (digits.scale === 0 && integerBits < 128) return integerBits <= 32 ? 'integer' : 'bigint';
     if (lookLikeFloats(digits)) {
-      // The noise of floats is common, and `numeric` is slow, so mere noise leads to it only in a strict column.
-      const staysExact = holdsAmounts(summary) && (staysNumeric(settings) || !fitsDecimal(digits));
-      return staysExact ? 'numeric' : 'double precision';
+      // The noise of floats is common, and exact products are slow, so only a strict column stays exact beside it.
+      const staysExact = hasStrays(summary, settings) && (staysNumeric(settings) || !fitsDecimal(digits));
+      if (!staysExact) return 'double precision';
+      if (digits.scale > usualDigitLimits.scale || whole > noisyWholeMax) return 'numeric';
     }
   }
   if (!fitsDecimal(digits)) return staysNumeric(settings) ? 'numeric' : 'json';

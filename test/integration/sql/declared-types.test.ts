@@ -119,6 +119,7 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
       day,
       id: i,
       tip: [0.1, 0.2, 0.1 + 0.2][i],
+      mass: [0.49, 19.4, 1e37][i],
       ratio: (i + 1) / 7,
       departed: `2026-03-01T1${i}:00:00Z`,
       seen: 1772359200000 + i,
@@ -174,6 +175,16 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
       expect((await run("select ship->>'tax' from flights order by 1 desc")).advice).to.include('NULLS LAST');
       expect((await run('select sum(ratio), max(tip) from flights')).advice).to.equal('');
       expect(await run('select max(id) from flights')).to.deep.equal({ rows: [[2]], advice: '' });
+    });
+
+    it('if a calculation is inexact or slow', async () => {
+      await explored.read('flights', settings);
+      for (const sum of ['sum(abs(tip))', 'stddev(tip)', 'max(tip) - min(tip)', 'sum(t)']) {
+        const { advice } = await run(`select ${sum} from (select tip, greatest(0, tip) t from flights) f`);
+        expect(advice, sum).to.include('are not exact');
+      }
+      expect((await run('select sum(mass) from flights')).advice).to.include('"mass"::float8');
+      expect((await run('select sum(mass::float8), count(tip) + 1 from flights')).advice).to.equal('');
     });
 
     it('if it is pasted into the command', async () => {

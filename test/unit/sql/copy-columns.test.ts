@@ -234,14 +234,14 @@ describe('the columns of a table in SQL', () => {
     }
   });
 
-  it('hold floats only while they have many stray numbers', async () => {
+  it('stay exact beside a few huge or tiny numbers, and narrow when stray numbers are gone', async () => {
     const rows = Array.from({ length: 3_000 }, (_, i) => (i === 2_500 ? 1e50 : 0.49));
     const rowOf = (n: number): string => JSON.stringify({ n, u: n });
     const topic = await rig.add(rows.map(rowOf), { types: { n: 'number' } });
     const expectType = async (type: string) => expect((await rig.see()).types).to.include({ n: type, u: type });
     await expectType('numeric');
     for (const [i, n] of [1e37, 1e-40, 1e300].entries()) topic.write(`k${i}`, rowOf(n));
-    await expectType('double precision');
+    await expectType('numeric');
     for (const key of ['k0', 'k1', 'k2']) topic.write(key, null);
     await expectType('numeric');
     topic.write('k2500', null);
@@ -250,6 +250,32 @@ describe('the columns of a table in SQL', () => {
     await expectType('double precision');
     topic.write('noisy', null);
     await expectType('numeric(2,2)');
+  });
+
+  it('take many huge numbers for floats, unless they are strict', async () => {
+    const rows = Array.from({ length: 600 }, (_, i) => (i % 2 === 0 ? '0.49' : `${i}e40`));
+    for (const strictColumns of [true, false]) {
+      await rig.add(
+        rows.map((n) => `{"n":${n},"u":${n}}`),
+        { types: { n: 'number' }, table: { strictColumns } },
+      );
+      const n = strictColumns ? 'numeric' : 'double precision';
+      expect((await rig.see()).types).to.include({ n, u: 'double precision' });
+    }
+  });
+
+  it('do not count a huge number twice when its row is looked up', async () => {
+    await rig.add([...Array(100).fill('{"n":1e40}'), '{"n":0.49}']);
+    const found = await rig.see('k0');
+    expect([found.types.n, found.rows[0]!.n]).to.deep.equal(['numeric', `${10n ** 40n}`]);
+  });
+
+  it('hold the noise of a float in a sized decimal if they are strict', async () => {
+    const options = { types: { n: 'number' }, table: { strictColumns: true } } as const;
+    const topic = await rig.add(['{"n":19.4}', '{"n":0.30000000000000004}'], options);
+    expect((await rig.see()).types.n).to.equal('numeric(19,17)');
+    topic.write('k1', null);
+    expect(fieldsOf(await rig.see())).to.deep.equal([{ n: '19.4' }]);
   });
 
   it('give up only the most extreme numbers, in any order of the rows', async () => {

@@ -6,8 +6,6 @@ import { usualDigitLimits } from './field-type.ts';
 
 /** A number with more digits is probably a float rather than an amount of money. */
 export const amountLimits: DigitLimits = { whole: usualDigitLimits.whole, scale: 9 };
-/** A field with more different stray numbers holds floats. */
-export const straysMax = 3;
 /** The noise of a few operations on floats leaves this many digits right. */
 const soundDigits = 12;
 
