@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { avroCodec } from '../../../src/formats/avro/codec.ts';
 import { SchemaRegistry } from '../../../src/formats/registry.ts';
 import { NamedView } from '../../../src/query/named-view.ts';
+import { parseQuery } from '../../../src/query/query.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { binaryForms } from '../../../src/sql/binary-forms.ts';
@@ -9,7 +10,7 @@ import { dataRows } from '../../../src/sql/encoded-rows.ts';
 import { Pins, type RunOptions, type SqlClient, SqlService } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
-import { TableApi } from '../../../src/table/api/table-api.ts';
+import { LiveResults, TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
 import { BatchWriter } from '../../../src/table/feed/row-batch.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
@@ -324,6 +325,52 @@ describe('statements that the node answers itself', function () {
       }
     } finally {
       batched.stop();
+      await registry.stop();
+      await server.stop();
+    }
+  });
+
+  it('leave copies, live results and watches as they are while they index the rows of a late schema', async () => {
+    const schema = { type: 'record', name: 'R', fields: [{ name: 'n', type: 'int' }] };
+    const server = await scriptedRegistry({ 'schemas/ids/1': registered(schema) });
+    const registry = new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: silentLogger });
+    const pins = new Pins();
+    try {
+      const topic = await open('early', [['n']], { registry });
+      const { store, indexes } = topic.table;
+      for (let n = 0; n < 50; n += 1) topic.write(`k${n}`, Buffer.of(0, 0, 0, 0, 1, 2 * n));
+      await until(() => store.rows!.idEnd === 50);
+      const text = 'select count(*), sum(n) from early';
+      const pinned = async () => (await outcomeOf(viaDuck, { text }, { pins })).seen.rows;
+      expect(await pinned()).to.deep.equal([['50', '1225']]);
+      const watched: string[] = [];
+      store.listeners.add({ changed: (key) => void watched.push(`${key}`) });
+      const live = await apiOf('early').queries.live(new LiveResults({ clock: systemClock, logger: silentLogger }), {
+        query: parseQuery({ group: '{"by":[],"values":{"sum":{"$sum":"n"}}}' }),
+        consistency: linearizable,
+        options: { lengthMax: 1e6, showsKeys: true },
+        onNews: () => {},
+      });
+      const nextSum = () =>
+        until(() => {
+          const outcome = live.take();
+          return typeof outcome === 'object' && outcome.page?.groups?.[0];
+        });
+      expect(await nextSum()).to.equal('{"sum":1225}');
+      // Only after a first change does the live result follow the events of rows.
+      topic.write('first', Buffer.of(0, 0, 0, 0, 1, 2));
+      expect(await nextSum()).to.equal('{"sum":1226}');
+      expect(indexes!.all[0]!.isClean).to.equal(false);
+      expect(await compare('select n from early where n = 7')).to.equal(true);
+      await until(() => indexes!.all[0]!.isClean);
+      topic.write('last', Buffer.of(0, 0, 0, 0, 1, 2));
+      expect(await nextSum()).to.equal('{"sum":1227}');
+      live.close();
+      expect(await rowsOf(text)).to.deep.equal([['52', '1227']]);
+      expect(await pinned()).to.deep.equal([['50', '1225']]);
+      expect(watched).to.deep.equal(['first', 'last']);
+    } finally {
+      pins.close();
       await registry.stop();
       await server.stop();
     }
