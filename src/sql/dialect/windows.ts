@@ -28,16 +28,35 @@ export interface Window {
 }
 
 /**
- * Works like `ranged` for numerics of any length, with whole numbers that give exactly the same frames. Their first 28
- * digits count units of the offsets' last place. The other 10 have the rank of the remainder among all rows.
+ * Works like `ranged` for numerics that DuckDB has as texts. Only the rows tell their scale, and moving each point by
+ * the largest scale gives exact whole numbers. If those are too long, `rangedByRank` takes over.
  */
 function rangedTexts(scope: Scope, key: Value, offsets: readonly Value[]): string[] {
+  const texts = [key, ...offsets].map((value) => numericText(value));
+  const longestPart = (part: number): string => {
+    const lengths = texts.map((text) => `length(split_part(ltrim(${text}, '-0'), '.', ${part}))`);
+    return layerColumn(scope, 0, `max(greatest(${lengths})) over ()`);
+  };
+  const scale = longestPart(2);
+  const fits = `${longestPart(1)} + ${scale} <= 38`;
+  const ranked = rangedByRank(scope, key, offsets);
+  return texts.map((text, i) => `case when ${fits} then ${shifted(text, scale)}::hugeint else ${ranked[i]} end`);
+}
+
+/** Returns SQL that moves the point in a number's text to the right, and cuts off the digits behind it. */
+function shifted(text: string, places: number | string): string {
+  return `(split_part(${text}, '.', 1) || rpad(split_part(${text}, '.', 2), ${places}::int, '0'))`;
+}
+
+/**
+ * Returns whole numbers that give exactly the same frames as huge or tiny numerics. Their first 28 digits count units
+ * of the offsets' last place. The other 10 have the rank of the remainder among all rows.
+ */
+function rangedByRank(scope: Scope, key: Value, offsets: readonly Value[]): string[] {
   const scale = Math.max(...offsets.map(({ constant }) => constant!.split('.')[1]?.length ?? 0));
-  const unitsOf = (text: string): string =>
-    `(split_part(${text}, '.', 1) || rpad(split_part(${text}, '.', 2), ${scale}, '0'))`;
   const rankBy = (order: string): string => layerColumn(scope, 0, `dense_rank() over (order by ${order})`);
   const text = numericText(key);
-  const units = unitsOf(text);
+  const units = shifted(text, scale);
   const isNegative = `starts_with(${text}, '-')`;
   const rest = `rtrim(substr(split_part(${text}, '.', 2), ${scale + 1}), '0')`;
   // A negative number is rounded down too, so its remainder is the complement of its last digits.
@@ -55,7 +74,7 @@ function rangedTexts(scope: Scope, key: Value, offsets: readonly Value[]): strin
     else (${text} || '!')::hugeint end`;
   return [
     `((${whole}) * ${1e10} + ${restRank})`,
-    ...offsets.map((offset) => `(${unitsOf(numericText(offset))}::hugeint * ${1e10})`),
+    ...offsets.map((offset) => `(${shifted(numericText(offset), scale)}::hugeint * ${1e10})`),
   ];
 }
 

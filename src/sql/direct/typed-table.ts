@@ -10,7 +10,7 @@ import {
   type RowCutter,
 } from '../../table/api/table-api.ts';
 import { bufferOf, type ReadColumn, RowReader } from '../copy/row-reader.ts';
-import type { TableShape } from '../copy/shape.ts';
+import type { FieldFacts, TableShape } from '../copy/shape.ts';
 import type { TableTyping } from '../copy/typing.ts';
 import { decline } from './plan.ts';
 import { type Row, type UsualColumn, UsualRows } from './usual-rows.ts';
@@ -48,7 +48,12 @@ export class TypedTable {
     this.rows = rows;
     this.#reader = reader;
     this.#unfilledFields = facts.unfilledFields;
-    this.shape = { name, columns, contents };
+    // Without a first pass, the reader has counted no rows, and learns of an unfit value when a look-up finds it.
+    const fieldIn = (column: string): FieldFacts | undefined => {
+      const known = contents.fieldIn(column);
+      return known && reader.unfitPaths.has(known.field) ? { ...known, hasUnfit: true } : known;
+    };
+    this.shape = { name, columns, contents: typing.ignoresOtherFields ? { ...contents, fieldIn } : contents };
     this.notices = reader.noticesFor(name);
     this.columns = columns.map((column) => {
       const family = familyOfColumn(column.type);

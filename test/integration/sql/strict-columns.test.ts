@@ -142,6 +142,22 @@ describe('columns with declared types', function () {
     }
   });
 
+  it('give a notice if a look-up without a pass finds an unfit value', async () => {
+    topic.write('odd', '{"n":"x"}');
+    const text = "select n from t where _key = 'odd'";
+    const result = await sql.run(viaNode, { text }, { signal, consistency: () => linearizable });
+    expect([await result.next(), await result.next()]).to.deep.equal([[[null]], undefined]);
+    expect(result.notices.join()).to.include('do not fit their type');
+  });
+
+  it('have frames with an offset of RANGE on long exact numbers', async () => {
+    const { write, numbersOf } = await openPrices('long', { types: { d: 'decimal' } });
+    write('huge', '1e300');
+    for (const step of [1n, 2n, 4n]) write(`${step}`, `${10n ** 30n + step}`);
+    const text = 'select count(*) over (order by d range 1 preceding) from long where d between 20 and 1e31 order by d';
+    expect(await numbersOf(text)).to.equal('1,2,1');
+  });
+
   it('give exact results beside a huge number in a decimal that is not strict', async () => {
     const { write, numbersOf } = await openPrices('loose', { types: { d: 'decimal' } });
     for (const power of [37n, 300n]) {
