@@ -72,6 +72,15 @@ export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): string[] 
   return [[...typed.map(([sentence]) => sentence), remedyFor(needs, run.tables)].join(' '), ...others];
 }
 
+export function titleOf(table: string, column: string): string {
+  return `${quoted(column)} of "${table}"`;
+}
+
+export function unfitNotice(title: string, hasArrays = false): string {
+  const arrays = hasArrays ? ' Some are arrays, whose items a filter would test.' : '';
+  return `Some values of ${title} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`;
+}
+
 /** Warns of a time that PostgreSQL rounds up, because a row with that same time has a lower value in its column. */
 export function noticesAboutNanos({ text, parameters = [] }: Statement, tables: readonly TableShape[]): string[] {
   const isGiven = (time: RegExp): boolean =>
@@ -97,7 +106,7 @@ function columnOf({ tableOid, column }: Origin, { tables, tableNames }: Run): Us
   if (table?.contents === undefined) return undefined;
   const { name, type } = table.columns[column]!;
   const { contents } = table;
-  return { name, type, title: `${quoted(name)} of "${table.name}"`, contents, facts: contents.fieldIn(name) };
+  return { name, type, title: titleOf(table.name, name), contents, facts: contents.fieldIn(name) };
 }
 
 function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined {
@@ -121,11 +130,7 @@ function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined 
         `Records of an older schema lack ${shown(unfilled)}, so ${title} is NULL or incomplete in them. ${unfilledAdvice}`,
       ];
     }
-    if (!facts.hasUnfit) return undefined;
-    const arrays = facts.hasUnfitArrays ? ' Some are arrays, whose items a filter would test.' : '';
-    return [
-      `Some values of ${title} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`,
-    ];
+    return facts.hasUnfit ? [unfitNotice(title, facts.hasUnfitArrays)] : undefined;
   }
   if (facts.isSlowedByStrays && (use.kind === 'computed' || column.type === 'numeric')) {
     return [

@@ -10,7 +10,7 @@ import {
   type RowCutter,
 } from '../../table/api/table-api.ts';
 import { bufferOf, type ReadColumn, RowReader } from '../copy/row-reader.ts';
-import type { FieldFacts, TableShape } from '../copy/shape.ts';
+import type { TableShape } from '../copy/shape.ts';
 import type { TableTyping } from '../copy/typing.ts';
 import { decline } from './plan.ts';
 import { type Row, type UsualColumn, UsualRows } from './usual-rows.ts';
@@ -48,12 +48,7 @@ export class TypedTable {
     this.rows = rows;
     this.#reader = reader;
     this.#unfilledFields = facts.unfilledFields;
-    // Without a first pass, the reader has counted no rows, and learns of an unfit value when a look-up finds it.
-    const fieldIn = (column: string): FieldFacts | undefined => {
-      const known = contents.fieldIn(column);
-      return known && reader.unfitPaths.has(known.field) ? { ...known, hasUnfit: true } : known;
-    };
-    this.shape = { name, columns, contents: typing.ignoresOtherFields ? { ...contents, fieldIn } : contents };
+    this.shape = { name, columns, contents };
     this.notices = reader.noticesFor(name);
     this.columns = columns.map((column) => {
       const family = familyOfColumn(column.type);
@@ -102,6 +97,13 @@ export class TypedTable {
    */
   read({ cut, rest }: PageRows<Row>, places: readonly number[]): Row[] {
     return rest === undefined ? cut : cut.concat(this.#readCells(rest, places));
+  }
+
+  /** Returns the names of the columns at `places` in which a row that was read has had an unfit value. */
+  unfitAmong(places: readonly number[]): string[] {
+    const { unfitPaths } = this.#reader;
+    if (unfitPaths.size === 0) return [];
+    return places.map((place) => this.columns[place]!.name).filter((name) => unfitPaths.has(name));
   }
 
   #readCells(batch: RowBatch, places: readonly number[]): Row[] {
