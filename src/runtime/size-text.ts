@@ -6,3 +6,8 @@ export function sizeText(bytes: number): string {
   const scaled = bytes / 1024 ** power;
   return `${power === 0 || scaled >= 100 ? Math.round(scaled) : scaled.toFixed(1)} ${units[power]}`;
 }
+
+/** Returns a size in whole MiB, for messages whose figures the reader adds up or copies into a setting. */
+export function inMiB(bytes: number, round: (exact: number) => number = Math.floor): number {
+  return round(bytes / 2 ** 20);
+}

@@ -1,6 +1,7 @@
 import { totalmem } from 'node:os';
 import type { Logger } from '../runtime/logger.ts';
 import { nodeBytes, workingBytes } from '../runtime/memory-limits.ts';
+import { inMiB } from '../runtime/size-text.ts';
 import { spareProcessors } from '../runtime/thread-pool.ts';
 import { processBytesMin, usualProcessBytes } from '../sql/limits.ts';
 import type { SqlDemand } from '../sql/service.ts';
@@ -106,8 +107,4 @@ function adviceFor(tablesBytes: number, sql: SqlDemand | undefined): string {
     ? ` BITACORA_SQL_PROCESSES_MAX=${sql.processes} BITACORA_SQL_MEMORY_MAX=${inMiB(sql.bytesMax)}MiB`
     : '';
   return `Give it more memory, or set MEMORY_MAX=${inMiB(tablesBytes)}MiB${ofSql}.`;
-}
-
-function inMiB(bytes: number): number {
-  return Math.floor(bytes / mebibyte);
 }

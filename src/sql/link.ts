@@ -1,4 +1,5 @@
 import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
+import { inMiB } from '../runtime/size-text.ts';
 import type { TableSample } from '../table/api/table-api.ts';
 import type { Parsed } from './command.ts';
 import type { FeedRequest } from './copy/messages.ts';
@@ -140,7 +141,7 @@ export function lostPins(cause: string): SqlError {
 export function outOfMemory(bytesMax: number): SqlError {
   return new SqlError({
     state: '53200',
-    message: `The SQL process needs more memory than its ${Math.round(bytesMax / 2 ** 20)} MiB (BITACORA_SQL_MEMORY_MAX).`,
+    message: `The SQL process needs more memory than its ${inMiB(bytesMax, Math.round)} MiB (BITACORA_SQL_MEMORY_MAX).`,
     hint: 'Use fewer tables, groups or sorted rows, or raise BITACORA_SQL_MEMORY_MAX.',
   });
 }

@@ -5,6 +5,7 @@ import { noPartitionerFault, topicFaults, unfit } from '../../kafka/follow/topic
 import type { TopicDescription } from '../../kafka/log.ts';
 import type { PartitionerName } from '../../kafka/partitioner.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import { inMiB } from '../../runtime/size-text.ts';
 import { type Owners, oldRecordFaults, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
 import type { Findings, Problem } from './findings.ts';
 import { hasAllHeartbeats } from './status-report.ts';
@@ -342,12 +343,12 @@ function memoryFaults(
 ): Problem[] {
   const percent = Math.floor((100 * usedBytes) / Math.max(1, maxBytes));
   if (percent < memoryPercentMax || level !== (percent < fullPercent ? 'filling' : 'full')) return [];
-  const enough = Math.ceil((usedBytes * 2) / mebibyte) * mebibyte;
+  const enough = inMiB(usedBytes * 2, Math.ceil) * mebibyte;
   return [
     {
       problem: `Node ${id} has used ${percent}% of its memory. Once keys and values alone take 90%, it refuses all writes but deletions.`,
       advice:
-        `Set MEMORY_MAX=${enough} on all nodes, on machines with at least ${Math.ceil(enough / 0.75 / mebibyte)} MiB. ` +
+        `Set MEMORY_MAX=${enough} on all nodes, on machines with at least ${inMiB(enough / 0.75, Math.ceil)} MiB. ` +
         'Or have each node keep a part: see "Tables larger than one node" in docs/CLUSTER.md.',
     },
   ];

@@ -4,7 +4,7 @@ import { memberOf } from './entry-text.ts';
 // This file splits entries and groups into columns, for tables and CSV.
 
 /** The JSON in each column of a row. A cell is undefined if the row has nothing in that column. */
-export type Cells = readonly (string | undefined)[];
+export type PrintedCells = readonly (string | undefined)[];
 
 export interface EntryColumns {
   readonly names: readonly string[];
@@ -12,7 +12,7 @@ export interface EntryColumns {
   readonly hasOthers: boolean;
   /** The number of fields that got no column. */
   readonly fieldsLeftOut: number;
-  cellsOf(entry: string): Cells;
+  cellsOf(entry: string): PrintedCells;
 }
 
 /**
@@ -43,7 +43,7 @@ export function entryColumns(entries: readonly string[], fields: readonly string
     names.add(name);
     return name;
   });
-  const cellsOf = (entry: string): Cells => {
+  const cellsOf = (entry: string): PrintedCells => {
     const included = new Map(includedCells(memberOf(entry, 'included')).map(([path, json]) => [path, json]));
     return own.cellsOf(entry).toSpliced(own.names.length, 0, ...paths.map((path) => included.get(path)));
   };
@@ -100,7 +100,7 @@ function includedCells(
 
 function valueColumns(entries: readonly string[], fields: readonly string[], most: number): EntryColumns {
   if (fields.length > 0) {
-    const cellsOf = (entry: string): Cells => {
+    const cellsOf = (entry: string): PrintedCells => {
       const value = memberOf(entry, 'value');
       return fields.map((name) => valueAt(value, name.split('.')));
     };
@@ -114,7 +114,7 @@ function valueColumns(entries: readonly string[], fields: readonly string[], mos
     else hasOthers = true;
   }
   const names = [...all].slice(0, most);
-  const cellsOf = (entry: string): Cells => {
+  const cellsOf = (entry: string): PrintedCells => {
     const value = memberOf(entry, 'value');
     const isObject = value.startsWith('{');
     const cells = memberCells(isObject ? value : '{}', names);
@@ -124,7 +124,7 @@ function valueColumns(entries: readonly string[], fields: readonly string[], mos
 }
 
 /** Returns the JSON of the named members of an object, in the order of `names`. */
-export function memberCells(json: string, names: readonly string[]): Cells {
+export function memberCells(json: string, names: readonly string[]): PrintedCells {
   const members = new Map(membersOf(json));
   return names.map((name) => members.get(name));
 }

@@ -1,7 +1,7 @@
 import { numeric } from '../../formats/csv.ts';
 import { compact } from '../../formats/json/text.ts';
 import { printable } from '../../runtime/terminal-text.ts';
-import { type Cells, entryColumns, memberCells } from './cells.ts';
+import { entryColumns, memberCells, type PrintedCells } from './cells.ts';
 import type { EntryJson } from './entry-text.ts';
 import { escaped } from './escapes.ts';
 
@@ -50,11 +50,11 @@ export function groupTable(groups: readonly string[], names: readonly string[], 
 }
 
 /** Formats rows of JSON cells as a table. Returns a line with the headings, and a line for each row. */
-export function cellTable(headings: readonly string[], rows: readonly Cells[], isTerminal: boolean): string[] {
+export function cellTable(headings: readonly string[], rows: readonly PrintedCells[], isTerminal: boolean): string[] {
   return headings.length === 0 ? [] : linesOf(columnsOf(headings, rows), isTerminal);
 }
 
-function columnsOf(headings: readonly string[], rows: readonly Cells[]): string[][] {
+function columnsOf(headings: readonly string[], rows: readonly PrintedCells[]): string[][] {
   return headings.map((heading, at) => {
     const jsons = rows.map((row) => row[at]);
     const others = new Set(jsons.filter((json) => !json?.startsWith('"')));

@@ -16,7 +16,7 @@ interface Topic {
   problem?: string;
 }
 
-type Column = 'name' | 'kind' | 'partitions' | 'records' | 'bytes';
+type SortKey = 'name' | 'kind' | 'partitions' | 'records' | 'bytes';
 
 /** The page draws this many topics at first. Searching and sorting cover all topics. */
 const pageTopics = 100;
@@ -26,20 +26,20 @@ const kinds = {
   internal: ['Internal', 'Kafka or a tool keeps this topic for itself'],
   unknown: ['Unknown', 'This login may not read the settings of the topic (DescribeConfigs)'],
 };
-const columns: [Column, string][] = [
+const columns: [SortKey, string][] = [
   ['name', 'Topic'],
   ['kind', 'Kind'],
   ['partitions', 'Partitions'],
   ['records', 'Records'],
   ['bytes', 'Size'],
 ];
-const isNumber = (column: Column) => column !== 'name' && column !== 'kind';
+const isNumber = (column: SortKey) => column !== 'name' && column !== 'kind';
 const byName = new Intl.Collator('en', { numeric: true });
 
 /** The state of the list. It outlives its page, so that the user returns from a topic to the same search. */
 export class TopicList {
   search = '';
-  order: { column: Column; sign: number } = { column: 'name', sign: 1 };
+  order: { column: SortKey; sign: number } = { column: 'name', sign: 1 };
   showsInternal = false;
   shownMax = pageTopics;
 
@@ -183,7 +183,7 @@ function topicTable(list: TopicList, topics: Topic[], open: Map<string, Table>, 
   // Kafka tells sizes only to a login that may describe the cluster.
   const hasSizes = listed?.topics.some((topic) => topic.bytes !== undefined);
   const shown = columns.filter(([column]) => column !== 'bytes' || hasSizes);
-  const classOf = (column: Column) => `of-${column}${isNumber(column) ? ' number' : ''}`;
+  const classOf = (column: SortKey) => `of-${column}${isNumber(column) ? ' number' : ''}`;
   const titles = shown.map(([column, title]) => {
     const isCurrent = order.column === column;
     const choose = () => {

@@ -1,5 +1,6 @@
 // Draws the Rows page: a list of keys or rows, and one key in detail.
 
+import { plural } from '../../runtime/with-commas.ts';
 import { addressOf, unfiltered } from '../base/address.ts';
 import { keyParameter, keyText, type Table } from '../base/api.ts';
 import { button, type Child, count, duration, h, rowCount } from '../base/dom.ts';
@@ -137,7 +138,7 @@ function listView(page: KeysPage, table: Table | undefined) {
       isPart && pages(h('span', `${rowCount(rows.length)} on this page`)),
     ];
   }
-  const noun = (all ?? rows.length) === 1 ? 'key' : 'keys';
+  const noun = plural(all ?? rows.length, 'key');
   return [
     hiddenNote(table) && h('p.hint', hiddenNote(table)),
     entryTable(rows, (key) => page.address({ key }), page.host.context(), place.key),

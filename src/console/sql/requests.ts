@@ -7,14 +7,14 @@ import type { LogRead } from '../log/read.ts';
 /** Says how far a statement has read the log of a table. */
 export type Progress = NonNullable<LogRead['progress']> & { table: string };
 
-export interface Column {
+export interface ColumnJson {
   name: string;
   type: string;
 }
 
 /** Each cell is JSON text, because the browser would round numbers. */
 export interface Result {
-  columns: Column[];
+  columns: ColumnJson[];
   notices: string[];
   rows: string[][];
   isWhole: boolean;
@@ -41,15 +41,15 @@ export function sqlText(text: string) {
   return `E${quoted.replace(/[\p{Cc}\\]/gu, escaped)}`;
 }
 
-export function isNumber({ type }: Column) {
+export function isNumber({ type }: ColumnJson) {
   return /^(smallint|integer|bigint|numeric|real|double precision)[^[]*$/.test(type);
 }
 
-export function isTime({ type }: Column) {
+export function isTime({ type }: ColumnJson) {
   return /^(date|timestamp)[^[]*$/.test(type);
 }
 
-export function hasZone({ type }: Column) {
+export function hasZone({ type }: ColumnJson) {
   return /^timestamp(tz|.* with time zone)$/.test(type);
 }
 
@@ -58,8 +58,8 @@ export async function readTables(): Promise<string[]> {
   return (await json<{ tables: { name: string }[] }>('/rpc/sql')).tables.map(({ name }) => name).sort();
 }
 
-export async function readColumns(table: string): Promise<Column[]> {
-  const { tables } = await json<{ tables: [{ columns: Column[] }] }>(`/rpc/sql?table=${encodeURIComponent(table)}`);
+export async function readColumns(table: string): Promise<ColumnJson[]> {
+  const { tables } = await json<{ tables: [{ columns: ColumnJson[] }] }>(`/rpc/sql?table=${encodeURIComponent(table)}`);
   return tables[0].columns;
 }
 

@@ -12,7 +12,7 @@ import { progressView } from '../log/read-view.ts';
 import { cell } from '../rows/download.ts';
 import { chartView } from './chart.ts';
 import {
-  type Column,
+  type ColumnJson,
   hasZone,
   isNumber,
   type Progress,
@@ -58,7 +58,7 @@ export class SqlPage {
 
   tables: string[] | Error | undefined;
   /** The columns of the tables that are unfolded. They are undefined while they load. */
-  columns: Map<string, Column[] | Error | undefined> = new Map();
+  columns: Map<string, ColumnJson[] | Error | undefined> = new Map();
   /** The last statement, and what became of it. */
   last: Statement | undefined;
 
@@ -285,7 +285,7 @@ function editor() {
   return document.querySelector<HTMLTextAreaElement>('#statement');
 }
 
-function shortType({ type }: Column) {
+function shortType({ type }: ColumnJson) {
   return type.replace(/ with(out)? time zone/, (_, without) => (without ? '' : 'tz'));
 }
 

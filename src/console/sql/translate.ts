@@ -11,7 +11,7 @@ import { chosenFields } from '../rows/cards/cards.ts';
 import { numberPattern } from '../rows/column-types.ts';
 import { filtersOf, isQuery, timeFieldOf } from '../rows/query.ts';
 import { literal, NotInSql, typedConstant, unitNames } from './constants.ts';
-import { type Column, hasZone, isNumber, isTime, sqlName } from './requests.ts';
+import { type ColumnJson, hasZone, isNumber, isTime, sqlName } from './requests.ts';
 
 export interface Translation {
   title: string;
@@ -20,7 +20,7 @@ export interface Translation {
 }
 
 /** Where a field is in SQL: `sql` is its column, and `path` is its path within a JSON column. */
-interface Source extends Column {
+interface Source extends ColumnJson {
   field: string;
   sql: string;
   path: string[];
@@ -45,7 +45,7 @@ const ownColumns = ['_key', '_version', '_timestamp', '_rest', '_value', '_unfit
  * Returns one SQL statement for each part of the Rows page: its rows, value counts and histogram. The default comes
  * first. Throws if the filter is invalid.
  */
-export function translations(place: Place, columns: Column[], context: Context) {
+export function translations(place: Place, columns: ColumnJson[], context: Context) {
   const translate = (title: string, write: (writer: Writer) => string[]) => {
     const writer = new Writer(columns, context);
     const where = writer.where(place);
@@ -70,12 +70,12 @@ export function translations(place: Place, columns: Column[], context: Context) 
 
 /** Writes the parts of one statement, and collects its notes. */
 class Writer {
-  readonly columns: Column[];
+  readonly columns: ColumnJson[];
   readonly context: Context;
   readonly isRecords: boolean;
   notes: Set<string> = new Set();
 
-  constructor(columns: Column[], context: Context) {
+  constructor(columns: ColumnJson[], context: Context) {
     this.columns = columns;
     this.context = context;
     this.isRecords = context.table?.rows === 'records';

@@ -34,7 +34,7 @@ const usualBytesMax = 64 * 1024;
 /** Matches a time that begins with a four-digit year or a two-digit hour. */
 const usualTime = /^"(?:\d{4}-|\d\d:)/;
 
-interface Column {
+interface ConnectColumn {
   /** The column's name as JSON, followed by a colon. */
   readonly label: string;
   readonly type: ConnectType;
@@ -43,7 +43,7 @@ interface Column {
 }
 
 /** The columns in the order of the schema, which is the order in which the converter writes them. */
-type Columns = readonly Column[];
+type Columns = readonly ConnectColumn[];
 
 /**
  * Says how to convert the rows of one schema. `after` has the columns of the row inside a change event, and `whole`
@@ -138,7 +138,12 @@ export class ConnectRows {
    * `at` is the character index that the result will have in the stored row. If queries compare the value in another
    * form, this adds the needed edits to `writer`. Returns undefined if `keepFields` keeps nothing of the value.
    */
-  #valueOf({ label, type, isJson, kept }: Column, given: string, writer: NoteWriter, at: number): string | undefined {
+  #valueOf(
+    { label, type, isJson, kept }: ConnectColumn,
+    given: string,
+    writer: NoteWriter,
+    at: number,
+  ): string | undefined {
     const shown = isJson ? openedColumn(given) : type.show(given, 'shown');
     if (kept === 'part') {
       const cut = (json: string): string => this.#fields.cut(`{${label}${json}}`, true).slice(1 + label.length, -1);
@@ -172,7 +177,7 @@ export class ConnectRows {
   #columnsOf(schema: unknown, json: ReadonlySet<string>): Columns | undefined {
     const fields = fieldsOf(schema);
     if (fields === undefined) return undefined;
-    const columnOf = (name: string, field: unknown): Column => ({
+    const columnOf = (name: string, field: unknown): ConnectColumn => ({
       label: `${JSON.stringify(name)}:`,
       type: connectType(field),
       isJson: json.has(name),

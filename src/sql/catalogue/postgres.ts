@@ -1,4 +1,5 @@
 import { PGlite, protocol } from '@electric-sql/pglite';
+import { inMiB } from '../../runtime/size-text.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import { cellsAt, messageEnd } from '../encoded-rows.ts';
 import { changeableSettings } from '../settings.ts';
@@ -326,7 +327,7 @@ function broken(): SqlError {
 }
 
 function tooLarge(): SqlError {
-  const message = `A statement without tables may return ${withCommas(rowsMax)} rows and ${replyBytesMax / 2 ** 20} MiB.`;
+  const message = `A statement without tables may return ${withCommas(rowsMax)} rows and ${inMiB(replyBytesMax)} MiB.`;
   return new SqlError({ state: '54000', message, hint: 'Add a LIMIT.' });
 }
 

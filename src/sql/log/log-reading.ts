@@ -1,5 +1,6 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import { inMiB } from '../../runtime/size-text.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import { type Fork, noticesOf, type OpenTables } from '../copy/copies.ts';
 import type { CopiedTable, TableShape } from '../copy/shape.ts';
@@ -225,7 +226,7 @@ export class LogReading {
       this.fromLog.add(name);
       try {
         if (!(await table.search(range, searchedBytesMax, isFound))) {
-          detail = `Only ${searchedBytesMax / 2 ** 20} MiB of older records of "${name}" were searched for columns. ${narrowing}.`;
+          detail = `Only ${inMiB(searchedBytesMax)} MiB of older records of "${name}" were searched for columns. ${narrowing}.`;
         }
       } catch (error) {
         // The statement's own error is the more helpful one, because its cause is usually a misspelled name.

@@ -1,6 +1,7 @@
 import { totalmem } from 'node:os';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { nodeBytes } from '../../runtime/memory-limits.ts';
+import { inMiB } from '../../runtime/size-text.ts';
 import { processBytesMin, usualProcessBytes } from '../limits.ts';
 
 export interface MemoryFacts {
@@ -23,8 +24,6 @@ export interface Room {
   readonly setting: string;
 }
 
-const mebibyte = 2 ** 20;
-
 /** Returns how many SQL processes may run, and how much memory each may have. Throws `sql_disabled` if none may run. */
 export function roomFor(
   { processesMax, bytesMax: given, tablesBytesMax }: MemoryFacts,
@@ -40,8 +39,8 @@ export function roomFor(
   if (fitting >= processesMax) return { processesMax, bytesMax, setting: 'raise BITACORA_SQL_PROCESSES_MAX' };
   const setting = `give the container more memory, or lower MEMORY_MAX${bytesMax > processBytesMin ? ' or BITACORA_SQL_MEMORY_MAX' : ''}`;
   if (fitting > 0) return { processesMax: fitting, bytesMax, setting };
-  const [needed, free] = [bytesMax, Math.max(0, freeBytes)].map((bytes) => Math.round(bytes / mebibyte));
-  const tablesMax = Math.floor((containerBytes - nodeBytes - bytesMax) / mebibyte);
+  const [needed, free] = [bytesMax, Math.max(0, freeBytes)].map((bytes) => inMiB(bytes, Math.round));
+  const tablesMax = inMiB(containerBytes - nodeBytes - bytesMax);
   const enough = tablesMax > 0 ? ` MEMORY_MAX=${tablesMax}MiB would leave enough.` : '';
   const detail = `SQL needs ${needed} MiB, and this container has ${free} MiB besides the node and its MEMORY_MAX: ${setting}.${enough} With the Helm chart, set sqlMemory.`;
   throw new BitacoraError('sql_disabled', detail);

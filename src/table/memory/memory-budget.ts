@@ -1,6 +1,7 @@
 import { totalmem } from 'node:os';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
+import { inMiB } from '../../runtime/size-text.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
 import { type Allowances, allowancesOf } from './allowance.ts';
@@ -444,5 +445,5 @@ function sumOfBytes(all: readonly Forgettable[]): number {
 }
 
 function mebibytes(bytes: number): string {
-  return `${withCommas(Math.ceil(bytes / 1024 / 1024))} MiB`;
+  return `${withCommas(inMiB(bytes, Math.ceil))} MiB`;
 }

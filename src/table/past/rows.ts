@@ -2,6 +2,7 @@ import type { Bytes } from '../../formats/format.ts';
 import type { KeyValues } from '../../formats/key-values.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { inMiB } from '../../runtime/size-text.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Copy } from '../../store/copies.ts';
 import type { Store } from '../../store/store.ts';
@@ -114,7 +115,7 @@ export class PastRows {
   /** Throws `past_too_large` if the rows need too much memory. */
   checkSize(): void {
     if (this.bytes <= this.#parts.bytesMax) return;
-    const detail = `The changed rows need more than ${Math.floor(this.#parts.bytesMax / 2 ** 20)} MiB of memory. Choose a shorter time, an author or a header, or take one prefix after the other. A filter saves no memory.`;
+    const detail = `The changed rows need more than ${inMiB(this.#parts.bytesMax)} MiB of memory. Choose a shorter time, an author or a header, or take one prefix after the other. A filter saves no memory.`;
     throw new BitacoraError('past_too_large', detail);
   }
 

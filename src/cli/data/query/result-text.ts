@@ -1,7 +1,7 @@
 import { guarded, resultLine, textCell } from '../../../formats/csv.ts';
 import { compact } from '../../../formats/json/text.ts';
 import { FatalError } from '../../../runtime/errors.ts';
-import { type Cells, entryColumns, memberCells } from '../../print/cells.ts';
+import { entryColumns, memberCells, type PrintedCells } from '../../print/cells.ts';
 import type { EntryJson } from '../../print/entry-text.ts';
 import { escaped } from '../../print/escapes.ts';
 import type { Output } from '../../print/output.ts';
@@ -86,7 +86,7 @@ export async function printCsv(
   }
 }
 
-export function textsOf(cells: Cells): string[] {
+export function textsOf(cells: PrintedCells): string[] {
   return cells.map((json = 'null') => {
     if (json.startsWith('"')) return textCell(JSON.parse(json) as string);
     return json === 'null' ? '' : compact(json);

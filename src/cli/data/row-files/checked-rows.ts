@@ -1,9 +1,9 @@
 import type { KeySet } from './key-set.ts';
-import type { Column, Row } from './row.ts';
+import type { FileColumn, Row } from './row.ts';
 
 /** The result of checking a file of rows, in any format. */
 export interface CheckedRows {
-  readonly columns: readonly Column[];
+  readonly columns: readonly FileColumn[];
   /** The names of the key columns, as the file spells them. */
   readonly keyColumns: readonly string[];
   /** Sentences for the user about what was assumed or left out, such as a title above the header. */

@@ -9,7 +9,7 @@ import { checkJson } from './json-rows.ts';
 import { RowError } from './row.ts';
 import type { RowOptions } from './row-flags.ts';
 
-export { type Column, type ColumnType, type Row, RowError } from './row.ts';
+export { type ColumnType, type FileColumn, type Row, RowError } from './row.ts';
 export { type RowOptions, rowFlags, rowOptionsOf } from './row-flags.ts';
 
 /**

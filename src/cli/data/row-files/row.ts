@@ -3,7 +3,7 @@ import { FatalError } from '../../../runtime/errors.ts';
 export const columnTypes = ['text', 'number', 'boolean', 'json'] as const;
 export type ColumnType = (typeof columnTypes)[number];
 
-export interface Column {
+export interface FileColumn {
   readonly name: string;
   readonly type: ColumnType;
 }

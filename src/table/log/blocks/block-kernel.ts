@@ -4,9 +4,9 @@ import { type KernelMemory, startKernel } from '../../../runtime/kernels.ts';
 import { onDemand } from '../../../runtime/on-demand.ts';
 import { type Block, type BlockJob, columnBytesPerRow, narrowColumns, wideColumns } from './block.ts';
 
-type Column = (typeof wideColumns)[number] | (typeof narrowColumns)[number];
+type ColumnName = (typeof wideColumns)[number] | (typeof narrowColumns)[number];
 type Constant =
-  | Column
+  | ColumnName
   | 'bytesMax'
   | 'rowsMax'
   | 'patterns'
