@@ -39,7 +39,7 @@ export class Tenure implements BatchSender {
     this.#options = options;
     this.terms = agreement.terms;
     this.topic = replica.topic;
-    this.headers = new RecordHeaders(log);
+    this.headers = new RecordHeaders(log, clock, options.memory?.working.account);
     this.streaks = new Streaks(clock, options.memory?.working.account);
     this.#since = momentNow(clock);
   }
