@@ -395,7 +395,18 @@ export const errorTable = {
 
 export type ErrorCode = keyof typeof errorTable;
 
-interface ErrorFacts {
+/** Parts of an error's `detail` as data, for programs that act on it or word it anew. */
+export interface ErrorFacts {
+  /** With `query_too_slow`, a later attempt may succeed, because the query's columns are still being built. */
+  readonly buildingColumns?: boolean;
+  /** With `login_required`, the reason why a token is not valid. */
+  readonly reason?: string;
+  /** With `parameter_invalid`, the bounds of a query over the log that `detail` names in quotes. */
+  readonly parameters?: readonly string[];
+}
+
+interface BitacoraErrorOptions {
+  readonly facts?: ErrorFacts;
   readonly cause?: unknown;
   readonly ends?: ReadonlyMap<number, number>;
   readonly current?: BitacoraError['current'];
@@ -412,12 +423,14 @@ export class BitacoraError extends Error {
   readonly ends: ReadonlyMap<number, number> | undefined;
   /** With `condition_failed`, the key's current version, or undefined if the key has no value. */
   readonly current: { readonly partition: number; readonly offset: number } | undefined;
+  readonly facts?: ErrorFacts | undefined;
 
-  constructor(code: ErrorCode, detail: string, options: ErrorFacts = {}) {
+  constructor(code: ErrorCode, detail: string, options: BitacoraErrorOptions = {}) {
     super(`${code}: ${detail}`, options);
     this.name = 'BitacoraError';
     this.code = code;
     this.detail = detail;
+    this.facts = options.facts;
     this.ends = options.ends;
     this.current = options.current;
   }

@@ -34,6 +34,7 @@ export interface Hint {
   readonly field: string;
   readonly message: string;
   readonly suggestions?: readonly string[];
+  readonly remedy?: { readonly where: string; readonly reason: string };
 }
 
 type Numeric = number | bigint | ExactNumber;

@@ -17,6 +17,7 @@ export function gapLine({ code, message }: { readonly code: string; readonly mes
 
 /** Converts the error of a query over the log into that of a command. */
 export function commandErrorOf(error: BitacoraError): FatalError {
-  const message = error.detail.replace(/"(since|until)"(?= cannot| must|\.)/g, '--$1');
+  const { parameters = [] } = error.facts ?? {};
+  const message = parameters.reduce((text, name) => text.replace(`"${name}"`, `--${name}`), error.detail);
   return new (error.code === 'parameter_invalid' ? UsageError : FatalError)(message, { cause: error });
 }

@@ -1,6 +1,7 @@
 // Calls the HTTP API with the stored login. It does not use the client library in src/web: see ADR 42.
 
 import { closingQuote, valueEnd } from '../../formats/json/text.ts';
+import type { ErrorFacts } from '../../runtime/errors.ts';
 import type { ErrorCode } from '../../web/error.ts';
 import type { Version } from '../../web/types.ts';
 import { pause } from './dom.ts';
@@ -120,7 +121,7 @@ export interface Member {
 }
 
 /** The body of a response that reports an error. */
-export interface Problem {
+export interface Problem extends ErrorFacts {
   title?: string;
   detail?: string;
   code?: ErrorCode;

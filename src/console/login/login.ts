@@ -1,5 +1,6 @@
 // The login page. The console loads it only when somebody logs in or out, or asks for their token.
 
+import { ApiError } from '../base/api.ts';
 import type { EventAt } from '../base/dom.ts';
 import { button, copyButton, h, openDialog } from '../base/dom.ts';
 import { nodeUrl } from '../base/node-url.ts';
@@ -118,6 +119,6 @@ function refusalText({ grant }: Login, refusal: Error | undefined) {
   if (Date.now() + 2_000 >= (grant.expiresAtMs ?? Number.POSITIVE_INFINITY)) {
     return 'Your login has expired. Log in again to return to this page.';
   }
-  const reason = refusal?.message.replace(/^.*(The token is not valid|has no valid token)\. /, '');
+  const reason = refusal instanceof ApiError ? (refusal.problem.reason ?? refusal.detail) : refusal?.message;
   return `The node does not accept the token from ${grant.client.name}. ${reason}`;
 }

@@ -125,6 +125,7 @@ const hints = {
     field: string,
     message: string,
     'suggestions?': { type: 'array', items: string },
+    'remedy?': object({ where: string, reason: string }),
   }),
 };
 const valueMembers = {
@@ -184,6 +185,7 @@ const change = object({
 const homes = object({ partitioner: string, partitions: integer });
 
 const sqlColumns = { type: 'array', items: object({ name: string, type: string }) };
+const errorFacts = { 'buildingColumns?': boolean, 'reason?': string, 'parameters?': listOf(string) };
 const sqlFault = { 'sqlState?': string, 'position?': integer, 'hint?': string };
 
 const nodeState = { 'lagMs?': long, 'logAnswers?': boolean, 'splitKeys?': long, 'shard?': string };
@@ -487,7 +489,7 @@ export const schemas = {
     },
   }),
   Rehomed: object({ table: string, 'before?': homes, 'after?': homes, removedRecords: long }),
-  Problem: object({ type: string, title: string, ...problem, ...sqlFault }),
+  Problem: object({ type: string, title: string, ...problem, ...errorFacts, ...sqlFault }),
   Liveness: object({ status: string }),
   Readiness: open({ status: string, node: string, state: string, 'reason?': string, ...nodeState }),
   NodeFacts: open({

@@ -14,8 +14,8 @@ export function tableProblem(
   request: RequestHead,
   table: TableNames | undefined,
 ): ReturnType<typeof problemOf> {
-  const { code, detail, ends, current } = table === undefined ? error : explained(error, request, table);
-  const { status, fields, body } = problemOf(code, detail);
+  const { code, detail, ends, current, facts } = table === undefined ? error : explained(error, request, table);
+  const { status, fields, body } = problemOf(code, detail, facts);
   const topic = table && namedTopic(table);
   const version = current === undefined ? '' : `ETag: ${versionTag(current, topic)}\r\n`;
   return { status, fields: fields + positionField(formatPositions(ends ?? [], topic)) + version, body };

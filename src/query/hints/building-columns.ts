@@ -1,7 +1,16 @@
+import type { ErrorFacts } from '../../runtime/errors.ts';
+
+interface Refusal {
+  readonly code: string | undefined;
+  readonly message: string;
+  readonly problem: ErrorFacts | undefined;
+}
+
 /** A query that is too slow says this if a later attempt may succeed. Clients of earlier releases know these words. */
 export const buildingColumns = 'Its columns are being built, and that goes on';
 
 /** Whether a node's error says that the query timed out while its columns were still being built. */
-export function isBuildingColumns(error: { readonly code: string | undefined; readonly message: string }): boolean {
-  return error.code === 'query_too_slow' && error.message.includes(buildingColumns);
+export function isBuildingColumns({ code, message, problem }: Refusal): boolean {
+  // The error has only the words if it comes from an earlier release, or was passed on from another node.
+  return code === 'query_too_slow' && (problem?.buildingColumns ?? message.includes(buildingColumns));
 }

@@ -42,11 +42,15 @@ export interface Hint {
   readonly message: string;
   /** Lists similar field names that the sampled values have. Only the code `field_unknown` has suggestions. */
   readonly suggestions?: readonly string[];
+  /** With `search_misses`, the JSON of a filter to use in place of the search, and why the search fails. */
+  readonly remedy?: { readonly where: string; readonly reason: string };
 }
 
 export interface CheckedField extends FieldFilter {
   /** If true, a field that holds only null or empty arrays causes no hint. */
   readonly mayBeUnset?: boolean;
+  /** If true, the constants may be claims of a token. They are personal data, so no hint quotes them. */
+  readonly isClaimed?: boolean;
 }
 
 /** Describes the sample of values on which a hint is based. */
@@ -104,6 +108,8 @@ const timeExamples = new Map([
   ['durations', '"90s" or "1h30m"'],
 ]);
 
+const claimAdvice =
+  'and a claim does not fit that. If either has a number as text, give the field the type number in the table\'s setting "types".';
 const textAdvice =
   ' It lies in a text that holds JSON. To let paths lead into such texts, set "valueFormat: connect" for the table (--value-format connect).';
 
@@ -165,6 +171,7 @@ export class FieldCheck implements Check {
   readonly #needsField: boolean;
   readonly #presence: PresenceCheck;
   readonly #mayBeUnset: boolean;
+  readonly #isClaimed: boolean;
   /** A text constant that seems to contain a second condition, such as `bikes price<5`. */
   readonly #joined: { readonly text: string; readonly separator: string; readonly field: string } | undefined;
   /** A text constant in single quotes, as SQL has them. A filter takes those for a part of the text. */
@@ -187,7 +194,8 @@ export class FieldCheck implements Check {
    */
   readonly #tried = new Set<string>();
 
-  constructor({ path, json, expr, type, mayBeUnset = false }: CheckedField) {
+  constructor({ path, json, expr, type, mayBeUnset = false, isClaimed = false }: CheckedField) {
+    this.#isClaimed = isClaimed;
     this.#mayBeUnset = mayBeUnset;
     this.#path = path;
     this.#needsField = !holds(expr, noFields);
@@ -270,6 +278,7 @@ export class FieldCheck implements Check {
     // look like that with `&`, `,` or `;` in place of the space. In those cases, warn only if the second condition
     // names an existing field.
     if (joined !== undefined && (joined.separator.trim() === '' || names.has(joined.field))) {
+      if (this.#isClaimed) return undefined;
       const message = `${shown(joined.text)} was read as one value of ${shown(field)}. If it has a condition on ${shown(joined.field)}, give that separately.`;
       return { code: 'conditions_joined', field, message };
     }
@@ -284,6 +293,7 @@ export class FieldCheck implements Check {
       const message = `${holds}, but $now compares only with times, such as "2026-03-01T10:00:00Z". ${epochAdvice(this.#example)}`;
       return { code: 'kind_differs', field, message };
     }
+    if (this.#isClaimed) return { code: 'kind_differs', field, message: `${holds}, ${claimAdvice}` };
     if (timeExamples.has(held)) {
       const message = `${holds}, and ${constant} is no such time. Write one like ${timeExamples.get(held)}.`;
       return { code: 'time_invalid', field, message };
@@ -296,7 +306,9 @@ export class FieldCheck implements Check {
   #quoteHint(): Hint | undefined {
     const text = this.#quoted;
     if (text === undefined || this.#example.startsWith(`"'`)) return undefined;
-    const message = `The single quotes of ${text} were read as a part of the text. Write ${JSON.stringify(text.slice(1, -1))}.`;
+    const message = this.#isClaimed
+      ? `The single quotes of a claim were read as a part of the text that ${shown(this.#path.name)} must have. Remove them.`
+      : `The single quotes of ${text} were read as a part of the text. Write ${JSON.stringify(text.slice(1, -1))}.`;
     return { code: 'kind_differs', field: this.#path.name, message };
   }
 
@@ -307,7 +319,8 @@ export class FieldCheck implements Check {
     const id = this.#ids.find(([, { length }]) => length === held.length);
     if (id === undefined || held.toString('base64') !== text || /^[\da-f]+$/i.test(text)) return undefined;
     const field = this.#path.name;
-    const message = `${shown(field)} seems to hold bytes in base64, and you compared it with hex. Write "${id[1].toString('base64')}" for ${id[0]}.`;
+    const advice = `and you compared it with hex. Write "${id[1].toString('base64')}" for ${id[0]}.`;
+    const message = `${shown(field)} seems to hold bytes in base64, ${this.#isClaimed ? claimAdvice : advice}`;
     return { code: 'kind_differs', field, message };
   }
 }

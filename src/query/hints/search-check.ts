@@ -101,8 +101,9 @@ export class SearchCheck implements Check {
 }
 
 function hintWith(reason: string, conditions: readonly Condition[]): Hint {
-  const filter = `{${conditions.map(([field, json]) => `${JSON.stringify(field)}:${json}`)}}`;
-  return { code: 'search_misses', field: conditions[0]![0], message: `${reason} Use the filter ${filter}.` };
+  const where = `{${conditions.map(([field, json]) => `${JSON.stringify(field)}:${json}`)}}`;
+  const message = `${reason} Use the filter ${where}.`;
+  return { code: 'search_misses', field: conditions[0]![0], message, remedy: { where, reason } };
 }
 
 /** Reads a text as members of a JSON object, or as one comparison. Returns no conditions if it is neither. */

@@ -123,7 +123,7 @@ function quoted(claim: unknown): string {
 
 /** Returns the error for an invalid token. The client sees `reason`, while `cause` appears only in the log. */
 export function invalidToken(reason: string, cause?: string): BitacoraError {
-  return new BitacoraError('login_required', `The token is not valid. ${reason}`, { cause });
+  return new BitacoraError('login_required', `The token is not valid. ${reason}`, { cause, facts: { reason } });
 }
 
 export function expiredToken(): BitacoraError {

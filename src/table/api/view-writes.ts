@@ -57,7 +57,7 @@ export class ViewWriteApi extends ApiGroup {
     const text = Buffer.from(withPatches(json!, patches));
     const write = { key, value: { text, form: 'json' }, contentType: 'application/json' } as const;
     // The client has no right to the table, whose rows tell the format which schema to use.
-    const encoded = await discreetly(async () => encode(new Rights(table, undefined), write));
+    const encoded = await discreetly(this.#rowBytesMax, async () => encode(new Rights(table, undefined), write));
     const { contentType, headers } = encoded;
     const value = encoded.value!;
     const stored = { latin1: value.toString('latin1'), contentType };
@@ -122,10 +122,14 @@ export class ViewWriteApi extends ApiGroup {
       check: check!,
       shown: settings.fields,
       single: [...rule.check.tested, ...tested.filter(isWritten)],
-      rowBytesMax: settings.rowBytesMax ?? writeLimits.rowBytesMax,
+      rowBytesMax: this.#rowBytesMax,
     };
     own[kind] = { rule, terms, termsJson: JSON.stringify(terms), reading: readingOf(table.format) };
     return own[kind];
+  }
+
+  get #rowBytesMax(): number {
+    return this.#view.settings.rowBytesMax ?? writeLimits.rowBytesMax;
   }
 
   get #claims() {
@@ -135,9 +139,8 @@ export class ViewWriteApi extends ApiGroup {
   /** Returns the client's JSON followed by the patch of `set`, and the fields that they write. */
   #changesOf(rule: WriteRule, body: Buffer): { patches: string[]; written: string[] } {
     const { types } = this.table.format.value;
-    const { rowBytesMax = writeLimits.rowBytesMax } = this.#view.settings;
     // Escapes and spaces may make a body longer than its row.
-    if (body.length > 6 * rowBytesMax) throw rowTooLarge(rowBytesMax);
+    if (body.length > 6 * this.#rowBytesMax) throw rowTooLarge(this.#rowBytesMax);
     const json = withoutSpace(patchText(body));
     const written = [...rule.writtenBy(json, types).map(({ name }) => name), ...rule.set.keys()];
     return { patches: [json, rule.patchFor(this.#claims, types, this.table.clock.nowMs())], written };
@@ -201,7 +204,7 @@ export class ViewWriteApi extends ApiGroup {
     const { author } = this.rights;
     // A write that bypassed the owner could move the row out of the view while the owner judges it.
     await writes.beginOwners(change.key);
-    return discreetly(() =>
+    return discreetly(this.#rowBytesMax, () =>
       keys.write<Executed<Result>>({
         changes: [change],
         view: View.all,
@@ -236,7 +239,7 @@ export function viewTakesNo({ name, rules }: NamedView, what: string): BitacoraE
 }
 
 /** Replaces the errors whose text may quote or measure what the view hides: fields of a row, or other rows. */
-async function discreetly<T>(work: () => Promise<T>): Promise<T> {
+async function discreetly<T>(rowBytesMax: number, work: () => Promise<T>): Promise<T> {
   const outcome = await errorAsAnswer(work);
   if (!(outcome instanceof BitacoraError)) return outcome;
   const { code, detail } = outcome;
@@ -250,6 +253,7 @@ async function discreetly<T>(work: () => Promise<T>): Promise<T> {
       'There is no room for this row, so nothing was written. Delete rows, or have the table\'s "sizeMax" or the node\'s MEMORY_MAX raised.';
     throw new BitacoraError(code, general);
   }
-  if (code !== 'value_too_large' || detail.includes('(rowBytesMax)')) throw outcome;
+  // The view's own refusal reveals nothing. An owner passes on only its code and its text.
+  if (code !== 'value_too_large' || detail === rowTooLarge(rowBytesMax).detail) throw outcome;
   throw new BitacoraError(code, 'The row would be larger than its table allows. Nothing was written.');
 }

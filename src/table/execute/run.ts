@@ -241,7 +241,8 @@ class Run<Result> implements Search {
     const how = name === undefined ? 'without an index' : `with the index on ${name}`;
     const isBuilding = this.#columns.unbuiltAfter(this.examined) !== undefined;
     const hope = isBuilding ? ` ${buildingColumns}: try again in some seconds.` : '';
-    return new BitacoraError('query_too_slow', `The query did not end within ${timeoutMs} ms ${how}.${hope} ${cure}`);
+    const detail = `The query did not end within ${timeoutMs} ms ${how}.${hope} ${cure}`;
+    return new BitacoraError('query_too_slow', detail, isBuilding ? { facts: { buildingColumns: true } } : {});
   }
 
   #begin(offer: Offer): void {

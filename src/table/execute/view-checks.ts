@@ -13,8 +13,6 @@ type Parts = Pick<Basics, 'store' | 'format' | 'clock' | 'logger'>;
 /** Each named view is checked at most this often. If you change the interval, update docs/reference/QUERIES.md. */
 const checkEveryMs = 60_000;
 const allRows = { view: View.all, texts: {} };
-const claimAdvice =
-  'and a claim does not fit that. If either has a number as text, give the field the type number in the table\'s setting "types".';
 
 /**
  * Finds mistakes in a table's named views, such as a misspelled field, and logs them. The checks use a sample of the
@@ -49,9 +47,13 @@ export class ViewChecks {
     const linking = relations.all
       .filter(({ name }) => definition.settings.relations.some((each) => each.split('.')[0] === name))
       .flatMap(({ link }) => link!.parentFields.map(({ name }) => name));
+    const compared = filter.fields.map((field) => ({
+      ...field,
+      isClaimed: definition.claimed.includes(field.path.name),
+    }));
     // Also check that each field exists. A condition such as $ne holds for a missing field, so a misspelled name would
     // silently hide no row.
-    const fields = [...filter.fields, ...[...definition.shown.names, ...definition.tested, ...linking].map(needing)];
+    const fields = [...compared, ...[...definition.shown.names, ...definition.tested, ...linking].map(needing)];
     for (let at = 0; at < fields.length; at += fieldsPerSample) {
       // Yield to the event loop before each sample, because a sample may run for a full time slice before its own first
       // pause.
@@ -63,12 +65,7 @@ export class ViewChecks {
         const mistake = `${code} ${field}`;
         if (code === 'conditions_joined' || logged.has(mistake)) continue;
         logged.add(mistake);
-        // Find out whether the view compares this field with a claim from the client's token. If so, the last clause of
-        // `message` may quote the claim's value, which is personal data and must not be logged. The next line then
-        // replaces that clause with general advice.
-        const isOfClaim = code !== 'field_unknown' && code !== 'key_shadowed' && definition.claimed.includes(field);
-        const text = isOfClaim ? `${message.split(', and ')[0]}, ${claimAdvice}` : message;
-        this.#parts.logger.warn(`view "${definition.name}" may show other rows or fields than you meant. ${text}`);
+        this.#parts.logger.warn(`view "${definition.name}" may show other rows or fields than you meant. ${message}`);
       }
     }
   }

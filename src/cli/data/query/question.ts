@@ -1,4 +1,5 @@
 import { itemsOf, membersOf } from '../../../formats/json/text.ts';
+import type { Hint } from '../../../query/hints/field-check.ts';
 import { queryLimitMax } from '../../../query/query.ts';
 import { UsageError } from '../../../runtime/options/read-options.ts';
 import { typedFlag } from '../../../runtime/shell-words.ts';
@@ -44,7 +45,7 @@ export interface Answer {
   /** The index that the node used, or undefined if it used none. */
   readonly index: string | undefined;
   readonly examined: number;
-  readonly hints: readonly { readonly code: string; readonly message: string }[];
+  readonly hints: readonly Hint[];
 }
 
 const operators = ['sum', 'avg', 'min', 'max'] as const;
@@ -164,11 +165,17 @@ export function notesOn({ hints, hasNotJson, completeSince }: Answer): string[] 
   return [...hints.map(hintLine), ...(hasNotJson ? [notJsonNote] : []), ...sinceNotes(completeSince)];
 }
 
-export function hintLine({ code, message }: Answer['hints'][number]): string {
+export function hintLine({ code, message, remedy }: Hint): string {
   if (code === 'conditions_joined') return `${printable(message)} Write --where before each condition.`;
-  // The filter that a hint suggests for a search becomes a flag that a shell takes as it is.
-  const asFlag = (_: string, filter: string): string => ` Use ${typedFlag('where', filter)} in place of the search.`;
-  return printable(code === 'search_misses' ? message.replace(/ Use the filter (\{.*\})\.$/s, asFlag) : message);
+  const { where, reason } = remedy ?? (code === 'search_misses' ? remedyOfOlderNode(message) : {});
+  return printable(
+    where === undefined ? message : `${reason} Use ${typedFlag('where', where)} in place of the search.`,
+  );
+}
+
+/** A node of 0.4.0 has the remedy only in its message. */
+function remedyOfOlderNode(message: string): { where?: string; reason?: string } {
+  return /^(?<reason>.*?) Use the filter (?<where>\{.*\})\.$/s.exec(message)?.groups ?? {};
 }
 
 /** Returns a note on how many rows the node examined for all pages, and with which index. */

@@ -270,7 +270,9 @@ describe('writes through a view', () => {
     await remove(outcomes[added]!.json.key);
     expect((await insert('5', { text: 'x'.repeat(200) })).outcome).to.equal('value_too_large');
     expect((await insert('5', {})).outcome).to.equal(200);
-    expect((await patch('k', { text: 'x'.repeat(301) })).outcome).to.equal('value_too_large');
+    const grown = await patch('k', { text: 'x'.repeat(301) });
+    expect(grown.outcome).to.equal('value_too_large');
+    expect(grown.json.detail).to.include('up to 200 bytes');
     expect((await patch('k', { text: 'x'.repeat(299) })).outcome).to.equal(200);
   });
 

@@ -219,6 +219,16 @@ describe('a view', () => {
       .and.not.include('4711');
   });
 
+  it('keeps a claim in single quotes out of the log', async () => {
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (line: unknown) => /^view/.test(`${line}`) && warnings.push(`${line}`) };
+    await start({ a1: { id: 1, company: 'a' } }, { fields: ['id'] }, { table: { logger } });
+    await query({}, { company: "'4711'" });
+    expect(await until(() => warnings[0]))
+      .to.include('single quotes')
+      .and.not.include('4711');
+  });
+
   it('compares its fields with the sample in many turns, also if each part of the work is short', async () => {
     await start(some, { where: '{}', fields: Array.from({ length: 160 }, (_, i) => `f${i}`) });
     const { table } = orders;

@@ -202,7 +202,9 @@ describe('columns', () => {
     const bench = await new QueryBench().fill(5_000, (a) => ({ a }));
     bench.msPerLook = 1;
     const count = () => bench.ask({ where: '{"a":{"$lt":10}}', count: true }, { timeoutMs: 8 });
-    expect((await faultOf(count())).detail).to.include('columns are being built');
+    const { detail, facts } = await faultOf(count());
+    expect(detail).to.include('columns are being built');
+    expect(facts).to.deep.equal({ buildingColumns: true });
     await until(() => bench.columns.all[0]!.isBuilt, { pause: nextTurn });
     expect((await count()).count).to.equal(10);
   });

@@ -354,6 +354,7 @@ describe('a query over the log', () => {
       expect(entries.map(({ offset }) => offset)).to.deep.equal([9, 7]);
       const { hints } = await askLog([topic, other], { where: { $search: 'status:paid' } });
       expect(hints.map(({ code, field }) => [code, field])).to.deep.equal([['search_misses', 'status']]);
+      expect(JSON.parse(hints[0]!.remedy!.where)).to.have.keys('status');
     });
 
     it('hints at a misspelled field, unless one topic has it', async () => {
