@@ -21,7 +21,7 @@ describe("an owner's cache of headers", () => {
   it('counts as working memory until it is idle', async () => {
     const { clock, account, cache } = filled(1_000_000);
     expect(account.bytesOf('caches')).to.be.above(20_000);
-    await clock.advance(60_000);
+    await clock.pass(60_000);
     expect([account.bytesOf('caches'), cache.of(at(1))]).to.deep.equal([0, undefined]);
   });
 
