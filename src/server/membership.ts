@@ -1,5 +1,5 @@
 import { DeferredMembership } from '../cluster/membership/deferred-membership.ts';
-import { findClusters } from '../cluster/membership/log-topic/find-cluster.ts';
+import { type ClusterTraces, findClusters } from '../cluster/membership/log-topic/find-cluster.ts';
 import { LogMembership } from '../cluster/membership/log-topic/log-membership.ts';
 import type { MemberSet } from '../cluster/membership/member-set.ts';
 import type { Membership } from '../cluster/membership/membership.ts';
@@ -55,22 +55,27 @@ export function membershipOf(
   const former = config.tables.flatMap(({ name, topic }) => [name, topic]).sort();
   const names = [...new Set([...former, defaultClusterName])];
   return new DeferredMembership(async ({ id }, members, signal) => {
-    const stopped = new Set<string>();
-    const onStopped = (name: string): void => void stopped.add(name);
-    const found = await findClusters({ kafka, names, id, secret, onStopped, clock, logger }, signal);
+    const traces = new Map<string, ClusterTraces>();
+    const onTraces = (name: string, seen: ClusterTraces): void => void traces.set(name, seen);
+    const found = await findClusters({ kafka, names, id, secret, onTraces, clock, logger }, signal);
     if (found === undefined) return undefined;
     const [name = defaultClusterName, ...others] = found;
-    const cure = `add the line "clusterName: ${name}" to the configuration file of all its nodes`;
-    if (config.strictClusterName && name !== defaultClusterName) {
+    const stopped = [...traces].filter(([each, { stoppedNodes }]) => each !== defaultClusterName && stoppedNodes > 0);
+    // A single node has no cluster to lose, and neither has a node that has run under the default name since.
+    const renamedMs = traces.get(defaultClusterName)?.ownMs ?? 0;
+    const lost = stopped.find(([, { stoppedNodes, ownMs }]) => stoppedNodes > 1 && ownMs >= renamedMs)?.[0];
+    const nameToKeep = name === defaultClusterName ? lost : name;
+    if (config.strictClusterName && nameToKeep !== undefined) {
       onFatal(
         new FatalError(
-          `this node fits the cluster "${name}", which would lose that name once all its nodes have stopped: ${cure}. ` +
+          `this node fits the cluster "${nameToKeep}", which would lose that name once all its nodes have stopped: ${adviceToKeep(nameToKeep)}. ` +
             'If this node belongs to another cluster, give it that name. To join without a name, set "strictClusterName: false"',
         ),
       );
       return undefined;
     }
-    const formerName = [...stopped].find((each) => each !== defaultClusterName);
+    const cure = adviceToKeep(name);
+    const formerName = stopped[0]?.[0];
     if (others.length > 0) {
       logger.warn(
         `this node fits several clusters (${found.join(', ')}), and joins "${name}"; if that is right, ${cure}`,
@@ -88,4 +93,8 @@ export function membershipOf(
     }
     return named(name, members);
   });
+}
+
+function adviceToKeep(name: string): string {
+  return `add the line "clusterName: ${name}" to the configuration file of all its nodes`;
 }

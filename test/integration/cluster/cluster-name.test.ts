@@ -84,7 +84,8 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
     const old = await start({ KAFKA_TOPIC: 'g' });
     await old.until(async () => (await clusterNames()).includes('g'));
     await old.stop();
-    const renamed = await withFile({ tables: { g: {} } });
+    // A single node has no others to lose, so it starts even with `defaults`.
+    const renamed = await withFile({ defaults: '0.5', tables: { g: {} } });
     await renamed.until(async () => (await clusterNames()).includes('bitacora'));
     expect(renamed.output).to.match(/takes the cluster name \\"bitacora.*clusterName: g\b/);
     await renamed.stop();
@@ -102,6 +103,24 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
     expect(await unnamed.stop()).to.equal(1);
     expect(unnamed.output).to.include('strictClusterName: false');
     await meet(old, await withFile({ ...file, clusterName: 'h' }));
+  });
+
+  it('must be in the file with "defaults" after several nodes have stopped, unless the node has moved on', async () => {
+    const old = [await start({ KAFKA_TOPIC: 'i' }), await start({ KAFKA_TOPIC: 'i' })];
+    await meet(...old);
+    await Promise.all(old.map((node) => node.stop()));
+    const address = { API_PORT: `${await freePort()}`, AVRO_PORT: `${await freePort()}` };
+    const exitCodeWith = async (settings: object) => {
+      const node = await withFile({ ...settings, tables: { i: {} } }, address);
+      await node.until(async () => node.output.includes('clusterName: i'));
+      if (node.output.includes('takes the cluster name')) {
+        await node.until(async () => (await clusterNames()).includes('bitacora'));
+      }
+      return node.stop();
+    };
+    expect(await exitCodeWith({ defaults: '0.5' })).to.equal(1);
+    expect(await exitCodeWith({})).to.equal(0);
+    expect(await exitCodeWith({ defaults: '0.5' })).to.equal(0);
   });
 
   it('is CLUSTER_NAME, whatever the tables are', async () => {

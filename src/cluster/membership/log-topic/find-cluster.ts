@@ -17,19 +17,24 @@ export interface ClusterSearch {
   readonly id: string;
   /** CLUSTER_SECRET. If it is set, only heartbeats that are signed with it count. */
   readonly secret: string | undefined;
-  /** Is called with the name of each cluster whose nodes have all stopped. It may be called twice for a name. */
-  readonly onStopped?: (name: string) => void;
+  /** Is called for each name that has a topic, also if no node runs. It may be called twice for a name. */
+  readonly onTraces?: (name: string, traces: ClusterTraces) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
+export interface ClusterTraces {
+  /** The number of nodes that have left the cluster, or 0 unless all have. */
+  readonly stoppedNodes: number;
+  /** When this node last wrote a heartbeat or a tombstone to the topic, by its own clock, or 0 if it never did. */
+  readonly ownMs: number;
+}
+
 /** A cluster whose topic has heartbeats. */
-interface Sighting {
+interface Sighting extends Pick<ClusterTraces, 'ownMs'> {
   readonly name: string;
   /** The offset of the latest heartbeat. */
   readonly offset: number;
-  /** When this node last wrote a heartbeat or a tombstone to the topic, by its own clock, or 0 if it never did. */
-  readonly ownMs: number;
 }
 
 /** The first failures cause no warning, because Kafka may be just starting. */
@@ -87,7 +92,7 @@ async function sightings(search: ClusterSearch, names: readonly string[], signal
   return found;
 }
 
-async function sight({ kafka, id, secret, onStopped }: ClusterSearch, name: string): Promise<Sighting | undefined> {
+async function sight({ kafka, id, secret, onTraces }: ClusterSearch, name: string): Promise<Sighting | undefined> {
   const topic = await kafka.compactedTopic(name + membersSuffix);
   if (topic === undefined) return undefined;
   const { description, values, deletedMs } = topic;
@@ -96,10 +101,9 @@ async function sight({ kafka, id, secret, onStopped }: ClusterSearch, name: stri
   for (const [key, { value, offset }] of values) {
     if (typeof parseHeartbeat(key, value, offset, signing) === 'object') latest = Math.max(latest, offset);
   }
-  if (latest < 0) {
-    // A node that stops leaves a tombstone under its id.
-    if ([...deletedMs.keys()].some((key) => canonicalHostPort(key) !== undefined)) onStopped?.(name);
-    return undefined;
-  }
-  return { name, offset: latest, ownMs: values.get(id)?.timestampMs ?? deletedMs.get(id) ?? 0 };
+  // A node that stops leaves a tombstone under its id.
+  const stopped = latest < 0 ? [...deletedMs.keys()].filter((key) => canonicalHostPort(key) !== undefined) : [];
+  const ownMs = values.get(id)?.timestampMs ?? deletedMs.get(id) ?? 0;
+  onTraces?.(name, { stoppedNodes: stopped.length, ownMs });
+  return latest < 0 ? undefined : { name, offset: latest, ownMs };
 }
