@@ -1,4 +1,3 @@
-import { createRequire } from 'node:module';
 import { type Logger, pino } from 'pino';
 import { systemClock } from './clock.ts';
 import { standardOutput } from './log-output.ts';
@@ -7,10 +6,17 @@ import { printable } from './terminal-text.ts';
 
 export type { Logger } from 'pino';
 
-const require = createRequire(import.meta.url);
-
 export const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
+
+interface LogEntry {
+  readonly level: number;
+  readonly time: number;
+  readonly msg?: string;
+  readonly err?: { stack?: string };
+}
+
+const ansiColors = { red: 31, green: 32, yellow: 33, blue: 34, cyan: 36, gray: 90 };
 
 /**
  * Returns a logger that passes each message to `lines`, without its time and its fields. Without `lines`, nothing is
@@ -21,7 +27,7 @@ export function loggerTo(
 ): Logger {
   if (lines === undefined) return jsonLogger('silent', () => {});
   const write = (json: string): void => {
-    const { level, msg = '' } = JSON.parse(json) as { level: number; msg?: string };
+    const { level, msg = '' } = JSON.parse(json) as LogEntry;
     const name = level >= 50 ? 'error' : level >= 40 ? 'warn' : level >= 30 ? 'info' : 'debug';
     lines[name](printable(msg));
   };
@@ -60,24 +66,22 @@ export function logWriter(options: { terminal: boolean }): (json: string) => voi
  * control characters, because messages and fields may quote users' keys, values and names.
  */
 export function logFormat({ terminal }: { terminal: boolean }): (json: string) => string {
-  if (!terminal) return (json) => `${printable(json.trimEnd())}\n`;
-  // The library is loaded on demand, so that only a start at a terminal waits for it.
-  const { prettyFactory } = require('pino-pretty') as typeof import('pino-pretty');
-  const pretty = prettyFactory({ colorize: true, translateTime: 'SYS:HH:MM:ss', singleLine: true });
-  return (json) => pretty(JSON.parse(json, printableField));
+  return terminal ? coloredEntry : (json) => `${printable(json.trimEnd())}\n`;
 }
 
-function printableField(name: string, value: unknown): unknown {
-  if (typeof value === 'string') {
-    // In a stack trace, keep the line break before each frame, so that the trace stays readable. All other line breaks
-    // are escaped.
-    return name === 'stack'
-      ? value
-          .split(/\n(?= {4}at )/)
-          .map(printable)
-          .join('\n')
-      : printable(value);
-  }
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, field]) => [printable(key), field]));
+function coloredEntry(json: string): string {
+  const { level, time, msg = '', ...fields } = JSON.parse(json) as LogEntry;
+  const levelColor = level >= 50 ? 'red' : level >= 40 ? 'yellow' : level >= 30 ? 'green' : 'blue';
+  const label = colored(levelColor, pino.levels.labels[level]!.toUpperCase());
+  const localTime = new Date(time).toTimeString().slice(0, 8);
+  // Each frame of a stack trace gets a line. All other line breaks are escaped.
+  const frames = typeof fields.err?.stack === 'string' ? fields.err.stack.split(/\n(?= {4}at )/) : [];
+  delete fields.err?.stack;
+  const details = Object.keys(fields).length > 0 ? ` ${colored('gray', JSON.stringify(fields))}` : '';
+  const trace = frames.map((frame) => `    ${printable(frame)}\n`).join('');
+  return `[${localTime}] ${label}: ${colored('cyan', msg)}${details}\n${trace}`;
+}
+
+function colored(color: keyof typeof ansiColors, text: string): string {
+  return `\u001b[${ansiColors[color]}m${printable(String(text))}\u001b[39m`;
 }

@@ -101,8 +101,7 @@ export class Installation {
   }
 
   async #pnpm(cwd: string, ...args: string[]): Promise<void> {
-    // `npm run` passes on the checkout's .npmrc, which a user's project does not have.
-    const env = { npm_config_engine_strict: undefined };
+    const env = { npm_config_engine_strict: 'true' };
     await runWell('npx', ['--yes', 'pnpm@10.34.11', ...args], { cwd, env, timeoutMs: installTimeoutMs });
   }
 

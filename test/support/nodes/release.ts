@@ -117,7 +117,8 @@ async function build(commit: string, cwd: string): Promise<void> {
     throw new Error(`This clone does not have the release ${commit}. Run "git fetch --unshallow".`, { cause });
   });
   await run('tar', ['-xf', 'release.tar'], { cwd });
-  const installed = await packagesOf(root);
+  // pino-pretty is among the development packages only because releases up to 0.4.0 need it.
+  const installed = await packagesOf(root, { includesDev: true });
   if ((await packagesOf(cwd)).some((each) => !installed.includes(each))) {
     await run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--prefer-offline'], { cwd });
   }
@@ -137,9 +138,9 @@ async function build(commit: string, cwd: string): Promise<void> {
 }
 
 /** The places and versions of the packages that the program in `folder` needs to run. */
-async function packagesOf(folder: string): Promise<string[]> {
+async function packagesOf(folder: string, { includesDev = false } = {}): Promise<string[]> {
   const { packages } = JSON.parse(await readFile(join(folder, 'package-lock.json'), 'utf8'));
   return Object.entries<{ version: string; dev?: true }>(packages)
-    .filter(([path, { dev }]) => path !== '' && !dev)
+    .filter(([path, { dev }]) => path !== '' && (includesDev || !dev))
     .map(([path, { version }]) => `${path}@${version}`);
 }

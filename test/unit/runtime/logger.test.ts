@@ -15,6 +15,14 @@ function logged(terminal: boolean): string {
   return text;
 }
 
+describe('the log on a terminal', () => {
+  it('has the local time, the level, the message and the fields in one line', () => {
+    const entry = { level: 40, time: new Date(2026, 0, 1, 9, 5, 7).getTime(), table: 't', msg: 'slow' };
+    const line = logFormat({ terminal: true })(JSON.stringify(entry));
+    expect(line.replace(/\p{Cc}\[\d+m/gu, '')).to.equal('[09:05:07] WARN: slow {"table":"t"}\n');
+  });
+});
+
 describe('users’ text in the log', () => {
   it('is escaped in JSON, and keeps its meaning', () => {
     const text = logged(false);

@@ -12,6 +12,7 @@ describe('the pattern of a subscription', () => {
     '(?i)x|\\bA[^B]\\d?': 'a-1 a.1',
     '\\A[[:upper:]]\\pL\\z': 'Ab AB',
     '(?P<name>a)[\\d-.]{2}': 'a-1 a.1',
+    '\\x{61}[[:^alpha:]]1': 'a-1 a.1',
   };
   for (const [pattern, names] of Object.entries(matches)) {
     it(`reads ${pattern} as RE2 does`, () => {
@@ -27,9 +28,13 @@ describe('the pattern of a subscription', () => {
     }
   });
 
+  it('may have nested repetitions', () => {
+    expect(catalogOf('a'.repeat(60), 'aab').matching('(a+)+b')).to.deep.equal(['aab']);
+  });
+
   it('is left to the classic protocol if it takes too long, and is not searched for again', async () => {
-    const slow = catalogOf('a'.repeat(60));
-    const search = async () => slow.matching('(a+)+b');
+    const slow = catalogOf(...Array.from({ length: 100 }, (_, i) => `${i}`.padEnd(249, 'a')));
+    const search = async () => slow.matching('(.*\\B){1000}'.repeat(100));
     const refusal = await search().catch((error: unknown) => error);
     expect(refusal).to.include({ error: 'UNSUPPORTED_VERSION' });
     expect(await search().catch((error: unknown) => error)).to.equal(refusal);
