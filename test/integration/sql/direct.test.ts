@@ -360,9 +360,10 @@ describe('statements that the node answers itself', function () {
       // Only after a first change does the live result follow the events of rows.
       topic.write('first', Buffer.of(0, 0, 0, 0, 1, 2));
       expect(await nextSum()).to.equal('{"sum":1226}');
-      expect(indexes!.all[0]!.isClean).to.equal(false);
+      const isClean = () => indexes!.all[0]!.isBuilt && [...indexes!.all[0]!.doubtfulIds()].length === 0;
+      expect(isClean()).to.equal(false);
       expect(await compare('select n from early where n = 7')).to.equal(true);
-      await until(() => indexes!.all[0]!.isClean);
+      await until(isClean);
       topic.write('last', Buffer.of(0, 0, 0, 0, 1, 2));
       expect(await nextSum()).to.equal('{"sum":1227}');
       live.close();
