@@ -2,6 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
 import { startBrowser } from '../support/clients/browser.ts';
+import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw } from '../support/kafka/topics.ts';
@@ -31,42 +32,17 @@ function order(n: number) {
   return { key: `k${n}`, value: JSON.stringify(value), partition: n % 2, timestamp: String(startMs + n * minuteMs) };
 }
 
+const linesOf = (events: object[]) => events.map((each) => `${JSON.stringify(each)}\n`).join('');
+
 describe(`the whole log in the console, on ${kafkaName}`, function () {
   this.timeout(120_000);
   let kafka: OwnKafka;
-  let browser: Browser;
   let explored: Explored;
   let file: AccessFile;
   let node: InProcessNode;
-  let page: Page;
-  let errors: string[];
-  /** The paths of the requests that read the log or open a table. */
-  let sent: string[];
-
-  const shows = (text: string | RegExp) => page.getByText(text).first().waitFor();
-  const button = (name: string) => page.getByRole('button', { name, exact: true });
-  const hasRows = (text: string) => page.locator('#result strong').getByText(text, { exact: true }).waitFor();
-  const rowIds = async () => (await page.locator('#rows tbody').innerText()).match(/ORD-\d+/g) ?? [];
-  const saved = async () => {
-    const [download] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
-    return { name: download.suggestedFilename(), text: readFileSync(await download.path(), 'utf8') };
-  };
-  const explore = (view: string) =>
-    page.goto(`http://127.0.0.1:${explored.port}/#token=${explored.token}&open=${view}`);
-  const logIn = async (name: string, view: string) => {
-    await page.goto(`http://127.0.0.1:${node.port}/#${view}`);
-    await page.locator('#login input').first().fill(name);
-    await page.locator('#login input[type=password]').fill(tokenOf(name));
-    await page.keyboard.press('Enter');
-  };
-  const respondWith = (...events: object[]) =>
-    page.route('**/rpc/log', (route) =>
-      route.fulfill({ body: events.map((each) => `${JSON.stringify(each)}\n`).join('') }),
-    );
 
   before(async function () {
     kafka = await ownKafka(this);
-    browser = await orSkip(this, startBrowser({ hosts: [] }));
     const kept = { 'cleanup.policy': 'delete', 'retention.ms': '-1' };
     await createTopic(kafka, 'orders', { partitions: 2, config: kept });
     for (const topic of ['payments', 'payments-dead', 'stock', 'visits', 'calls']) {
@@ -105,136 +81,167 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     node.token = tokenOf('root');
     await node.until(async () => (await node.fetch('/rpc/query?table=orders&consistency=linearizable')).ok);
   });
-  beforeEach(async () => {
-    page = await browser.newPage();
-    page.setDefaultTimeout(20_000);
-    errors = [];
-    sent = [];
-    page.on('pageerror', ({ message }) => errors.push(message));
-    page.on('request', (request) => {
-      const { pathname } = new URL(request.url());
-      if (pathname === '/rpc/log' || request.method() === 'PUT') sent.push(pathname);
-    });
-  });
-  afterEach(async () => {
-    await page?.close();
-    expect(errors).to.deep.equal([]);
-  });
   after(async () => {
     explored?.process.child.kill('SIGKILL');
-    await Promise.all([browser?.close(), node?.end()]);
+    await node?.end();
     await kafka?.stop();
     file?.remove();
   });
 
-  it('says that memory has only a part, and finds and opens an old record after one click', async () => {
-    await explore('/keys/orders?search=ORD-77-x');
-    await shows('No row in memory matches.');
-    expect(await page.getByText('No row matches').count()).to.equal(0);
-    await expectAccessible(page);
-    await button('Search the whole log').click();
-    await hasRows('1 row');
-    expect(page.url()).to.include('log=1');
-    await page.locator('#rows tbody th a').click();
-    await page.locator('#detail').getByText('"ORD-77-x"').waitFor();
-    await expectAccessible(page);
-    await page.getByLabel('Search text').fill('ORD-none');
-    await shows('No row matches.');
-  });
+  describe('in Chromium', () => {
+    let browser: Browser;
+    let page: Page;
+    let errors: string[];
+    /** The paths of the requests that read the log or open a table. */
+    let sent: string[];
 
-  it('shades what memory lacks, and then counts, draws, pages and downloads the log with each row once', async () => {
-    await explore('/keys/orders?q=level%3Derror&split=level&columns=level');
-    await page.locator('#plot .shade').waitFor();
-    await hasRows(`${(await rowIds()).length} rows in memory`);
-    await expectAccessible(page);
-    await button('Search the whole log').click();
-    await hasRows('250 rows');
-    await page.locator('.legend').getByText('250').waitFor();
-    expect(await page.locator('#plot .shade').count()).to.equal(0);
-    await page.locator('#cards').getByText('250').waitFor();
-    expect(await page.locator('#cards').innerText()).to.not.include('memory');
-    expect((await saved()).text.match(/ORD-/g)).to.have.length(250);
-    expect(await page.locator('#rows mark').allTextContents()).to.deep.equal(Array(100).fill('error'));
-    await expectAccessible(page);
-    for (const shown of [200, 250]) {
-      await button('Find more').click();
-      await eventually(async () => expect(await rowIds()).to.have.length(shown));
-    }
-    expect(await rowIds()).to.deep.equal(Array.from({ length: 250 }, (_, i) => `ORD-${40 * (249 - i)}`));
-    await button('Find more').waitFor({ state: 'detached' });
+    const shows = (text: string | RegExp) => page.getByText(text).first().waitFor();
+    const button = (name: string) => page.getByRole('button', { name, exact: true });
+    const hasRows = (text: string) => page.locator('#result strong').getByText(text, { exact: true }).waitFor();
+    const rowIds = async () => (await page.locator('#rows tbody').innerText()).match(/ORD-\d+/g) ?? [];
+    const saved = async () => {
+      const [download] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
+      return { name: download.suggestedFilename(), text: readFileSync(await download.path(), 'utf8') };
+    };
+    const explore = (view: string) =>
+      page.goto(`http://127.0.0.1:${explored.port}/#token=${explored.token}&open=${view}`);
+    const logIn = async (name: string, view: string) => {
+      await page.goto(`http://127.0.0.1:${node.port}/#${view}`);
+      await page.locator('#login input').first().fill(name);
+      await page.locator('#login input[type=password]').fill(tokenOf(name));
+      await page.keyboard.press('Enter');
+    };
+    const respondWith = (...events: object[]) =>
+      page.route('**/rpc/log', (route) => route.fulfill({ body: linesOf(events) }));
 
-    // Another order needs neither the bars nor the card again.
-    sent = [];
-    await button('id').click();
-    await eventually(async () => expect((await rowIds()).slice(0, 2)).to.deep.equal(['ORD-0', 'ORD-1000']));
-    await shows('This result is from the log');
-    expect(sent).to.have.length(1);
+    before(async function () {
+      browser = await orSkip(this, startBrowser({ hosts: [] }));
+    });
+    beforeEach(async () => {
+      page = await browser.newPage();
+      page.setDefaultTimeout(20_000);
+      errors = [];
+      sent = [];
+      page.on('pageerror', ({ message }) => errors.push(message));
+      page.on('request', (request) => {
+        const { pathname } = new URL(request.url());
+        if (pathname === '/rpc/log' || request.method() === 'PUT') sent.push(pathname);
+      });
+    });
+    afterEach(async () => {
+      await page?.close();
+      expect(errors).to.deep.equal([]);
+    });
+    after(() => browser?.close());
 
-    await button('Surrounding records').nth(1).click();
-    const hasAround = (first: number, length: number) =>
-      eventually(async () =>
-        expect((await page.locator('#around').innerText()).match(/ORD-\d+/g)).to.deep.equal(
-          Array.from({ length }, (_, i) => `ORD-${first + 2 * i}`),
-        ),
-      );
-    await hasAround(980, 21);
-    await expectAccessible(page);
-    await button('Earlier records').click();
-    await button('Later records').click();
-    await hasAround(960, 41);
-    await button('Close').click();
+    it('says that memory has only a part, and finds and opens an old record after one click', async () => {
+      await explore('/keys/orders?search=ORD-77-x');
+      await shows('No row in memory matches.');
+      expect(await page.getByText('No row matches').count()).to.equal(0);
+      await expectAccessible(page);
+      await button('Search the whole log').click();
+      await hasRows('1 row');
+      expect(page.url()).to.include('log=1');
+      await page.locator('#rows tbody th a').click();
+      await page.locator('#detail').getByText('"ORD-77-x"').waitFor();
+      await expectAccessible(page);
+      await page.getByLabel('Search text').fill('ORD-none');
+      await shows('No row matches.');
+    });
 
-    await page.getByLabel('Split by').selectOption('id');
-    await shows('Showing 6 of more than 200 values.');
-    await shows('This result is from the log');
-    sent = [];
-    await button('Choose values').click();
-    await button('None').click();
-    await shows('Showing 0 of');
-    const choice = page.locator('#series label').nth(8);
-    await choice.click();
-    await shows('Showing 1 of');
-    expect(await page.locator('.legend .label').allTextContents()).to.deep.equal([
-      await choice.locator('code').innerText(),
-      'other',
-    ]);
-    expect(sent).to.deep.equal([]);
-    await expectAccessible(page);
-  });
+    it('shades what memory lacks, and then counts, draws, pages and downloads the log with each row once', async () => {
+      await explore('/keys/orders?q=level%3Derror&split=level&columns=level');
+      await page.locator('#plot .shade').waitFor();
+      await hasRows(`${(await rowIds()).length} rows in memory`);
+      await expectAccessible(page);
+      await button('Search the whole log').click();
+      await hasRows('250 rows');
+      await page.locator('.legend').getByText('250').waitFor();
+      expect(await page.locator('#plot .shade').count()).to.equal(0);
+      await page.locator('#cards').getByText('250').waitFor();
+      expect(await page.locator('#cards').innerText()).to.not.include('memory');
+      expect((await saved()).text.match(/ORD-/g)).to.have.length(250);
+      expect(await page.locator('#rows mark').allTextContents()).to.deep.equal(Array(100).fill('error'));
+      await expectAccessible(page);
+      for (const shown of [200, 250]) {
+        await button('Find more').click();
+        await eventually(async () => expect(await rowIds()).to.have.length(shown));
+      }
+      expect(await rowIds()).to.deep.equal(Array.from({ length: 250 }, (_, i) => `ORD-${40 * (249 - i)}`));
+      await button('Find more').waitFor({ state: 'detached' });
 
-  it('reads the log for a link only after a click', async () => {
-    await explore('/keys/orders?search=ORD-77-x&log=1&key=1%3A38');
-    await shows('Memory does not hold this record');
-    await page.evaluate("location.hash = '#/search/?q=ORD-77-x&topics=*'");
-    await shows('Press Search');
-    expect(sent).to.deep.equal([]);
-    await page.goBack();
-    await button('Search the whole log').click();
-    await page.locator('#detail').getByText('"ORD-77-x"').waitFor();
-  });
+      // Another order needs neither the bars nor the card again.
+      sent = [];
+      await button('id').click();
+      await eventually(async () => expect((await rowIds()).slice(0, 2)).to.deep.equal(['ORD-0', 'ORD-1000']));
+      await shows('This result is from the log');
+      expect(sent).to.have.length(1);
 
-  it('opens an old range from the log, and leaves the shared table as it is', async () => {
-    const completeSince = async () => (await explored.settled('orders')).completeSince;
-    const before = await completeSince();
-    await explore('/keys/orders');
-    await shows('All tabs and SQL clients share these settings');
-    await button('All time').click();
-    await page.getByLabel('From', { exact: true }).fill('2026-03-02 10:00');
-    await page.getByLabel('To', { exact: true }).fill('2026-03-02 11:00');
-    await button('Apply').click();
-    await shows('The read stopped where the records stay');
-    await hasRows('60 rows found');
-    await expectAccessible(page);
-    await button('Read to the end').click();
-    await hasRows('60 rows');
-    expect(sent).to.not.include('/explore/table');
-    expect(await completeSince()).to.equal(before);
-    expect(await page.getByRole('combobox', { name: 'Since' }).count()).to.equal(0);
-  });
+      await button('Surrounding records').nth(1).click();
+      const hasAround = (first: number, length: number) =>
+        eventually(async () =>
+          expect((await page.locator('#around').innerText()).match(/ORD-\d+/g)).to.deep.equal(
+            Array.from({ length }, (_, i) => `ORD-${first + 2 * i}`),
+          ),
+        );
+      await hasAround(980, 21);
+      await expectAccessible(page);
+      await button('Earlier records').click();
+      await button('Later records').click();
+      await hasAround(960, 41);
+      await button('Close').click();
 
-  it('shows progress, ends the request on Stop and on another filter, and goes on', async () => {
-    // The page gets one line of progress, and the response stays open until the page aborts it.
-    await page.addInitScript(`{
+      await page.getByLabel('Split by').selectOption('id');
+      await shows('Showing 6 of more than 200 values.');
+      await shows('This result is from the log');
+      sent = [];
+      await button('Choose values').click();
+      await button('None').click();
+      await shows('Showing 0 of');
+      const choice = page.locator('#series label').nth(8);
+      await choice.click();
+      await shows('Showing 1 of');
+      expect(await page.locator('.legend .label').allTextContents()).to.deep.equal([
+        await choice.locator('code').innerText(),
+        'other',
+      ]);
+      expect(sent).to.deep.equal([]);
+      await expectAccessible(page);
+    });
+
+    it('reads the log for a link only after a click', async () => {
+      await explore('/keys/orders?search=ORD-77-x&log=1&key=1%3A38');
+      await shows('Memory does not hold this record');
+      await page.evaluate("location.hash = '#/search/?q=ORD-77-x&topics=*'");
+      await shows('Press Search');
+      expect(sent).to.deep.equal([]);
+      await page.goBack();
+      await button('Search the whole log').click();
+      await page.locator('#detail').getByText('"ORD-77-x"').waitFor();
+    });
+
+    it('opens an old range from the log, and leaves the shared table as it is', async () => {
+      const completeSince = async () => (await explored.settled('orders')).completeSince;
+      const before = await completeSince();
+      await explore('/keys/orders');
+      await shows('All tabs and SQL clients share these settings');
+      await button('All time').click();
+      await page.getByLabel('From', { exact: true }).fill('2026-03-02 10:00');
+      await page.getByLabel('To', { exact: true }).fill('2026-03-02 11:00');
+      await button('Apply').click();
+      await shows('The read stopped where the records stay');
+      await hasRows('60 rows found');
+      await expectAccessible(page);
+      await button('Read to the end').click();
+      await hasRows('60 rows');
+      expect(sent).to.not.include('/explore/table');
+      expect(await completeSince()).to.equal(before);
+      expect(await page.getByRole('combobox', { name: 'Since' }).count()).to.equal(0);
+    });
+
+    it('shows progress, ends the request on Stop and on another filter, and goes on', async () => {
+      // The page gets one line of progress, and the response stays open until the page aborts it.
+      await page.addInitScript(`{
       const real = fetch;
       Object.assign(window, { held: 0, isHeld: true });
       window.fetch = async (url, options) => {
@@ -247,329 +254,358 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
         } }));
       };
     }`);
-    await explore('/keys/orders?search=ORD-78-x');
-    await button('Search the whole log').click();
-    await shows('1.0 MiB of about 4.0 MiB');
-    await expectAccessible(page);
-    await page.getByLabel('Search text').fill('ORD-77-x');
-    await page.waitForURL(/ORD-77/);
-    await button('Stop').click();
-    await shows('No match in the part that was read.');
-    expect(await page.evaluate('held')).to.equal(0);
-    await expectAccessible(page);
-    await page.evaluate('isHeld = false');
-    await button('Go on').click();
-    await hasRows('1 row');
-  });
-
-  it('shows the gaps of a result, and then does not say that nothing matches', async () => {
-    const gaps = [{ code: 'hidden', message: 'An open transaction hides up to 2 records.' }];
-    await respondWith({ result: { offsetsDone: 9, offsetsTotal: 9, matches: 0, complete: false, gaps } });
-    await explore('/keys/orders?search=ORD-77-x&columns=level');
-    await button('Search the whole log').click();
-    await shows('An open transaction hides up to 2 records.');
-    await shows('This card may lack rows. An open transaction');
-    expect((await saved()).name).to.equal('orders-incomplete.csv');
-    await shows('The file has 0 rows, and may lack others.');
-    await expectAccessible(page);
-    await shows('No match in the part that was read.');
-  });
-
-  it('claims no span of time for a read that the limit on bytes has cut, and goes on from there', async () => {
-    const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
-      BITACORA_LOG_BYTES_MAX: '12MiB',
-    });
-    try {
-      await page.goto(`${limited.process.stdout.trim()}&open=/keys/orders?search=77-x`);
+      await explore('/keys/orders?search=ORD-78-x');
       await button('Search the whole log').click();
-      await shows('The read reached its limit on bytes');
-      await page.locator('#plot .shade[style*="100%"]').waitFor();
-      expect((await rowIds()).length).to.be.within(1, 99);
+      await shows('1.0 MiB of about 4.0 MiB');
       await expectAccessible(page);
+      await page.getByLabel('Search text').fill('ORD-77-x');
+      await page.waitForURL(/ORD-77/);
+      await button('Stop').click();
+      await shows('No match in the part that was read.');
+      expect(await page.evaluate('held')).to.equal(0);
+      await expectAccessible(page);
+      await page.evaluate('isHeld = false');
       await button('Go on').click();
-      await hasRows('100 rows');
-      expect(new Set(await rowIds()).size).to.equal(100);
-    } finally {
-      limited.process.child.kill('SIGKILL');
-    }
-  });
-
-  it('goes on with a count and a card that the limit on bytes has cut, until they are whole', async () => {
-    const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
-      BITACORA_LOG_BYTES_MAX: '5MiB',
+      await hasRows('1 row');
     });
-    try {
-      // The newest records fill the page of rows, so the limit does not cut that.
-      const filter = encodeURIComponent('level=error or id^=ORD-99');
-      await page.goto(`${limited.process.stdout.trim()}&open=/keys/orders?q=${filter}&columns=level`);
+
+    it('shows the gaps of a result, and then does not say that nothing matches', async () => {
+      const gaps = [{ code: 'hidden', message: 'An open transaction hides up to 2 records.' }];
+      await respondWith({ result: { offsetsDone: 9, offsetsTotal: 9, matches: 0, complete: false, gaps } });
+      await explore('/keys/orders?search=ORD-77-x&columns=level');
       await button('Search the whole log').click();
-      const whole = page.getByText('This result is from the log');
-      for (let clicks = 0; clicks < 10; clicks += 1) {
-        await button('Go on').or(whole).waitFor();
-        if (await whole.isVisible()) break;
-        await button('Go on').click();
-      }
-      await hasRows('359 rows');
-      await page.locator('#cards').getByText('250').waitFor();
-      expect(await page.locator('main').innerText()).to.not.include('limit on bytes');
-    } finally {
-      limited.process.child.kill('SIGKILL');
-    }
-  });
-
-  it('counts the bars and all cards in one read', async () => {
-    await explore('/keys/orders?columns=level,id,$record.offset');
-    await button('Search the whole log').click();
-    await page.locator('#cards').getByText('9,750').waitFor();
-    await shows('This result is from the log');
-    await page.locator('#cards').getByText('24,995,000').waitFor();
-    // The other requests read the first page and the two ends of the topic.
-    expect(sent.filter((path) => path.includes('/rpc/log'))).to.have.length(4);
-  });
-
-  it('goes on with a card of the page Search whose read was cut', async () => {
-    const gaps = [{ code: 'bytes_limit', message: 'The read was cut.' }];
-    await explore('/search/?topics=orders&q=level%3Derror');
-    await button('Search').click();
-    await button('Find more').waitFor();
-    await respondWith({ result: { offsetsDone: 4, gaps, facets: [{ groups: [], gaps }] } });
-    await page.getByLabel('Count the values of a field').selectOption('level');
-    await shows('This card may lack rows. The read was cut.');
-    await page.unroute('**/rpc/log');
-    await button('Go on counting level').click();
-    await page.locator('#cards').getByText('250').waitFor();
-    expect(await page.locator('#cards').innerText()).to.not.match(/Go on|may lack/);
-  });
-
-  for (const [view, start] of [
-    ['/keys/orders?sort=id', 'Search the whole log'],
-    ['/search/?topics=orders&sort=id', 'Search'],
-  ] as const) {
-    it(`replaces a sorted page that was cut, until that gets no further, at ${view}`, async () => {
-      const respondWithRow = (offset: number, result: object) =>
-        respondWith(
-          {
-            entry: {
-              table: 'orders',
-              key: `0:${offset}`,
-              value: { id: `ORD-${offset}` },
-              partition: 0,
-              offset,
-              timestamp: 0,
-            },
-          },
-          { result: { offsetsTotal: 9, matches: 9, ...result } },
-        );
-      const gaps = [{ code: 'bytes_limit', message: 'The read was cut.' }];
-      await respondWithRow(1, { offsetsDone: 9, complete: true, gaps: [], after: 'next' });
-      await explore(view);
-      await button(start).click();
-      await button('Find more').waitFor();
-      await respondWithRow(3, { offsetsDone: 4, gaps });
-      await button('Find more').click();
-      await shows('ORD-3');
-      await respondWithRow(2, { offsetsDone: 4, gaps });
-      await button('Go on').click();
-      await shows('Going on has read no further');
-      expect((await page.locator('#data').innerText()).match(/ORD-\d+/g)).to.deep.equal(['ORD-1', 'ORD-2']);
-      expect(await button('Go on').or(button('Find more')).count()).to.equal(0);
+      await shows('An open transaction hides up to 2 records.');
+      await shows('This card may lack rows. An open transaction');
+      expect((await saved()).name).to.equal('orders-incomplete.csv');
+      await shows('The file has 0 rows, and may lack others.');
+      await expectAccessible(page);
+      await shows('No match in the part that was read.');
     });
-  }
 
-  it('cancels a download on Stop', async () => {
-    await page.route('**/rpc/log', () => {});
-    await explore('/keys/orders');
-    await button('Search the whole log').click();
-    await button('Stop').waitFor();
-    await button('Download CSV').click();
-    await button('Cancel the download').waitFor();
-    await button('Stop').click();
-    await button('Go on').waitFor();
-    expect(await button('Cancel the download').count()).to.equal(0);
-  });
+    it('claims no span of time for a read that the limit on bytes has cut, and goes on from there', async () => {
+      const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
+        BITACORA_LOG_BYTES_MAX: '12MiB',
+      });
+      try {
+        await page.goto(`${limited.process.stdout.trim()}&open=/keys/orders?search=77-x`);
+        await button('Search the whole log').click();
+        await shows('The read reached its limit on bytes');
+        await page.locator('#plot .shade[style*="100%"]').waitFor();
+        expect((await rowIds()).length).to.be.within(1, 99);
+        await expectAccessible(page);
+        await button('Go on').click();
+        await hasRows('100 rows');
+        expect(new Set(await rowIds()).size).to.equal(100);
+      } finally {
+        limited.process.child.kill('SIGKILL');
+      }
+    });
 
-  it('begins each surrounding record with the fields of the filter, whether it matches or not', async () => {
-    await explore('/keys/orders?q=level%3Derror');
-    await button('Surrounding records').first().click();
-    await page.locator('#around tr').nth(21).waitFor();
-    const names = await page.locator('#around .content > :first-child').allTextContents();
-    expect([...new Set(names)]).to.deep.equal(['level ']);
-  });
+    it('goes on with a count and a card that the limit on bytes has cut, until they are whole', async () => {
+      const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
+        BITACORA_LOG_BYTES_MAX: '5MiB',
+      });
+      try {
+        // The newest records fill the page of rows, so the limit does not cut that.
+        const filter = encodeURIComponent('level=error or id^=ORD-99');
+        await page.goto(`${limited.process.stdout.trim()}&open=/keys/orders?q=${filter}&columns=level`);
+        await button('Search the whole log').click();
+        const whole = page.getByText('This result is from the log');
+        for (let clicks = 0; clicks < 10; clicks += 1) {
+          await button('Go on').or(whole).waitFor();
+          if (await whole.isVisible()) break;
+          await button('Go on').click();
+        }
+        await hasRows('359 rows');
+        await page.locator('#cards').getByText('250').waitFor();
+        expect(await page.locator('main').innerText()).to.not.include('limit on bytes');
+      } finally {
+        limited.process.child.kill('SIGKILL');
+      }
+    });
 
-  it('shows the surrounding records with the same time field as the rows', async () => {
-    await logIn('oncall', '/keys/visits?time=at&zone=UTC');
-    await button('Surrounding records').first().click();
-    await shows('There is no later record.');
-    const times = await page.locator('#around tr > :nth-child(2)').allTextContents();
-    expect(times).to.deep.equal(['at', ...[10, 11, 12].map((hour) => `2026-03-01 ${hour}:00:00Z`)]);
-  });
+    it('begins each surrounding record with the fields of the filter, whether it matches or not', async () => {
+      await explore('/keys/orders?q=level%3Derror');
+      await button('Surrounding records').first().click();
+      await page.locator('#around tr').nth(21).waitFor();
+      const names = await page.locator('#around .content > :first-child').allTextContents();
+      expect([...new Set(names)]).to.deep.equal(['level ']);
+    });
 
-  it('follows an id through topics on one time line, and opens none of them', async () => {
-    await explore('/');
-    await page.getByRole('link', { name: 'Search in all topics' }).click();
-    await page.getByLabel('Topics', { exact: true }).fill('orders, pay*');
-    await page.getByLabel('Words and conditions').fill('ord-77-x');
-    await expectAccessible(page);
-    await page.keyboard.press('Enter');
-    await hasRows('4 records in 3 topics');
-    const column = (at: number) => page.locator(`#steps tbody tr > :nth-child(${at})`).allTextContents();
-    expect(await column(2)).to.deep.equal(['', '+250 ms', '+1 min 29 s', '+1 h 58 min']);
-    expect(await column(3)).to.deep.equal(['orders', 'payments', 'payments', 'payments-dead']);
-    await page.locator('#steps tbody th a').nth(2).click();
-    await page.locator('#detail').getByText('"<b>paid</b>"').waitFor();
-    await expectAccessible(page);
-    await page.reload();
-    await button('Search').click();
-    await page.locator('#detail').getByText('"<b>paid</b>"').waitFor();
-    await page.getByLabel('Words and conditions').fill('"<B>pa"');
-    await page.keyboard.press('Enter');
-    await page.locator('#steps mark').getByText('<b>pa', { exact: true }).waitFor();
-    await page.getByLabel('Words and conditions').fill('"card asked" order^=ORD');
-    await page.keyboard.press('Enter');
-    await hasRows('1 record in 1 topic');
-    await button('All time').click();
-    await button('Last hour').click();
-    await shows('No record matches.');
-    expect((await explored.tables()).map(({ table }) => table)).to.deep.equal(['orders']);
-  });
+    it('shows the surrounding records with the same time field as the rows', async () => {
+      await logIn('oncall', '/keys/visits?time=at&zone=UTC');
+      await button('Surrounding records').first().click();
+      await shows('There is no later record.');
+      const times = await page.locator('#around tr > :nth-child(2)').allTextContents();
+      expect(times).to.deep.equal(['at', ...[10, 11, 12].map((hour) => `2026-03-01 ${hour}:00:00Z`)]);
+    });
 
-  for (const where of ['in explore', 'on a node']) {
-    it(`reads a typed time in the zone of the page Search, ${where}`, async () => {
-      const view = '/search/?topics=vis*&q=at%3E2026-03-01%2011:30&zone=Europe%2FMadrid';
-      await (where === 'in explore' ? explore(view) : logIn('oncall', view));
+    it('follows an id through topics on one time line, and opens none of them', async () => {
+      await explore('/');
+      await page.getByRole('link', { name: 'Search in all topics' }).click();
+      await page.getByLabel('Topics', { exact: true }).fill('orders, pay*');
+      await page.getByLabel('Words and conditions').fill('ord-77-x');
+      await expectAccessible(page);
+      await page.keyboard.press('Enter');
+      await hasRows('4 records in 3 topics');
+      const column = (at: number) => page.locator(`#steps tbody tr > :nth-child(${at})`).allTextContents();
+      expect(await column(2)).to.deep.equal(['', '+250 ms', '+1 min 29 s', '+1 h 58 min']);
+      expect(await column(3)).to.deep.equal(['orders', 'payments', 'payments', 'payments-dead']);
+      await page.locator('#steps tbody th a').nth(2).click();
+      await page.locator('#detail').getByText('"<b>paid</b>"').waitFor();
+      await expectAccessible(page);
+      await page.reload();
       await button('Search').click();
-      await hasRows('2 records in 1 topic');
-      await page.locator('#zone').click();
-      await button('UTC').click();
-      await shows('Press Search to read the log.');
+      await page.locator('#detail').getByText('"<b>paid</b>"').waitFor();
+      await page.getByLabel('Words and conditions').fill('"<B>pa"');
+      await page.keyboard.press('Enter');
+      await page.locator('#steps mark').getByText('<b>pa', { exact: true }).waitFor();
+      await page.getByLabel('Words and conditions').fill('"card asked" order^=ORD');
+      await page.keyboard.press('Enter');
+      await hasRows('1 record in 1 topic');
+      await button('All time').click();
+      await button('Last hour').click();
+      await shows('No record matches.');
+      expect((await explored.tables()).map(({ table }) => table)).to.deep.equal(['orders']);
+    });
+
+    it('searches words that "or" joins, names its topics, and goes on after a page has failed', async () => {
+      await explore('/search/?topics=orders,stock&q=ORD-77-x%20or%20level%3Derror');
       await button('Search').click();
+      await hasRows('100 records in 1 topic');
+      await shows('Searched in orders, stock.');
+      await page.route('**/rpc/log', (route) => route.abort(), { times: 1 });
+      await button('Find more').click();
+      await button('Go on').click();
+      await hasRows('200 records in 1 topic');
+      await button('Find more').click();
+      await hasRows('251 records in 1 topic');
+
+      await page.getByLabel('Sort by').selectOption('id');
+      await shows('These are the first of 251 in this order.');
+      await page.getByLabel('Count the values of a field').selectOption('level');
+      await page.locator('#cards').getByText('250').waitFor();
+      const ids = ['ORD-77-x', ...Array.from({ length: 250 }, (_, i) => `ORD-${40 * i}-x`)].sort();
+      const { text } = await saved();
+      expect(text).to.match(/^_topic,.*\norders,/);
+      expect(text.match(/ORD-\d+-x/g)).to.deep.equal(ids);
+      await page.getByLabel('Count the values of a field').selectOption('$record.offset');
+      await shows('Tallest bar');
+      await expectAccessible(page);
+      await button('Find more').click();
+      await hasRows('200 records in 1 topic');
+      expect((await page.locator('#steps').innerText()).match(/ORD-\d+-x/g)).to.deep.equal(ids.slice(0, 200));
+      await page.locator('#cards').getByText('info').click();
       await hasRows('1 record in 1 topic');
     });
 
-    it(`refuses a typed time for a field that is text in another topic, ${where}`, async () => {
-      const view = '/search/?topics=visits,calls&q=at%3E2026-03-01&zone=Europe%2FMadrid';
-      await (where === 'in explore' ? explore(view) : logIn('oncall', view));
+    it("finds the newest records although the browser's clock is slow", async () => {
+      await page.clock.setFixedTime(Date.now() - 60 * minuteMs);
+      await explore('/search/?topics=stock&from=now-1d&to=now');
       await button('Search').click();
-      await shows('Search them separately, or choose UTC.');
-      await page.locator('[name=topics]').fill('visits,payments');
-      await button('Search').click();
-      await hasRows('3 records in 1 topic');
+      await hasRows('5 records in 1 topic');
     });
-  }
 
-  it('searches words that "or" joins, names its topics, and goes on after a page has failed', async () => {
-    await explore('/search/?topics=orders,stock&q=ORD-77-x%20or%20level%3Derror');
-    await button('Search').click();
-    await hasRows('100 records in 1 topic');
-    await shows('Searched in orders, stock.');
-    await page.route('**/rpc/log', (route) => route.abort(), { times: 1 });
-    await button('Find more').click();
-    await button('Go on').click();
-    await hasRows('200 records in 1 topic');
-    await button('Find more').click();
-    await hasRows('251 records in 1 topic');
+    it('filters for a clicked null, and not for the rows that lack the field', async () => {
+      for (const [at, action, rows] of [
+        [0, 'Filter for this value', '2 rows'],
+        [0, 'Leave this value out', '3 rows'],
+        [2, 'Filter for this value', '1 row'],
+      ] as const) {
+        await explore('/keys/stock');
+        await hasRows('5 rows');
+        await page.locator('#rows tbody').getByText('null', { exact: true }).nth(at).click();
+        await button(action).click();
+        await hasRows(rows);
+      }
+    });
 
-    await page.getByLabel('Sort by').selectOption('id');
-    await shows('These are the first of 251 in this order.');
-    await page.getByLabel('Count the values of a field').selectOption('level');
-    await page.locator('#cards').getByText('250').waitFor();
-    const ids = ['ORD-77-x', ...Array.from({ length: 250 }, (_, i) => `ORD-${40 * i}-x`)].sort();
-    const { text } = await saved();
-    expect(text).to.match(/^_topic,.*\norders,/);
-    expect(text.match(/ORD-\d+-x/g)).to.deep.equal(ids);
-    await page.getByLabel('Count the values of a field').selectOption('$record.offset');
-    await shows('Tallest bar');
-    await expectAccessible(page);
-    await button('Find more').click();
-    await hasRows('200 records in 1 topic');
-    expect((await page.locator('#steps').innerText()).match(/ORD-\d+-x/g)).to.deep.equal(ids.slice(0, 200));
-    await page.locator('#cards').getByText('info').click();
-    await hasRows('1 record in 1 topic');
+    it("shows a message and a dead letter's reason before other columns, and empty ones last", async () => {
+      await explore('/keys/payments-dead');
+      await shows('No such account');
+      const names = await page.locator('#rows thead .sort').allTextContents();
+      expect(names.slice(1, 4)).to.deep.equal([
+        '$record.headers.__connect.errors.exception.message',
+        'message',
+        'order',
+      ]);
+      await expectAccessible(page);
+    });
+
+    it('reads the log on a node with the right history', async () => {
+      await logIn('oncall', '/keys/orders?search=ORD-77-x');
+      await button('Search the whole log').click();
+      await hasRows('1 row');
+      await page.getByRole('link', { name: 'Search', exact: true }).click();
+      await page.getByLabel('Words and conditions').fill('ORD-77-x');
+      await page.keyboard.press('Enter');
+      await hasRows('3 records in 2 topics');
+      expect(await page.locator('.problem').allTextContents()).to.deep.equal([]);
+      await expectAccessible(page);
+    });
+
+    it('reads the log through a view that opts in, and names no hidden field', async () => {
+      await logIn('oncall', '/keys/support?q=level%3Derror&columns=level');
+      await button('Search the whole log').click();
+      await hasRows('250 rows');
+      await page.locator('#cards').getByText('250').waitFor();
+      expect((await saved()).text.match(/ORD-/g)).to.have.length(250);
+      expect(await page.locator('.problem, .around').count()).to.equal(0);
+      await expectAccessible(page);
+      await page.evaluate("location.hash = '#/search/?topics=support&q=level%3Derror&from=2026-03-07'");
+      await button('Search').click();
+      await hasRows('34 records in 1 topic');
+    });
   });
 
-  it("finds the newest records although the browser's clock is slow", async () => {
-    await page.clock.setFixedTime(Date.now() - 60 * minuteMs);
-    await explore('/search/?topics=stock&from=now-1d&to=now');
-    await button('Search').click();
-    await hasRows('5 records in 1 topic');
-  });
+  describe('without a browser', () => {
+    let tab: ConsoleTab;
 
-  it('filters for a clicked null, and not for the rows that lack the field', async () => {
-    for (const [at, action, rows] of [
-      [0, 'Filter for this value', '2 rows'],
-      [0, 'Leave this value out', '3 rows'],
-      [2, 'Filter for this value', '1 row'],
+    const hasRows = (text: string) => tab.find(text, '#result strong');
+    const explore = (view: string) =>
+      tab.open(`http://127.0.0.1:${explored.port}/#token=${explored.token}&open=${view}`);
+    const logIn = (name: string, view: string) => tab.open(`${node.url}/#${view}`, { name, token: tokenOf(name) });
+    const respondWith = (...events: object[]) => {
+      tab.respond = (path) => (path === '/rpc/log' ? new Response(linesOf(events)) : undefined);
+    };
+
+    beforeEach(() => {
+      tab = new ConsoleTab();
+    });
+    afterEach(() => tab.close());
+
+    it('counts the bars and all cards in one read', async () => {
+      await explore('/keys/orders?columns=level,id,$record.offset');
+      await tab.click('Search the whole log');
+      await tab.shows('9,750', '#cards');
+      await tab.shows('This result is from the log');
+      await tab.shows('24,995,000', '#cards');
+      // The other requests read the first page and the two ends of the topic.
+      expect(tab.requests.filter((request) => request.includes('/rpc/log'))).to.have.length(4);
+    });
+
+    it('goes on with a card of the page Search whose read was cut', async () => {
+      const gaps = [{ code: 'bytes_limit', message: 'The read was cut.' }];
+      await explore('/search/?topics=orders&q=level%3Derror');
+      await tab.click('Search');
+      await tab.find('Find more');
+      respondWith({ result: { offsetsDone: 4, gaps, facets: [{ groups: [], gaps }] } });
+      await tab.fill('Count the values of a field', 'level');
+      await tab.shows('This card may lack rows. The read was cut.');
+      tab.respond = undefined;
+      await tab.click('Go on counting level');
+      await tab.shows('250', '#cards');
+      expect(tab.texts('#cards')[0]).to.not.match(/Go on|may lack/);
+    });
+
+    for (const [view, start] of [
+      ['/keys/orders?sort=id', 'Search the whole log'],
+      ['/search/?topics=orders&sort=id', 'Search'],
     ] as const) {
-      await explore('/keys/stock');
-      await hasRows('5 rows');
-      await page.locator('#rows tbody').getByText('null', { exact: true }).nth(at).click();
-      await button(action).click();
-      await hasRows(rows);
+      it(`replaces a sorted page that was cut, until that gets no further, at ${view}`, async () => {
+        const respondWithRow = (offset: number, result: object) =>
+          respondWith(
+            {
+              entry: {
+                table: 'orders',
+                key: `0:${offset}`,
+                value: { id: `ORD-${offset}` },
+                partition: 0,
+                offset,
+                timestamp: 0,
+              },
+            },
+            { result: { offsetsTotal: 9, matches: 9, ...result } },
+          );
+        const gaps = [{ code: 'bytes_limit', message: 'The read was cut.' }];
+        respondWithRow(1, { offsetsDone: 9, complete: true, gaps: [], after: 'next' });
+        await explore(view);
+        await tab.click(start);
+        await tab.find('Find more');
+        respondWithRow(3, { offsetsDone: 4, gaps });
+        await tab.click('Find more');
+        await tab.shows('ORD-3');
+        respondWithRow(2, { offsetsDone: 4, gaps });
+        await tab.click('Go on');
+        await tab.shows('Going on has read no further');
+        expect(
+          tab
+            .texts('#data td')
+            .join()
+            .match(/ORD-\d+/g),
+        ).to.deep.equal(['ORD-1', 'ORD-2']);
+        expect(tab.named('Go on').length + tab.named('Find more').length).to.equal(0);
+      });
     }
-  });
 
-  it("shows a message and a dead letter's reason before other columns, and empty ones last", async () => {
-    await explore('/keys/payments-dead');
-    await shows('No such account');
-    const names = await page.locator('#rows thead .sort').allTextContents();
-    expect(names.slice(1, 4)).to.deep.equal(['$record.headers.__connect.errors.exception.message', 'message', 'order']);
-    await expectAccessible(page);
-  });
-
-  it('reads the log on a node with the right history', async () => {
-    await logIn('oncall', '/keys/orders?search=ORD-77-x');
-    await button('Search the whole log').click();
-    await hasRows('1 row');
-    await page.getByRole('link', { name: 'Search', exact: true }).click();
-    await page.getByLabel('Words and conditions').fill('ORD-77-x');
-    await page.keyboard.press('Enter');
-    await hasRows('3 records in 2 topics');
-    expect(await page.locator('.problem').allTextContents()).to.deep.equal([]);
-    await expectAccessible(page);
-  });
-
-  it('reads the log through a view that opts in, and names no hidden field', async () => {
-    await logIn('oncall', '/keys/support?q=level%3Derror&columns=level');
-    await button('Search the whole log').click();
-    await hasRows('250 rows');
-    await page.locator('#cards').getByText('250').waitFor();
-    expect((await saved()).text.match(/ORD-/g)).to.have.length(250);
-    expect(await page.locator('.problem, .around').count()).to.equal(0);
-    await expectAccessible(page);
-    await page.evaluate("location.hash = '#/search/?topics=support&q=level%3Derror&from=2026-03-07'");
-    await button('Search').click();
-    await hasRows('34 records in 1 topic');
-  });
-
-  for (const [name, table] of [
-    ['reader', 'orders'],
-    ['root', 'levels'],
-  ] as const) {
-    it(`says what memory lacks, and does not offer the log, to ${name} in ${table}`, async () => {
-      await logIn(name, `/keys/${table}?search=ORD-77-x&log=1`);
-      await shows('No row in memory matches.');
-      expect(await button('Search the whole log').count()).to.equal(0);
-      expect(await page.getByRole('link', { name: 'Search', exact: true }).count()).to.equal(name === 'root' ? 1 : 0);
-      expect(sent).to.deep.equal([]);
+    it('cancels a download on Stop', async () => {
+      tab.respond = (path) => (path === '/rpc/log' ? new Promise(() => {}) : undefined);
+      await explore('/keys/orders');
+      await tab.click('Search the whole log');
+      await tab.find('Stop');
+      await tab.click('Download CSV');
+      await tab.find('Cancel the download');
+      await tab.click('Stop');
+      await tab.find('Go on');
+      expect(tab.named('Cancel the download').length).to.equal(0);
     });
-  }
 
-  // This test comes last, because it adds orders.
-  it('finds new records if the same filter or range is applied again', async () => {
-    const write = () => produceRaw(kafka, 'orders', [{ value: '{"level":"fatal"}' }]);
-    await write();
-    await explore('/keys/orders?q=level%3Dfatal');
-    await button('Search the whole log').click();
-    await shows('This result is from the log');
-    await write();
-    await button('Filter').click();
-    await hasRows('2 rows');
-    // The first choice adds the time field to the address, and the second leaves the address as it is.
-    for (const rows of ['3 rows', '4 rows']) {
-      await write();
-      await button('All time').first().click();
-      await button('All time').last().click();
-      await hasRows(rows);
+    for (const where of ['in explore', 'on a node']) {
+      it(`reads a typed time in the zone of the page Search, ${where}`, async () => {
+        const view = '/search/?topics=vis*&q=at%3E2026-03-01%2011:30&zone=Europe%2FMadrid';
+        await (where === 'in explore' ? explore(view) : logIn('oncall', view));
+        await tab.click('Search');
+        await hasRows('2 records in 1 topic');
+        await tab.click('Time zone: Europe/Madrid');
+        await tab.click('UTC');
+        await tab.shows('Press Search to read the log.');
+        await tab.click('Search');
+        await hasRows('1 record in 1 topic');
+      });
+
+      it(`refuses a typed time for a field that is text in another topic, ${where}`, async () => {
+        const view = '/search/?topics=visits,calls&q=at%3E2026-03-01&zone=Europe%2FMadrid';
+        await (where === 'in explore' ? explore(view) : logIn('oncall', view));
+        await tab.click('Search');
+        await tab.shows('Search them separately, or choose UTC.');
+        await tab.fill('Topics', 'visits,payments');
+        await tab.click('Search');
+        await hasRows('3 records in 1 topic');
+      });
     }
+
+    for (const [name, table] of [
+      ['reader', 'orders'],
+      ['root', 'levels'],
+    ] as const) {
+      it(`says what memory lacks, and does not offer the log, to ${name} in ${table}`, async () => {
+        await logIn(name, `/keys/${table}?search=ORD-77-x&log=1`);
+        await tab.shows('No row in memory matches.');
+        expect(tab.named('Search the whole log').length).to.equal(0);
+        expect(tab.named('Search', 'a').length).to.equal(name === 'root' ? 1 : 0);
+        expect(tab.requests.filter((request) => /^PUT|\/rpc\/log/.test(request))).to.deep.equal([]);
+      });
+    }
+
+    // This test comes last, because it adds orders.
+    it('finds new records if the same filter or range is applied again', async () => {
+      const write = () => produceRaw(kafka, 'orders', [{ value: '{"level":"fatal"}' }]);
+      await write();
+      await explore('/keys/orders?q=level%3Dfatal');
+      await tab.click('Search the whole log');
+      await tab.shows('This result is from the log');
+      await write();
+      await tab.click('Filter');
+      await hasRows('2 rows');
+      // The first choice adds the time field to the address, and the second leaves the address as it is.
+      for (const rows of ['3 rows', '4 rows']) {
+        // The page does not ask again while a read still runs.
+        await tab.shows('This result is from the log');
+        await write();
+        await tab.click('All time');
+        await tab.click('All time', '#range button');
+        await hasRows(rows);
+      }
+    });
   });
 });

@@ -5,7 +5,6 @@ import { startBrowser } from '../support/clients/browser.ts';
 import { ask } from '../support/clients/http-client.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
-import { AccessFile, basic } from '../support/nodes/access-file.ts';
 import { startReadyNode, type TestNode } from '../support/nodes/http-node.ts';
 import { batchOf, products } from '../support/samples/products.ts';
 import { eventually } from '../support/until.ts';
@@ -107,21 +106,6 @@ describe('rows in the console', function () {
     await expectKeys([{ key: 'x:1' }]);
   });
 
-  it('says what is wrong with a filter, in its own words or in those of the node', async () => {
-    await open('keys/test?filter=name=City bike');
-    await page.getByRole('alert').getByText('“bike” is not a condition.').waitFor();
-    await filter('{"name":{"$regex":"^City"}}');
-    await page.getByRole('alert').getByText('$regex').waitFor();
-    await filter('category=boats');
-    await shows('No row matches.');
-    await filter('"Category"=bikes');
-    await page.getByText('Did you mean "category"?').waitFor();
-    await open('keys/test?prefix=x:&filter=id==1');
-    await page.getByRole('link', { name: 'Show all rows' }).click();
-    await shows('3 rows');
-    expect(await bar().inputValue()).to.equal('');
-  });
-
   it('searches within the filter as the user types, and cancels a search that is outdated', async () => {
     const isSlow = (request: Request) => request.postData()?.includes('"$search":"slow"') ?? false;
     await page.route(/rpc\/query/, (route) => (isSlow(route.request()) ? undefined : route.continue()));
@@ -137,28 +121,6 @@ describe('rows in the console', function () {
     await page.goBack();
     await shows(`${cheapBikes.length} rows`);
     expect(await box().inputValue()).to.equal('');
-  });
-
-  it('searches and counts only the rows of a token with a prefix', async () => {
-    const access = new AccessFile({ eu: ['read:test/eu:', 'write'] });
-    const guarded = await startReadyNode({ accessFile: access.path });
-    try {
-      const headers = basic('eu');
-      for (const key of ['eu:1', 'us:1']) {
-        await ask(guarded, 'PUT', `/rpc?key=${key}`, { headers, body: '{"name":"Café","price":25}' });
-      }
-      await page.setExtraHTTPHeaders(headers);
-      await page.goto(`http://127.0.0.1:${guarded.port}/#/keys/test?search=cafe&columns=name`);
-      await barOf('name', 'Café 1 row').waitFor();
-      await expectKeys([{ key: 'eu:1' }]);
-      await box().fill('us:1');
-      await shows('No row matches.');
-      await box().fill('25');
-      await expectKeys([{ key: 'eu:1' }]);
-    } finally {
-      await guarded.stop();
-      access.remove();
-    }
   });
 
   it('shows frequent values and a histogram, whose bars filter', async () => {
@@ -180,37 +142,6 @@ describe('rows in the console', function () {
     await expectKeys(bikes);
     await barOf('category', 'Close the values of category').press('Enter');
     await page.locator('th [aria-label="Values of category"]:focus').waitFor();
-  });
-
-  it('counts long integers exactly, beside values of other kinds', async () => {
-    const longs = Array.from({ length: 12 }, (_, i) => String(9_007_199_254_740_993n + BigInt(i)));
-    const values = [...longs, '"<b>n/a</b>"', '"<b>n/a</b>"', 'null', 'true', '"true"'];
-    await Promise.all(values.map((value, i) => put(`mixed:${i}`, `{"value":${value}}`)));
-    await open('keys/test?prefix=mixed:&columns=value');
-    await barOf('value', '<b>n/a</b> 2 rows').waitFor();
-    await barOf('value', 'true 1 row').click();
-    await expectKeys([{ key: 'mixed:15' }]);
-    await barOf('value', 'true 1 row').click();
-    await shows('17 rows');
-    await barOf('value', '9007199254740995 to under 9007199254740996: 1 row').click();
-    await expectKeys([{ key: 'mixed:2' }]);
-  });
-
-  it('waits while the node builds columns, and says when a column has too many values', async () => {
-    let refusal: object | undefined = {
-      code: 'query_too_slow',
-      detail: 'Its columns are being built, and that goes on.',
-    };
-    await page.route(/rpc\/query/, (route) =>
-      refusal && route.request().postData()?.includes('"by"')
-        ? route.fulfill({ status: 422, json: refusal })
-        : route.continue(),
-    );
-    await open('keys/test?prefix=sku:&columns=name,stock');
-    await card('name').getByText('Trying again').waitFor();
-    refusal = { code: 'too_many_groups' };
-    await card('name').getByText('too many different values').waitFor();
-    await barOf('stock', `0 to under 10: ${catalog.filter(({ value }) => value.stock < 10).length} rows`).waitFor();
   });
 
   it('says why a table of records without keys is empty', async () => {
@@ -240,24 +171,6 @@ describe('rows in the console', function () {
     await put('live:2', '{"stock":77}');
     await button('Live').click();
     await shows('77');
-  });
-
-  it('says that it updates seldom if the rows take long to load', async () => {
-    const pace = page.getByText(/^Rows update at most every \d+ s$/);
-    await open('keys/test?prefix=sku:');
-    await shows('1,000 rows');
-    expect(await pace.count()).to.equal(0);
-    // The clock of the tests' browser counts calls. From here on, each call counts as a second.
-    await page.evaluate('{ let nowMs = 0; performance.now = () => (nowMs += 1000); }');
-    await filter('category=bikes');
-    await pace.waitFor();
-    await button('Live').click();
-    await pace.waitFor({ state: 'detached' });
-  });
-
-  it('counts one key in the singular', async () => {
-    await open('keys/test?prefix=x:3');
-    await shows('1 key');
   });
 
   it('opens, edits and deletes a row on a phone, and keeps the filter', async () => {

@@ -1,9 +1,8 @@
 import { readFile } from 'node:fs/promises';
-import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
-import { build } from 'esbuild';
 import type { Browser, Page } from 'playwright-core';
 import { startBrowser } from '../support/clients/browser.ts';
+import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, openTransaction, produceRaw } from '../support/kafka/topics.ts';
@@ -30,14 +29,21 @@ const orders = Array.from({ length: 40 }, (_, i) => ({
   }),
 }));
 
-/** Returns a module with the functions behind "Open in SQL", which the console's own bundle does not export. */
-async function bundleParts(): Promise<string> {
-  const names = ['base/address', 'base/api', 'base/time', 'rows/query', 'sql/requests', 'sql/translate'];
-  const contents = names.map((name) => `export * from './${name}.ts';`).join('\n');
-  const resolveDir = fileURLToPath(new URL('../../src/console', import.meta.url));
-  const { outputFiles } = await build({ stdin: { contents, resolveDir }, bundle: true, format: 'esm', write: false });
-  return outputFiles[0]!.text;
-}
+/** This module calls the functions behind "Open in SQL" for the tab's address. */
+const translator = `
+  import { readAddress } from './base/address.ts';
+  import { json } from './base/api.ts';
+  import { Zone } from './base/time.ts';
+  import { readPage } from './rows/query.ts';
+  import { readColumns } from './sql/requests.ts';
+  import { translations } from './sql/translate.ts';
+
+  const { place } = readAddress(location.hash);
+  const table = (await json('/tables')).tables.find((each) => each.table === place.table);
+  const context = { table, zone: new Zone(decodeURIComponent(place.zone) || 'UTC') };
+  const offers = translations(place, await readColumns(place.table), context);
+  output = { keys: (await readPage(place, 100, context)).rows.map(({ key }) => key), offers };
+`;
 
 describe(`the console's SQL page, on ${kafkaName}`, function () {
   this.timeout(120_000);
@@ -113,21 +119,15 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
   /**
    * Returns the keys that the page with rows finds for an address, and the statements that "Open in SQL" makes of it.
    */
-  async function translate(table: string, view: Record<string, string>) {
-    await page.route(
-      '**/console/parts.js',
-      async (route) => route.fulfill({ contentType: 'text/javascript', body: await bundleParts() }),
-      { times: 1 },
-    );
+  function translate(table: string, view: Record<string, string>) {
     const query = Object.entries(view).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
-    return page.evaluate<{ keys: string[]; offers: { sql: string; notes: string[] }[] }>(`(async () => {
-      const all = await import('/console/parts.js');
-      const { place } = all.readAddress(${JSON.stringify(`#/sql/${table}?${query.join('&')}`)});
-      const table = (await all.json('/tables')).tables.find((each) => each.table === place.table);
-      const context = { table, zone: new all.Zone(decodeURIComponent(place.zone) || 'UTC') };
-      const offers = all.translations(place, await all.readColumns(place.table), context);
-      return { keys: (await all.readPage(place, 100, context)).rows.map(({ key }) => key), offers };
-    })()`);
+    const url = `${node.url}/#/sql/${table}?${query.join('&')}`;
+    const login = { name: 'ana', token: tokenOf('ana') };
+    return new ConsoleTab().evaluate<{ keys: string[]; offers: { sql: string; notes: string[] }[] }>(
+      translator,
+      url,
+      login,
+    );
   }
 
   it('is offered only with the right, and loads its files only when it is opened', async () => {
@@ -223,7 +223,6 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
   });
 
   it('turns a view into a statement that finds the same rows in the same order', async () => {
-    await enter('sql');
     const filters = [
       'status=open price>=2.5',
       'status!=open',
@@ -268,7 +267,6 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
   });
 
   it('says so where SQL means something else, also in the statement', async () => {
-    await enter('sql');
     for (const [view, note, isSame] of [
       [{ search: 'VIGO "s 100%"' }, 'ILIKE tells accents apart', true],
       [{ search: 'amelie' }, 'ILIKE tells accents apart', false],

@@ -6,6 +6,7 @@ import { kafkaName, orSkip, ownKafka, sharedKafka } from '../support/kafka/kafka
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
 import { HeldLog, startNode } from '../support/nodes/http-node.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { NodeProcess } from '../support/nodes/node-process.ts';
 import { patiently, until } from '../support/until.ts';
 
@@ -19,7 +20,7 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
   let context: BrowserContext;
   let page: Page;
   let brokerList: string;
-  const nodes: NodeProcess[] = [];
+  const nodes: InProcessNode[] = [];
   /** What the browser complained about: errors in scripts, and what the content security policy forbids. */
   let complaints: string[];
 
@@ -27,7 +28,7 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
     ({ brokerList } = await sharedKafka(this));
     browser = await orSkip(this, startBrowser({ hosts: [] }));
     const environment = { BROKER_LIST: brokerList, KAFKA_TOPIC: `${users},${many}` };
-    for (let i = 0; i < 2; i += 1) nodes.push(await NodeProcess.start(environment));
+    for (let i = 0; i < 2; i += 1) nodes.push(await InProcessNode.start(environment));
     for (const node of nodes) await node.ready();
     for (let from = 0; from < manyKeys; from += 1_000) {
       const writes = Array.from({ length: 1_000 }, (_, i) => ({ key: `key:${from + i + 100_000}`, value: `${i}` }));
@@ -50,7 +51,7 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
     expect(complaints).to.deep.equal([]);
   });
   after(async () => {
-    await Promise.all(nodes.map((node) => node.kill()));
+    await Promise.all(nodes.map((node) => node.end()));
     await browser?.close();
   });
 
@@ -68,7 +69,7 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
   it('warns before a change for which a node would write records of its own into the topic', async function () {
     const topic = freshTopicName('console-clubs');
     await createTopic(await sharedKafka(this), `${topic}-members`);
-    const node = await NodeProcess.start({
+    const node = await InProcessNode.start({
       BROKER_LIST: brokerList,
       KAFKA_TOPIC: `${freshTopicName('first')},${topic}`,
     });
@@ -84,7 +85,7 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
       }
     } finally {
       await page.goto('about:blank');
-      await node.kill();
+      await node.end();
     }
   });
 
@@ -237,7 +238,7 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
   it('asks for a name and a token, and says what a user may not do', async () => {
     const file = new AccessFile({ ana: ['read', `write:${users}/s`], guest: [] });
     const environment = { BROKER_LIST: brokerList, KAFKA_TOPIC: users, ACCESS_FILE: file.path };
-    const guarded = await NodeProcess.start(environment);
+    const guarded = await InProcessNode.start(environment);
     try {
       await guarded.ready();
       const logIn = async (name: string, token = tokenOf(name)) => {
@@ -266,7 +267,7 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
       await shows(`In table "${users}", "guest" may read nothing.`);
       await expectAccessible(page);
     } finally {
-      await guarded.kill();
+      await guarded.end();
       file.remove();
     }
   });

@@ -1,6 +1,11 @@
-import axe from 'axe-core';
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import type axe from 'axe-core';
 import { expect } from 'chai';
 import type { Page } from 'playwright-core';
+
+/** A page loads the minified build in a third less time. */
+const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
 /** The themes differ in their colors only, so one of them is checked for nothing else. */
 const rulesOf = {
@@ -14,7 +19,7 @@ export async function expectAccessible(page: Page): Promise<void> {
   await page.setViewportSize({ width: 360, height: 740 });
   expect(await page.evaluate('document.documentElement.scrollWidth')).to.equal(360);
   await page.setViewportSize(size);
-  if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
+  if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axeSource);
   for (const colorScheme of ['light', 'dark'] as const) {
     await page.emulateMedia({ colorScheme });
     // To describe the elements that pass, and to send them here, takes longer than the check.

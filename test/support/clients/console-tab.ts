@@ -1,0 +1,173 @@
+import { setMaxListeners } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { compileFunction } from 'node:vm';
+import { build } from 'esbuild';
+import { createElement, domOf, FakeElement, type FakeNode } from '../fakes/fake-dom.ts';
+import { until } from '../until.ts';
+
+const resolveDir = fileURLToPath(new URL('../../../src/console', import.meta.url));
+const bundles = new Map<string, string>();
+
+async function bundleOf(contents: string): Promise<string> {
+  if (!bundles.has(contents)) {
+    const { outputFiles } = await build({ stdin: { contents, resolveDir }, bundle: true, format: 'esm', write: false });
+    bundles.set(contents, outputFiles[0]!.text);
+  }
+  return bundles.get(contents)!;
+}
+
+function storageOf(items = new Map<string, string>()) {
+  return {
+    getItem: (name: string) => items.get(name) ?? null,
+    setItem: (name: string, value: string) => items.set(name, value),
+    removeItem: (name: string) => items.delete(name),
+  };
+}
+
+interface Login {
+  readonly name: string;
+  readonly token: string;
+}
+
+/**
+ * Runs the whole console in the test's own process, on a fake DOM and against a real node. An error of the page is an
+ * uncaught one, which fails the test. Tests of layout, focus, keys and accessibility need `startBrowser`.
+ */
+export class ConsoleTab {
+  /** The requests so far, such as `POST /rpc/log`. */
+  readonly requests: string[] = [];
+  /** Returns a response in place of the node's, or undefined to let the request pass. */
+  respond: ((path: string, body: string) => Response | Promise<Response> | undefined) | undefined;
+  /** Each call of `performance.now` adds this much to its result, so that load makes no rest of the page longer. */
+  msPerCall = 0.001;
+  readonly #body = createElement('body');
+  readonly #location = new URL('about:blank');
+  readonly #events = new EventTarget();
+  readonly #sent: AbortController[] = [];
+  #isClosed = false;
+  #nowMs = 0;
+
+  async open(url: string, login?: Login): Promise<void> {
+    for (const [, tag, id] of readFileSync(`${resolveDir}/index.html`, 'utf8').matchAll(/<(\w+) id="(\w+)"/g)) {
+      const part = createElement(tag!);
+      part.setAttribute('id', id!);
+      this.#body.append(part);
+    }
+    // The app polls for ever, so its promise never resolves.
+    void this.#run(await bundleOf("import './app.ts';"), url, login);
+  }
+
+  /** Runs a module in place of the app. It may import from `src/console`, and assigns its result to `output`. */
+  async evaluate<Output>(source: string, url: string, login?: Login): Promise<Output> {
+    return this.#run(`let output; ${await bundleOf(source)} return output;`, url, login);
+  }
+
+  #run<Output>(code: string, url: string, login: Login | undefined): Promise<Output> {
+    this.#location.href = url;
+    const go = (hash: string) => this.go(hash);
+    const globals = {
+      ...domOf(this.#body),
+      location: Object.assign(this.#location, { assign: go, replace: go }),
+      history: {
+        replaceState: (_state: null, _title: string, hash: string) => Object.assign(this.#location, { hash }),
+      },
+      addEventListener: this.#events.addEventListener.bind(this.#events),
+      sessionStorage: storageOf(new Map(login && [['bitacora-login', JSON.stringify(login)]])),
+      localStorage: storageOf(),
+      isSecureContext: true,
+      innerWidth: 1_280,
+      scrollTo() {},
+      performance: { now: () => (this.#nowMs += this.msPerCall) },
+      setTimeout: (call: (...values: unknown[]) => void, ms?: number, ...values: unknown[]) =>
+        setTimeout(() => this.#isClosed || call(...values), ms).unref(),
+      fetch: (to: string, options: RequestInit) => this.#fetch(to, options),
+    };
+    const main = compileFunction(`'use strict'; return (async () => { ${code} })();`, Object.keys(globals));
+    return main(...Object.values(globals));
+  }
+
+  #fetch(url: string, options: RequestInit): Promise<Response> {
+    const { pathname } = new URL(url);
+    const request = new AbortController();
+    const { signal } = request;
+    this.requests.push(`${options.method ?? 'GET'} ${pathname}`);
+    return new Promise((resolve, reject) => {
+      // A closed tab sends nothing and hears nothing.
+      if (this.#isClosed) return;
+      const fail = (error: unknown) => this.#isClosed || reject(error);
+      options.signal?.throwIfAborted();
+      // A browser does not warn of many requests with one signal.
+      if (options.signal) setMaxListeners(0, options.signal);
+      options.signal?.addEventListener('abort', () => request.abort(options.signal?.reason));
+      signal.addEventListener('abort', () => fail(signal.reason));
+      this.#sent.push(request);
+      const response = this.respond?.(pathname, String(options.body ?? '')) ?? fetch(url, { ...options, signal });
+      Promise.resolve(response).then(resolve, fail);
+    });
+  }
+
+  go(hash: string): void {
+    const before = this.#location.hash;
+    this.#location.hash = hash;
+    if (this.#location.hash !== before) setImmediate(() => this.#events.dispatchEvent(new Event('hashchange')));
+  }
+
+  all(selector: string): FakeElement[] {
+    return this.#body.querySelectorAll(selector).filter(({ isHidden }) => !isHidden);
+  }
+
+  texts(selector: string): string[] {
+    return this.all(selector).map(({ textContent }) => textContent);
+  }
+
+  /** Returns the elements that have exactly this label or, if they have no label, this text. */
+  named(name: string, selector = 'button'): FakeElement[] {
+    return this.all(selector).filter((each) => (each.getAttribute('aria-label') ?? each.textContent) === name);
+  }
+
+  /** Waits until exactly one element has the name. */
+  find(name: string, selector?: string): Promise<FakeElement> {
+    return this.#until(`one "${name}"`, () => {
+      const found = this.named(name, selector);
+      return found.length === 1 && found[0];
+    });
+  }
+
+  /** Waits until the text is a part of what an element shows. */
+  async shows(text: string, selector = 'main'): Promise<void> {
+    const shownIn = (node: FakeNode): string =>
+      node instanceof FakeElement && node.isHidden ? '' : (node.nodeValue ?? node.childNodes.map(shownIn).join(''));
+    await this.#until(`"${text}"`, () => this.all(selector).some((each) => shownIn(each).includes(text)));
+  }
+
+  #until<Found>(what: string, ask: () => Found | false | undefined): Promise<Found> {
+    return until(ask, { timeoutMs: 20_000, what: () => `${what} in: ${this.#body.textContent.slice(0, 3_000)}` });
+  }
+
+  async click(name: string, selector?: string): Promise<void> {
+    const element = await this.find(name, selector);
+    const [href, popover, type] = ['href', 'popovertarget', 'type'].map((each) => element.getAttribute(each));
+    element.fire('click');
+    if (href) this.go(href);
+    else if (popover) this.#body.querySelector(`#${popover}`)!.showPopover();
+    else if (type !== 'button') element.closest('form')?.fire('submit');
+    await nextTurn();
+  }
+
+  /** Types into the input with this label, or chooses an option of the menu with this label. */
+  async fill(label: string, value: string): Promise<void> {
+    const control = await this.find(label, 'input, select');
+    const isMenu = control.matches('select');
+    if (isMenu) await this.#until(`the option "${value}"`, () => control.children.some((each) => each.value === value));
+    control.value = value;
+    control.fire(isMenu ? 'change' : 'input');
+    await nextTurn();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const request of this.#sent) request.abort();
+  }
+}

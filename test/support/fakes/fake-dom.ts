@@ -1,0 +1,211 @@
+// The part of the DOM that the console needs to draw its pages. It has no styles, layout or focus.
+
+export class FakeNode {
+  readonly nodeName: string;
+  readonly childNodes: FakeNode[] = [];
+  nodeValue: string | null;
+  parentElement: FakeElement | null = null;
+
+  constructor(nodeName: string, nodeValue: string | null = null) {
+    this.nodeName = nodeName;
+    this.nodeValue = nodeValue;
+  }
+
+  get firstChild(): FakeNode | null {
+    return this.childNodes[0] ?? null;
+  }
+
+  get nextSibling(): FakeNode | null {
+    const siblings = this.parentElement?.childNodes ?? [];
+    return siblings[siblings.indexOf(this) + 1] ?? null;
+  }
+
+  get textContent(): string {
+    return this.nodeValue ?? this.childNodes.map((child) => child.textContent).join('');
+  }
+
+  get isConnected(): boolean {
+    return this.parentElement?.isConnected ?? this.nodeName === 'body';
+  }
+
+  remove(): void {
+    const siblings = this.parentElement?.childNodes;
+    siblings?.splice(siblings.indexOf(this), 1);
+    this.parentElement = null;
+  }
+}
+
+export class FakeText extends FakeNode {
+  get data(): string {
+    return this.textContent;
+  }
+}
+
+export class FakeElement extends FakeNode {
+  readonly style = {};
+  readonly #attributes = new Map<string, string>();
+  #value: string | undefined;
+  #isOpen = false;
+
+  get id(): string {
+    return this.getAttribute('id') ?? '';
+  }
+
+  get value(): string {
+    return this.#value ?? (this.querySelector('option[selected]') ?? this).getAttribute('value') ?? '';
+  }
+
+  set value(value: string) {
+    this.#value = value;
+  }
+
+  get children(): FakeElement[] {
+    return this.childNodes.filter((child) => child instanceof FakeElement);
+  }
+
+  get attributes(): { name: string; value: string }[] {
+    return [...this.#attributes].map(([name, value]) => ({ name, value }));
+  }
+
+  /** Whether the element is in a closed popover or dialog, or under the attribute `hidden`. */
+  get isHidden(): boolean {
+    return (this.matches('[popover], dialog, [hidden]') && !this.#isOpen) || this.parentElement?.isHidden === true;
+  }
+
+  getAttribute(name: string): string | null {
+    return this.#attributes.get(name) ?? null;
+  }
+
+  hasAttribute(name: string): boolean {
+    return this.#attributes.has(name);
+  }
+
+  setAttribute(name: string, value: string): void {
+    this.#attributes.set(name, value);
+  }
+
+  removeAttribute(name: string): void {
+    this.#attributes.delete(name);
+  }
+
+  insertBefore(child: FakeNode, next: FakeNode | null): void {
+    child.remove();
+    child.parentElement = this;
+    this.childNodes.splice(next ? this.childNodes.indexOf(next) : this.childNodes.length, 0, child);
+  }
+
+  append(child: FakeNode | string): void {
+    this.insertBefore(typeof child === 'string' ? new FakeText('#text', child) : child, null);
+  }
+
+  replaceChildren(...children: FakeNode[]): void {
+    for (const child of [...this.childNodes]) child.remove();
+    for (const child of children) this.append(child);
+  }
+
+  /** Understands tags, ids, classes, attributes, descendants and lists, and throws on any other selector. */
+  matches(selector: string): boolean {
+    return selector.split(', ').some((each) => {
+      const steps = each.split(' ');
+      const parts = steps.pop()!.split(/(?=[#.[])/);
+      if (!parts.every((part) => this.#has(part))) return false;
+      return steps.length === 0 || Boolean(this.parentElement?.closest(steps.join(' ')));
+    });
+  }
+
+  #has(part: string): boolean {
+    if (part === '*') return true;
+    const [, sign, name, value] = /^([#.[]?)([\w-]+)(?:=([\w-]+))?\]?$/.exec(part) ?? [];
+    if (name === undefined) throw new Error(`The fake DOM does not know the selector "${part}". Use a browser.`);
+    if (sign === '#') return this.id === name;
+    if (sign === '.') return (this.getAttribute('class') ?? '').split(' ').includes(name);
+    if (sign === '[') return value === undefined ? this.hasAttribute(name) : this.getAttribute(name) === value;
+    return this.nodeName === name;
+  }
+
+  closest(selector: string): FakeElement | null {
+    return this.matches(selector) ? this : (this.parentElement?.closest(selector) ?? null);
+  }
+
+  *#descendants(): Generator<FakeElement> {
+    for (const child of this.children) {
+      yield child;
+      yield* child.#descendants();
+    }
+  }
+
+  querySelectorAll(selector: string): FakeElement[] {
+    return [...this.#descendants()].filter((each) => each.matches(selector));
+  }
+
+  querySelector(selector: string): FakeElement | null {
+    for (const each of this.#descendants()) if (each.matches(selector)) return each;
+    return null;
+  }
+
+  /** Calls the handlers of an event, such as `onclick`, on this element and on its ancestors. */
+  fire(type: string, target: FakeElement = this): void {
+    const { parentElement } = this;
+    const handler = Reflect.get(this, `on${type}`) as ((event: object) => void) | undefined;
+    handler?.({ target, currentTarget: this, preventDefault() {} });
+    parentElement?.fire(type, target);
+  }
+
+  showPopover(): void {
+    this.#isOpen = true;
+  }
+
+  hidePopover(): void {
+    this.#isOpen = false;
+  }
+
+  showModal(): void {
+    this.#isOpen = true;
+  }
+
+  close(): void {
+    this.#isOpen = false;
+    this.fire('close');
+  }
+
+  focus(): void {}
+
+  scrollTo(): void {}
+}
+
+class FakeInput extends FakeElement {}
+
+class FakeSelect extends FakeElement {}
+
+class FakeFormData extends Map<string | null, string> {
+  constructor(form: FakeElement) {
+    super(form.querySelectorAll('input').map((input) => [input.getAttribute('name'), input.value]));
+  }
+}
+
+export function createElement(tag: string): FakeElement {
+  const Kind = { input: FakeInput, select: FakeSelect }[tag] ?? FakeElement;
+  return new Kind(tag);
+}
+
+/** Returns the global names of the DOM for a page with this body. */
+export function domOf(body: FakeElement) {
+  return {
+    Node: FakeNode,
+    Text: FakeText,
+    Element: FakeElement,
+    HTMLInputElement: FakeInput,
+    HTMLSelectElement: FakeSelect,
+    FormData: FakeFormData,
+    document: Object.assign(new EventTarget(), {
+      body,
+      activeElement: body,
+      head: { append: (link: FakeElement) => link.fire('load') },
+      createElement,
+      createElementNS: (_space: string, tag: string) => createElement(tag),
+      getElementById: (id: string) => body.querySelector(`#${id}`),
+      querySelector: (selector: string) => body.querySelector(selector),
+      querySelectorAll: (selector: string) => body.querySelectorAll(selector),
+    }),
+  };
+}
