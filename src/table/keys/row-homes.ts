@@ -29,7 +29,7 @@ export class RowHomes {
   /** Whether every node that may own a partition takes row terms. */
   get areRowsJudged(): boolean {
     const { isOwner, peers, topic } = this.#options;
-    return isOwner !== false && !peers?.hasOwnerByBytes?.(topic);
+    return isOwner !== !peers?.hasOwnerByBytes?.(topic);
   }
 
   /** Whether the spellings of a row may have different homes, and this process takes part in choosing among them. */
@@ -68,6 +68,9 @@ export class RowHomes {
     const row = keepsBytes ? { ...found, key: current!.key, isElsewhere: false } : found;
     if (!this.areRowsJudged) return row;
     if (!this.hasChoice) return { ...row, judgedIn: 0, isAstray: false };
+    if (dependsOnValue(change) && this.#isAgreedCompressed) {
+      return { ...this.#atOwnHome(row), isAstray: current !== undefined, lacksHome: current === undefined };
+    }
     const agreed = this.#agreedFor(row.key);
     if (agreed === undefined) return this.#atOwnHome(row);
     const home = this.#homeOf(agreed);
@@ -113,6 +116,12 @@ export class RowHomes {
   get #hasTags(): boolean {
     const { homes, replica } = this.#options;
     return (homes.agreed ?? homes.proposal(replica.partitions ?? 1)).partitioner === 'murmur2-tag';
+  }
+
+  get #isAgreedCompressed(): boolean {
+    const { writes, values } = this.#options;
+    const { spelling } = writes.agreement;
+    return spelling !== undefined && values.isCompressed(spelling);
   }
 
   #atOwnHome(row: Row): Row {

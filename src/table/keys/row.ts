@@ -25,6 +25,8 @@ export interface Row {
    * the row still existing. Otherwise, after a deletion, two owners could both create it.
    */
   readonly isAstray?: boolean;
+  /** Set if the row has no value, and the agreed spelling is compressed, so that no node can tell the row's home. */
+  readonly lacksHome?: boolean;
   /** The agreed spelling, if the row is written to its home, and `key` has other bytes. */
   readonly anchor?: Buffer | undefined;
   /** The partition whose owner judges a write by all spellings there. It is undefined if the owner goes by bytes. */

@@ -94,8 +94,17 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
         ? undefined
         : spellings.reduce((ms, { copy }) => Math.max(ms, rankMs(copy.timestampMs)), 0),
     after: isClearedFirst ? none : latestFirst(holding),
-    refusal: isRefused ? ambiguous() : undefined,
+    refusal: isRefused ? ambiguous() : refusalWithoutHome(row, intent),
   };
+}
+
+/** Refuses a write that may insert a row without a home, because the owner of each spelling would find it absent. */
+function refusalWithoutHome({ lacksHome }: Row, { effect, onlyIf }: Intent): BitacoraError | undefined {
+  const mayInsert = effect === 'unknown' || (effect === 'put' && onlyIf === 'absent');
+  if (!lacksHome || !mayInsert) return undefined;
+  const detail =
+    "The key has no value, and AWS's serializer has compressed the table's keys, so bitacora cannot make sure that only one client creates it. Nothing was written. Create it with a plain write, or use a topic with one partition or uncompressed keys.";
+  return new BitacoraError('read_only', detail);
 }
 
 /** Sorts spellings for their tombstones. An owner refuses one while a later record in its partition has a value. */

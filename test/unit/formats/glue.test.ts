@@ -10,12 +10,13 @@ import { contentBytes, type FormatName, tableFormat } from '../../../src/formats
 import { glueProtobufCodec } from '../../../src/formats/protobuf/glue.ts';
 import { glueRegionOf } from '../../../src/formats/registry/connection.ts';
 import { faultOf, type RegistryConnection, SchemaRegistry } from '../../../src/formats/registry.ts';
+import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { ask } from '../../support/clients/http-client.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { avroVersion, glueFramed, scriptedGlue } from '../../support/fakes/scripted-glue.ts';
 import { registered, type ScriptedRegistry } from '../../support/fakes/scripted-registry.ts';
-import { startReadyNode } from '../../support/nodes/http-node.ts';
+import { HeldLog, startReadyNode } from '../../support/nodes/http-node.ts';
 import { glueLogin } from '../../support/registry/glue/login.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { until } from '../../support/until.ts';
@@ -174,6 +175,37 @@ describe('AWS Glue Schema Registry', () => {
       await node.stop();
     }
   });
+
+  for (const [partitions, isFirstCompressed, outcomes] of [
+    [1, true, ['condition_failed', 'written']],
+    [7, false, ['condition_failed', 'written']],
+    [7, true, ['read_only', 'read_only']],
+  ] as const) {
+    it(`never inserts a key twice, with ${partitions} partition(s) and ${isFirstCompressed ? '' : 'un'}compressed keys`, async () => {
+      const keyOf = (letter: string, isCompressed: boolean) =>
+        glueFramed(5, Buffer.from(`\x02${letter}`), isCompressed);
+      const log = new HeldLog('test');
+      const start = () => startReadyNode({ format: newFormat(), partitions, log });
+      const nodes = [await start()];
+      const write = (key: Buffer, onlyIf?: 'absent' | 'present', at = 0) =>
+        new TableApi(nodes[at]!.table).writes.one({ key, value: seven, onlyIf }, 'applied').then(
+          () => 'written',
+          (error: BitacoraError) => error.code,
+        );
+      try {
+        await write(keyOf('a', isFirstCompressed));
+        expect(await write(keyOf('a', true), 'present')).to.equal('written');
+        expect(await write(keyOf('a', false), 'absent')).to.equal('condition_failed');
+        nodes.push(await start());
+        const inserts = [true, false].map((isCompressed, at) => write(keyOf('c', isCompressed), 'absent', at));
+        expect(await Promise.all(inserts)).to.have.members(outcomes);
+        expect(await write(keyOf('e', true), 'present')).to.equal('condition_failed');
+        expect(await write(keyOf('e', true))).to.equal('written');
+      } finally {
+        await Promise.all(nodes.map((node) => node.stop()));
+      }
+    });
+  }
 
   describe('is not configured, so bytes that begin like its framing', () => {
     const similar = Buffer.from('\x03\x05 is only the beginning');
