@@ -10,6 +10,7 @@ import { formatOf } from '../value-formats.ts';
 import type { GroupMember } from './group-member.ts';
 import { untilTransactionsEnd } from './open-transactions.ts';
 import type { Plan } from './plan.ts';
+import { restoreOffsets } from './restore-offsets.ts';
 import { forgetPositions, SavedPositions } from './saved-positions.ts';
 import { type Counts, type OnError, Task } from './task.ts';
 import { areCurrent, savedHeader, TrailKeeper } from './trail.ts';
@@ -255,7 +256,7 @@ export class RunningStream extends Openable {
   /**
    * Checks that the table fits the stream's position. Throws if the table has results but the position is unknown,
    * because records would be counted twice. Also throws if the table is new but the consumer group has a position,
-   * because earlier records would be skipped.
+   * because earlier records would be skipped. If only the saved copy has the position, the group gets it back.
    */
   async #checkPosition(
     route: RouteOptions['target'],
@@ -292,8 +293,13 @@ export class RunningStream extends Openable {
       const routed = (await this.#saved?.find(inputs)) ?? [];
       const reduced = await ofReduce?.find(partitions);
       const canResume = reduced && (await areCurrent(routed, reduced, client.topic(route.topic), client.topic(target)));
+      if (canResume) {
+        const restored = await restoreOffsets(client, this.name, { [source.topic]: routed, [route.topic]: reduced });
+        for (const { topic, partition, position } of restored) this.#warnOfResume(topic, partition, position);
+        return;
+      }
       // Another process may have continued during the check.
-      if (canResume || (await isKnown(true))) return;
+      if (await isKnown(true)) return;
       const cure = this.#mayResume
         ? 'Use a new table.'
         : 'Use a new table. A stream that always runs with resumeAfterPause (or defaults 0.5) outlasts such a pause.';

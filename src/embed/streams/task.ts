@@ -7,7 +7,7 @@ import { BitacoraError, type ErrorCode, rootMessage } from '../../runtime/errors
 import type { Logger } from '../../runtime/logger.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import type { SavedPositions } from './saved-positions.ts';
-import { type Position, savedHeader, type TrailKeeper } from './trail.ts';
+import { metadataOf, type Position, savedHeader, type TrailKeeper } from './trail.ts';
 import { Outbox, type SourceRecord, type Work } from './work.ts';
 
 /**
@@ -232,13 +232,13 @@ export class Task {
 
   #commitAt(readUpTo: number, written: readonly PartitionRecords[]): Promise<void> {
     const { topic, partition, writer, saved, trail } = this.#options;
-    const metadata = trail?.isOfReduce ? `unsavedEnd=${trail.unsavedEnd}` : '';
+    const metadata = metadataOf(trail?.isOfReduce ? trail : {});
     const last = saved && {
       topic: saved.topic,
       partition: 0,
       record: () => saved.recordOf(partition, { position: readUpTo, ...trail?.trailOf(writer) }),
     };
-    return writer.commit(written, { topic, partition, readUpTo, metadata }, last);
+    return writer.commit(written, [{ topic, partition, position: readUpTo, metadata }], last);
   }
 
   readonly #handler: ReadHandler = {

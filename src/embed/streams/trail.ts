@@ -21,6 +21,11 @@ export interface Position extends Trail {
 /** Marks a record of the repartition topic whose transaction has also saved a position. */
 export const savedHeader = 'bitacora-saved';
 
+/** Returns the metadata for the consumer group's offset. */
+export function metadataOf({ unsavedEnd }: Trail): string {
+  return unsavedEnd === undefined ? '' : `unsavedEnd=${unsavedEnd}`;
+}
+
 /** Keeps the trail of one task. */
 export class TrailKeeper {
   readonly #topic: string;

@@ -35,6 +35,11 @@ interface GroupOffset {
   readonly metadata: string;
 }
 
+export interface SourceOffset extends GroupOffset {
+  readonly topic: string;
+  readonly partition: number;
+}
+
 const batchRecordsMax = 10_000;
 
 const fencedBy: ReadonlySet<KafkaErrorName> = new Set([
@@ -111,17 +116,12 @@ export class TransactionalWriter {
   }
 
   /**
-   * Commits the records together with `readUpTo`, the next offset to read. Rejects if fenced (see `isFenced`), or after
+   * Commits the records together with the next offsets to read. Rejects if fenced (see `isFenced`), or after
    * the request timeout. The record of `last` is made once Kafka has the others, so it may depend on `endOf`.
    */
   async commit(
     written: readonly PartitionRecords[],
-    source: {
-      readonly topic: string;
-      readonly partition: number;
-      readonly readUpTo: number;
-      readonly metadata?: string;
-    },
+    sources: readonly SourceOffset[],
     last?: { readonly topic: string; readonly partition: number; record(): EncodableRecord },
   ): Promise<void> {
     const { transactionalId, groupId } = this.#options;
@@ -129,23 +129,19 @@ export class TransactionalWriter {
     const own = { transactionalId, producerId, producerEpoch };
     const all = last === undefined ? written : [...written, last];
     if (all.length > 0) {
-      const topics = [...new Set(all.map(({ topic }) => topic))].map((name) => ({
-        name,
-        partitions: all.filter(({ topic }) => topic === name).map(({ partition }) => partition),
-      }));
+      const topics = byTopic(all, ({ partition }) => partition);
       await this.#transactions.addPartitions(own, topics);
     }
-    const offset = {
-      partitionIndex: source.partition,
-      committedOffset: source.readUpTo,
-      committedMetadata: source.metadata ?? '',
-    };
     const commitOffset = async (): Promise<void> => {
       await this.#transactions.ask(async (connection) => {
         check((await connection.request(apis.addOffsetsToTxn, { ...own, groupId })).errorCode, transactionalId);
       });
       await this.#group.ask(async (connection) => {
-        const topics = [{ name: source.topic, partitions: [offset] }];
+        const topics = byTopic(sources, ({ partition, position, metadata }) => ({
+          partitionIndex: partition,
+          committedOffset: position,
+          committedMetadata: metadata,
+        }));
         const answer = await connection.request(apis.txnOffsetCommit, { ...own, groupId, topics });
         for (const { errorCode } of answer.topics.flatMap(({ partitions }) => partitions)) check(errorCode, groupId);
       });
@@ -217,6 +213,14 @@ export class TransactionalWriter {
       await pause(clock, Math.max(1, Math.ceil(outcome.error.untilMs - clock.monotonicMs())));
     }
   }
+}
+
+function byTopic<T extends { readonly topic: string }, P>(
+  items: readonly T[],
+  partitionOf: (item: T) => P,
+): { name: string; partitions: P[] }[] {
+  const names = [...new Set(items.map(({ topic }) => topic))];
+  return names.map((name) => ({ name, partitions: items.filter(({ topic }) => topic === name).map(partitionOf) }));
 }
 
 function isPassing(error: unknown): boolean {

@@ -9,6 +9,7 @@ import {
   string,
   type Topology,
 } from '../../../src/embed/embed.ts';
+import { Task } from '../../../src/embed/streams/task.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import {
   abortedTransaction,
@@ -219,8 +220,25 @@ describe(`stream on ${kafkaName}`, function () {
       ]);
       expect(await refusalOf({})).to.include('resumeAfterPause');
       expect(await refusalOf({ defaults: '0.5', resumeAfterPause: false })).to.include('resumeAfterPause');
-      await run(spending(), { defaults: '0.5' });
+      await Promise.all([1, 2].map(() => run(spending(), { defaults: '0.5' })));
       await expectResults({ ana: 6, eva: 2 });
+    });
+
+    it('counts each record once if a process without that option takes over before all tasks have begun', async () => {
+      const runTask = Task.prototype.run;
+      Task.prototype.run = async function (signal) {
+        if (this.topic !== orders) await runTask.call(this, signal);
+      };
+      try {
+        const resumed = await run(spending(), { resumeAfterPause: true });
+        await until(async () => (await resumed.status()).isReady);
+        await resumed.close();
+      } finally {
+        Task.prototype.run = runTask;
+      }
+      await produceRaw(kafka, orders, [{ ...order('ana', 1), partition: 0 }]);
+      await run(spending());
+      expect((await recordsOf(target, 2)).map(({ value }) => String(value))).to.deep.equal(['5', '6']);
     });
 
     it('refuses positions that are incomplete, or older than a result', async () => {
