@@ -69,6 +69,8 @@ describe('retention that deletes segments', () => {
       await produceRaw(kafka, topic, records);
       const init = { method: 'PUT', headers: { 'If-None-Match': '*' }, body: `${round}${padding}` };
       expect((await owner.fetch(`/rpc?key=owned-${round}`, init)).status).to.equal(200);
+      // The topic keeps only a few rounds. If Kafka deletes records before the watcher gets them, `reset` is correct.
+      await until(() => records.every(({ key, value }) => value === null || watched.get(key) === String(round)));
     };
     const starts = async (): Promise<number[]> => {
       const offsets = await withAdmin(kafka, (admin) => admin.fetchTopicOffsets(topic));
@@ -108,7 +110,8 @@ describe('retention that deletes segments', () => {
       await expectFold([owner, threaded, stopped]);
       expect(await stopped.stop()).to.equal(0);
       await writeUntilStartsMove();
-      const restarted = await start({ ...snapshots, API_PORT: String(stopped.port) });
+      // This node must own no partition, because writes that are forwarded to it would time out while it is paused.
+      const restarted = await start({ ...snapshots, READ_ONLY: 'true', API_PORT: String(stopped.port) });
       expect((await restarted.tables())[0]!.startedFrom?.place).to.equal('snapshot');
       expect(await restarted.metric('bitacora_vanished_values_total')).to.be.above(0);
       await expectFold([owner, threaded, restarted]);
