@@ -29,7 +29,7 @@ export class RowHomes {
   /** Whether every node that may own a partition takes row terms. */
   get areRowsJudged(): boolean {
     const { isOwner, peers, topic } = this.#options;
-    return isOwner !== !peers?.hasOwnerByBytes?.(topic);
+    return isOwner !== false && !peers?.hasOwnerByBytes?.(topic);
   }
 
   /** Whether the spellings of a row may have different homes, and this process takes part in choosing among them. */
