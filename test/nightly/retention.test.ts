@@ -110,8 +110,7 @@ describe('retention that deletes segments', () => {
       await expectFold([owner, threaded, stopped]);
       expect(await stopped.stop()).to.equal(0);
       await writeUntilStartsMove();
-      // This node must own no partition, because writes that are forwarded to it would time out while it is paused.
-      const restarted = await start({ ...snapshots, READ_ONLY: 'true', API_PORT: String(stopped.port) });
+      const restarted = await start({ ...snapshots, API_PORT: String(stopped.port) });
       expect((await restarted.tables())[0]!.startedFrom?.place).to.equal('snapshot');
       expect(await restarted.metric('bitacora_vanished_values_total')).to.be.above(0);
       await expectFold([owner, threaded, restarted]);
