@@ -175,7 +175,9 @@ export abstract class RowWrites extends Keys {
     const { clock, writeTimeoutMs } = this.#options;
     const deadlineMs = clock.monotonicMs() + writeTimeoutMs;
     const needsRowsAlone = (found: readonly Row[]): boolean =>
-      found.some((row, i) => row.spellings.length > 0 && needsMore(planWrite(row, changes[i]!), changes[i]!));
+      found.some(
+        (row, i) => (row.spellings.length > 0 || row.lacksHome) && needsMore(planWrite(row, changes[i]!), changes[i]!),
+      );
     const find = async (): Promise<readonly Row[]> => {
       if (clock.monotonicMs() < deadlineMs) return this.#find(changes, view);
       const detail = 'Earlier writes to the same row took too long. Nothing was written. Try again.';
@@ -205,6 +207,11 @@ export abstract class RowWrites extends Keys {
       request.check(rows);
       rowHomes.checkTogether(rows);
       const planned = rows.map((row, i) => planWrite(row, changes[i]!));
+      // A row may seem to be absent only because this node lags.
+      if (attempt === 1 && rows.some((row, i) => row.lacksHome && planned[i]!.refusal)) {
+        rows = await findAgain();
+        continue;
+      }
       let result: T;
       try {
         const isDirect = planned.every(({ before, refusal }) => before.length === 0 && refusal === undefined);

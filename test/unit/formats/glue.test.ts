@@ -200,7 +200,8 @@ describe('AWS Glue Schema Registry', () => {
         const inserts = [true, false].map((isCompressed, at) => write(keyOf('c', isCompressed), 'absent', at));
         expect(await Promise.all(inserts)).to.have.members(outcomes);
         expect(await write(keyOf('e', true), 'present')).to.equal('condition_failed');
-        expect(await write(keyOf('e', true))).to.equal('written');
+        const inOrder = [write(keyOf('e', true)), write(keyOf('e', true), 'absent')];
+        expect(await Promise.all(inOrder)).to.deep.equal(['written', 'condition_failed']);
       } finally {
         await Promise.all(nodes.map((node) => node.stop()));
       }
