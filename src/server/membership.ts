@@ -63,7 +63,9 @@ export function membershipOf(
     const stopped = [...traces].filter(([each, { stoppedNodes }]) => each !== defaultClusterName && stoppedNodes > 0);
     // A single node has no cluster to lose, and neither has a node that has run under the default name since.
     const renamedMs = traces.get(defaultClusterName)?.ownMs ?? 0;
-    const lost = stopped.find(([, { stoppedNodes, ownMs }]) => stoppedNodes > 1 && ownMs >= renamedMs)?.[0];
+    // A node with a new address has no traces, and belongs to the running cluster if there is one.
+    const wasIn = ({ ownMs }: ClusterTraces): boolean => (found.length === 0 ? ownMs >= renamedMs : ownMs > renamedMs);
+    const lost = stopped.find(([, seen]) => seen.stoppedNodes > 1 && wasIn(seen))?.[0];
     const nameToKeep = name === defaultClusterName ? lost : name;
     if (config.strictClusterName && nameToKeep !== undefined) {
       onFatal(

@@ -121,6 +121,11 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
     expect(await exitCodeWith({ defaults: '0.5' })).to.equal(1);
     expect(await exitCodeWith({})).to.equal(0);
     expect(await exitCodeWith({ defaults: '0.5' })).to.equal(0);
+
+    const tables = { i: {} };
+    const running = [await withFile({ tables }), await withFile({ tables })];
+    await meet(...running);
+    await meet(...running, await withFile({ defaults: '0.5', tables }));
   });
 
   it('is CLUSTER_NAME, whatever the tables are', async () => {
