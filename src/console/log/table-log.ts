@@ -81,8 +81,9 @@ export class TableLog {
     return [this.counted, this.found, this.ends].find(({ running }) => running) ?? this.cards.read;
   }
 
+  /** The cards take their answers only after a read has ended, and may then need another. */
   get isRunning() {
-    return this.runningRead !== undefined;
+    return this.runningRead !== undefined || this.cards.begun.size > 0;
   }
 
   /** Whether the count and the bars lack nothing. */

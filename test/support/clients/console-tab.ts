@@ -148,6 +148,7 @@ export class ConsoleTab {
 
   async click(name: string, selector?: string): Promise<void> {
     const element = await this.find(name, selector);
+    await this.#until(`"${name}" to be enabled`, () => !element.matches('[disabled], [aria-disabled=true]'));
     const [href, popover, type] = ['href', 'popovertarget', 'type'].map((each) => element.getAttribute(each));
     element.fire('click');
     if (href) this.go(href);
