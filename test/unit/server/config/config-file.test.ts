@@ -63,7 +63,7 @@ describe('CONFIG_FILE', () => {
     });
     expect(config.tables.map(({ types }) => types)).to.deep.equal([{ ts: 'epoch_s', at: 'time' }, { n: 'number' }, {}]);
     expect(sharedSettings(config).BITACORA_TYPES).to.equal('a:at=time,a:ts=epoch_s,b:n=number');
-    expect(() => configOf('tables: { t: { types: { ts: date } } }')).to.throw(FatalError, 'must be one of time');
+    expect(() => configOf('tables: { t: { types: { ts: weekday } } }')).to.throw(FatalError, 'must be one of time');
     expect(() => configOf('tables: { t: { types: { a: decimal(8,2) } } }')).to.throw(FatalError, 'put it in quotes');
     expect(() => configOf('tables: { t: { types: { a: "decimal(8,2)" } } }')).not.to.throw();
     expect(() => configOf('tables: { t: {} }', { BITACORA_TYPES: 'u:ts=time' })).to.throw(FatalError, 'type for "u"');

@@ -166,7 +166,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
       { table: undefined, field: 'ts', type: 'time' },
       { table: 'logs', field: 'a.b', type: 'epoch_ms' },
     ],
-    bad: ['ts', 'ts=date', '=time', 'ts=time,ts=number'],
+    bad: ['ts', 'ts=weekday', '=time', 'ts=time,ts=number'],
   },
   indexes: {
     text: 'ean, products:category+price',
