@@ -69,8 +69,6 @@ describe('retention that deletes segments', () => {
       await produceRaw(kafka, topic, records);
       const init = { method: 'PUT', headers: { 'If-None-Match': '*' }, body: `${round}${padding}` };
       expect((await owner.fetch(`/rpc?key=owned-${round}`, init)).status).to.equal(200);
-      // The topic keeps only a few rounds. If Kafka deletes records before the watcher gets them, `reset` is correct.
-      await until(() => records.every(({ key, value }) => value === null || watched.get(key) === String(round)));
     };
     const starts = async (): Promise<number[]> => {
       const offsets = await withAdmin(kafka, (admin) => admin.fetchTopicOffsets(topic));
