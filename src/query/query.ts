@@ -69,10 +69,11 @@ export function queryAt<T extends Query>(query: T, nowMs: number): T {
   return query.filter.isRelative ? { ...query, filter: query.filter.at(nowMs) } : query;
 }
 
-/** Returns the query with its filter's constants converted to the table's field types. */
+/** Returns the query with its filter's constants and its groups adapted to the table's field types. */
 export function typedQuery(query: Query, types: FieldTypes | undefined): Query {
   const filter = query.filter.typed(types);
-  return filter === query.filter ? query : { ...query, filter };
+  const grouping = query.grouping?.typed(types);
+  return filter === query.filter && grouping === query.grouping ? query : { ...query, filter, grouping };
 }
 
 function checkGrouped({ names }: Grouping, order: Order, { fields, include }: QueryTexts): void {

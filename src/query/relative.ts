@@ -41,7 +41,7 @@ export function comparedWithTime(
   includes: boolean,
   type: FieldType | undefined,
 ): Test {
-  const readsText = !(type?.isTime && type.fixed);
+  const readsText = !type?.isFixedTime;
   const times = { ...timesBeyond(boundMs, isAbove, includes), readsText };
   const visit: Test['visit'] = (document, at) => {
     const moment = momentAt(document, at);

@@ -1,4 +1,5 @@
 import { invalid, Path, shown } from '../../formats/documents/path.ts';
+import type { FieldTypes } from '../../formats/documents/types/types.ts';
 import { documentOf, isValid } from '../../formats/json/bytes.ts';
 import { itemsOf, membersOf } from '../../formats/json/text.ts';
 import { uniqueMembers } from '../include.ts';
@@ -26,12 +27,14 @@ export class Grouping {
   readonly by: readonly Path[];
   /** For each field of `by`, its `every`, if it has one. */
   readonly ranges: readonly (Ranges | undefined)[];
+  /** For each field of `by`, whether its ranges take a plain string that looks like a time. */
+  readonly readsText: readonly boolean[];
   readonly values: readonly Aggregate[];
   /** The names of the output fields of each group: first the fields to group by, then the aggregates. */
   readonly names: readonly string[];
 
   /** Parses a query's `group`, such as `{"by":["category"]}`. Throws `parameter_invalid` if it is not valid. */
-  constructor(json: string) {
+  constructor(json: string, types?: FieldTypes) {
     if (Buffer.byteLength(json) > groupLimits.bytes) {
       throw invalid(`"group" may have up to ${groupLimits.bytes} bytes.`);
     }
@@ -43,6 +46,7 @@ export class Grouping {
     const fields = fieldsIn(by);
     this.by = fields.map(([path]) => path);
     this.ranges = fields.map(([, ranges]) => ranges);
+    this.readsText = this.by.map((path) => !path.typeIn(types)?.isFixedTime);
     this.values = aggregatesIn(values);
     this.names = [...this.by, ...this.values].map(({ name }) => name);
     if (this.names.length === 0) {
@@ -50,6 +54,11 @@ export class Grouping {
     }
     const repeated = this.names.find((name, i) => this.names.indexOf(name) < i);
     if (repeated !== undefined) throw invalid(`"group" has the name ${shown(repeated)} twice. Rename or remove one.`);
+  }
+
+  /** Returns the grouping for a table with these field types. */
+  typed(types: FieldTypes | undefined): Grouping {
+    return this.by.some((path) => path.typeIn(types)?.isFixedTime) ? new Grouping(this.json, types) : this;
   }
 
   get hasRanges(): boolean {

@@ -1,4 +1,5 @@
 import { type Reached, shown } from '../../formats/documents/path.ts';
+import { timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, firstItem, missing, nextItem, openBrace } from '../../formats/json/bytes.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { passedKindOf, unrangedKindOf } from '../hints/passed-over.ts';
@@ -204,6 +205,9 @@ export class Groups {
   #idAt(field: number, document: Document, at: number): number {
     const ranges = this.grouping.ranges[field];
     if (ranges === undefined) return this.idOf(field, valueTextAt(document, at));
+    if (ranges.areTimes && !this.grouping.readsText[field] && timeMarkAt(document, at) === 0) {
+      return this.idOfUnranged(field, unrangedKindOf(document, at));
+    }
     const point = ranges.pointAt(document, at);
     if (!Number.isNaN(point)) return this.rangeIds[field]!.idOf(point);
     const text = ranges.textAt(document, at);

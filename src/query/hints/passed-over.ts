@@ -25,7 +25,7 @@ const adviceByKind = {
 const timeAdviceByKind = {
   numbers:
     ' If they count from 1970, all must have the unit that the setting "types" names for the field, such as epoch_s or epoch_ms.',
-  text: ' Text must be a time like "2026-03-01T10:00:00Z". Digits in quotes need the setting "types".',
+  text: ' Text must be a time like "2026-03-01T10:00:00Z", and fit the type of its field. Digits in quotes need the setting "types".',
   'times of day': ' A time of day has no date.',
   durations: '',
   arrays: '',

@@ -81,14 +81,22 @@ export function unfitNotice(title: string, hasArrays = false): string {
   return `Some values of ${title} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`;
 }
 
-/** Warns of a time that PostgreSQL rounds up, because a row with that same time has a lower value in its column. */
-export function noticesAboutNanos({ text, parameters = [] }: Statement, tables: readonly TableShape[]): string[] {
+/**
+ * Warns of a time that PostgreSQL rounds up, because a row with that same time has a lower value in its column. Throws
+ * instead if the statement reads a column of a fixed type, on whose results applications rely.
+ */
+export function noticesAboutNanos({ text, parameters = [] }: Statement, { ofColumns }: Uses, run: Run): string[] {
+  const { tables } = run;
   const isGiven = (time: RegExp): boolean =>
     [text, ...parameters].some((given) => typeof given === 'string' && time.test(given));
   if (tables.length > 0 && isGiven(/9999-12-31.23:59:59\.9{6}[5-9]/)) {
-    return [
-      "SQL rounds the given end of the year 9999 into the year 10000, but rows keep their year. To find them, give '9999-12-31 23:59:59.999999'.",
-    ];
+    const message = 'SQL rounds the given end of the year 9999 into the year 10000, but rows keep their year.';
+    const hint = "To find them, give '9999-12-31 23:59:59.999999'.";
+    const readsFixedTimes = ofColumns
+      .map((use) => columnOf(use, run))
+      .some((column) => column?.facts && typeOf(column.contents, column.facts.field)?.startsWith('timestamp'));
+    if (readsFixedTimes) throw new SqlError({ state: '22008', message, hint });
+    return [`${message} ${hint}`];
   }
   const cutsTimes = ({ columns, contents }: TableShape): boolean =>
     columns.some(({ name, type }) => {

@@ -162,8 +162,8 @@ export class Dialect {
     const lacks = ({ storedNames }: CopiedTable): boolean => storedNames.includes(absentName);
     if (sql.includes(absentName) && tables.some(lacks)) throw new LacksColumns();
     analysed.uses ??= usesIn(analysed.tree, this.#definitions, analysed);
-    const notices = noticesAbout(analysed.uses, { tables, tableNames: analysed.tableNames, parameters });
-    notices.push(...noticesAboutNanos(statement, tables));
+    const run = { tables, tableNames: analysed.tableNames, parameters };
+    const notices = [...noticesAbout(analysed.uses, run), ...noticesAboutNanos(statement, analysed.uses, run)];
     return { sql, columns: analysed.columns, notices };
   }
 

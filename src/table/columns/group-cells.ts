@@ -88,7 +88,8 @@ class FieldCells {
   turnTo(page: number): void {
     const cells = this.#column.pages[page]!;
     this.#cells = cells;
-    if (this.#areTimes) this.#points = cells.moments;
+    const hasUnfitTimes = this.#column.hasTimeTexts && !this.#groups.grouping.readsText[this.#field];
+    if (this.#areTimes) this.#points = hasUnfitTimes ? undefined : cells.moments;
     else this.#points = this.#rangeIds !== undefined && cells.codes === noCodes ? cells.numbers : undefined;
   }
 

@@ -108,13 +108,22 @@ describe('look-ups of strict times', function () {
     }
   });
 
-  it('warn of the one time that a row and a constant round differently', async () => {
-    topic.write('never', '{"local":"9999-12-31T23:59:59.9999999"}');
-    for (const [fraction, count] of Object.entries({ 999999: '1', 9999999: '0' })) {
-      const text = `select count(*) from t where local = '9999-12-31T23:59:59.${fraction}'`;
-      const result = await sql.run(viaDuck, { text }, { signal, consistency: () => linearizable });
-      expect([await result.next(), await result.next()]).to.deep.equal([[[count]], undefined]);
-      expect(result.notices.join().includes('year 10000')).to.equal(count === '0');
+  it('refuse the one time that a row and a constant round differently', async () => {
+    const never = '9999-12-31T23:59:59.9999999';
+    topic.write('never', JSON.stringify({ local: never, at: never, s: never }));
+    for (const client of [viaDuck, { ...viaDuck, openTable: api }]) {
+      const countOf = async (condition: string, ...parameters: string[]) => {
+        const statement = { text: `select count(*) from t where _key = 'never' and ${condition}`, parameters };
+        const result = await sql.run(client, statement, { signal, consistency: () => linearizable });
+        return [await result.next(), await result.next()][0];
+      };
+      expect(await countOf('local = $1', never.slice(0, -1))).to.deep.equal([['1']]);
+      expect(await countOf('s = $1', never)).to.deep.equal([['1']]);
+      for (const condition of ['local = $1', 'at < $1', "at in ($1, '2026-03-01')", 'coalesce(local, $1) = $1']) {
+        const inline = condition.replaceAll('$1', `'${never}'`);
+        expect(await countOf(condition, never).catch(String), condition).to.include('year 10000');
+        expect(await countOf(inline).catch(String), inline).to.include('year 10000');
+      }
     }
   });
 

@@ -95,6 +95,8 @@ export class FieldType implements ValueType {
   readonly keepsValues: boolean;
   /** The equal type of a schema. It is undefined if the values decide the type in SQL, as they do for `number`. */
   readonly fixed: FixedType | undefined;
+  /** With a fixed type of times, a value that is still a plain string is unfit, even if it looks like a time. */
+  readonly isFixedTime: boolean;
   /** A number within these limits surely fits a type of numbers. */
   readonly digitLimits: DigitLimits = usualDigitLimits;
   readonly #fixedForm: DayForm | undefined;
@@ -104,7 +106,8 @@ export class FieldType implements ValueType {
   constructor(name: TypeName) {
     this.name = name;
     this.#fixedForm = fixedTimeForms.get(name);
-    this.readsTimeTexts = name === 'time' || this.#fixedForm !== undefined;
+    this.isFixedTime = this.#fixedForm !== undefined;
+    this.readsTimeTexts = name === 'time' || this.isFixedTime;
     this.isTime = this.readsTimeTexts || name === 'duration' || epochDigits.has(name);
     this.isDecimal = name.startsWith('decimal');
     this.isNumber = this.isDecimal || name === 'number' || name === 'integer';

@@ -54,6 +54,7 @@ const typeLists: TypeList[] = [
   {},
   {},
   { at: 'time', n: 'number' },
+  { at: 'date', n: 'integer' },
   { at: 'epoch_ms', n: 'epoch_s', '$record.offset': 'epoch_s' },
 ];
 

@@ -112,6 +112,22 @@ describe('the setting types', () => {
     });
   }
 
+  it('puts a time that does not fit its fixed type into no range', async () => {
+    const log = await logOf({
+      a: { day: '2026-03-01', at: '2026-03-01 10:00' },
+      b: { day: '2026-03-01T10:00:00Z', at: '0000-03-01T10:00:00Z' },
+    });
+    const node = await start({ log, format: tableFormat(options({ types: { day: 'date', at: 'timestamptz' } })) });
+    for (const columns of [[], ['day', 'at']]) {
+      node.table.columns!.set(columns);
+      await until(() => node.table.columns!.all.every(({ isBuilt }) => isBuilt));
+      for (const field of ['day', 'at']) {
+        const { groups } = await query(node, { group: { by: [{ field, every: '1d' }] } });
+        expect(groups).to.deep.equal([{ [field]: null }, { [field]: '2026-03-01T00:00:00.000Z' }]);
+      }
+    }
+  });
+
   it('changes neither values nor other fields, and tells of values that do not fit', async () => {
     const node = await start();
     const typed = await query(node, { where: { price: 10 } });
