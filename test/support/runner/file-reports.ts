@@ -2,7 +2,7 @@
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import type { Runner, Suite } from 'mocha';
-import { processorSeconds } from './processor-time.ts';
+import { processorSeconds } from './processes.ts';
 
 export interface Counts {
   passed: number;

@@ -39,6 +39,17 @@ describe('the runner of the suites', () => {
     expect(readFileSync(join(folder, 'costs.txt'), 'utf8')).to.include('sums.cjs [sums]');
   });
 
+  it('shows what a test was waiting for when its time ran out', async () => {
+    const source = `describe('sums', () => {
+      const child = require('node:child_process').spawn('sleep', ['600']);
+      it('waits', () => new Promise(() => {})).timeout(1);
+      after(() => child.kill());
+    });`;
+    const { output } = await run({ sums: mochaOn(source) });
+    expect(output).to.match(/Open in this process: .*ProcessWrap/);
+    if (process.platform === 'linux') expect(output).to.include('(sleep)');
+  });
+
   it('keeps the settings that README.md exports away from the suites', () => {
     const kept = { PATH: '/bin', TEST_SEED: '1' };
     expect(inherited({ ...kept, BITACORA_DEFAULTS: '0.5', TEST_BROKER: 'embedded' })).to.deep.equal(kept);

@@ -12,14 +12,28 @@ export function processorSeconds(): number {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1e6;
   }
+  return family().reduce((sum, { ticks }) => sum + ticks, 0) / ticksPerSecond;
+}
+
+/** Returns a line for each running descendant of this process. Without /proc, there is none. */
+export function descendantLines(): string[] {
+  const descendants = process.platform === 'linux' ? family().slice(1) : [];
+  return descendants.map(
+    ({ title, parent, ticks }) => `Process ${title}, child of ${parent}, has used ${ticks / ticksPerSecond} s`,
+  );
+}
+
+/** Returns this process, and then its descendants. */
+function family(): Stat[] {
   const all = readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (statOf(Number(name)) ?? []) : []));
-  const ticksOf = (stat: Stat): number =>
-    all.filter(({ parent }) => parent === stat.pid).reduce((sum, child) => sum + ticksOf(child), stat.ticks);
-  return ticksOf(all.find(({ pid }) => pid === process.pid)!) / ticksPerSecond;
+  const treeOf = (stat: Stat): Stat[] => [stat, ...all.filter(({ parent }) => parent === stat.pid).flatMap(treeOf)];
+  return treeOf(all.find(({ pid }) => pid === process.pid)!);
 }
 
 interface Stat {
   readonly pid: number;
+  /** The id, the name and the state, such as `12 (psql) S`. */
+  readonly title: string;
   readonly parent: number;
   /** Includes the children that have ended. */
   readonly ticks: number;
@@ -38,5 +52,6 @@ function statOf(pid: number): Stat | undefined {
     .slice(text.lastIndexOf(')') + 2)
     .split(' ')
     .map(Number);
-  return { pid, parent: fields[1]!, ticks: fields.slice(11, 15).reduce((sum, ticks) => sum + ticks) };
+  const title = text.slice(0, text.lastIndexOf(')') + 3);
+  return { pid, title, parent: fields[1]!, ticks: fields.slice(11, 15).reduce((sum, ticks) => sum + ticks) };
 }
