@@ -43,6 +43,8 @@ export interface DocumentKey {
 export interface ValueType {
   /** Whether `convert` never changes a value, so that queries can ignore the type. */
   readonly keepsValues: boolean;
+  /** Whether a value that is still a plain string is unfit, even if it looks like a time. */
+  readonly isFixedTime: boolean;
   /**
    * Converts the value at `at` to the form that queries see. The result begins at position 0, and is valid until the
    * next call. Returns undefined if the value needs no conversion.

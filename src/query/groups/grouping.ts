@@ -1,6 +1,6 @@
 import { invalid, Path, shown } from '../../formats/documents/path.ts';
 import type { FieldTypes } from '../../formats/documents/types/types.ts';
-import { documentOf, isValid } from '../../formats/json/bytes.ts';
+import { type Document, documentOf, isValid } from '../../formats/json/bytes.ts';
 import { itemsOf, membersOf } from '../../formats/json/text.ts';
 import { uniqueMembers } from '../include.ts';
 import { groupLimits } from './limits.ts';
@@ -46,7 +46,7 @@ export class Grouping {
     const fields = fieldsIn(by);
     this.by = fields.map(([path]) => path);
     this.ranges = fields.map(([, ranges]) => ranges);
-    this.readsText = this.by.map((path) => !path.typeIn(types)?.isFixedTime);
+    this.readsText = this.by.map((path) => readsTextAt(path, types));
     this.values = aggregatesIn(values);
     this.names = [...this.by, ...this.values].map(({ name }) => name);
     if (this.names.length === 0) {
@@ -69,6 +69,10 @@ export class Grouping {
   get paths(): Path[] {
     return [...this.by, ...this.values.flatMap(({ path }) => path ?? [])];
   }
+}
+
+export function readsTextAt(path: Path, types: Document['types']): boolean {
+  return !path.typeIn(types)?.isFixedTime;
 }
 
 function fieldsIn(json: string): [Path, Ranges?][] {

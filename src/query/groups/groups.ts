@@ -4,7 +4,7 @@ import { type Document, firstItem, missing, nextItem, openBrace } from '../../fo
 import { BitacoraError } from '../../runtime/errors.ts';
 import { passedKindOf, unrangedKindOf } from '../hints/passed-over.ts';
 import { Extremes, KeptExtremes } from './extremes.ts';
-import type { Aggregate, Grouping } from './grouping.ts';
+import { type Aggregate, type Grouping, readsTextAt } from './grouping.ts';
 import { groupLimits } from './limits.ts';
 import { RangeIds } from './range-ids.ts';
 import { type Operand, operandOf, type Pairs, Subtotal, Sums, type Totals } from './totals.ts';
@@ -127,7 +127,10 @@ export class Groups {
   }
 
   #groupsOfRow(document: Document): readonly number[] {
-    return this.groupsOf(this.grouping.by.map((path, field) => this.idsOf(field, path.reach(document))));
+    const ids = this.grouping.by.map((path, field) =>
+      this.idsOf(field, path.reach(document), readsTextAt(path, document.types)),
+    );
+    return this.groupsOf(ids);
   }
 
   #passOver(member: number, kind: string): void {
@@ -190,22 +193,23 @@ export class Groups {
 
   /**
    * Returns the ids of the values by which one field of `by` groups a row. As in a filter, the items of an array count
-   * separately. Each id occurs once.
+   * separately. Each id occurs once. `readsText` is that of the row's own table, because a query of the log may group
+   * several tables.
    */
-  idsOf(field: number, reached: Reached): number[] {
+  idsOf(field: number, reached: Reached, readsText: boolean): number[] {
     const ids = new Set<number>();
     this.grouping.by[field]!.someFrom(reached, (document, at, isSpread) => {
-      if (!isSpread) ids.add(this.#idAt(field, document, at));
+      if (!isSpread) ids.add(this.#idAt(field, document, at, readsText));
       if (ids.size > groupLimits.groupsOfRow) throw refusal(inTooManyGroups);
       return false;
     });
     return [...ids];
   }
 
-  #idAt(field: number, document: Document, at: number): number {
+  #idAt(field: number, document: Document, at: number, readsText: boolean): number {
     const ranges = this.grouping.ranges[field];
     if (ranges === undefined) return this.idOf(field, valueTextAt(document, at));
-    if (ranges.areTimes && !this.grouping.readsText[field] && timeMarkAt(document, at) === 0) {
+    if (ranges.areTimes && !readsText && timeMarkAt(document, at) === 0) {
       return this.idOfUnranged(field, unrangedKindOf(document, at));
     }
     const point = ranges.pointAt(document, at);

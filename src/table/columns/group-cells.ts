@@ -62,6 +62,7 @@ class FieldCells {
   readonly #column: Column;
   readonly #rangeIds: RangeIds | undefined;
   readonly #areTimes: boolean;
+  readonly #readsText: boolean;
   readonly #groups: Groups;
   readonly #field: number;
   /** Caches the ids of doubles, or of the times of records. No column has both. */
@@ -77,7 +78,8 @@ class FieldCells {
   readonly #lists: (readonly number[])[] = [];
   #listed = 0;
 
-  constructor(groups: Groups, field: number, column: Column) {
+  constructor(groups: Groups, field: number, column: Column, readsText: boolean) {
+    this.#readsText = readsText;
     this.#column = column;
     this.#groups = groups;
     this.#field = field;
@@ -88,7 +90,7 @@ class FieldCells {
   turnTo(page: number): void {
     const cells = this.#column.pages[page]!;
     this.#cells = cells;
-    const hasUnfitTimes = this.#column.hasTimeTexts && !this.#groups.grouping.readsText[this.#field];
+    const hasUnfitTimes = this.#column.hasTimeTexts && !this.#readsText;
     if (this.#areTimes) this.#points = hasUnfitTimes ? undefined : cells.moments;
     else this.#points = this.#rangeIds !== undefined && cells.codes === noCodes ? cells.numbers : undefined;
   }
@@ -148,7 +150,7 @@ class FieldCells {
   }
 
   #read(code: number, offset: number): readonly number[] {
-    const ids = this.#groups.idsOf(this.#field, this.#column.read(this.#cells, offset));
+    const ids = this.#groups.idsOf(this.#field, this.#column.read(this.#cells, offset), this.#readsText);
     if (!isShared(code) || (ids.length !== 1 && this.#listed > listedMax)) return ids;
     this.#known = withRoomFor(code, this.#known);
     this.#known[code] = ids.length === 1 ? ids[0]! + 1 : -this.#lists.push(ids);
@@ -168,10 +170,11 @@ export class GroupCells {
   readonly #operands: readonly (Column | undefined)[];
   readonly #pairsMax: number;
 
-  constructor(scan: Pick<ColumnScan, 'columnOf'>, groups: Groups) {
-    const { by, values } = groups.grouping;
+  /** `grouping` must have the types of the table that the columns belong to. */
+  constructor(scan: Pick<ColumnScan, 'columnOf'>, groups: Groups, grouping = groups.grouping) {
+    const { by, values, readsText } = grouping;
     this.#groups = groups;
-    this.#fields = by.map((path, field) => new FieldCells(groups, field, scan.columnOf(path)));
+    this.#fields = by.map((path, field) => new FieldCells(groups, field, scan.columnOf(path), readsText[field]!));
     this.#operands = values.map(({ path }) => path && scan.columnOf(path));
     this.#pairsMax = Math.min(pairsMax, Math.floor(operandsMax / this.#operands.filter(Boolean).length));
   }

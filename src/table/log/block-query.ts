@@ -95,7 +95,7 @@ export class BlockQuery {
     });
     this.#isAfterPage = bound?.excludes.bind(bound, columnOf(bound.field.path));
     this.#groups = groups;
-    this.#groupCells = groups && new GroupCells({ columnOf }, groups);
+    this.#groupCells = groups && new GroupCells({ columnOf }, groups, grouping);
   }
 
   /** The memory that grows with the groups. */

@@ -95,7 +95,6 @@ export class FieldType implements ValueType {
   readonly keepsValues: boolean;
   /** The equal type of a schema. It is undefined if the values decide the type in SQL, as they do for `number`. */
   readonly fixed: FixedType | undefined;
-  /** With a fixed type of times, a value that is still a plain string is unfit, even if it looks like a time. */
   readonly isFixedTime: boolean;
   /** A number within these limits surely fits a type of numbers. */
   readonly digitLimits: DigitLimits = usualDigitLimits;

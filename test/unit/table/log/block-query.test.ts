@@ -184,6 +184,26 @@ describe('a query over blocks of the log', () => {
     });
   }
 
+  for (const usesVectors of [true, false]) {
+    it(`puts a time into no range if it does not fit the type in its own table, with vectors ${usesVectors}`, async () => {
+      const times = ['2026-03-01', '2026-03-01T10:00:00Z', ['2026-03-01T11:00:00Z']];
+      for (const topic of topics) {
+        const types: TypeList = topic.name === 'json' ? { at: 'date' } : {};
+        const format = recordsFormat({ topic: 't', key: 'auto', value: 'json', registry: undefined, types });
+        topic.source = { format, view: View.all };
+        await topic.fill(0, times.length, (i) => recordOf({ at: times[i] }, firstMs));
+      }
+      const group = { by: [{ field: 'at', every: '1d' }], values: { rows: { $count: {} } } };
+      fieldReading.isOn = usesVectors;
+      try {
+        const { groups } = await askLog(topics, { group });
+        expect(groups).to.deep.equal(['{"at":null,"rows":2}', '{"at":"2026-03-01T00:00:00.000Z","rows":4}']);
+      } finally {
+        fieldReading.isOn = true;
+      }
+    });
+  }
+
   it('counts the memory of its columns, and does without them if they do not fit', async () => {
     await topics[0]!.fill(0, 1, () => recordOf({ f0: 1 }, firstMs));
     const limits = logLimits();
