@@ -12,6 +12,8 @@ import { until } from '../until.ts';
 const run = promisify(execFile);
 const debianFolder = '/usr/lib/postgresql';
 const outputBytesMax = 64 * 1024 * 1024;
+/** If `initdb` hangs, its test fails with what it has printed. */
+const initLimit = { timeout: 300_000, killSignal: 'SIGKILL' } as const;
 
 interface Account {
   readonly uid?: number;
@@ -42,9 +44,14 @@ export class Postgres {
     const account = await serverAccount();
     await chown(folder, account.uid ?? -1, account.gid ?? -1);
     const flags = ['--username=postgres', '--auth=trust', '--encoding=UTF8', '--no-locale', '--no-sync'];
-    await run(join(programs, 'initdb'), [...flags, folder], { ...account, cwd: folder });
+    await run(join(programs, 'initdb'), [...flags, folder], { ...account, ...initLimit, cwd: folder });
     const postgres = new Postgres(await freePort(), programs, folder, account);
-    await postgres.#start();
+    try {
+      await postgres.#start();
+    } catch (error) {
+      await postgres.stop();
+      throw error;
+    }
     return postgres;
   }
 
