@@ -60,20 +60,6 @@ describe('the console, with odd rows and late responses,', function () {
     expect((await ask(node, 'GET', '/rpc?key=a')).json().value).to.deep.equal({ n: 1 });
   });
 
-  it('offers no edit of a row whose bytes are the text of another key', async () => {
-    const keys = [Buffer.of(0, 0, 0, 42), '42'];
-    node = await nodeOver(
-      keys.map((key, at) => [key, `{"n":1,"at":${at}}`]),
-      'json',
-      { key: 'int' },
-    );
-    await open();
-    await button('Edit cells').click();
-    await shows('Click a cell to edit it.');
-    expect(await page.locator('tbody tr').count()).to.equal(2);
-    expect(await button('Edit at of 42').allTextContents()).to.deep.equal(['0']);
-  });
-
   it('downloads the fields that only records of later pages have', async () => {
     const log = new HeldLog('test');
     await log.create({ partitions: 1, maxMessageBytes: 10_000 });

@@ -2,19 +2,18 @@ import { mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import type { Browser, Page } from 'playwright-core';
-import { startBrowser } from '../support/clients/browser.ts';
-import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
+import { ConsoleTab } from '../support/clients/console-tab.ts';
+import { kafkaName, type OwnKafka, ownKafka } from '../support/kafka/kafka.ts';
 import { runCli } from '../support/nodes/cli-process.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { until } from '../support/until.ts';
 
 describe(`the console and bitacora status while tables change, on ${kafkaName}`, function () {
   this.timeout(90_000);
   const nodes: InProcessNode[] = [];
-  const errors: string[] = [];
+  const tabs: ConsoleTab[] = [];
   const first = { main: {}, next: { topic: 'prices-2' } };
   let kafka: OwnKafka;
-  let browser: Browser;
   let folder: string;
 
   async function setTables(tables: object, at = [0, 1]): Promise<void> {
@@ -24,14 +23,14 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
     }
   }
 
-  async function open(hash: string): Promise<Page> {
-    const page = await browser.newPage();
-    page.on('pageerror', ({ message }) => errors.push(message));
-    await page.goto(`${nodes[0]!.url}/${hash}`);
-    return page;
+  async function open(hash: string): Promise<ConsoleTab> {
+    const tab = new ConsoleTab();
+    tabs.push(tab);
+    await tab.open(`${nodes[0]!.url}/${hash}`);
+    return tab;
   }
 
-  const shows = (page: Page, text: string) => page.getByText(text).first().waitFor();
+  const shows = (tab: ConsoleTab, text: string) => tab.shows(text, 'main, #notice');
   const put = (table: string, key: string, value: string) =>
     nodes[0]!.until(
       async () => (await nodes[0]!.fetch(`/rpc?table=${table}&key=${key}&value=${value}`, { method: 'PUT' })).ok,
@@ -39,7 +38,6 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
 
   before(async function () {
     kafka = await ownKafka(this);
-    browser = await orSkip(this, startBrowser({ hosts: [] }));
     folder = await mkdtemp(join(tmpdir(), 'bitacora-console-tables-'));
     await setTables({ ...first, prices: { topic: 'prices-1' } });
     for (const i of [0, 1]) {
@@ -51,10 +49,12 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
     await put('next', 'k', 'after-swap');
     await put('next', 'only-new', 'v');
   });
-  afterEach(() => expect(errors).to.deep.equal([]));
+  afterEach(() => {
+    for (const tab of tabs.splice(0)) tab.close();
+  });
   after(async () => {
     await Promise.all(nodes.map((node) => node.end()));
-    await browser?.close();
+    await kafka?.stop();
     if (folder) await rm(folder, { recursive: true, force: true });
   });
 
@@ -64,26 +64,22 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
     await shows(keys, 'after-swap');
     await shows(changes, 'Waiting for changes');
     await setTables({ main: {}, prices: { topic: 'prices-1' } });
-    for (const page of [keys, changes]) await shows(page, 'This node no longer serves the table “next”.');
-    expect(await keys.content()).to.not.include('of-main');
+    for (const tab of [keys, changes]) await shows(tab, 'This node no longer serves the table “next”.');
+    expect(keys.content).to.not.include('of-main');
     await setTables({ ...first, prices: { topic: 'prices-1' } });
-    await keys.getByRole('link', { name: 'only-new' }).waitFor();
+    await keys.find('only-new', 'a');
     await shows(changes, 'The list began again');
     await put('next', 'later', 'written-later');
     await shows(changes, 'written-later');
-    await Promise.all([keys.close(), changes.close()]);
   });
 
   it('lists a trouble of the node with its advice, until it is gone', async () => {
     const overview = await open('#/');
     await setTables({ main: { raedOnly: true } }, [0]);
-    const troubles = overview.locator('#Troubles');
-    expect(await troubles.textContent())
-      .to.include('config_file_ignored')
-      .and.include('Correct the file.');
+    const troubles = await until(() => overview.texts('#Troubles')[0]);
+    expect(troubles).to.include('config_file_ignored').and.include('Correct the file.');
     await setTables({ ...first, prices: { topic: 'prices-1' } }, [0]);
-    await troubles.waitFor({ state: 'detached' });
-    await overview.close();
+    await until(() => overview.all('#Troubles').length === 0);
   });
 
   it('shows which nodes have switched, and then the keys of the new topic', async () => {
@@ -91,25 +87,25 @@ describe(`the console and bitacora status while tables change, on ${kafkaName}`,
     for (const node of nodes) await node.until(async () => (await node.tables()).length === 2);
     const overview = await open('#/');
     const keys = await open('#/keys/prices?key=k');
-    const detail = keys.getByRole('region', { name: 'Chosen key' });
-    await detail.getByText('before-swap').waitFor();
+    await keys.shows('before-swap', '#detail');
     await shows(overview, `127.0.0.1:${nodes[1]!.port}`);
     const swapped = { main: {}, prices: { topic: 'prices-2' } };
     await setTables(swapped, [0]);
     await shows(overview, 'To topic prices-2. Nodes that have switched: 1 of 2.');
-    const rows = overview.getByRole('region', { name: 'Swap of prices' }).getByRole('row');
-    expect((await rows.allTextContents()).join('\n'))
+    const rows = overview.texts('[aria-label="Swap of prices"] tr');
+    expect(rows.join('\n'))
       .to.match(new RegExp(`:${nodes[0]!.port} this nodeSwitched.*prices-2$`, 'm'))
       .and.match(new RegExp(`:${nodes[1]!.port}Not yetprices-1$`, 'm'));
     await shows(keys, 'Writes are refused until all nodes have switched.');
-    await detail.getByText('after-swap').waitFor();
-    await keys.getByRole('link', { name: 'only-new' }).waitFor();
+    await keys.shows('after-swap', '#detail');
+    await keys.find('only-new', 'a');
 
     const status = (await runCli(kafka, ['status'])).stdout.toString();
     expect(status).to.include('Table "prices" is switching to topic "prices-2". Nodes that have switched: 1 of 2.');
     expect(status).to.match(new RegExp(`:${nodes[1]!.port} +prices-1 +waiting`));
 
+    await overview.find('Swap of prices', 'h2');
     await setTables(swapped, [1]);
-    await overview.getByRole('heading', { name: 'Swap of prices' }).waitFor({ state: 'detached' });
+    await until(() => overview.named('Swap of prices', 'h2').length === 0);
   });
 });

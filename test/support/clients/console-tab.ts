@@ -8,6 +8,8 @@ import { createElement, domOf, FakeElement, type FakeNode } from '../fakes/fake-
 import { until } from '../until.ts';
 
 const resolveDir = fileURLToPath(new URL('../../../src/console', import.meta.url));
+/** Stack traces show the console's code under this name. */
+const filename = 'console-in-a-tab.js';
 const bundles = new Map<string, string>();
 
 async function bundleOf(contents: string): Promise<string> {
@@ -39,7 +41,7 @@ export class ConsoleTab {
   /** The requests so far, such as `POST /rpc/log`. */
   readonly requests: string[] = [];
   /** Returns a response in place of the node's, or undefined to let the request pass. */
-  respond: ((path: string, body: string) => Response | Promise<Response> | undefined) | undefined;
+  respond: ((path: string, body: string, search: string) => Response | Promise<Response> | undefined) | undefined;
   /** Each call of `performance.now` adds this much to its result, so that load makes no rest of the page longer. */
   msPerCall = 0.001;
   readonly #body = createElement('body');
@@ -48,6 +50,10 @@ export class ConsoleTab {
   readonly #sent: AbortController[] = [];
   #isClosed = false;
   #nowMs = 0;
+  /** Mocha ignores unhandled rejections, so the tab turns those of the page into uncaught errors. */
+  readonly #onRejection = (reason: unknown): void => {
+    if (reason instanceof Error && reason.stack?.includes(filename)) throw reason;
+  };
 
   async open(url: string, login?: Login): Promise<void> {
     for (const [, tag, id] of readFileSync(`${resolveDir}/index.html`, 'utf8').matchAll(/<(\w+) id="(\w+)"/g)) {
@@ -55,6 +61,7 @@ export class ConsoleTab {
       part.setAttribute('id', id!);
       this.#body.append(part);
     }
+    process.on('unhandledRejection', this.#onRejection);
     // The app polls for ever, so its promise never resolves.
     void this.#run(await bundleOf("import './app.ts';"), url, login);
   }
@@ -84,12 +91,14 @@ export class ConsoleTab {
         setTimeout(() => this.#isClosed || call(...values), ms).unref(),
       fetch: (to: string, options: RequestInit) => this.#fetch(to, options),
     };
-    const main = compileFunction(`'use strict'; return (async () => { ${code} })();`, Object.keys(globals));
+    const main = compileFunction(`'use strict'; return (async () => { ${code} })();`, Object.keys(globals), {
+      filename,
+    });
     return main(...Object.values(globals));
   }
 
   #fetch(url: string, options: RequestInit): Promise<Response> {
-    const { pathname } = new URL(url);
+    const { pathname, search } = new URL(url);
     const request = new AbortController();
     const { signal } = request;
     this.requests.push(`${options.method ?? 'GET'} ${pathname}`);
@@ -103,7 +112,8 @@ export class ConsoleTab {
       options.signal?.addEventListener('abort', () => request.abort(options.signal?.reason));
       signal.addEventListener('abort', () => fail(signal.reason));
       this.#sent.push(request);
-      const response = this.respond?.(pathname, String(options.body ?? '')) ?? fetch(url, { ...options, signal });
+      const response =
+        this.respond?.(pathname, String(options.body ?? ''), search) ?? fetch(url, { ...options, signal });
       Promise.resolve(response).then(resolve, fail);
     });
   }
@@ -112,6 +122,12 @@ export class ConsoleTab {
     const before = this.#location.hash;
     this.#location.hash = hash;
     if (this.#location.hash !== before) setImmediate(() => this.#events.dispatchEvent(new Event('hashchange')));
+  }
+
+  /** The text and the values of all attributes, also of hidden elements. */
+  get content(): string {
+    const attributes = this.#body.querySelectorAll('*').flatMap((each) => each.attributes);
+    return [this.#body.textContent, ...attributes.map(({ value }) => value)].join('\n');
   }
 
   all(selector: string): FakeElement[] {
@@ -169,6 +185,7 @@ export class ConsoleTab {
 
   close(): void {
     this.#isClosed = true;
+    process.off('unhandledRejection', this.#onRejection);
     for (const request of this.#sent) request.abort();
   }
 }

@@ -52,6 +52,7 @@ export class FakeElement extends FakeNode {
   }
 
   get value(): string {
+    if (this.nodeName === 'textarea') return this.#value ?? this.textContent;
     return this.#value ?? (this.querySelector('option[selected]') ?? this).getAttribute('value') ?? '';
   }
 
@@ -103,10 +104,13 @@ export class FakeElement extends FakeNode {
     for (const child of children) this.append(child);
   }
 
-  /** Understands tags, ids, classes, attributes, descendants and lists, and throws on any other selector. */
+  /** Understands tags, ids, classes, attributes, descendants, lists and `:has(> tag)`. It throws on all else. */
   matches(selector: string): boolean {
     return selector.split(', ').some((each) => {
-      const steps = each.split(' ');
+      const [, parent, tag] = /^(.+):has\(> (\w+)\)$/.exec(each) ?? [];
+      if (parent !== undefined) return this.matches(parent) && this.children.some(({ nodeName }) => nodeName === tag);
+      // A space inside brackets belongs to the value of an attribute.
+      const steps = each.split(/ (?![^[]*\])/);
       const parts = steps.pop()!.split(/(?=[#.[])/);
       if (!parts.every((part) => this.#has(part))) return false;
       return steps.length === 0 || Boolean(this.parentElement?.closest(steps.join(' ')));
@@ -115,7 +119,7 @@ export class FakeElement extends FakeNode {
 
   #has(part: string): boolean {
     if (part === '*') return true;
-    const [, sign, name, value] = /^([#.[]?)([\w-]+)(?:=([\w-]+))?\]?$/.exec(part) ?? [];
+    const [, sign, name, value] = /^([#.[]?)([\w-]+)(?:="?([\w :-]+)"?)?\]?$/.exec(part) ?? [];
     if (name === undefined) throw new Error(`The fake DOM does not know the selector "${part}". Use a browser.`);
     if (sign === '#') return this.id === name;
     if (sign === '.') return (this.getAttribute('class') ?? '').split(' ').includes(name);
@@ -179,7 +183,7 @@ class FakeSelect extends FakeElement {}
 
 class FakeFormData extends Map<string | null, string> {
   constructor(form: FakeElement) {
-    super(form.querySelectorAll('input').map((input) => [input.getAttribute('name'), input.value]));
+    super(form.querySelectorAll('input, textarea').map((input) => [input.getAttribute('name'), input.value]));
   }
 }
 

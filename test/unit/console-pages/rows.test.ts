@@ -3,6 +3,7 @@ import { ConsoleTab } from '../../support/clients/console-tab.ts';
 import { ask } from '../../support/clients/http-client.ts';
 import { AccessFile, basic, tokenOf } from '../../support/nodes/access-file.ts';
 import { startReadyNode, type TestNode } from '../../support/nodes/http-node.ts';
+import { nodeOver } from '../../support/nodes/schema-node.ts';
 import { batchOf, products } from '../../support/samples/products.ts';
 import { eventually, until } from '../../support/until.ts';
 
@@ -116,6 +117,24 @@ describe("the console's page Rows, without a browser,", () => {
     await until(hasPace, { timeoutMs: 30_000 });
     await tab.click('Live');
     expect(hasPace()).to.equal(false);
+  });
+
+  it('offers no edit of a row whose bytes are the text of another key', async () => {
+    const keys = [Buffer.of(0, 0, 0, 42), '42'];
+    const own = await nodeOver(
+      keys.map((key, at) => [key, `{"n":1,"at":${at}}`]),
+      'json',
+      { key: 'int' },
+    );
+    try {
+      await tab.open(`http://127.0.0.1:${own.port}/#/keys/test`);
+      await tab.click('Edit cells');
+      await tab.shows('Click a cell to edit it.');
+      expect(tab.all('tbody tr')).to.have.length(2);
+      expect(tab.named('Edit at of 42').map(({ textContent }) => textContent)).to.deep.equal(['0']);
+    } finally {
+      await own.stop();
+    }
   });
 
   it('counts one key in the singular', async () => {
