@@ -6,6 +6,7 @@ import { recordsFormat } from '../../src/formats/records/record-format.ts';
 import { SchemaRegistry } from '../../src/formats/registry.ts';
 import { framingOf, schemaHeader } from '../../src/formats/schema-id.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
+import { getOrAdd } from '../../src/runtime/maps.ts';
 import { newLogWorker, ThreadPool } from '../../src/runtime/thread-pool.ts';
 import { BlockKernel } from '../../src/table/log/blocks/block-kernel.ts';
 import { Allowance } from '../../src/table/memory/allowance.ts';
@@ -22,6 +23,8 @@ describe('the threads of a query over the log', () => {
   let topic: ScriptedTopic;
   let workers: Worker[] = [];
   let results = 0;
+  /** The plain code is slow, so it answers each question only once. */
+  const plainResults = new Map<string, ReturnType<typeof askLog>>();
 
   function limitsWith(newWorker = newLogWorker, usesMainThread = false) {
     const threads = new ThreadPool(() => {
@@ -49,7 +52,9 @@ describe('the threads of a query over the log', () => {
     ];
     const result = await askLog([asked], texts, { limits });
     expect(result.report.matches).to.be.above(0);
-    expect(essence(result)).to.deep.equal(essence(await askLog([withoutBlocks(asked)], texts)));
+    const question = JSON.stringify([asked.name, asked.source.view !== undefined, texts]);
+    const plain = await getOrAdd(plainResults, question, () => askLog([withoutBlocks(asked)], texts));
+    expect(essence(result)).to.deep.equal(essence(plain));
     expect(limits.unpacked.bytes).to.equal(0);
   }
 
