@@ -4,7 +4,7 @@ import type { Browser, Page } from 'playwright-core';
 import { startBrowser } from '../support/clients/browser.ts';
 import { TestIssuer } from '../support/fakes/issuer.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
-import { kafkaName, orSkip, ownKafka } from '../support/kafka/kafka.ts';
+import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw } from '../support/kafka/topics.ts';
 import { AccessFile, linesOf, tokenOf } from '../support/nodes/access-file.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
@@ -30,6 +30,7 @@ function order(id: number, company = 'a'): string {
 
 describe(`views in the console, on ${kafkaName}`, function () {
   this.timeout(90_000);
+  let kafka: OwnKafka;
   let browser: Browser;
   let page: Page;
   let issuer: TestIssuer;
@@ -39,7 +40,7 @@ describe(`views in the console, on ${kafkaName}`, function () {
   let faults: string[];
 
   before(async function () {
-    const kafka = await ownKafka(this);
+    kafka = await ownKafka(this);
     browser = await orSkip(this, startBrowser({ hosts: [] }));
     await createTopic(kafka, 'events');
     issuer = await TestIssuer.start();
@@ -70,6 +71,7 @@ describe(`views in the console, on ${kafkaName}`, function () {
   after(async () => {
     await browser?.close();
     await Promise.all([node?.end(), issuer?.stop()]);
+    await kafka?.stop();
     file?.remove();
   });
 

@@ -274,7 +274,8 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
 
   it('shows nothing as ready while Kafka or the node is down', async function () {
     const kafka = await ownKafka(this);
-    const own = await Promise.all([0, 1].map(() => NodeProcess.start({ BROKER_LIST: kafka.brokerList })));
+    const environment = { BROKER_LIST: kafka.brokerList };
+    const own = await Promise.all([NodeProcess.start(environment), InProcessNode.start(environment)]);
     /** The header, the table and the two nodes each have a state. */
     const allShow = async (text: string) => {
       await page.locator('.state').getByText(text, { exact: true }).nth(3).waitFor({ timeout: 90_000 });
@@ -282,7 +283,7 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
     };
     try {
       for (const node of own) await node.ready();
-      await page.goto(own[0]!.url);
+      await page.goto(own[0].url);
       await allShow('Ready');
       await kafka.kill();
       await allShow('Kafka not reachable');
@@ -291,11 +292,12 @@ describe(`the console in Chromium, on ${kafkaName}`, function () {
       await kafka.start();
       await allShow('Ready');
       expect(await page.locator('#notice').textContent()).to.equal('');
-      own[0]!.pause();
+      own[0].pause();
       await shows('The node does not respond.');
       expect(await page.locator('.state').allTextContents()).to.deep.equal(['Unknown', 'Unknown', 'Unknown']);
     } finally {
-      await Promise.all(own.map((node) => node.kill()));
+      await Promise.all(own.map((node) => node.end()));
+      await kafka.stop();
     }
   });
 

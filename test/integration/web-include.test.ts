@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { connect, type Database, type DatabaseError, ExactNumber } from '../../src/web/web.ts';
-import { kafkaName, ownKafka } from '../support/kafka/kafka.ts';
+import { kafkaName, type OwnKafka, ownKafka } from '../support/kafka/kafka.ts';
 import { adaId, startRelatedTables } from '../support/samples/related-tables.ts';
 import { until } from '../support/until.ts';
 
@@ -14,15 +14,20 @@ interface Related {
 }
 
 describe(`includes in the web client, on ${kafkaName}`, () => {
+  let kafka: OwnKafka;
   let tables: Awaited<ReturnType<typeof startRelatedTables>>;
   let db: Database;
   const orders = () => db.table<Order, Related>('orders');
 
   before(async function () {
-    tables = await startRelatedTables((await ownKafka(this)).brokerList);
+    kafka = await ownKafka(this);
+    tables = await startRelatedTables(kafka.brokerList);
     db = connect({ url: tables.node.url });
   });
-  after(() => tables?.stop());
+  after(async () => {
+    await tables?.stop();
+    await kafka?.stop();
+  });
 
   it('looks up a row with named relations, and says which list is cut', async () => {
     const { included, cut, positions } = (await orders().get(1, { include: ['customer', 'lines.order'] }))!;

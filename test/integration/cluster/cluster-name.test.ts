@@ -18,7 +18,10 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
     folder = await mkdtemp(join(tmpdir(), 'bitacora-cluster-name-'));
   });
   afterEach(() => Promise.all(nodes.splice(0).map((node) => node.stop())));
-  after(async () => folder && rm(folder, { recursive: true, force: true }));
+  after(async () => {
+    await kafka?.stop();
+    if (folder) await rm(folder, { recursive: true, force: true });
+  });
 
   async function start(environment: Record<string, string>): Promise<InProcessNode> {
     const node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, ...environment });

@@ -1,3 +1,5 @@
+// The runs keep clients of kafkajs connected. Without this module's patch, each connection wakes every millisecond.
+import '../../../src/kafka/kafkajs-client.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { countedWork } from '../fakes/counted-work.ts';
 import { TestIssuer } from '../fakes/issuer.ts';

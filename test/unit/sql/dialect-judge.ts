@@ -157,9 +157,10 @@ export class Judge {
     }
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#connection.closeSync();
     this.#instance.closeSync();
+    await this.postgres.stop();
   }
 
   /** Returns the rows that the dialect gives, or its error. */
