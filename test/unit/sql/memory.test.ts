@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
+import { collectSeldom, keepHeapTight } from '../../../src/runtime/garbage.ts';
 import { startInstance, workBytesOf } from '../../../src/sql/child/duck.ts';
 import { idleAfterMs, OpenResults } from '../../../src/sql/child/open-results.ts';
 import { PinnedTables } from '../../../src/sql/child/pinned-tables.ts';
@@ -79,6 +80,10 @@ describe('the memory of DuckDB', function () {
       expect(await rowsOf(poll)).to.deep.equal([['250', `${round}`]]);
       poll.close();
     }
+
+    // The buffers of each round would otherwise make V8 collect the heap of the whole suite.
+    before(collectSeldom);
+    after(() => keepHeapTight(false));
 
     beforeEach(async () => {
       rig = await CopyRig.start({ memory_limit: '64MiB', temp_directory: '' });
