@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { KafkaError, type KafkaErrorName } from '../../kafka/protocol/errors.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { paced } from '../../runtime/turns.ts';
 import type { StateLog } from '../state-log.ts';
 import type { ProducerIdentity } from '../storage/log-types.ts';
 import type { TopicPartition } from '../topics/topic-name.ts';
@@ -239,6 +240,11 @@ export class GroupCoordinator {
   async consumerHeartbeat(groupId: string, request: ConsumerHeartbeat): Promise<ConsumerReply> {
     this.#assertActive();
     checkHeartbeat(groupId, request);
+    const pattern = this.#patternAfter(groupId, request);
+    const matches = pattern === '' ? [] : await this.#topicsMatching(pattern);
+    this.#dismissIfStopped();
+    // Another heartbeat of the member may have changed its pattern during the search.
+    if (pattern !== this.#patternAfter(groupId, request)) return this.consumerHeartbeat(groupId, request);
     const entry = this.#groups.get(groupId) ?? this.#add(groupId);
     if (entry.group instanceof Group && entry.group.state !== 'Empty') {
       if (request.memberEpoch !== epochs.join) throw unknownMember();
@@ -251,7 +257,7 @@ export class GroupCoordinator {
     const group = this.#asConsumerGroup(entry);
     let reply: ConsumerReply;
     try {
-      reply = group.heartbeat(request, this.#clock.monotonicMs());
+      reply = group.heartbeat(request, matches, this.#clock.monotonicMs());
     } catch (error) {
       this.#discardIfVoid(entry);
       throw error;
@@ -408,6 +414,11 @@ export class GroupCoordinator {
     throw new KafkaError('COORDINATOR_NOT_AVAILABLE', 'The coordinator has stopped.');
   }
 
+  /** Ends a request that has waited, with the error that a stop gives to all waiting requests. */
+  #dismissIfStopped(): void {
+    if (this.#phase !== 'active') throw new KafkaError('NOT_COORDINATOR', 'The coordinator has stopped.');
+  }
+
   #add(groupId: string): Entry {
     const group = new Group(this.#settings, (...write) => void this.#persist(entry, ...write));
     const entry: Entry = { id: groupId, group, emptySinceMs: undefined, timerAtMs: Infinity, cancelTimer: noTimer };
@@ -430,6 +441,23 @@ export class GroupCoordinator {
     const group = new ConsumerGroup(this.#settings, log, () => this.#currentCatalog());
     group.restore(emptySnapshot(entry.group.generationId), this.#clock.monotonicMs());
     return group;
+  }
+
+  /** Returns the pattern that the member has after this heartbeat, or an empty text. */
+  #patternAfter(groupId: string, request: ConsumerHeartbeat): string {
+    if (request.memberEpoch < epochs.join) return '';
+    const group = this.#groups.get(groupId)?.group;
+    const keepsPattern = request.memberEpoch !== epochs.join && group instanceof ConsumerGroup;
+    return request.subscribedTopicRegex ?? (keepsPattern ? group.patternOf(request) : '');
+  }
+
+  /** Searches the present topics in turns. A topic that is created meanwhile is found at the next heartbeat. */
+  #topicsMatching(pattern: string): Promise<readonly string[]> {
+    const pace = paced(this.#clock);
+    return this.#currentCatalog().matching(pattern, () => {
+      this.#dismissIfStopped();
+      return pace();
+    });
   }
 
   #currentCatalog(): TopicCatalog {

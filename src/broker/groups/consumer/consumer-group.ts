@@ -138,17 +138,22 @@ export class ConsumerGroup {
     return this.#members.size === 0 ? undefined : Math.min(...this.#all().map(deadlineOf));
   }
 
+  /** Returns the pattern by which the sender of a heartbeat has subscribed so far, or an empty text. */
+  patternOf({ memberId }: ConsumerHeartbeat): string {
+    return this.#members.get(memberId)?.profile.subscribedTopicRegex ?? '';
+  }
+
   /**
    * Handles a heartbeat that has passed `checkHeartbeat`. Send the reply only after `whenLogged`. A refusal throws a
-   * `KafkaError` and changes nothing.
+   * `KafkaError` and changes nothing. `matches` has the topics that match the member's pattern.
    */
-  heartbeat(request: ConsumerHeartbeat, nowMs: number): ConsumerReply {
+  heartbeat(request: ConsumerHeartbeat, matches: readonly string[], nowMs: number): ConsumerReply {
     const { memberEpoch } = request;
     if (memberEpoch < epochs.join) {
       this.#depart(this.#senderOf(request), memberEpoch, nowMs);
       return { memberEpoch, heartbeatIntervalMs: 0, assignment: null };
     }
-    const member = this.#enroll(request);
+    const member = this.#enroll(request, matches);
     const { consumerSessionTimeoutMs } = this.#settings;
     member.sessionDeadlineMs = nowMs + consumerSessionTimeoutMs;
     this.#updateTargets();
@@ -278,13 +283,11 @@ export class ConsumerGroup {
   }
 
   /** Finds or adds the sender of a heartbeat, and notes its profile and its topics. */
-  #enroll(request: ConsumerHeartbeat): Consumer {
+  #enroll(request: ConsumerHeartbeat, matches: readonly string[]): Consumer {
     const isJoin = request.memberEpoch === epochs.join;
     const known = isJoin ? this.#predecessorOf(request) : this.#senderOf(request);
     const profile = profileAfter(request, isJoin ? undefined : known?.profile);
-    const pattern = profile.subscribedTopicRegex;
-    const matched = pattern === '' ? [] : this.#catalog().matching(pattern).filter(request.mayRead);
-    const topics = new Set([...profile.subscribedTopicNames, ...matched]);
+    const topics = new Set([...profile.subscribedTopicNames, ...matches.filter(request.mayRead)]);
     const member = known ?? newConsumer(profile);
     if (isJoin || !isDeepStrictEqual(profile, member.profile)) {
       this.#checkRoom(profile, member);

@@ -1,6 +1,5 @@
-import { KafkaError } from '../../../kafka/protocol/errors.ts';
 import { isInternalTopic } from '../../topics/topic-name.ts';
-import { searchNames } from './topic-pattern.ts';
+import { type Pace, searchNames } from './topic-pattern.ts';
 
 export interface CatalogTopic {
   readonly name: string;
@@ -28,7 +27,7 @@ export class TopicCatalog {
   readonly byName: ReadonlyMap<string, CatalogTopic>;
   readonly byId: ReadonlyMap<string, CatalogTopic>;
   /** Refusals are kept too, because some clients repeat a refused heartbeat forever. */
-  readonly #outcomesByPattern = new Map<string, readonly string[] | KafkaError>();
+  readonly #outcomesByPattern = new Map<string, Promise<readonly string[]>>();
 
   constructor(topics: readonly CatalogTopic[]) {
     this.topics = topics;
@@ -36,16 +35,15 @@ export class TopicCatalog {
     this.byId = new Map(topics.map((topic) => [topic.id, topic]));
   }
 
-  /** Returns the names that match as a whole, except internal topics. Throws a `KafkaError` for a bad pattern. */
-  matching(pattern: string): readonly string[] {
+  /** Returns the names that match as a whole, except internal topics. Rejects as `searchNames` does. */
+  matching(pattern: string, pace: Pace): Promise<readonly string[]> {
     let outcome = this.#outcomesByPattern.get(pattern);
     if (outcome === undefined) {
       const names = [...this.byName.keys()].filter((name) => !isInternalTopic(name));
-      outcome = searchNames(pattern, names);
+      outcome = searchNames(pattern, names, pace);
       if (this.#outcomesByPattern.size === cachedPatternsMax) this.#outcomesByPattern.clear();
       this.#outcomesByPattern.set(pattern, outcome);
     }
-    if (outcome instanceof KafkaError) throw outcome;
     return outcome;
   }
 

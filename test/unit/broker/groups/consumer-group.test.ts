@@ -135,6 +135,37 @@ describe('a group with the consumer protocol', () => {
     expect(await a.beat()).to.equal('v-0');
   });
 
+  describe('during a long search for the topics of a pattern', () => {
+    const byPattern = { subscribedTopicNames: [], subscribedTopicRegex: 'u' };
+
+    beforeEach(() => {
+      let workedMs = 0;
+      Object.assign(rig.clock, { workMs: () => (workedMs += 1) });
+      for (let i = 0; i < 200; i += 1) rig.topics.set(`other${i}`, 1);
+    });
+
+    it('serves other members', async () => {
+      const joining = a.beat(byPattern);
+      expect(await b.beat()).to.equal(all);
+      expect(await isSettled(joining)).to.equal(false);
+      expect(await joining).to.equal('u-0');
+    });
+
+    it('does not use the matches of a pattern that the member has dropped since', async () => {
+      await a.beat({ subscribedTopicNames: [], subscribedTopicRegex: 'v' });
+      rig.topics.set('v', 1);
+      const late = a.beat();
+      await a.beat({ subscribedTopicNames: [], subscribedTopicRegex: '' });
+      expect(await late).to.equal('');
+    });
+
+    it('refuses the heartbeat if the coordinator stops', async () => {
+      const joining = a.beat(byPattern);
+      await rig.coordinator.stop();
+      expect(await joining).to.equal('NOT_COORDINATOR');
+    });
+  });
+
   it('cuts equal topics alike with the assignor range', async () => {
     rig.topics.set('u', 3);
     const profile = { subscribedTopicNames: ['t', 'u'], serverAssignor: 'range' };

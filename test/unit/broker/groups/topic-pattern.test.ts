@@ -1,9 +1,16 @@
 import { expect } from 'chai';
 import { TopicCatalog } from '../../../../src/broker/groups/consumer/topic-catalog.ts';
+import type { KafkaError } from '../../../../src/kafka/protocol/errors.ts';
+import { paced } from '../../../../src/runtime/turns.ts';
 
 describe('the pattern of a subscription', () => {
   const catalogOf = (...names: string[]) => new TopicCatalog(names.map((name) => ({ name, id: name, partitions: 1 })));
   const catalog = catalogOf('ab', 'Ab', 'AB', 'a-1', 'a.1');
+  const refusalOf = (pattern: string) =>
+    catalog.matching(pattern, paced()).then(
+      () => undefined,
+      (error: KafkaError) => error,
+    );
   const matches = {
     '(?i)ab': 'ab Ab AB',
     '((?i)a)b': 'ab Ab',
@@ -15,28 +22,40 @@ describe('the pattern of a subscription', () => {
     '\\x{61}[[:^alpha:]]1': 'a-1 a.1',
   };
   for (const [pattern, names] of Object.entries(matches)) {
-    it(`reads ${pattern} as RE2 does`, () => {
-      expect(catalog.matching(pattern).join(' ')).to.equal(names);
+    it(`reads ${pattern} as RE2 does`, async () => {
+      expect((await catalog.matching(pattern, paced())).join(' ')).to.equal(names);
     });
   }
 
-  it('is refused if it is invalid', () => {
+  it('is refused if it is invalid', async () => {
     for (const pattern of ['a)(b', '(?i)[', '(?x)a', '[[:none:]]']) {
-      expect(() => catalog.matching(pattern), pattern)
-        .to.throw()
-        .with.property('error', 'INVALID_REGULAR_EXPRESSION');
+      expect((await refusalOf(pattern))?.error, pattern).to.equal('INVALID_REGULAR_EXPRESSION');
     }
   });
 
-  it('may have nested repetitions', () => {
-    expect(catalogOf('a'.repeat(60), 'aab').matching('(a+)+b')).to.deep.equal(['aab']);
+  it('may have nested repetitions', async () => {
+    expect(await catalogOf('a'.repeat(60), 'aab').matching('(a+)+b', paced())).to.deep.equal(['aab']);
   });
 
-  it('is left to the classic protocol if it takes too long, and is not searched for again', async () => {
-    const slow = catalogOf(...Array.from({ length: 100 }, (_, i) => `${i}`.padEnd(249, 'a')));
-    const search = async () => slow.matching('(.*\\B){1000}'.repeat(100));
-    const refusal = await search().catch((error: unknown) => error);
-    expect(refusal).to.include({ error: 'UNSUPPORTED_VERSION' });
-    expect(await search().catch((error: unknown) => error)).to.equal(refusal);
+  it('may be long, and have ordinary counted repetitions', async () => {
+    for (const pattern of ['a'.repeat(1_000), 'orders-[\\w.-]{1,249}', 'tenant-\\w{8}(-[0-9a-f]{4}){3}-\\w{12}']) {
+      expect(await refusalOf(pattern), pattern).to.equal(undefined);
+    }
+  });
+
+  it('is left to the classic protocol if it is too large, and is not examined again', async () => {
+    const repeated = [
+      '(.*\\B){1000}'.repeat(100),
+      '(abc){0,1000}',
+      '(abc){1000,}',
+      '((abc){30}){30}',
+      '(abc)\\Q\\E{999}',
+    ];
+    const wide = ['\\pL{900}', '(?i)[B-\\x{1e900}]', '(?i)[B-\u{1e900}]'];
+    for (const pattern of ['a'.repeat(1_001), '.{999}.{999}(a){0}', ...repeated, ...wide]) {
+      const refusal = await refusalOf(pattern);
+      expect(refusal?.error, pattern).to.equal('UNSUPPORTED_VERSION');
+      expect(await refusalOf(pattern)).to.equal(refusal);
+    }
   });
 });
