@@ -2,14 +2,21 @@ import type { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
 import { isFenced, type SourceOffset, type TransactionalWriter } from '../../kafka/write/transactional-writer.ts';
 import { Backoff, pause, systemClock } from '../../runtime/clock.ts';
+import { BitacoraError } from '../../runtime/errors.ts';
+import type { SavedPositions } from './saved-positions.ts';
 import { metadataOf, type Position } from './trail.ts';
 
 /** The saved position of each partition, by topic. */
 type Positions = Readonly<Record<string, readonly (Position | undefined)[]>>;
 
+/** Returns the writer of a task. Its id is the same in all processes and releases, so that they fence each other. */
+export function taskWriter(client: KafkaClient, group: string, topic: string, partition: number): TransactionalWriter {
+  return client.transactionalWriter(`${group}:${topic}:${partition}`, group);
+}
+
 /**
- * Commits the saved positions that the consumer group lacks, and returns them. They need one transaction: a process
- * that ignores saved positions joins once it finds an offset, and reads each partition without one from its start.
+ * Commits the saved positions and returns them, unless the consumer group has an offset for one of them. They need one
+ * transaction, because a process that ignores saved positions reads each partition without an offset from its start.
  */
 export async function restoreOffsets(client: KafkaClient, group: string, saved: Positions): Promise<SourceOffset[]> {
   // All processes share this id, so a slow one cannot set back the offsets from which another has continued.
@@ -19,9 +26,14 @@ export async function restoreOffsets(client: KafkaClient, group: string, saved: 
     for (;;) {
       try {
         await writer.begin();
-        const missing = await missingOffsets(client, writer, saved);
-        if (missing.length > 0) await writer.commit([], missing);
-        return missing;
+        const offsets = await offsetsOf(client, saved);
+        if (offsets.length === 0 || (await hasAny(writer, offsets, true))) return [];
+        // If the table is empty, such a process may be running already. Once fenced, it waits for the pending offsets.
+        const isRestored = await writer.commitOffsetsIf(offsets, async () => {
+          await Promise.all(offsets.map(({ topic, partition }) => fence(taskWriter(client, group, topic, partition))));
+          return !(await hasAny(writer, offsets, false));
+        });
+        return isRestored ? offsets : [];
       } catch (error) {
         if (!isFenced(error)) throw asLogError(error, `restore the offsets of the consumer group ${group}`);
         await pause(systemClock, backoff.nextMs());
@@ -32,20 +44,63 @@ export async function restoreOffsets(client: KafkaClient, group: string, saved: 
   }
 }
 
-async function missingOffsets(
+/**
+ * Throws if a partition of the source has a saved position but still no offset. Another process has then begun to read
+ * the source again, and to continue in only some partitions would give wrong results.
+ */
+export async function refusePartialResume(
   client: KafkaClient,
+  group: string,
+  topic: string,
+  saved: SavedPositions,
+): Promise<void> {
+  const writer = client.transactionalWriter(group, group);
+  try {
+    const ends = await client.topic(topic).ends();
+    const known = await writer.positions(topic, [...ends.keys()], false);
+    const lacking = [...ends.keys()].filter((partition) => known[partition] === undefined);
+    if (lacking.length === 0 || !(await saved.hasAny(lacking))) return;
+    const found = await saved.find(lacking);
+    // A task that has just started saves its position and its offset together, so the offsets are read last.
+    const offsets = await writer.positions(topic, lacking);
+    for (const [index, partition] of lacking.entries()) {
+      const { earliest, end } = ends[partition]!;
+      const position = found[index]?.position ?? earliest;
+      if (offsets[index] !== undefined || position <= earliest || position > end) continue;
+      const detail = `The consumer group "${group}" has offsets, but none for partition ${partition} of "${topic}". If a process without resumeAfterPause has started over, let it read all partitions first. If that offset was deleted, set it to ${position}.`;
+      throw new BitacoraError('topic_unusable', detail);
+    }
+  } finally {
+    writer.close();
+  }
+}
+
+function fence(writer: TransactionalWriter): Promise<void> {
+  return writer.begin().finally(() => writer.close());
+}
+
+/** Whether the consumer group has an offset in one of these partitions. */
+async function hasAny(
   writer: TransactionalWriter,
-  saved: Positions,
-): Promise<SourceOffset[]> {
-  const missing: SourceOffset[] = [];
+  offsets: readonly SourceOffset[],
+  requireStable: boolean,
+): Promise<boolean> {
+  for (const topic of new Set(offsets.map((each) => each.topic))) {
+    const partitions = offsets.filter((each) => each.topic === topic).map(({ partition }) => partition);
+    if ((await writer.positions(topic, partitions, requireStable)).some(Boolean)) return true;
+  }
+  return false;
+}
+
+async function offsetsOf(client: KafkaClient, saved: Positions): Promise<SourceOffset[]> {
+  const offsets: SourceOffset[] = [];
   for (const [topic, positions] of Object.entries(saved)) {
-    const ofGroup = await writer.positions(topic, [...positions.keys()]);
     const ends = await client.topic(topic).highWatermarks();
     for (const [partition, found] of positions.entries()) {
       // A position beyond the end belongs to an earlier topic of this name.
-      if (ofGroup[partition] !== undefined || found === undefined || found.position > ends[partition]!) continue;
-      missing.push({ topic, partition, position: found.position, metadata: metadataOf(found) });
+      if (found === undefined || found.position > ends[partition]!) continue;
+      offsets.push({ topic, partition, position: found.position, metadata: metadataOf(found) });
     }
   }
-  return missing;
+  return offsets;
 }

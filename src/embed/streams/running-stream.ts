@@ -10,7 +10,7 @@ import { formatOf } from '../value-formats.ts';
 import type { GroupMember } from './group-member.ts';
 import { untilTransactionsEnd } from './open-transactions.ts';
 import type { Plan } from './plan.ts';
-import { restoreOffsets } from './restore-offsets.ts';
+import { refusePartialResume, restoreOffsets, taskWriter } from './restore-offsets.ts';
 import { forgetPositions, SavedPositions } from './saved-positions.ts';
 import { type Counts, type OnError, Task } from './task.ts';
 import { areCurrent, savedHeader, TrailKeeper } from './trail.ts';
@@ -178,6 +178,7 @@ export class RunningStream extends Openable {
       if (this.#mayResume) this.#saved = await SavedPositions.open(kafka, this.name, description, output);
       const saved = this.#saved?.ofReduce(regrouped);
       await this.#checkPosition(route, partitions, isNew, saved);
+      if (this.#saved !== undefined) await refusePartialResume(client, this.name, source.topic, this.#saved);
       this.#stages.set(topic, {
         log: between,
         saved,
@@ -352,7 +353,7 @@ export class RunningStream extends Openable {
       topic,
       partition,
       log,
-      writer: client.transactionalWriter(`${this.name}:${topic}:${partition}`, this.name),
+      writer: taskWriter(client, this.name, topic, partition),
       saved,
       trail: makeTrail(partition),
       onResumed: (position) => this.#warnOfResume(topic, partition, position),

@@ -40,6 +40,8 @@ export interface SourceOffset extends GroupOffset {
   readonly partition: number;
 }
 
+type Identity = ProducerEpoch & { readonly transactionalId: string };
+
 const batchRecordsMax = 10_000;
 
 const fencedBy: ReadonlySet<KafkaErrorName> = new Set([
@@ -124,36 +126,53 @@ export class TransactionalWriter {
     sources: readonly SourceOffset[],
     last?: { readonly topic: string; readonly partition: number; record(): EncodableRecord },
   ): Promise<void> {
-    const { transactionalId, groupId } = this.#options;
-    const { producerId, producerEpoch } = this.#producer;
-    const own = { transactionalId, producerId, producerEpoch };
+    const own = this.#identity;
     const all = last === undefined ? written : [...written, last];
     if (all.length > 0) {
       const topics = byTopic(all, ({ partition }) => partition);
       await this.#transactions.addPartitions(own, topics);
     }
-    const commitOffset = async (): Promise<void> => {
-      await this.#transactions.ask(async (connection) => {
-        check((await connection.request(apis.addOffsetsToTxn, { ...own, groupId })).errorCode, transactionalId);
-      });
-      await this.#group.ask(async (connection) => {
-        const topics = byTopic(sources, ({ partition, position, metadata }) => ({
-          partitionIndex: partition,
-          committedOffset: position,
-          committedMetadata: metadata,
-        }));
-        const answer = await connection.request(apis.txnOffsetCommit, { ...own, groupId, topics });
-        for (const { errorCode } of answer.topics.flatMap(({ partitions }) => partitions)) check(errorCode, groupId);
-      });
-    };
     const write = async (): Promise<void> => {
       const writers = this.#writers;
       await Promise.all(written.map((each) => this.#write(each)));
       // If the commit has failed meanwhile, its record must not get into a transaction of the next epoch.
       if (last !== undefined && writers === this.#writers) await this.#write({ ...last, records: [last.record()] });
     };
-    await Promise.all([commitOffset(), write()]);
+    await Promise.all([this.#addOffsets(own, sources), write()]);
     await this.#transactions.endTransaction(own, true);
+  }
+
+  /**
+   * Commits the offsets if `isAllowed` resolves with true, and returns its answer. While it runs, the offsets are
+   * pending, so each process that asks for stable positions waits for the outcome.
+   */
+  async commitOffsetsIf(sources: readonly SourceOffset[], isAllowed: () => Promise<boolean>): Promise<boolean> {
+    const own = this.#identity;
+    await this.#addOffsets(own, sources);
+    const commits = await isAllowed();
+    await this.#transactions.endTransaction(own, commits);
+    return commits;
+  }
+
+  get #identity(): Identity {
+    const { producerId, producerEpoch } = this.#producer;
+    return { transactionalId: this.#options.transactionalId, producerId, producerEpoch };
+  }
+
+  async #addOffsets(own: Identity, sources: readonly SourceOffset[]): Promise<void> {
+    const { transactionalId, groupId } = this.#options;
+    await this.#transactions.ask(async (connection) => {
+      check((await connection.request(apis.addOffsetsToTxn, { ...own, groupId })).errorCode, transactionalId);
+    });
+    await this.#group.ask(async (connection) => {
+      const topics = byTopic(sources, ({ partition, position, metadata }) => ({
+        partitionIndex: partition,
+        committedOffset: position,
+        committedMetadata: metadata,
+      }));
+      const answer = await connection.request(apis.txnOffsetCommit, { ...own, groupId, topics });
+      for (const { errorCode } of answer.topics.flatMap(({ partitions }) => partitions)) check(errorCode, groupId);
+    });
   }
 
   /** Returns the offset after the last record that it has written to the partition since `begin`, or 0. */

@@ -9,7 +9,10 @@ import {
   string,
   type Topology,
 } from '../../../src/embed/embed.ts';
+import { GroupMember } from '../../../src/embed/streams/group-member.ts';
 import { Task } from '../../../src/embed/streams/task.ts';
+import { TransactionalWriter } from '../../../src/kafka/write/transactional-writer.ts';
+import { deferred } from '../../../src/runtime/promises.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import {
   abortedTransaction,
@@ -251,6 +254,92 @@ describe(`stream on ${kafkaName}`, function () {
       await withAdmin(kafka, (admin) => admin.deleteGroups([spending().name]));
       await produceRaw(kafka, target, [{ key: 'ana', value: '6' }]);
       expect(await refusalOf({ resumeAfterPause: true })).to.include('Use a new table.');
+    });
+  });
+
+  describe('with an empty table, while a process that saves no positions starts over', () => {
+    const { run: runTask } = Task.prototype;
+    const { begin, commit, positions } = TransactionalWriter.prototype;
+    const { join } = GroupMember.prototype;
+    const balances = () =>
+      stream(orders, json<Order>())
+        .groupBy((each) => each.customer)
+        .reduce<number>((sum, each) => sum + each.amount || undefined, 0)
+        .toTable(target);
+    const startOver = () => run(balances());
+    const resume = () => run(balances(), { resumeAfterPause: true });
+    const book = (amount: number, partition: number) =>
+      produceRaw(kafka, orders, [{ ...order('ana', amount), partition }]);
+    const startOverWith = (isRun: (task: Task) => boolean) => {
+      Task.prototype.run = async function (signal) {
+        if (isRun(this)) await runTask.call(this, signal);
+      };
+      return startOver().finally(() => Object.assign(Task.prototype, { run: runTask }));
+    };
+
+    beforeEach(async () => {
+      orders = freshTopicName('orders');
+      await createTopic(kafka, orders, { partitions: 2, config: keepsOldRecords });
+      await Promise.all([book(5, 0), book(-5, 1)]);
+      const first = await resume();
+      await until(async () => (await first.status()).records === 4);
+      await first.close();
+      await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
+    });
+    afterEach(() => {
+      Object.assign(TransactionalWriter.prototype, { begin, commit, positions });
+      GroupMember.prototype.join = join;
+    });
+
+    it('does not set back the offsets of that process', async () => {
+      await book(1, 0);
+      TransactionalWriter.prototype.begin = function () {
+        TransactionalWriter.prototype.begin = begin;
+        this.positions = async (topic, ...rest) => {
+          const found = await positions.call(this, topic, ...rest);
+          if (topic === orders) return found;
+          this.positions = positions;
+          await using plain = await startOver();
+          await until(async () => (await plain.status()).records === 8);
+          await expectResults({ ana: 1 });
+          return found;
+        };
+        return this.begin();
+      };
+      await resume();
+      await book(100, 0);
+      await expectResults({ ana: 101 });
+    });
+
+    it('fences that process if it has read records, but has not committed them', async () => {
+      const [hasRead, isRestored] = [deferred(), deferred()];
+      TransactionalWriter.prototype.commit = async function (...all) {
+        TransactionalWriter.prototype.commit = commit;
+        hasRead.resolve();
+        await isRestored.promise;
+        return this.commit(...all);
+      };
+      const plain = await startOverWith(({ topic, partition }) => topic === orders && partition === 0);
+      await hasRead.promise;
+      GroupMember.prototype.join = async function () {
+        isRestored.resolve();
+        await plain.close();
+        return join.call(this);
+      };
+      await resume().finally(isRestored.resolve);
+      await book(100, 0);
+      await expectResults({ ana: 100 });
+    });
+
+    it('refuses until that process has reached all partitions', async () => {
+      const plain = await startOverWith(({ topic, partition }) => topic !== orders || partition === 0);
+      await expectResults({ ana: 5 });
+      await plain.close();
+      expect(await resume().then(() => '', String)).to.include('has started over');
+      const next = await startOver();
+      await expectResults({});
+      await next.close();
+      await resume();
     });
   });
 
