@@ -79,7 +79,7 @@ export class Access implements Service {
             jwtLines: [],
             troubles: [],
           };
-    this.#limits = new UserLimits(options);
+    this.#limits = new UserLimits(options, options.tables.memory);
     this.logins = new Logins({ ...options, list, memory: options.tables.memory });
   }
 

@@ -1,7 +1,7 @@
 import type { Clock } from './clock.ts';
 import { BitacoraError, FatalError } from './errors.ts';
 import type { Logger } from './logger.ts';
-import { getOrAdd } from './maps.ts';
+import { type Holding, WorkingMemory } from './working-memory.ts';
 
 /**
  * The activities of which a user may have only a limited number at a time: running queries, or live results and
@@ -27,6 +27,8 @@ const loginLimits: Limits = { requests: 200, queries: 32, live: 400 };
 const secondMs = 1_000;
 /** The log reports a user's refusals at most once in this time, and the node looks for idle users this often. */
 const periodMs = 60_000;
+/** The memory that a user's counts take besides the name. */
+const usageBytes = 200;
 
 const texts: Readonly<Record<Kind, { readonly unit: string; readonly cure: string }>> = {
   requests: { unit: 'requests a second', cure: 'Try again in a second' },
@@ -87,9 +89,11 @@ export class UserLimits {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #users = new Map<string, Usage>();
+  readonly #held: Holding;
   #cancelSweep: (() => void) | undefined;
 
-  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
+  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }, account = new WorkingMemory()) {
+    this.#held = account.open('bookkeeping');
     this.#clock = clock;
     this.#logger = logger;
   }
@@ -139,17 +143,26 @@ export class UserLimits {
 
   #usageOf({ name }: User): Usage {
     const nowMs = this.#clock.monotonicMs();
-    const usage = getOrAdd(this.#users, name, () => ({ queries: 0, live: 0, owedMs: 0, atMs: nowMs, quietUntilMs: 0 }));
+    const usage = this.#users.get(name) ?? this.#add(name, nowMs);
     usage.owedMs = Math.max(0, usage.owedMs - (nowMs - usage.atMs));
     usage.atMs = nowMs;
     this.#cancelSweep ??= this.#clock.after(periodMs, this.#sweep);
     return usage;
   }
 
+  #add(name: string, nowMs: number): Usage {
+    const usage = { queries: 0, live: 0, owedMs: 0, atMs: nowMs, quietUntilMs: 0 };
+    this.#users.set(name, usage);
+    this.#held.add(usageBytes + name.length);
+    return usage;
+  }
+
   readonly #sweep = (): void => {
     const nowMs = this.#clock.monotonicMs();
     for (const [user, { queries, live, owedMs, atMs, quietUntilMs }] of this.#users) {
-      if (queries + live === 0 && nowMs >= Math.max(atMs + owedMs, quietUntilMs)) this.#users.delete(user);
+      if (queries + live > 0 || nowMs < Math.max(atMs + owedMs, quietUntilMs)) continue;
+      this.#users.delete(user);
+      this.#held.add(-(usageBytes + user.length));
     }
     this.#cancelSweep = this.#users.size === 0 ? undefined : this.#clock.after(periodMs, this.#sweep);
   };

@@ -5,7 +5,17 @@ import { workingBytes } from './memory-limits.ts';
 import type { Metrics } from './metrics.ts';
 import { paced } from './turns.ts';
 
-const parts = ['queries', 'pages', 'log', 'live', 'saved_rows', 'connections', 'caches', 'idle_buffers'] as const;
+const parts = [
+  'queries',
+  'pages',
+  'log',
+  'live',
+  'saved_rows',
+  'connections',
+  'bookkeeping',
+  'caches',
+  'idle_buffers',
+] as const;
 export type Part = (typeof parts)[number];
 
 /** The name of a user. It is undefined for clients without a login and for the node's own work, which count as one. */
@@ -242,8 +252,9 @@ export class WorkingMemory {
   }
 
   readonly #count = (holding: Holding, moreBytes: number): void => {
-    this.#bytesByPart[holding.part] += moreBytes;
-    if (holding.part !== 'caches' && holding.part !== 'idle_buffers') this.#noteRequestBytes(moreBytes);
+    const { part } = holding;
+    this.#bytesByPart[part] += moreBytes;
+    if (part !== 'bookkeeping' && part !== 'caches' && part !== 'idle_buffers') this.#noteRequestBytes(moreBytes);
     if (holding.holder.isExempt) return;
     if (holding.holder.giveWay === undefined) this.#firmBytes += moreBytes;
     else {

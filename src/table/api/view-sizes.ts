@@ -3,9 +3,11 @@ import { viewKeyBytes } from '../../query/named-view.ts';
 import type { Place } from '../../query/order.ts';
 import { parseQuery } from '../../query/query.ts';
 import { writeLimits } from '../../query/write-rule.ts';
+import { pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { paced } from '../../runtime/turns.ts';
+import type { Holding } from '../../runtime/working-memory.ts';
 import { local } from '../consistency.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
@@ -35,6 +37,12 @@ interface Count {
   shrunk: Size;
 }
 
+/** The sizes of one table's views. */
+interface Sizes {
+  readonly byName: Map<string, ViewSize>;
+  readonly memory: Holding;
+}
+
 export const unchanged: Size = { rows: 0, bytes: 0 };
 
 /** A count serves for this long at most. */
@@ -45,7 +53,9 @@ const countingShare = 0.05;
 const rowsPerPage = 2_000;
 /** Recent inserts are counted in this many periods, so that their number costs no memory. */
 const insertPeriods = 16;
-const sizesByTable = new WeakMap<Table, { readonly byName: Map<string, ViewSize>; sweptMs: number }>();
+/** An estimate of the memory that a `ViewSize` and its view take, besides the view's name. */
+const sizeBytes = 4_096;
+const sizesByTable = new WeakMap<Table, Sizes>();
 
 /**
  * Applies `rowsMax` and `bytesMax` to the rows that one client has in a named view. Clients with the same claims share
@@ -63,14 +73,28 @@ export class ViewSize {
   #inserts: { readonly untilMs: number; count: number }[] = [];
 
   static of(table: Table, view: View): ViewSize {
-    const nowMs = table.clock.monotonicMs();
-    const sizes = sizesByTable.get(table) ?? { byName: new Map<string, ViewSize>(), sweptMs: nowMs };
+    const known = sizesByTable.get(table);
+    const sizes = known ?? { byName: new Map<string, ViewSize>(), memory: table.working.account.open('bookkeeping') };
+    if (known === undefined) void ViewSize.#keep(table, sizes);
+    return getOrAdd(sizes.byName, view.name, () => {
+      sizes.memory.add(sizeBytes + view.name.length);
+      return new ViewSize(table, view);
+    });
+  }
+
+  /** Keeps the table's sizes and drops the idle ones, until none is left or the table stops. */
+  static async #keep(table: Table, sizes: Sizes): Promise<void> {
+    const { stopping } = table.replica;
     sizesByTable.set(table, sizes);
-    if (nowMs - sizes.sweptMs >= validForMs) {
-      sizes.sweptMs = nowMs;
-      for (const [name, size] of sizes.byName) if (size.#isIdle) sizes.byName.delete(name);
-    }
-    return getOrAdd(sizes.byName, view.name, () => new ViewSize(table, view));
+    do {
+      await pause(table.clock, validForMs, stopping);
+      for (const [name, size] of sizes.byName) {
+        if (!stopping.aborted && !size.#isIdle) continue;
+        sizes.byName.delete(name);
+        sizes.memory.add(-(sizeBytes + name.length));
+      }
+    } while (sizes.byName.size > 0);
+    sizesByTable.delete(table);
   }
 
   private constructor(table: Table, view: View) {

@@ -1,4 +1,5 @@
 import type { Logger } from '../../runtime/logger.ts';
+import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { ExpiredValues, KeyCopy, Store } from '../../store/store.ts';
 import type { Ending } from '../protocol/ending.ts';
 import { type Version, versionOf } from '../protocol/operation.ts';
@@ -45,14 +46,16 @@ export class Overruns {
   readonly #logger: Logger;
   /** The overruns, oldest first, keyed by the version of the overrun record. */
   readonly #all = new Map<string, Overrun>();
-  #bytes = 0;
+  readonly #held: Holding;
   /** The keys of the overruns, also of those that were closed lately. Each has one character for each byte. */
   #keys = new Set<string>();
-  #keysBytes = 0;
+  readonly #heldKeys: Holding;
 
-  constructor(store: Pick<Store, 'copies'>, logger: Logger) {
+  constructor(store: Pick<Store, 'copies'>, logger: Logger, account = new WorkingMemory()) {
     this.#store = store;
     this.#logger = logger;
+    this.#held = account.open('bookkeeping');
+    this.#heldKeys = account.open('bookkeeping');
   }
 
   /**
@@ -100,14 +103,14 @@ export class Overruns {
   forget(overrun: Overrun): void {
     if (this.#all.get(versionOf(overrun)) !== overrun) return;
     this.#all.delete(versionOf(overrun));
-    this.#bytes -= overrun.key.length + entryBytes;
+    this.#held.add(-(overrun.key.length + entryBytes));
   }
 
   clear(): void {
     this.#all.clear();
     this.#keys.clear();
-    this.#keysBytes = 0;
-    this.#bytes = 0;
+    this.#heldKeys.release();
+    this.#held.release();
   }
 
   /**
@@ -138,11 +141,11 @@ export class Overruns {
   add(overrun: Overrun): void {
     if (this.#all.has(versionOf(overrun))) return;
     this.#all.set(versionOf(overrun), overrun);
-    this.#bytes += overrun.key.length + entryBytes;
+    this.#held.add(overrun.key.length + entryBytes);
     this.hasNew = true;
     this.#noteKey(overrun.key);
     for (const oldest of this.#all.values()) {
-      if (this.#bytes <= bytesMax) return;
+      if (this.#held.bytes <= bytesMax) return;
       if (this.isOpen(oldest)) this.#logger.warn(cannotRestore(oldest, 'too many such records are waiting'));
       this.forget(oldest);
     }
@@ -150,10 +153,10 @@ export class Overruns {
 
   #noteKey(key: Buffer): void {
     this.#keys.add(key.toString('latin1'));
-    this.#keysBytes += key.length + entryBytes;
-    if (this.#keysBytes <= 2 * bytesMax) return;
+    this.#heldKeys.add(key.length + entryBytes);
+    if (this.#heldKeys.bytes <= 2 * bytesMax) return;
     this.#keys = new Set([...this.#all.values()].map((overrun) => overrun.key.toString('latin1')));
-    this.#keysBytes = this.#bytes;
+    this.#heldKeys.resize(this.#held.bytes);
   }
 
   /** Forgets the overruns whose keys have had later records, and returns the others. */

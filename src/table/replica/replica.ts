@@ -178,7 +178,7 @@ export class Replica implements Service {
     this.#memoryPrefix = memoryPrefix(kept);
     const coverage = shard?.coverage;
     this.#waits = new OffsetWaits(clock);
-    this.overruns = new Overruns(store, logger);
+    this.overruns = new Overruns(store, logger, options.memory?.working.account);
     const lineage = () => this.#follower.lineage;
     this.changes = new Changes({ ...options, lineage, coverage, kept, onlyGrows: window !== undefined });
     const parts = { ...options, lineage, changes: this.changes, overruns: this.overruns, counters: this.#counters };
@@ -362,6 +362,11 @@ export class Replica implements Service {
 
   #share(): void {
     if (!this.#hasFailed && this.changes.positions.withdrawal === undefined) this.#upkeep.share?.open(this.positions);
+  }
+
+  /** Aborts when the table stops. */
+  get stopping(): AbortSignal {
+    return this.#stopping.signal;
   }
 
   get #hasEnded(): boolean {
@@ -716,6 +721,7 @@ export class Replica implements Service {
     this.#endWaits();
     // Other tables of the node need the memory.
     this.#options.store.clear();
+    this.overruns.clear();
   }
 
   #endWaits(): void {

@@ -1,3 +1,4 @@
+import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Basics } from '../parts.ts';
 import { beginsWith } from '../view.ts';
@@ -14,6 +15,7 @@ const itemBytes = 140;
 const pageBytesMax = 64 * 1024;
 
 interface ExpiriesParts extends Pick<Basics, 'store' | 'clock'> {
+  readonly account: WorkingMemory;
   /** Returns the key as the watcher gets it. Spellings that differ in this text need a deletion each. */
   textOf(key: Buffer): string;
 }
@@ -35,25 +37,27 @@ export class Expiries {
   readonly #parts: ExpiriesParts;
   /** The expired records that the watcher has yet to get, without their values, by key. */
   readonly #due = new Map<string, StoredValue>();
-  #dueBytes = 0;
+  readonly #heldDue: Holding;
   /** The records in `#due` that the store has dropped. */
   readonly #dropped = new WeakSet<StoredValue>();
   /** The expiries in the last page. They stay due until the watcher continues after that page, which it may discard. */
   #sent: { readonly position: WatchPosition; readonly records: ReadonlyMap<string, StoredValue> } | undefined;
   /** The texts of the keys whose last event was an expiry, oldest first. */
   readonly #told = new Set<string>();
-  #toldBytes = 0;
+  readonly #heldTold: Holding;
   #wake: (() => void) | undefined;
 
   /** Collects the expiries of the keys with the prefix, from now until `signal` aborts. */
   constructor(parts: ExpiriesParts, prefix: Buffer, signal: AbortSignal) {
     this.#parts = parts;
+    this.#heldDue = parts.account.open('bookkeeping');
+    this.#heldTold = parts.account.open('bookkeeping');
     const startedMs = parts.clock.nowMs();
     const expired = (key: Buffer, id: number): void => {
       const record = beginsWith(key, prefix) ? parts.store.rows?.valueOf(id)?.copy(false) : undefined;
-      if (record === undefined || record.expiresAtMs! <= startedMs || this.#dueBytes > bytesMax) return;
+      if (record === undefined || record.expiresAtMs! <= startedMs || this.#heldDue.bytes > bytesMax) return;
       const name = key.toString('latin1');
-      if (!this.#due.has(name)) this.#dueBytes += itemBytes + name.length;
+      if (!this.#due.has(name)) this.#heldDue.add(itemBytes + name.length);
       this.#due.set(name, record);
       this.#wake?.();
     };
@@ -62,7 +66,13 @@ export class Expiries {
       if (record !== undefined) this.#dropped.add(record);
     };
     const emptied = (): void => this.#forgetDue();
-    signal.addEventListener('abort', parts.store.listeners.add({ expired, keyRemoved, emptied }));
+    const stopListening = parts.store.listeners.add({ expired, keyRemoved, emptied });
+    signal.addEventListener('abort', () => {
+      stopListening();
+      this.#forgetDue();
+      this.#told.clear();
+      this.#heldTold.release();
+    });
   }
 
   /**
@@ -73,7 +83,7 @@ export class Expiries {
     const { after, signal, limit, query } = request;
     if (after === this.#sent?.position) for (const [name, record] of this.#sent.records) this.#settle(name, record);
     this.#sent = undefined;
-    if (this.#dueBytes > bytesMax) {
+    if (this.#heldDue.bytes > bytesMax) {
       this.#forgetDue();
       throw gone('more values have expired than the table can keep for a slow watcher');
     }
@@ -97,16 +107,16 @@ export class Expiries {
       if (gone !== 'expired' && this.#told.size === 0) return true;
       const row = this.#parts.textOf(key);
       const wasTold = this.#told.delete(row);
-      if (wasTold) this.#toldBytes -= itemBytes + row.length;
+      if (wasTold) this.#heldTold.add(-(itemBytes + row.length));
       if (gone !== 'expired') return true;
       this.#told.add(row);
-      this.#toldBytes += itemBytes + row.length;
+      this.#heldTold.add(itemBytes + row.length);
       return !wasTold;
     });
     for (const row of this.#told) {
-      if (this.#toldBytes <= bytesMax) break;
+      if (this.#heldTold.bytes <= bytesMax) break;
       this.#told.delete(row);
-      this.#toldBytes -= itemBytes + row.length;
+      this.#heldTold.add(-(itemBytes + row.length));
     }
     return { ...page, changes };
   }
@@ -139,11 +149,11 @@ export class Expiries {
   #settle(name: string, record: StoredValue): void {
     if (this.#due.get(name) !== record) return;
     this.#due.delete(name);
-    this.#dueBytes -= itemBytes + name.length;
+    this.#heldDue.add(-(itemBytes + name.length));
   }
 
   #forgetDue(): void {
     this.#due.clear();
-    this.#dueBytes = 0;
+    this.#heldDue.release();
   }
 }

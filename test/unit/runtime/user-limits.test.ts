@@ -3,6 +3,7 @@ import { type Entry, type JwtLine, parseAccessFile } from '../../../src/runtime/
 import { BitacoraError, orError } from '../../../src/runtime/errors.ts';
 import { entryOfLogin } from '../../../src/runtime/logins/entry.ts';
 import { limitOf, UserLimits } from '../../../src/runtime/user-limits.ts';
+import { WorkingMemory } from '../../../src/runtime/working-memory.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 
@@ -73,6 +74,15 @@ describe('the limits of a user', () => {
       await clock.pass(10_000);
     }
     expect(lines).to.have.length(2);
+  });
+
+  it('count in working memory until the user is forgotten', async () => {
+    const account = new WorkingMemory();
+    limits = new UserLimits({ clock, logger: keepingLogger(lines) }, account);
+    admitted(entryWith('limit:requests=100'), 100);
+    expect(account.bytesOf('bookkeeping')).to.be.within(100, 1_000);
+    await clock.pass(120_000);
+    expect(account.bytesOf('bookkeeping')).to.equal(0);
   });
 
   it('forget users who have left, but not those who hold a place', async () => {

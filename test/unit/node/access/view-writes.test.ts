@@ -347,6 +347,14 @@ describe('writes through a view', () => {
       return ViewSize.of(table, view!);
     }
 
+    it('count in working memory until the table stops', async () => {
+      await emptySize();
+      const heldBytes = () => node.table.working.account.bytesOf('bookkeeping');
+      const bytesBefore = heldBytes();
+      await node.table.stop();
+      expect(bytesBefore - heldBytes()).to.be.above(1_000);
+    });
+
     it('get the room of a write that fails while the rows are counted anew', async () => {
       const size = await emptySize();
       const failing = await size.take({ rows: 1, bytes: 2_000 }, 'ana');

@@ -8,6 +8,7 @@ import type { KeyedRecord } from '../../../../src/kafka/log.ts';
 import { partitioners } from '../../../../src/kafka/partitioner.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
+import { WorkingMemory } from '../../../../src/runtime/working-memory.ts';
 import { openTable } from '../../../../src/table/open-table.ts';
 import { endingHeader, readEnding } from '../../../../src/table/protocol/ending.ts';
 import { Overruns } from '../../../../src/table/replica/overruns.ts';
@@ -455,12 +456,16 @@ describe('the overruns that wait', () => {
   it('take bounded memory, and the node names each one that it gives up', () => {
     const lines: string[] = [];
     const tombstone = { partition: 0, offset: 1_000, timestampMs: 0, isTombstone: true, isLive: false };
-    const overruns = new Overruns({ copies: () => [tombstone] }, keepingLogger(lines));
+    const account = new WorkingMemory();
+    const overruns = new Overruns({ copies: () => [tombstone] }, keepingLogger(lines), account);
     for (let offset = 0; offset < 100; offset += 1) {
       overruns.add({ key: Buffer.alloc(65_536), partition: 0, offset, by: 1_000 });
     }
     const { records } = JSON.parse(overruns.toText()!) as { records: unknown[] };
     expect([records.length, lines.length]).to.deep.equal([63, 37]);
     expect(lines[0]).to.contain('offset 0 of partition 0');
+    expect(account.bytesOf('bookkeeping')).to.be.above(63 * 65_536);
+    overruns.clear();
+    expect(account.bytesOf('bookkeeping')).to.equal(0);
   });
 });

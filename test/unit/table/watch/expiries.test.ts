@@ -77,6 +77,21 @@ describe('the expiry of a value', () => {
     });
   }
 
+  it('counts in working memory until its watcher leaves', async () => {
+    await start();
+    const heldBytes = () => table.working.account.bytesOf('bookkeeping');
+    const read = await watch('');
+    append('a'.repeat(1_000), '1', 300);
+    await read();
+    await rig.clock.pass(300);
+    expect(heldBytes()).to.be.within(1_000, 2_000);
+    await read();
+    await read();
+    expect(heldBytes()).to.be.within(1_000, 2_000);
+    leaving.abort();
+    expect(heldBytes()).to.equal(0);
+  });
+
   it('gets its tombstone on time', async () => {
     await start();
     const found: string[] = [];
