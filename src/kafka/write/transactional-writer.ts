@@ -8,7 +8,7 @@ import type { Compression } from '../options.ts';
 import { type EncodableRecord, recordBytesMax } from '../protocol/batch-encoder.ts';
 import { isRetriable, KafkaError, type KafkaErrorName } from '../protocol/errors.ts';
 import type { SendOutcome } from './batch.ts';
-import { Coordinator, check, type ProducerEpoch, type Retries, retried } from './coordinator.ts';
+import { Coordinator, check, type ProducerEpoch, type Retries, retried, type Transactional } from './coordinator.ts';
 import { batchRoomBytes } from './produce-lanes.ts';
 import { identityLost, PartitionWriter } from './writer.ts';
 
@@ -39,8 +39,6 @@ export interface SourceOffset extends GroupOffset {
   readonly topic: string;
   readonly partition: number;
 }
-
-type Identity = ProducerEpoch & { readonly transactionalId: string };
 
 const batchRecordsMax = 10_000;
 
@@ -154,12 +152,12 @@ export class TransactionalWriter {
     return commits;
   }
 
-  get #identity(): Identity {
+  get #identity(): Transactional {
     const { producerId, producerEpoch } = this.#producer;
     return { transactionalId: this.#options.transactionalId, producerId, producerEpoch };
   }
 
-  async #addOffsets(own: Identity, sources: readonly SourceOffset[]): Promise<void> {
+  async #addOffsets(own: Transactional, sources: readonly SourceOffset[]): Promise<void> {
     const { transactionalId, groupId } = this.#options;
     await this.#transactions.ask(async (connection) => {
       check((await connection.request(apis.addOffsetsToTxn, { ...own, groupId })).errorCode, transactionalId);
