@@ -157,13 +157,14 @@ export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswe
  * Returns the holder's error if it concerns the read itself. Returns undefined for other errors, such as a refused
  * signature.
  */
-function errorOf({ code, detail }: Fields, { status, headers }: RawAnswer): BitacoraError | undefined {
+function errorOf({ code, detail, buildingColumns }: Fields, { status, headers }: RawAnswer): BitacoraError | undefined {
   if (![409, 422, 501, 503].includes(status)) return undefined;
   if (!isText(code) || !Object.hasOwn(errorTable, code) || !isText(detail)) return undefined;
   const known = code as ErrorCode;
   if (errorTable[known].status !== status) return undefined;
   const ends = String(headers['bitacora-position'] ?? '').matchAll(/(\d{1,6}):(\d{1,15})/g);
   return new BitacoraError(known, detail.slice(0, 1_000), {
+    ...(buildingColumns === true && { facts: { buildingColumns } }),
     ...(known === 'position_unknown' && { ends: new Map([...ends].map(([, a, b]) => [Number(a), Number(b)])) }),
   });
 }

@@ -193,9 +193,10 @@ function conditionOf(onlyIf: unknown): Condition | undefined {
 export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutcome[]): string {
   const shown = outcomes.map((outcome, i) => {
     if (outcome instanceof BitacoraError) {
-      const { code, detail, current } = outcome;
+      const { code, detail, current, facts } = outcome;
       const ticket = outcome instanceof NewTicket ? outcome.ticket : undefined;
-      return { code, detail, current: current && { partition: current.partition, offset: current.offset }, ticket };
+      const version = current && { partition: current.partition, offset: current.offset };
+      return { code, detail, current: version, ticket, rowBytesMax: facts?.rowBytesMax };
     }
     const { result, records } = outcome;
     const { name, args } = calls[i]!;
@@ -254,13 +255,15 @@ export function noOutcomes({ calls }: OwnerCall): readonly CallOutcome[] {
 }
 
 function outcomeOf(outcome: unknown, partition: number, { name, args }: NamedCall): CallOutcome | undefined {
-  const { code, detail, current, ticket, result, records: rows = outcome } = (outcome ?? {}) as Fields;
+  const { code, detail, current, ticket, rowBytesMax, result, records: rows = outcome } = (outcome ?? {}) as Fields;
   if (!Array.isArray(rows)) {
     if (typeof code !== 'string' || !Object.hasOwn(errorTable, code) || typeof detail !== 'string') return undefined;
     if (code === 'owner_changed' && isTicket(ticket)) return new NewTicket(ticket);
     const version = conditionOf(current);
-    const facts = typeof version === 'object' ? { current: version } : {};
-    return new BitacoraError(code as ErrorCode, detail.slice(0, 1_000), facts);
+    return new BitacoraError(code as ErrorCode, detail.slice(0, 1_000), {
+      ...(typeof version === 'object' && { current: version }),
+      ...(typeof rowBytesMax === 'number' && { facts: { rowBytesMax } }),
+    });
   }
   const group = name === writeName ? (args as WriteGroup) : undefined;
   if (group !== undefined && rows.length !== group.length) return undefined;

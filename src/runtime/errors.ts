@@ -399,10 +399,14 @@ export type ErrorCode = keyof typeof errorTable;
 export interface ErrorFacts {
   /** With `query_too_slow`, a later attempt may succeed, because the query's columns are still being built. */
   readonly buildingColumns?: boolean;
-  /** With `login_required`, the reason why a token is not valid. */
+  /** With `login_required`, the reason why a token is not valid. With `query`, the fault of that query. */
   readonly reason?: string;
-  /** With `parameter_invalid`, the bounds of a query over the log that `detail` names in quotes. */
+  /** With `parameter_invalid`, the parameters of a read of the log or the past that `detail` names in quotes. */
   readonly parameters?: readonly string[];
+  /** The name of the live query for which a request is refused. */
+  readonly query?: string;
+  /** With `value_too_large`, the view's limit that the row exceeds. */
+  readonly rowBytesMax?: number;
 }
 
 interface BitacoraErrorOptions {
@@ -467,6 +471,11 @@ export function asError(thrown: unknown): Error {
 export function orThrow<T>(result: T | BitacoraError): T {
   if (result instanceof BitacoraError) throw result;
   return result;
+}
+
+/** Returns the error for the parameters that `detail` names in quotes. Commands show their flags there. */
+export function invalidParameters(parameters: readonly string[], detail: string): BitacoraError {
+  return new BitacoraError('parameter_invalid', detail, { facts: { parameters } });
 }
 
 export function outcomeUnknown(): BitacoraError {

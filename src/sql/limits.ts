@@ -1,3 +1,5 @@
+import { type Notice, notice } from './notice.ts';
+
 /** The minimum memory of a SQL process. It needs most of this to start if PGlite's files are not cached. */
 export const processBytesMin = 768 * 2 ** 20;
 
@@ -10,7 +12,7 @@ export function usualProcessBytes(machineBytes: number, processes: number): numb
 export const sampleWithinMs = 10_000;
 
 /** Limits a list to `countMax` notices. If it cuts any, the last notice says that some were left out. */
-export function firstNotices(notices: readonly string[], countMax: number): readonly string[] {
+export function firstNotices(notices: readonly Notice[], countMax: number): readonly Notice[] {
   if (notices.length <= countMax) return notices;
-  return [...notices.slice(0, countMax - 1), 'Further notices are left out.'];
+  return [...notices.slice(0, countMax - 1), notice('more_notices', 'Further notices are left out.')];
 }

@@ -6,6 +6,7 @@ import type { FeedRequest } from './copy/messages.ts';
 import type { Explained, PlanFacts, Planned } from './direct/plan.ts';
 import type { RowList } from './encoded-rows.ts';
 import type { LogAsk } from './log/answers.ts';
+import type { Notice } from './notice.ts';
 import { SqlError, type SqlFault } from './sql-error.ts';
 import type { ListedTypes, NamedColumn, NamedDescription, SettingChange, Statement } from './statement.ts';
 
@@ -17,7 +18,7 @@ export interface ResultHead {
   readonly columns: readonly NamedColumn[];
   /** Holds the position of each partition, for each table that the statement reads. */
   readonly positions: Readonly<Record<string, readonly number[]>>;
-  readonly notices: readonly string[];
+  readonly notices: readonly Notice[];
   /** Lists the statement's calls of `set_config`, in the order in which they take effect. */
   readonly changes?: readonly SettingChange[] | undefined;
   /** A statement that asks the catalogue for columns tells a door with sessions which types it may have shown. */

@@ -1,3 +1,5 @@
+import type { TypeRemedy } from '../query/hints/type-remedy.ts';
+
 /** The fields of a PostgreSQL error. It is plain data, so that it can be sent between processes. */
 export interface SqlFault {
   /** PostgreSQL's SQLSTATE, such as `42703`. */
@@ -5,6 +7,8 @@ export interface SqlFault {
   readonly message: string;
   readonly detail?: string | undefined;
   readonly hint?: string | undefined;
+  /** The types that `hint` advises. */
+  readonly remedy?: TypeRemedy | undefined;
   /** The position of the error in the statement, in code points, counted from 1. */
   readonly position?: number | undefined;
 }

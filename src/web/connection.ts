@@ -1,3 +1,4 @@
+import type { ErrorFacts } from '../runtime/errors.ts';
 import { DatabaseError, type Problem } from './error.ts';
 import { parse } from './json.ts';
 import { type Login, Logins, type TokenOptions } from './logins.ts';
@@ -143,13 +144,17 @@ function mayHaveWritten({ code, status }: DatabaseError): boolean {
 async function errorOf(response: Response): Promise<DatabaseError> {
   const { status, headers } = response;
   const text = await response.text();
-  const problem = headers.get('Content-Type')?.includes('problem+json') ? (parse(text) as Problem) : undefined;
+  const problem = headers.get('Content-Type')?.includes('problem+json')
+    ? (parse(text) as Problem & ErrorFacts)
+    : undefined;
   // Ignore `Retry-After` in a node's 503: it always asks for a second, although most causes pass much sooner.
   const retryAfterMs = problem?.code && status === 503 ? undefined : pauseOf(headers.get('Retry-After'));
   if (problem?.code) {
     // Remove the name of a live query from the text. The client numbers these queries itself, so their names mean
-    // nothing to its user.
-    const detail = problem.detail?.replace(/^In the query "\d+": |(the query) "\d+"/, '$1');
+    // nothing to its user. The pattern serves nodes up to 0.4.0, which send no `query`.
+    const detail = problem.query
+      ? problem.reason!
+      : problem.detail?.replace(/^In the query "\d+": |(the query) "\d+"/, '$1');
     const hasPositions = problem.code === 'position_unknown' || problem.code === 'key_not_found';
     return new DatabaseError({ ...problem, detail, retryAfterMs }, hasPositions ? response : undefined);
   }

@@ -17,7 +17,12 @@ export function gapLine({ code, message }: { readonly code: string; readonly mes
 
 /** Converts the error of a query over the log into that of a command. */
 export function commandErrorOf(error: BitacoraError): FatalError {
-  const { parameters = [] } = error.facts ?? {};
-  const message = parameters.reduce((text, name) => text.replace(`"${name}"`, `--${name}`), error.detail);
+  const message = withFlags(error.detail, error.facts?.parameters ?? []);
   return new (error.code === 'parameter_invalid' ? UsageError : FatalError)(message, { cause: error });
+}
+
+/** Replaces the quoted names of these parameters with their flags, such as `"asOf"` with `--as-of`. */
+export function withFlags(detail: string, parameters: readonly string[]): string {
+  const flagOf = (name: string): string => `--${name.replace(/[A-Z]/g, '-$&').toLowerCase()}`;
+  return parameters.reduce((text, name) => text.replace(`"${name}"`, flagOf(name)), detail);
 }

@@ -1,6 +1,7 @@
 // Calls the HTTP API with the stored login. It does not use the client library in src/web: see ADR 42.
 
 import { closingQuote, valueEnd } from '../../formats/json/text.ts';
+import type { TypeRemedy } from '../../query/hints/type-remedy.ts';
 import type { ErrorFacts } from '../../runtime/errors.ts';
 import type { ErrorCode } from '../../web/error.ts';
 import type { Version } from '../../web/types.ts';
@@ -127,6 +128,7 @@ export interface Problem extends ErrorFacts {
   code?: ErrorCode;
   position?: number;
   hint?: string;
+  remedy?: TypeRemedy;
 }
 
 export class ApiError extends Error {

@@ -1,6 +1,7 @@
 // Asks the node for the results of statements and for the columns of tables, and quotes names and strings for SQL.
 
 import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
+import type { TypeRemedy } from '../../query/hints/type-remedy.ts';
 import { ApiError, json, lines, request } from '../base/api.ts';
 import type { LogRead } from '../log/read.ts';
 
@@ -16,6 +17,7 @@ export interface ColumnJson {
 export interface Result {
   columns: ColumnJson[];
   notices: string[];
+  noticeDetails?: { remedy?: TypeRemedy }[];
   rows: string[][];
   isWhole: boolean;
 }

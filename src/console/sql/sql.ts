@@ -1,7 +1,7 @@
 // The SQL page. The console loads the files of this folder only when this page is opened.
 
 import { guarded, resultLine } from '../../formats/csv.ts';
-import { flagsOpening, remedyIn, type TypeRemedy } from '../../query/hints/type-remedy.ts';
+import type { TypeRemedy } from '../../query/hints/type-remedy.ts';
 import { addressOf, type Place } from '../base/address.ts';
 import { ApiError, keyText } from '../base/api.ts';
 import { button, count, duration, h, rowCount, saveFile, verbatim } from '../base/dom.ts';
@@ -311,11 +311,10 @@ function placeOf({ sql, problem }: Statement) {
 }
 
 /** Shows a hint or a notice. Under `bitacora explore`, a button takes the place of the flags at its end. */
-function adviceView(page: SqlPage, last: Statement, text: string) {
-  const remedy = page.host.explore() && remedyIn(text);
-  if (remedy === undefined) return [text];
+function adviceView(page: SqlPage, last: Statement, text: string, remedy: TypeRemedy | undefined) {
+  if (remedy === undefined || !page.host.explore()) return [text];
   const apply = button('Change the types and run again', () => page.applyRemedy(remedy, last));
-  return [text.slice(0, text.indexOf(flagsOpening)), apply];
+  return [`${remedy.reason} `, apply];
 }
 
 function problemView(page: SqlPage, last: Statement, problem: Error) {
@@ -335,7 +334,7 @@ function problemView(page: SqlPage, last: Statement, problem: Error) {
         h('mark', last.sql.slice(start, end) || ' '),
         after.slice(0, 80),
       ),
-    hint && h('p', adviceView(page, last, hint)),
+    hint && h('p', adviceView(page, last, hint, problem.problem.remedy)),
   );
 }
 
@@ -343,7 +342,7 @@ function outcomeView(page: SqlPage) {
   const { last } = page;
   if (last?.problem) return problemView(page, last, last.problem);
   if (last?.result === undefined) return undefined;
-  const { columns, rows, notices, isWhole } = last.result;
+  const { columns, rows, notices, noticeDetails, isWhole } = last.result;
   const { zone } = page.host;
   const cellView = (json: string, at: number) => {
     const column = columns[at]!;
@@ -380,7 +379,9 @@ function outcomeView(page: SqlPage) {
     h(
       'div',
       { id: 'troubles' },
-      notices.map((text) => h('p', { class: 'problem advice' }, adviceView(page, last, text))),
+      notices.map((text, i) =>
+        h('p', { class: 'problem advice' }, adviceView(page, last, text, noticeDetails?.[i]?.remedy)),
+      ),
     ),
     chartView(last.result, zone, last.series, () => page.host.render()),
     h(

@@ -185,8 +185,19 @@ const change = object({
 const homes = object({ partitioner: string, partitions: integer });
 
 const sqlColumns = { type: 'array', items: object({ name: string, type: string }) };
-const errorFacts = { 'buildingColumns?': boolean, 'reason?': string, 'parameters?': listOf(string) };
-const sqlFault = { 'sqlState?': string, 'position?': integer, 'hint?': string };
+const errorFacts = {
+  'buildingColumns?': boolean,
+  'reason?': string,
+  'parameters?': listOf(string),
+  'query?': string,
+  'rowBytesMax?': integer,
+};
+const typeRemedy = object({
+  types: listOf(object({ table: string, field: string, type: string })),
+  isStrict: boolean,
+  reason: string,
+});
+const sqlFault = { 'sqlState?': string, 'position?': integer, 'hint?': string, 'remedy?': typeRemedy };
 
 const nodeState = { 'lagMs?': long, 'logAnswers?': boolean, 'splitKeys?': long, 'shard?': string };
 const tableStatus = open({
@@ -445,6 +456,7 @@ export const schemas = {
     columns: sqlColumns,
     positions: { ...positions, description: 'The position of each table. Topics are not in step with each other.' },
     notices: { type: 'array', items: string },
+    'noticeDetails?': listOf(object({ code: string, message: string, 'table?': string, 'remedy?': typeRemedy })),
     rows: { type: 'array', items: { type: 'array', items: {} } },
     'error?': { ...object({ ...problem, ...sqlFault }), description: 'The statement has failed after these rows.' },
   }),

@@ -1,5 +1,6 @@
 import { guarded, resultLine, textCell } from '../../formats/csv.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import { messagesOf } from '../../sql/notice.ts';
 import type { NamedColumn, SqlClient, SqlResult, SqlService } from '../../sql/service.ts';
 import { SqlError } from '../../sql/sql-error.ts';
 import { namedTopic } from '../topic-in-positions.ts';
@@ -45,7 +46,12 @@ const codes: readonly (readonly [RegExp, ErrorCode])[] = [
  */
 export async function* resultJson(result: SqlResult): AsyncGenerator<string> {
   const { columns, notices } = result;
-  const head = JSON.stringify({ columns: columns.map(columnJson), positions: positionsOf(result), notices });
+  const head = JSON.stringify({
+    columns: columns.map(columnJson),
+    positions: positionsOf(result),
+    notices: messagesOf(notices),
+    noticeDetails: notices.length > 0 ? notices : undefined,
+  });
   const writers = columns.map(jsonWriterOf);
   const batches = batchesOf(result);
   const { value: first = [] } = await batches.next();
@@ -93,9 +99,10 @@ export async function tablesJson(
 export function sqlProblem(error: unknown): Problem | undefined {
   if (error instanceof BitacoraError) return problemOf(error.code, error.detail);
   if (!(error instanceof SqlError)) return undefined;
-  const { state, message, detail, hint, position } = error.fault;
+  const { state, message, detail, hint, remedy, position } = error.fault;
   const code = codes.find(([pattern]) => pattern.test(state))?.[1] ?? 'sql_invalid';
-  return problemOf(code, detail === undefined ? message : `${message}\n${detail}`, { sqlState: state, position, hint });
+  const text = detail === undefined ? message : `${message}\n${detail}`;
+  return problemOf(code, text, { sqlState: state, position, hint, remedy });
 }
 
 export function positionsOf({ tables }: SqlResult): Record<string, string> {

@@ -10,6 +10,7 @@ import { type Clock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, orError, orThrow } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { paced } from '../../runtime/turns.ts';
+import { messagesOf } from '../../sql/notice.ts';
 import { type SqlService, sqlIsOff } from '../../sql/service.ts';
 import type { FoundIncluding, Key, QueryPage, TableApi } from '../../table/api/table-api.ts';
 import { local } from '../../table/consistency.ts';
@@ -333,7 +334,7 @@ async function runSql(call: ToolCall): Promise<Answer> {
   } finally {
     result.close();
   }
-  const head = JSON.stringify({ columns: columns.map(columnJson), notices });
+  const head = JSON.stringify({ columns: columns.map(columnJson), notices: messagesOf(notices) });
   const { shown, hasParts } = fitting(rows, Math.min(limits.listBytes, limits.bytes - Buffer.byteLength(head) - 16));
   return {
     words: [

@@ -424,7 +424,7 @@ export class Session {
   }
 
   #notifyOf({ notices, tables }: Pick<SqlResult, 'notices' | 'tables'>): void {
-    for (const notice of notices) this.#options.notify('NOTICE', '00000', notice);
+    for (const { message } of notices) this.#options.notify('NOTICE', '00000', message);
     for (const { name, staleMs } of tables) {
       if (staleMs !== undefined) this.#warn('01000', `The rows of "${name}" are ${withCommas(staleMs)} ms old.`);
     }

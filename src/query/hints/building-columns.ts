@@ -11,6 +11,6 @@ export const buildingColumns = 'Its columns are being built, and that goes on';
 
 /** Whether a node's error says that the query timed out while its columns were still being built. */
 export function isBuildingColumns({ code, message, problem }: Refusal): boolean {
-  // The error has only the words if it comes from an earlier release, or was passed on from another node.
+  // The error has only the words if it comes from a node of an earlier release, or was passed on by one.
   return code === 'query_too_slow' && (problem?.buildingColumns ?? message.includes(buildingColumns));
 }

@@ -1,6 +1,7 @@
 import { resultJson, sqlProblem, tablesJson } from '../../doors/http/sql-results.ts';
 import { sqlClientOf, topicNotices } from '../../node/sql-client.ts';
 import { systemClock } from '../../runtime/clock.ts';
+import { messagesOf, type Notice } from '../../sql/notice.ts';
 import type { SqlResult } from '../../sql/service.ts';
 import type { Statement } from '../../sql/statement.ts';
 import type { Table } from '../../table/table.ts';
@@ -48,7 +49,7 @@ export async function startLocalSql(options: PartsOptions & { readonly runsOnce?
     throw error;
   });
   let unstored: UnstoredTopics | undefined;
-  const noticesOf = (name: string): readonly string[] => {
+  const noticesOf = (name: string): readonly Notice[] => {
     const topic = unstored?.named.get(name);
     return topic === undefined ? client.noticesOf!(name) : topicNotices(name, topic.about.notes, topic.hiddenOffsets);
   };
@@ -71,7 +72,7 @@ export async function startLocalSql(options: PartsOptions & { readonly runsOnce?
       [
         ...[...(unstored?.named ?? [])].map(([name, { about }]) => ({ name, about })),
         ...open.all.map((each) => ({ ...each, name: each.table.name })),
-      ].map((each) => ({ ...each, notices: topicNotices(each.name, each.about.notes, 0) })),
+      ].map((each) => ({ ...each, notices: messagesOf(topicNotices(each.name, each.about.notes, 0)) })),
     problemOf: (error) => sqlProblem(error)?.body,
     stop,
   };

@@ -3,10 +3,11 @@
 import { shown } from '../../formats/documents/path.ts';
 import { countryAdvice } from '../../formats/times/spellings.ts';
 import type { TableShape, WidenedColumn } from '../copy/shape.ts';
+import type { Advice } from '../notice.ts';
 import { quoted } from '../routing/names.ts';
 import type { Route } from '../routing/route.ts';
 import { SqlError, type SqlFault } from '../sql-error.ts';
-import { memberSql, type Need, neededType, remedyFor, valuesOf } from './remedy.ts';
+import { memberSql, type Need, neededType, typeAdvice, valuesOf } from './remedy.ts';
 
 const columnsMax = 3;
 const needsMax = 20;
@@ -43,7 +44,9 @@ export function withHint(error: unknown, route: Route, shapes: readonly TableSha
     typeHint(fault, route, shapes) ??
     strictTimeHint(fault, route, shapes) ??
     otherHint(fault, route, shapes);
-  return new SqlError({ ...fault, hint: hint ?? fault.hint });
+  if (hint === undefined) return new SqlError(fault);
+  const { message, remedy }: Advice = typeof hint === 'string' ? { message: hint } : hint;
+  return new SqlError({ ...fault, hint: message, remedy });
 }
 
 /**
@@ -94,7 +97,7 @@ function nameHint(
 }
 
 /** Returns a hint that names the columns whose types may have caused the error, and says how to change those. */
-function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]): string | undefined {
+function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]): Advice | string | undefined {
   const isOfCast = castStates.has(fault.state) && fault.position === undefined;
   if (!typeStates.has(fault.state) && !isOfCast) return undefined;
   const named = new Set(isOfCast ? ['text', 'json'] : fault.message.split(/[^\w/]+/));
@@ -129,8 +132,8 @@ function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]):
       }
     }
   }
-  const remedy = needs.length === 0 ? [] : [remedyFor(needs.slice(0, needsMax), shapes)];
-  return [...sentences.slice(0, columnsMax), ...remedy].join(' ') || undefined;
+  const causes = sentences.slice(0, columnsMax);
+  return needs.length > 0 ? typeAdvice(causes, needs.slice(0, needsMax), shapes) : causes.join(' ') || undefined;
 }
 
 /**

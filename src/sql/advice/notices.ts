@@ -8,11 +8,12 @@ import { countryAdvice } from '../../formats/times/spellings.ts';
 import { unfilledAdvice } from '../../query/hints/unfilled.ts';
 import { repeatAdvice } from '../../query/hints/used-fields.ts';
 import type { ColumnType, Contents, FieldFacts, TableShape } from '../copy/shape.ts';
+import { type Notice, notice } from '../notice.ts';
 import { quoted } from '../routing/names.ts';
 import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 import type { Origin, Use, Uses } from './column-uses.ts';
-import { memberSql, type Need, neededType, remedyFor, typeOf, valuesOf } from './remedy.ts';
+import { memberSql, type Need, neededType, typeAdvice, typeOf, valuesOf } from './remedy.ts';
 
 /** A statement's tables and parameters in one run. */
 export interface Run {
@@ -31,8 +32,8 @@ interface UsedColumn {
   readonly facts: FieldFacts | undefined;
 }
 
-/** A sentence about a use, with the type that would change it. */
-type Finding = readonly [sentence: string, need?: Need];
+/** A notice about a use, or a sentence about it with the type that would change it. */
+type Finding = Notice | { readonly message: string; readonly need: Need };
 
 const findingsMax = 8;
 const casts = { numbers: 'numeric', times: 'timestamptz', durations: 'interval' } as Readonly<Record<string, string>>;
@@ -41,8 +42,9 @@ const casts = { numbers: 'numeric', times: 'timestamptz', durations: 'interval' 
  * Returns the notices for a statement. Throws if it has the word `user` beside a column of that name, because
  * PostgreSQL takes the word for the login's name, which nobody means there.
  */
-export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): string[] {
-  const findings = new Map<string, Need | undefined>();
+export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): Notice[] {
+  const findings = new Map<string, Finding>();
+  const add = (finding: Finding): void => void findings.set(finding.message, finding);
   for (const word of keywords) {
     const table = run.tables.find(({ columns }) => columns.some(({ name }) => name === word));
     if (table === undefined) continue;
@@ -53,39 +55,43 @@ export function noticesAbout({ ofColumns, keywords }: Uses, run: Run): string[] 
     if (word === 'user') {
       throw new SqlError({ state: '42702', message, hint: `${hint}, or current_user for the login.` });
     }
-    findings.set(`${message} ${hint}.`, undefined);
+    add(notice('suspect_name', `${message} ${hint}.`));
   }
   for (const use of ofColumns) {
     const column = findings.size < findingsMax ? columnOf(use, run) : undefined;
-    const [sentence, need] = (column && findingOf(use, column, run)) ?? [];
-    if (sentence !== undefined) findings.set(sentence, need);
+    const finding = column && findingOf(use, column, run);
+    if (finding !== undefined) add(finding);
     if (column?.facts !== undefined && column.contents.looks.repeated.has(column.facts.field)) {
       const repeat = `Some rows have the name ${column.title} twice, and the column has the first.`;
-      findings.set(`${repeat} ${repeatAdvice}`, undefined);
+      add(notice('values_missing', `${repeat} ${repeatAdvice}`));
     }
   }
   // The sentences that need types share one remedy, because a command takes only one list of types.
-  const typed = [...findings].filter(([, need]) => need !== undefined);
-  const others = [...findings.keys()].filter((sentence) => findings.get(sentence) === undefined);
+  const typed = [...findings.values()].filter((finding) => 'need' in finding);
+  const others = [...findings.values()].filter((finding) => 'code' in finding);
   if (typed.length === 0) return others;
-  const needs = typed.map(([, need]) => need!);
-  return [[...typed.map(([sentence]) => sentence), remedyFor(needs, run.tables)].join(' '), ...others];
+  const causes = typed.map(({ message }) => message);
+  const needs = typed.map(({ need }) => need);
+  return [{ code: 'type_needed', ...typeAdvice(causes, needs, run.tables) }, ...others];
 }
 
 export function titleOf(table: string, column: string): string {
   return `${quoted(column)} of "${table}"`;
 }
 
-export function unfitNotice(title: string, hasArrays = false): string {
+export function unfitNotice(title: string, hasArrays = false): Notice {
   const arrays = hasArrays ? ' Some are arrays, whose items a filter would test.' : '';
-  return `Some values of ${title} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`;
+  return notice(
+    'values_unfit',
+    `Some values of ${title} are NULL, because they do not fit their type.${arrays} The column _unfit has them.`,
+  );
 }
 
 /**
  * Warns of a time that PostgreSQL rounds up, because a row with that same time has a lower value in its column. Throws
  * instead if the statement reads a column of a fixed type, on whose results applications rely.
  */
-export function noticesAboutNanos({ text, parameters = [] }: Statement, { ofColumns }: Uses, run: Run): string[] {
+export function noticesAboutNanos({ text, parameters = [] }: Statement, { ofColumns }: Uses, run: Run): Notice[] {
   const { tables } = run;
   const isGiven = (time: RegExp): boolean =>
     [text, ...parameters].some((given) => typeof given === 'string' && time.test(given));
@@ -96,7 +102,7 @@ export function noticesAboutNanos({ text, parameters = [] }: Statement, { ofColu
       .map((use) => columnOf(use, run))
       .some((column) => column?.facts && typeOf(column.contents, column.facts.field)?.startsWith('timestamp'));
     if (readsFixedTimes) throw new SqlError({ state: '22008', message, hint });
-    return [`${message} ${hint}`];
+    return [notice('time_rounded', `${message} ${hint}`)];
   }
   const cutsTimes = ({ columns, contents }: TableShape): boolean =>
     columns.some(({ name, type }) => {
@@ -104,9 +110,9 @@ export function noticesAboutNanos({ text, parameters = [] }: Statement, { ofColu
       return type.startsWith('time') && field !== undefined && !typeOf(contents!, field)?.startsWith('timestamp');
     });
   if (!isGiven(/\d:\d\d\.\d{6}[5-9]/) || !tables.some(cutsTimes)) return [];
-  return [
-    'SQL rounds a given time to microseconds, but cuts the times of rows. To find a row by its time, give only the first six decimals, or give the field the type timestamptz.',
-  ];
+  const message =
+    'SQL rounds a given time to microseconds, but cuts the times of rows. To find a row by its time, give only the first six decimals, or give the field the type timestamptz.';
+  return [notice('time_rounded', message)];
 }
 
 function columnOf({ tableOid, column }: Origin, { tables, tableNames }: Run): UsedColumn | undefined {
@@ -128,32 +134,34 @@ function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined 
   if (use.kind === 'testedForNull') return aboutPlaceholders(use, column, field);
   if (use.kind === 'sortedNullsFirst') {
     return facts.hasUnfit
-      ? [`The NULLs of ${title} come first in this order. Add NULLS LAST to put them last.`]
+      ? notice('suspect_order', `The NULLs of ${title} come first in this order. Add NULLS LAST to put them last.`)
       : undefined;
   }
   if (use.kind === 'read') {
     const unfilled = contents.unfilledFields.find((path) => `${path}.`.startsWith(`${facts.field}.`));
     if (unfilled !== undefined) {
-      return [
+      return notice(
+        'values_missing',
         `Records of an older schema lack ${shown(unfilled)}, so ${title} is NULL or incomplete in them. ${unfilledAdvice}`,
-      ];
+      );
     }
-    return facts.hasUnfit ? [unfitNotice(title, facts.hasUnfitArrays)] : undefined;
+    return facts.hasUnfit ? unfitNotice(title, facts.hasUnfitArrays) : undefined;
   }
   if (facts.isSlowedByStrays && (use.kind === 'computed' || column.type === 'numeric')) {
-    return [
+    return notice(
+      'slow_numbers',
       `Some numbers of ${title} have very many digits, so exact results can take much longer. For speed, correct those rows or write ${quoted(column.name)}::float8.`,
-    ];
+    );
   }
   if (use.kind === 'computed') {
     if (!facts.isInferredFloat || !contents.looks.hasMostlyAmounts(field)) return undefined;
     const sentence = `${title} is double precision because some of its numbers look like floats, so sums and products are not exact. The type decimal makes them exact.`;
-    return [sentence, { contents, field, type: 'decimal', isClean: true }];
+    return { message: sentence, need: { contents, field, type: 'decimal', isClean: true } };
   }
   if (use.kind !== 'divided') return aboutText(use, column, field);
   if (!facts.isInferredInteger) return undefined;
   const sentence = `${title} is an integer only while no row has a fraction, so a division drops its remainder until then. Write ${quoted(column.name)}::numeric, or give it the type decimal.`;
-  return [sentence, { contents, field: facts.field, type: 'decimal', isClean: true }];
+  return { message: sentence, need: { contents, field: facts.field, type: 'decimal', isClean: true } };
 }
 
 /** Warns if numbers, times or durations are sorted or compared as text. */
@@ -164,7 +172,10 @@ function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, field
   if (declared === 'text' || declared === 'uuid' || declared === 'boolean') return undefined;
   const look = contents.looks.of(field);
   if (look === 'localSpelling') {
-    return [`${title} holds text that does not sort as the time that it means. ${countryAdvice}.`];
+    return notice(
+      'suspect_order',
+      `${title} holds text that does not sort as the time that it means. ${countryAdvice}.`,
+    );
   }
   if (kind === 'sorted' && look === 'time' && contents.looks.sortsAsText(field)) return undefined;
   // A number in a field without a type may be an id, although it is as large as a count of seconds since 1970.
@@ -173,10 +184,16 @@ function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, field
   if (type === undefined) return undefined;
   const values = valuesOf(type);
   if (steps === undefined) {
-    return [`${title} holds ${values} as text, so they compare and sort as text.`, { contents, field, type }];
+    return {
+      message: `${title} holds ${values} as text, so they compare and sort as text.`,
+      need: { contents, field, type },
+    };
   }
   const member = memberSql(name, steps);
-  return [`${member} gives ${values} as text, so they compare and sort as text. Write (${member})::${casts[values]}.`];
+  return notice(
+    'suspect_order',
+    `${member} gives ${values} as text, so they compare and sort as text. Write (${member})::${casts[values]}.`,
+  );
 }
 
 /** Warns if keys that are JSON objects are compared with something that is no such object. */
@@ -190,9 +207,10 @@ function aboutKey(use: Use, { title, contents }: UsedColumn, run: Run): Finding 
     : otherTextOf(use, run).startsWith('{');
   if (mayBeObject) return undefined;
   const [, name = ''] = /^\{"([^"\\]*)"/.exec(objectKey) ?? [];
-  return [
+  return notice(
+    'suspect_comparison',
     `${title} holds keys such as ${objectKey.slice(0, 100)}, and equals only such a text. To compare the key's field ${shown(name)}, write _key::json->>'${name.replaceAll("'", "''")}', or use its own column.`,
-  ];
+  );
 }
 
 /** Returns the text of the constant or parameter with which a column is compared. It is empty for anything else. */
@@ -208,7 +226,10 @@ function aboutHex(text: string, { type, contents }: UsedColumn, field: string): 
   const held = Buffer.from(example, 'base64');
   if (held.length !== id?.length || held.toString('base64') !== example || hexIdOf(example)) return undefined;
   const right = type === 'bytea' ? `\\x${id.toString('hex')}` : id.toString('base64');
-  return [`${shown(field)} holds bytes, which do not equal their text in hex. Write '${right}'.`];
+  return notice(
+    'suspect_comparison',
+    `${shown(field)} holds bytes, which do not equal their text in hex. Write '${right}'.`,
+  );
 }
 
 /** Warns if no sampled row has a member, but some have it with other capitals or without underscores. */
@@ -218,7 +239,7 @@ function aboutMember({ looks }: Contents, field: string): Finding | undefined {
   const similar = looks.paths.filter((path) => plain(path).startsWith(plain(field)));
   if (similar.length === 0 || similar.some((path) => path.startsWith(`${field}.`))) return undefined;
   const name = similar[0]!.split('.')[field.split('.').length - 1]!;
-  return [`No sampled row has ${shown(field)}. Perhaps you meant '${name}'.`];
+  return notice('suspect_name', `No sampled row has ${shown(field)}. Perhaps you meant '${name}'.`);
 }
 
 /** Warns if a test for NULL, or a count, meets a text that stands for a missing value. */
@@ -231,6 +252,9 @@ function aboutPlaceholders(
   if (placeholder === undefined || steps !== undefined || (type !== 'text' && type !== 'json')) return undefined;
   const sentence = `${title} has the text ${shown(placeholder)}, which is not NULL.`;
   const needed = neededType(contents, field, false);
-  if (needed !== undefined) return [sentence, { contents, field, type: needed }];
-  return [`${sentence} Write nullif(${type === 'json' ? memberSql(name, []) : quoted(name)}, '${placeholder}').`];
+  if (needed !== undefined) return { message: sentence, need: { contents, field, type: needed } };
+  return notice(
+    'suspect_comparison',
+    `${sentence} Write nullif(${type === 'json' ? memberSql(name, []) : quoted(name)}, '${placeholder}').`,
+  );
 }

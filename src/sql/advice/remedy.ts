@@ -1,7 +1,8 @@
 import { shown } from '../../formats/documents/path.ts';
 import type { TypeName } from '../../formats/documents/types/field-type.ts';
-import { flagsOf, flagsOpening } from '../../query/hints/type-remedy.ts';
+import { flagsOf } from '../../query/hints/type-remedy.ts';
 import type { Contents, TableShape } from '../copy/shape.ts';
+import type { Advice } from '../notice.ts';
 import { quoted } from '../routing/names.ts';
 
 /** A field that needs a type. */
@@ -14,10 +15,11 @@ export interface Need {
 }
 
 /**
- * Returns the sentences that say how to give the fields their types. `shapes` are all tables of the statement. The
- * flags come last and have no full stop, so that they can be copied.
+ * Returns the `causes`, followed by sentences that say how to give the fields their types. `shapes` are all tables of
+ * the statement. The flags come last and have no full stop, so that they can be copied. The advice has a remedy only
+ * if it has flags, which reveal the same.
  */
-export function remedyFor(needs: readonly Need[], shapes: readonly TableShape[]): string {
+export function typeAdvice(causes: readonly string[], needs: readonly Need[], shapes: readonly TableShape[]): Advice {
   const untyped = needs.filter(({ contents, field, type }) => typeOf(contents, field) !== type);
   const isStrict = needs.some(({ isClean, contents }) => !isClean || contents.hasStrictColumns);
   const added = [
@@ -28,16 +30,17 @@ export function remedyFor(needs: readonly Need[], shapes: readonly TableShape[])
     ...(isStrict && needs.some(({ contents }) => !contents.hasStrictColumns) ? ['set "strictColumns: true"'] : []),
   ];
   const effect = isStrict ? ' A value that does not fit its type is then NULL.' : '';
-  const inSettings = `In the settings of the table, ${steps.join(' and ')}.${effect}`;
-  if (needs.some(({ contents }) => contents.table === undefined)) return inSettings;
+  const reason = [...causes, `In the settings of the table, ${steps.join(' and ')}.${effect}`].join(' ');
+  if (needs.some(({ contents }) => contents.table === undefined)) return { message: reason };
   const types = shapes.flatMap(({ contents }) => {
     if (contents?.table === undefined) return [];
     const own = needs.filter((need) => need.contents === contents).map(({ field, type }) => [field, type] as const);
     const all = new Map([...Object.entries(contents.types), ...own]);
     return [...all].map(([field, type]) => ({ table: contents.table!, field, type }));
   });
-  const flags = flagsOf({ types, isStrict });
-  return flags === undefined ? inSettings : `${inSettings} ${flagsOpening}${flags}`;
+  const remedy = { types, isStrict, reason };
+  const flags = flagsOf(remedy);
+  return flags === undefined ? { message: reason } : { message: `${reason} With a broker, use: ${flags}`, remedy };
 }
 
 export function typeOf({ types }: Contents, field: string): TypeName | undefined {

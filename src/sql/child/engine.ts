@@ -25,6 +25,7 @@ import {
   type ResultHead,
 } from '../link.ts';
 import { concernsColumns } from '../log/planner.ts';
+import { type Notice, notice } from '../notice.ts';
 import { explainedIn } from '../routing/explain.ts';
 import { quotingHint, shortName, unknownHint } from '../routing/names.ts';
 import { outlineOf } from '../routing/outline.ts';
@@ -341,7 +342,7 @@ export class Engine {
     { read, sampled }: Concerned,
     pinned: PinnedTables | undefined,
     task: Task,
-  ): Promise<{ shapes: TableShape[]; notices: readonly string[] }> {
+  ): Promise<{ shapes: TableShape[]; notices: readonly Notice[] }> {
     const isPinned = (name: string): boolean => pinned?.shapeOf(name) !== undefined;
     const { shapes, notices } = await this.#samples.of(
       sampled.filter((name) => !isPinned(name)),
@@ -354,7 +355,7 @@ export class Engine {
       } catch (error) {
         task.signal.throwIfAborted();
         const reason = error instanceof BitacoraError ? error.detail : (error as Error).message;
-        notices.push(`The columns of table "${name}" may be missing or old. ${reason}`);
+        notices.push(notice('columns_incomplete', `The columns of table "${name}" may be missing or old. ${reason}`));
       }
     }
     return { shapes, notices: firstNotices(notices, noticesMax) };

@@ -5,6 +5,7 @@ import { RowReader } from '../copy/row-reader.ts';
 import type { ColumnType, TableShape } from '../copy/shape.ts';
 import { sampleWithinMs } from '../limits.ts';
 import type { Sampled } from '../link.ts';
+import { type Notice, notice } from '../notice.ts';
 import { quoted } from '../routing/names.ts';
 import type { Task } from './duck.ts';
 
@@ -23,7 +24,7 @@ export class Samples {
   }
 
   /** Returns the columns of as many of these topics as the limits allow, with notices that say which. */
-  async of(names: readonly string[], task: Task): Promise<{ shapes: TableShape[]; notices: string[] }> {
+  async of(names: readonly string[], task: Task): Promise<{ shapes: TableShape[]; notices: Notice[] }> {
     const known = this.#known;
     const nowMs = this.#clock.monotonicMs();
     for (const [name, { untilMs }] of known) if (untilMs <= nowMs) known.delete(name);
@@ -53,11 +54,16 @@ export class Samples {
 }
 
 /** Returns a notice about the columns of these tables, or none if there is no table. */
-function about(names: readonly string[], predicate: string): string[] {
+function about(names: readonly string[], predicate: string): Notice[] {
   const more = names.length > namedMax ? ` and ${withCommas(names.length - namedMax)} more` : '';
   return names.length === 0
     ? []
-    : [`The columns of ${names.slice(0, namedMax).map(quoted).join(', ')}${more} ${predicate}`];
+    : [
+        notice(
+          'columns_incomplete',
+          `The columns of ${names.slice(0, namedMax).map(quoted).join(', ')}${more} ${predicate}`,
+        ),
+      ];
 }
 
 function shapeOf(name: string, { facts, rows }: TableSample): TableShape {

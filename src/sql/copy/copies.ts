@@ -1,6 +1,7 @@
 import type { DuckDBInstance } from '@duckdb/node-api';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { firstNotices } from '../limits.ts';
+import type { Notice } from '../notice.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import { Copy, type OpenedFeed } from './copy.ts';
 import type { Ask, Sought } from './messages.ts';
@@ -14,14 +15,14 @@ import { disconnect, type Snapshot, Snapshots } from './snapshots.ts';
 export interface OpenTables extends Snapshot {
   readonly tables: readonly CopiedTable[];
   readonly positions: Readonly<Record<string, readonly number[]>>;
-  readonly notices: readonly string[];
+  readonly notices: readonly Notice[];
   /** Has an item for each of the tables that come from copies. */
   readonly tableNotices: ReadonlyMap<string, TableNotices>;
   /** Estimates the size of the copies that have since been replaced or dropped. DuckDB keeps them until `close`. */
   outdatedBytes(): number;
 }
 
-type TableNotices = Pick<Copy, 'gapNotices' | 'windowNotice' | 'columnNotices'>;
+type TableNotices = Pick<Copy, 'gapNotices' | 'columnNotices'>;
 
 /** A table's copy as it was at one moment. */
 interface Version extends TableNotices {
@@ -240,7 +241,6 @@ function versionOf(copy: Copy): Version {
     table: { ...shape, relation: relation!, storedNames, paths: copy.storedPaths },
     positions: moment!.positions,
     gapNotices,
-    windowNotice: copy.windowNotice,
     columnNotices,
     outdatedBytes: () => (copy.relation === relation ? 0 : storedBytes),
   };
@@ -254,7 +254,7 @@ function fail(error: unknown): never {
  * Returns the warnings to send to the SQL client about the tables that its statement reads, at most `noticesMax`.
  * Warnings about missing rows and values take priority over those about columns.
  */
-export function noticesOf(copies: readonly TableNotices[]): readonly string[] {
+export function noticesOf(copies: readonly TableNotices[]): readonly Notice[] {
   const all = [...copies.flatMap((copy) => copy.gapNotices), ...copies.flatMap((copy) => copy.columnNotices)];
   return firstNotices(all, noticesMax);
 }

@@ -7,6 +7,7 @@ import { unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { withRoomFor } from '../../runtime/with-room.ts';
 import type { FeedBatch, FeedPoint, RowBatch, Run, VectorBatch } from '../../table/api/table-api.ts';
+import { type Notice, notice } from '../notice.ts';
 import { isSamePath, type StoredPath } from '../paths/path.ts';
 import { isOutOfMemory } from '../sql-error.ts';
 import { bufferedColumnsOf, joinColumns } from './added-columns.ts';
@@ -104,27 +105,34 @@ export class Copy {
     return this.#stored?.bytes ?? 0;
   }
 
-  get columnNotices(): string[] {
+  get columnNotices(): Notice[] {
     return this.#reader.noticesFor(this.name);
   }
 
   /** Returns the notice that the copy lacks older records, if it does. It is one of `gapNotices`. */
-  get windowNotice(): string | undefined {
+  get #windowNotice(): Notice | undefined {
     const { completeSince = 'beginning', isCutByAge } = this.#opened!;
     return completeSince === 'beginning' ? undefined : windowNotice(this.name, completeSince, isCutByAge);
   }
 
   /** Returns notices about the rows and values that the copy lacks. */
-  get gapNotices(): string[] {
+  get gapNotices(): Notice[] {
     const { name } = this;
     const { hasRecords, unavailable, keylessCount } = this.#opened!;
     const count = this.#undecodedCount;
-    const notices: string[] = [];
+    const notices: Notice[] = [];
     if (count > 0) notices.push(undecodedNotice(name, hasRecords, count, [...this.#examples.values()][0]));
-    if (keylessCount > 0) notices.push(`"${name}": ${keylessHint(keylessCount, name).message}`);
-    if (this.windowNotice !== undefined) notices.push(this.windowNotice);
+    if (keylessCount > 0) {
+      notices.push(notice('keyless_records', `"${name}": ${keylessHint(keylessCount, name).message}`));
+    }
+    if (this.#windowNotice !== undefined) notices.push(this.#windowNotice);
     for (const field of unavailable) {
-      notices.push(`The field ${shown(field)} of "${name}" is null in rows that lack its value. ${unavailableAdvice}`);
+      notices.push(
+        notice(
+          'values_missing',
+          `The field ${shown(field)} of "${name}" is null in rows that lack its value. ${unavailableAdvice}`,
+        ),
+      );
     }
     return notices;
   }
@@ -492,9 +500,10 @@ export class Copy {
 }
 
 /** Returns the notice that a table of records begins at `completeSince`. */
-export function windowNotice(name: string, completeSince: string, isCutByAge: boolean): string {
+export function windowNotice(name: string, completeSince: string, isCutByAge: boolean): Notice {
   const cause = isCutByAge
     ? '--since, or the setting "since" of the table, leaves them out'
     : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since. On the SQL port, SET bitacora.records = 'log' reads them from Kafka";
-  return `"${name}" lacks records from before ${completeSince}, because ${cause}.`;
+  const message = `"${name}" lacks records from before ${completeSince}, because ${cause}.`;
+  return { code: 'older_records_missing', message, table: name };
 }

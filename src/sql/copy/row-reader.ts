@@ -24,6 +24,7 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import type { FeedFacts, FeedNeeds, RowBatch, Run, VectorBatch } from '../../table/api/table-api.ts';
 import { type FieldTotals, vectorAt } from '../../table/feed/vector-batch.ts';
 import { textsNameOf } from '../former/time-texts.ts';
+import { type Notice, notice } from '../notice.ts';
 import { type ColumnPath, type StoredPath, vectorPathOf } from '../paths/path.ts';
 import { CellBuffer, type CellType } from './cells.ts';
 import { type ColumnListener, type ColumnRules, InferredColumn } from './column.ts';
@@ -409,22 +410,28 @@ export class RowReader implements ColumnListener {
   }
 
   /** Returns notices about columns whose name or type differs from what users expect. */
-  noticesFor(table: string): string[] {
+  noticesFor(table: string): Notice[] {
     const names = new Map(this.columns.map(({ storedName, name }) => [storedName, name]));
-    const notices: string[] = [];
+    const notices: Notice[] = [];
     for (const column of this.#all) {
       const { field, storedName, type, whyWidened } = column;
       const name = names.get(storedName)!;
       // Report a column whose name differs from its field's name. A name that was only cut still works, because
       // PostgreSQL cuts it in statements too.
       if (this.#fields.get(field) === column && !field.startsWith(name)) {
-        notices.push(`The field ${shown(field)} of "${table}" is the column "${name}".`);
+        notices.push(notice('column_renamed', `The field ${shown(field)} of "${table}" is the column "${name}".`));
       }
       if (whyWidened !== undefined) {
-        notices.push(`The column "${name}" of "${table}" has the type ${type}, because ${whyWidened}.`);
+        notices.push(
+          notice('column_widened', `The column "${name}" of "${table}" has the type ${type}, because ${whyWidened}.`),
+        );
       }
     }
-    if (this.#rest) notices.push(`"${table}" has too many fields, so the rare ones are in the column "_rest".`);
+    if (this.#rest) {
+      notices.push(
+        notice('too_many_fields', `"${table}" has too many fields, so the rare ones are in the column "_rest".`),
+      );
+    }
     return notices;
   }
 

@@ -1,14 +1,18 @@
 import { shown } from '../../formats/documents/path.ts';
 import { counted } from '../../runtime/with-commas.ts';
 import type { RowBatch } from '../../table/api/table-api.ts';
+import { type Notice, notice } from '../notice.ts';
 import { keyIn } from './row-reader.ts';
 
 /** Returns the notice that counts a table's undecodable rows. `example` is a result of `aboutUndecoded`. */
-export function undecodedNotice(name: string, hasRecords: boolean, count: number, example: string | undefined): string {
+export function undecodedNotice(name: string, hasRecords: boolean, count: number, example: string | undefined): Notice {
   const subject = `${counted(count, hasRecords ? 'record' : 'row')} of "${name}"`;
   const fate = hasRecords ? 'no fields' : 'left out';
   const verb = hasRecords ? (count === 1 ? 'has' : 'have') : count === 1 ? 'is' : 'are';
-  return `${subject} cannot be decoded, and ${verb} ${fate}.${example === undefined ? '' : ` ${example}`}`;
+  return notice(
+    'undecoded',
+    `${subject} cannot be decoded, and ${verb} ${fate}.${example === undefined ? '' : ` ${example}`}`,
+  );
 }
 
 /** Returns a message that gives the key of the batch's row `i`, and says why the row cannot be decoded. */

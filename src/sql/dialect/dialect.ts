@@ -5,6 +5,7 @@ import { noticesAbout, noticesAboutNanos } from '../advice/notices.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import { absentName, type CopiedTable, LacksColumns } from '../copy/shape.ts';
 import { encodedFromJson } from '../encoded-rows.ts';
+import type { Notice } from '../notice.ts';
 import { type JsonReads, jsonReadsOf } from '../paths/probes.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
 import type { Description, ResultColumn, Settings, Statement } from '../statement.ts';
@@ -29,7 +30,7 @@ export interface Rows {
 
 export interface NoticedRows extends Rows {
   /** Warnings about what the statement does with the columns, such as a comparison of numbers as text. */
-  readonly notices: readonly string[];
+  readonly notices: readonly Notice[];
 }
 
 /** A statement that has been analysed ahead of its run. */

@@ -5,6 +5,7 @@ import { type Consistency, local } from '../../table/consistency.ts';
 import { noticesAbout, titleOf, unfitNotice } from '../advice/notices.ts';
 import { binaryForms } from '../binary-forms.ts';
 import { firstNotices } from '../limits.ts';
+import type { Notice } from '../notice.ts';
 import {
   definitionOf,
   type ReadTable,
@@ -45,7 +46,7 @@ export interface Answered {
   readonly columns: readonly NamedColumn[];
   readonly rows: Cell[][];
   readonly tables: readonly ReadTable[];
-  readonly notices: readonly string[];
+  readonly notices: readonly Notice[];
   /** The index that found the rows, or `_key`. */
   readonly index: string | undefined;
   checkRights(): void;
@@ -333,7 +334,7 @@ function hasGaps({ unavailable, keylessCount, expectedFields }: FeedState): bool
   return unavailable.length > 0 || keylessCount > 0 || expectedFields !== undefined;
 }
 
-function noticesOf({ uses }: Selection, { shape, notices }: TypedTable, inputs: readonly Cell[]): readonly string[] {
+function noticesOf({ uses }: Selection, { shape, notices }: TypedTable, inputs: readonly Cell[]): readonly Notice[] {
   if (uses.length === 0) return firstNotices(notices, noticesMax);
   const tableNames = new Map(uses.map(({ tableOid }) => [tableOid, shape.name]));
   // Only texts cause notices, and their binary form is the text itself.

@@ -12,6 +12,7 @@ import {
 import { bufferOf, type ReadColumn, RowReader } from '../copy/row-reader.ts';
 import type { TableShape } from '../copy/shape.ts';
 import type { TableTyping } from '../copy/typing.ts';
+import type { Notice } from '../notice.ts';
 import { decline } from './plan.ts';
 import { type Row, type UsualColumn, UsualRows } from './usual-rows.ts';
 import { type CellForm, cellFormOf, type Family, familyOfColumn } from './values.ts';
@@ -30,7 +31,7 @@ export class TypedTable {
   readonly rows: FollowedRows;
   readonly shape: TableShape;
   readonly columns: readonly TypedColumn[];
-  readonly notices: readonly string[];
+  readonly notices: readonly Notice[];
   /** Two tables with the same fingerprint can use the same plans. */
   readonly fingerprint: string;
   readonly #reader: RowReader;

@@ -1,6 +1,7 @@
 // Shows tables with some columns as release 0.3.0 had them. See docs/adr/0075-statements-of-0-3-0.md.
 
 import type { ColumnType, CopiedTable, FormerColumn, TableShape } from '../copy/shape.ts';
+import { type Notice, notice } from '../notice.ts';
 import { quoted } from '../routing/names.ts';
 import { SqlError } from '../sql-error.ts';
 import { sharedSpellings, spellingsOf, textsNameOf } from './time-texts.ts';
@@ -35,8 +36,8 @@ export class FormerColumns {
     this.#uses = uses;
   }
 
-  get notices(): string[] {
-    return this.#chosen.map(({ table, name, type, hasOddTexts }) => {
+  get notices(): Notice[] {
+    const messages = this.#chosen.map(({ table, name, type, hasOddTexts }) => {
       if (hasOddTexts) {
         return `The statement reads ${quoted(name)} of "${table}" as text, with the replacement character for NUL and for half of a surrogate pair. To get that in all statements, give the field the type text in the setting "types".`;
       }
@@ -45,6 +46,7 @@ export class FormerColumns {
         ? `${cause} To read times, use IS NULL, to_char or extract in place of operations on texts.`
         : `${cause} Rows of plain text are left out. To keep them, test json_typeof(${name}) and cast ${name}::text.`;
     });
+    return messages.map((message) => notice('former_type', message));
   }
 
   /** Returns the names of the chosen columns, of one table or of all. */

@@ -7,6 +7,7 @@ import type { CopiedTable, TableShape } from '../copy/shape.ts';
 import type { Snapshots } from '../copy/snapshots.ts';
 import type { Dialect } from '../dialect/dialect.ts';
 import { firstNotices } from '../limits.ts';
+import type { Notice } from '../notice.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import { areSameColumns, type Statement } from '../statement.ts';
 import type { Coverages, LogAsk } from './answers.ts';
@@ -319,8 +320,8 @@ export class LogReading {
       const needed = plan?.get(name)?.range ?? allTime;
       const lacks: boolean = lacksRecords(coverage, needed) && !this.#withNewest.has(name);
       const isLimitedByFlag = coverage?.isCutByAge && coverage.range && needed.sinceMs < coverage.completeSinceMs;
-      const isOfWindow = (notice: string): boolean => notice === asTables.get(name)?.windowNotice;
-      if (lacks) gaps.push(notices.find(isOfWindow) ?? `"${name}" lacks older records.`);
+      const isOfWindow = ({ code, table }: Notice): boolean => code === 'older_records_missing' && table === name;
+      if (lacks) gaps.push(notices.find(isOfWindow)?.message ?? `"${name}" lacks older records.`);
       else if (!isLimitedByFlag) notices = notices.filter((notice) => !isOfWindow(notice));
     }
     if (gaps.length > 0 && this.#parts.statement.records === 'complete') {

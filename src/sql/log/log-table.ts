@@ -8,6 +8,7 @@ import { StoredRows } from '../copy/stored-rows.ts';
 import { aboutUndecoded } from '../copy/undecoded.ts';
 import { sqlErrorOf } from '../dialect/errors.ts';
 import { isFault } from '../dialect/json.ts';
+import { type Notice, notice } from '../notice.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { LogAsk, LogReply } from './answers.ts';
 import { allTime, overlapOf, type TimeRange } from './coverage.ts';
@@ -101,19 +102,20 @@ export class LogTable {
     return (this.stored?.insertedCount ?? 0) * this.reader.emptyRowBytes;
   }
 
-  get notices(): string[] {
+  get notices(): Notice[] {
     return [...this.gapNotices, ...this.columnNotices];
   }
 
-  get columnNotices(): string[] {
+  get columnNotices(): Notice[] {
     return this.reader.noticesFor(this.inMemory.name);
   }
 
-  get gapNotices(): string[] {
+  get gapNotices(): Notice[] {
     const { table } = this.#options.fork;
     // This is no gap, because the holes may be older than the pin.
     const compacted = this.#isOvertaken ? [overtakenNotice(table.name)] : [];
-    return [...this.gaps, ...compacted, ...this.undecoded.noticesFor(table.name)];
+    const missed = [...this.gaps, ...compacted].map((message) => notice('log_incomplete', message));
+    return [...missed, ...this.undecoded.noticesFor(table.name)];
   }
 
   serves({ signature, storedNames, paths }: Wanted): boolean {

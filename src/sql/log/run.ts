@@ -1,4 +1,5 @@
 import type { OpenTables } from '../copy/copies.ts';
+import { type Notice, notice } from '../notice.ts';
 import { isOutOfMemory, SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 import { type Define, LogReading, type ReadingParts } from './log-reading.ts';
@@ -19,7 +20,7 @@ export interface RunParts<Result> extends ReadingParts {
  * Runs a statement that has a `RecordsMode`. If the log cannot answer it within the limits, memory does, with a
  * warning, unless the mode is `complete`.
  */
-export async function runWithLog<Result extends { readonly notices: readonly string[] }>(
+export async function runWithLog<Result extends { readonly notices: readonly Notice[] }>(
   parts: RunParts<Result>,
 ): Promise<Result> {
   let reading: LogReading | undefined;
@@ -60,10 +61,8 @@ export async function runWithLog<Result extends { readonly notices: readonly str
     // The statement may name columns that only the log has.
     throw concernsColumns(error) ? failure : error;
   });
-  return {
-    ...result,
-    notices: [`The result covers only the records in memory. ${cause} ${hint ?? ''}`.trimEnd(), ...result.notices],
-  };
+  const warning = `The result covers only the records in memory. ${cause} ${hint ?? ''}`.trimEnd();
+  return { ...result, notices: [notice('log_not_read', warning), ...result.notices] };
 }
 
 function tooManyRows(tables: readonly string[]): LogFailure {

@@ -1,4 +1,5 @@
 import { undecodedNotice } from '../copy/undecoded.ts';
+import type { Notice } from '../notice.ts';
 import type { TimeRange } from './coverage.ts';
 
 const listedMax = 1_000;
@@ -25,7 +26,7 @@ export class UndecodedRecords {
     return copy;
   }
 
-  noticesFor(table: string): string[] {
+  noticesFor(table: string): Notice[] {
     return this.count > 0 ? [undecodedNotice(table, true, this.count, this.#listed[0]?.about)] : [];
   }
 }

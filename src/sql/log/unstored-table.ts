@@ -2,6 +2,7 @@ import { partsOf } from '../copy/batch-parts.ts';
 import { windowNotice } from '../copy/copy.ts';
 import { bufferOf, RowReader, recordColumnNames } from '../copy/row-reader.ts';
 import type { Snapshots } from '../copy/snapshots.ts';
+import type { Notice } from '../notice.ts';
 import type { LogReply } from './answers.ts';
 import { allTime, type Coverage } from './coverage.ts';
 import { LogTable, type LogTableOptions } from './log-table.ts';
@@ -56,13 +57,13 @@ export class UnstoredTable extends LogTable {
     return this.#survey !== undefined;
   }
 
-  get windowNotice(): string | undefined {
+  get #windowNotice(): Notice | undefined {
     const { completeSinceMs, isCutByAge } = this.#coverage;
     return isCutByAge ? windowNotice(this.inMemory.name, new Date(completeSinceMs).toISOString(), true) : undefined;
   }
 
-  override get gapNotices(): string[] {
-    return (this.#survey?.gapNotices ?? super.gapNotices).concat(this.windowNotice ?? []);
+  override get gapNotices(): Notice[] {
+    return (this.#survey?.gapNotices ?? super.gapNotices).concat(this.#windowNotice ?? []);
   }
 
   /** Reads the wanted rows, or else first the types of all records. The caller reads again until the table `serves`. */

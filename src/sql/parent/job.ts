@@ -17,6 +17,7 @@ import {
 } from '../link.ts';
 import { LogAnswers, type OnLogProgress } from '../log/answers.ts';
 import type { LogClient } from '../log/coverage.ts';
+import type { Notice } from '../notice.ts';
 import { SqlError } from '../sql-error.ts';
 import type { JobEvents, SqlProcess } from './process.ts';
 
@@ -42,7 +43,7 @@ export interface SqlClient extends LogClient {
   /** Reads some rows of each of these `tables`, which are not open, and does not open them. */
   samples?(names: readonly string[], signal: AbortSignal): Promise<Sampled>;
   /** Returns further notices for a result that has read the table. */
-  noticesOf?(name: string): readonly string[];
+  noticesOf?(name: string): readonly Notice[];
   /**
    * Counts a statement among the user's running queries, until the returned function is called. Throws
    * `too_many_requests`.

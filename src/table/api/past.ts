@@ -12,7 +12,7 @@ import {
 } from '../../query/past.ts';
 import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
 import type { AuditLine } from '../../runtime/audit/audit-line.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, invalidParameters } from '../../runtime/errors.ts';
 import { local } from '../consistency.ts';
 import { isWithin } from '../keys/row.ts';
 import { type LogClient, type LogLimits, outOfMemory } from '../log/limits.ts';
@@ -146,13 +146,19 @@ export class PastApi extends ApiGroup {
     rights.checkAny('write');
     table.writes.admission.begin();
     if (writes && [since, until].some((moment) => moment === undefined || 'timeMs' in moment)) {
-      throw invalid('An undo writes only between two positions. Send the "since" and "until" of its plan.');
+      throw invalidParameters(
+        ['since', 'until'],
+        'An undo writes only between two positions. Send the "since" and "until" of its plan.',
+      );
     }
     if (writes && deletesAdded && ifRecords === undefined) {
       throw invalid('To delete added rows, send the "earlierRecords" of the plan as "ifRecords".');
     }
     if (deletesAdded && request.fields !== undefined) {
-      throw invalid('An undo by field deletes no rows. Run a second undo, without "fields", in which "only" is added.');
+      throw invalidParameters(
+        ['fields', 'only'],
+        'An undo by field deletes no rows. Run a second undo, without "fields", in which "only" is added.',
+      );
     }
     const changes = this.#changesFor(request, true);
     const { named } = changes.narrowing;

@@ -242,7 +242,7 @@ export function viewTakesNo({ name, rules }: NamedView, what: string): BitacoraE
 async function discreetly<T>(rowBytesMax: number, work: () => Promise<T>): Promise<T> {
   const outcome = await errorAsAnswer(work);
   if (!(outcome instanceof BitacoraError)) return outcome;
-  const { code, detail } = outcome;
+  const { code, detail, facts } = outcome;
   if (code === 'value_mismatch' || code === 'value_not_json') {
     const general =
       'The row would not fit the schema of its table. Nothing was written. Check the types of its values.';
@@ -253,7 +253,8 @@ async function discreetly<T>(rowBytesMax: number, work: () => Promise<T>): Promi
       'There is no room for this row, so nothing was written. Delete rows, or have the table\'s "sizeMax" or the node\'s MEMORY_MAX raised.';
     throw new BitacoraError(code, general);
   }
-  // The view's own refusal reveals nothing. An owner passes on only its code and its text.
-  if (code !== 'value_too_large' || detail === rowTooLarge(rowBytesMax).detail) throw outcome;
+  // The view's own refusal reveals nothing. The comparison of texts serves owners of 0.4.0, which send no facts.
+  const isOfView = facts?.rowBytesMax !== undefined || detail === rowTooLarge(rowBytesMax).detail;
+  if (code !== 'value_too_large' || isOfView) throw outcome;
   throw new BitacoraError(code, 'The row would be larger than its table allows. Nothing was written.');
 }

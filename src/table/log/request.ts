@@ -4,7 +4,7 @@ import { isClock, parseTime } from '../../formats/times/time.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { Filter } from '../../query/filter.ts';
 import { parseQuery, type Query, type QueryTexts, queryAt } from '../../query/query.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, invalidParameters } from '../../runtime/errors.ts';
 import { type LogCursor, parseLogCursor } from './cursor.ts';
 
 /** A query over the log as a client gives it. */
@@ -77,7 +77,7 @@ export function parseLogRequest(texts: LogTexts, nowMs: number): LogRequest {
   // A duration means another time on each page, so later pages keep the bounds of the first.
   const bounds = cursor ?? { sinceMs, untilMs };
   if (bounds.sinceMs !== undefined && bounds.untilMs !== undefined && bounds.sinceMs >= bounds.untilMs) {
-    throw invalidBounds(
+    throw invalidParameters(
       ['since', 'until'],
       '"since" must be earlier than "until". A duration counts back from now, as in since 2d and until 1d.',
     );
@@ -94,10 +94,6 @@ export function parseLogRequest(texts: LogTexts, nowMs: number): LogRequest {
     partitioner,
     cursor,
   };
-}
-
-function invalidBounds(parameters: readonly string[], detail: string): BitacoraError {
-  return new BitacoraError('parameter_invalid', detail, { facts: { parameters } });
 }
 
 function parseFacets(facets: readonly FacetTexts[], common: Filter, nowMs: number): (Query | BitacoraError)[] {
@@ -132,7 +128,7 @@ export function boundMsOf(name: string, text: string, nowMs: number): number {
     const ms = Number((time.nanos + 999_999n) / 1_000_000n);
     if (Math.abs(ms) < timeMsMax) return ms;
   }
-  throw invalidBounds(
+  throw invalidParameters(
     [name],
     `"${name}" cannot be ${shown(text)}. Write a date such as 2026-03-01, a time such as 2026-03-01T10:00Z, or a duration such as 5d, with one of the units ${spanUnits}.`,
   );

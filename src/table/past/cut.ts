@@ -1,6 +1,6 @@
-import { invalid } from '../../formats/documents/path.ts';
 import type { PartitionEnds, RecordSlices } from '../../kafka/log.ts';
 import type { Bar } from '../../query/past.ts';
+import { invalidParameters } from '../../runtime/errors.ts';
 import { offsetsSince } from '../log/plan.ts';
 import type { LogSource } from '../log/source.ts';
 import { burstFactor, burstWritesMin } from './bursts.ts';
@@ -150,12 +150,16 @@ export class Cut {
 
 function offsetsOf(name: string, positions: ReadonlyMap<number, number>, ends: readonly PartitionEnds[]): number[] {
   if ([...positions].some(([partition, offset]) => offset > (ends[partition]?.end ?? -1))) {
-    throw invalid(`"${name}" lies beyond the end of the table's topic, or is a position of another topic.`);
+    throw invalidParameters(
+      [name],
+      `"${name}" lies beyond the end of the table's topic, or is a position of another topic.`,
+    );
   }
   return ends.map(({ partition }) => {
     const offset = positions.get(partition);
     if (offset !== undefined) return offset;
-    throw invalid(
+    throw invalidParameters(
+      [name],
       `"${name}" needs an offset for each of the ${ends.length} partitions. If partition ${partition} was added since, add ,${partition}:0 to it.`,
     );
   });

@@ -1,11 +1,11 @@
 import { awaitSchema } from '../../formats/documents/documents.ts';
-import { invalid } from '../../formats/documents/path.ts';
 import { unshared } from '../../formats/documents/unshared.ts';
 import type { Bytes } from '../../formats/format.ts';
 import { isSameJson } from '../../formats/json/same-json.ts';
 import { withoutSpace } from '../../formats/json/text.ts';
 import { ObjectFields, shownObject } from '../../formats/set-fields.ts';
 import { overlap } from '../../query/write-rule.ts';
+import { invalidParameters } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { asApplied } from '../history/as-applied.ts';
 import type { KeyRecord } from '../protocol/records.ts';
@@ -193,13 +193,18 @@ function bytesOf(values: Values): number {
 
 function checkNames(names: readonly string[]): void {
   if (names.length === 0 || names.length > namedFieldsMax) {
-    throw invalid(`"fields" must have 1 to ${namedFieldsMax} names.`);
+    throw invalidParameters(['fields'], `"fields" must have 1 to ${namedFieldsMax} names.`);
   }
   for (const name of names) {
     if (name === '' || name.length > nameLengthMax || name.split('.').length > partsMax) {
-      throw invalid(`A name in "fields" must have 1 to ${nameLengthMax} characters, and up to ${partsMax} parts.`);
+      throw invalidParameters(
+        ['fields'],
+        `A name in "fields" must have 1 to ${nameLengthMax} characters, and up to ${partsMax} parts.`,
+      );
     }
     const other = names.find((each) => each !== name && overlap(each, name));
-    if (other !== undefined) throw invalid(`"fields" has both ${name} and ${other}. Name only one of them.`);
+    if (other !== undefined) {
+      throw invalidParameters(['fields'], `"fields" has both ${name} and ${other}. Name only one of them.`);
+    }
   }
 }

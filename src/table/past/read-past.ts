@@ -1,7 +1,6 @@
-import { invalid } from '../../formats/documents/path.ts';
 import type { PartitionEnds, RecordSlices, TopicDescription } from '../../kafka/log.ts';
 import type { ReadLog } from '../../kafka/read/patience.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, invalidParameters } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import { asApplied } from '../history/as-applied.ts';
 import { type LogLimits, Meter } from '../log/limits.ts';
@@ -75,7 +74,8 @@ export class Past {
     const [since, until] = await Promise.all([first, second]);
     const isReversed = (since.timeMs ?? Number.NaN) > (until.timeMs ?? Number.NaN);
     if (isReversed || since.offsets.some((offset, partition) => offset > until.offsets[partition]!)) {
-      throw invalid(
+      throw invalidParameters(
+        ['since', 'until'],
         '"since" must be earlier than "until". A duration counts back from now, as in since 2h and until 1h.',
       );
     }

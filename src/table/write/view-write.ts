@@ -221,7 +221,7 @@ export function viewInsertOperation(rules: WriteRules): Operation<ViewInsert, Un
 
 export function rowTooLarge(bytesMax: number): BitacoraError {
   const detail = `A row of this view may have up to ${bytesMax} bytes (rowBytesMax). Nothing was written.`;
-  return new BitacoraError('value_too_large', detail);
+  return new BitacoraError('value_too_large', detail, { facts: { rowBytesMax: bytesMax } });
 }
 
 /**

@@ -1,7 +1,8 @@
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { build } from 'esbuild';
-import { remedyIn } from '../../../src/query/hints/type-remedy.ts';
+import { flagsOf, type TypeRemedy } from '../../../src/query/hints/type-remedy.ts';
+import { messagesOf, type Notice } from '../../../src/sql/notice.ts';
 import { type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { runCount, testCount } from '../../support/generators/counts.ts';
 import { fc } from '../../support/generators/fast-check.ts';
@@ -29,6 +30,7 @@ interface Outcome {
   readonly rows?: unknown[][];
   /** The hint of the error, or the notices. */
   readonly advice: string;
+  readonly remedy?: TypeRemedy;
 }
 
 describe(`declared types in SQL, on ${kafkaName}`, function () {
@@ -61,13 +63,28 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
     const headers = { 'Content-Type': 'application/json', Authorization: `Bearer ${explored.token}` };
     const body = JSON.stringify({ sql, zone });
     const response = await fetch(`http://127.0.0.1:${explored.port}/rpc/sql`, { method: 'POST', headers, body });
-    const { rows, notices, hint, detail } = (await response.json()) as {
+    const {
+      rows,
+      notices,
+      noticeDetails = [],
+      hint,
+      detail,
+      ...problem
+    } = (await response.json()) as {
       rows: unknown[][];
       notices: string[];
+      noticeDetails?: Notice[];
       hint?: string;
+      remedy?: TypeRemedy;
       detail: string;
     };
-    return response.ok ? { rows, advice: notices.join('\n') } : { advice: hint ?? `No hint for: ${detail}` };
+    expect(messagesOf(noticeDetails)).to.deep.equal(notices ?? []);
+    const { remedy } = noticeDetails.find(({ code }) => code === 'type_needed') ?? problem;
+    const outcome = response.ok ? { rows, advice: notices.join('\n') } : { advice: hint ?? `No hint for: ${detail}` };
+    if (remedy === undefined) return outcome;
+    // The remedy reveals only what the text says.
+    expect(outcome.advice).to.include(`${remedy.reason} With a broker, use: ${flagsOf(remedy)}`);
+    return { ...outcome, remedy };
   }
 
   describe('a filter and its statement of "Open in SQL" select the same rows', () => {
@@ -161,15 +178,14 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         ["select sum((ship->>'tax')::numeric) from flights", 4],
       ] as const) {
         await explored.read('flights', settings);
-        const { rows, advice } = await run(sql);
+        const { rows, advice, remedy } = await run(sql);
         expect(rows, sql).not.to.deep.equal([[right]]);
-        const remedy = remedyIn(advice);
         expect(remedy?.types, `${sql}: ${advice}`).to.deep.include({ table: 'flights', field: 'id', type: 'number' });
         const types = Object.fromEntries(remedy!.types.map(({ field, type }) => [field, type]));
         await explored.read('flights', { ...settings, types, strictColumns: remedy!.isStrict });
         const mended = await run(sql);
         expect(mended.rows, `${sql}: ${mended.advice}`).to.deep.equal([[right]]);
-        expect(remedyIn(mended.advice), sql).to.equal(undefined);
+        expect(mended.remedy, sql).to.equal(undefined);
       }
       expect((await run("select ship->>'tax' from flights")).advice).to.include('The column _unfit has them');
       expect((await run("select ship->>'tax' from flights order by 1 desc")).advice).to.include('NULLS LAST');

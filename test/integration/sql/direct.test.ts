@@ -7,6 +7,7 @@ import { systemClock } from '../../../src/runtime/clock.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { binaryForms } from '../../../src/sql/binary-forms.ts';
 import { dataRows } from '../../../src/sql/encoded-rows.ts';
+import { messagesOf } from '../../../src/sql/notice.ts';
 import { Pins, type RunOptions, type SqlClient, SqlService } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
@@ -501,7 +502,7 @@ describe('statements that the node answers itself', function () {
       },
     };
     const { seen } = await outcomeOf(filling, { text: 'select n from cut where n = 0' });
-    expect(seen.notices!.join()).to.include('lacks records from before');
+    expect(messagesOf(seen.notices!).join()).to.include('lacks records from before');
     const wayOf = async (rest: string, mode = 'log') => {
       const statement = { text: `explain select n from cut ${rest}`, ownSettings: { 'bitacora.records': mode } };
       return (await outcomeOf(viaNode, statement)).seen.rows!.slice(0, 2).join('\n');

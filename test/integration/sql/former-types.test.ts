@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { NamedView } from '../../../src/query/named-view.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
+import { messagesOf } from '../../../src/sql/notice.ts';
 import { Pins, type SqlClient, SqlService } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
@@ -62,7 +63,7 @@ describe('statements of release 0.3.0', function () {
   async function run(text: string, more: Partial<Statement> = {}, pins?: Pins): Promise<string> {
     try {
       const result = await sql.run(client, { text, ...more }, { ...options, pins });
-      notices = result.notices;
+      notices = messagesOf(result.notices);
       return (await result.next())?.join(';') ?? '';
     } catch (error) {
       if (error instanceof SqlError) return error.fault.state;

@@ -5,6 +5,7 @@ import { Metrics } from '../../../src/runtime/metrics.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
 import { UserLimits } from '../../../src/runtime/user-limits.ts';
 import { processBytesMin } from '../../../src/sql/limits.ts';
+import { messagesOf } from '../../../src/sql/notice.ts';
 import { graceMs } from '../../../src/sql/parent/process.ts';
 import { Pins, type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
@@ -201,7 +202,7 @@ describe('the guards of SQL', function () {
   it('keep the catalogue of other tables if one is not ready', async () => {
     const result = await run("select table_name from information_schema.columns where column_name = '_key'");
     expect(await result.next()).to.deep.equal([['t']]);
-    expect(result.notices).to.deep.equal([
+    expect(messagesOf(result.notices)).to.deep.equal([
       'The columns of table "starting" may be missing or old. It is still being read.',
     ]);
   });

@@ -4,6 +4,7 @@ import { WriteRule } from '../../../src/query/write-rule.ts';
 import { orError } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { typeEntries, typesFor } from '../../../src/server/config/type-settings.ts';
+import { messagesOf } from '../../../src/sql/notice.ts';
 import { type SqlClient, SqlService } from '../../../src/sql/service.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
@@ -147,7 +148,7 @@ describe('columns with declared types', function () {
     const text = "select n from t where _key = 'odd'";
     const result = await sql.run(viaNode, { text }, { signal, consistency: () => linearizable });
     expect([await result.next(), await result.next()]).to.deep.equal([[[null]], undefined]);
-    expect(result.notices.join()).to.include('do not fit their type');
+    expect(messagesOf(result.notices).join()).to.include('do not fit their type');
   });
 
   it('have frames with an offset of RANGE on long exact numbers', async () => {

@@ -7,6 +7,7 @@ import { Metrics } from '../../../src/runtime/metrics.ts';
 import { Copies, type OpenTables } from '../../../src/sql/copy/copies.ts';
 import { Feeds } from '../../../src/sql/copy/feeds.ts';
 import type { Ask, FeedReply, FeedRequest } from '../../../src/sql/copy/messages.ts';
+import { messagesOf } from '../../../src/sql/notice.ts';
 import { type Client, TableApi } from '../../../src/table/api/table-api.ts';
 import { type Consistency, linearizable } from '../../../src/table/consistency.ts';
 import { type OpenTableOptions, openTable } from '../../../src/table/open-table.ts';
@@ -154,7 +155,7 @@ export async function seenIn({ connection, tables, notices, positions }: OpenTab
   return {
     types: Object.fromEntries(columns.map((column) => [column.name, column.type])),
     rows: result.getRows().map((row) => Object.fromEntries(rowOf(row))),
-    notices,
+    notices: messagesOf(notices),
     positions: positions[name]!,
   };
 }

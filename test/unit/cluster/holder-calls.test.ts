@@ -140,6 +140,11 @@ describe('what nodes ask each other about keys', () => {
     expect(error.detail).to.match(/too old.*Upgrade it.*\$search/);
   });
 
+  it('may be answered by an error that says that columns are being built', () => {
+    const body = Buffer.from(JSON.stringify({ code: 'query_too_slow', detail: 'why', buildingColumns: true }));
+    expect(parseHeld({ status: 422, headers, body }, question)).to.deep.include({ facts: { buildingColumns: true } });
+  });
+
   it('may be answered by an error that is about the keys, and by no other', () => {
     const parse = (status: number, code: string, more = {}) =>
       parseHeld(

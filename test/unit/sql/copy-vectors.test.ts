@@ -13,6 +13,7 @@ import type { LogAsk } from '../../../src/sql/log/answers.ts';
 import { allTime } from '../../../src/sql/log/coverage.ts';
 import { LogTable } from '../../../src/sql/log/log-table.ts';
 import type { Wanted } from '../../../src/sql/log/wanted.ts';
+import type { Notice } from '../../../src/sql/notice.ts';
 import { storedNameOf } from '../../../src/sql/paths/path.ts';
 import { LogFeed } from '../../../src/table/api/log-feed.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
@@ -30,7 +31,7 @@ const records = { sinceMs: undefined, bytesMax: undefined };
 const never = new AbortController().signal;
 
 /** Returns all that a statement can learn of a table, with the rows in their order. */
-async function contentsOf(table: CopiedTable, connection: OpenTables['connection'], notices: readonly string[]) {
+async function contentsOf(table: CopiedTable, connection: OpenTables['connection'], notices: readonly Notice[]) {
   const { columns, storedNames, relation, widened, contents } = table;
   const cells = storedNames.flatMap((name) => (name === absentName ? [] : `coalesce(${name}::text, 'NULL')`));
   const result = await connection.runAndReadAll(`select concat_ws(' | ', ${cells}) from ${relation}`);

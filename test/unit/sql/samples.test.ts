@@ -25,7 +25,7 @@ describe('the samples of topics that are not open', () => {
     const samples = new Samples(clock);
     const names = Array.from({ length: 202 }, (_, i) => `t${i}`);
     const { notices } = await samples.of(names, task);
-    expect(notices.map((notice) => notice.replace(/\. .*/, ''))).to.deep.equal([
+    expect(notices.map(({ message }) => message.replace(/\. .*/, ''))).to.deep.equal([
       'The columns of "t0", "t2", "t3" and 146 more come from a sample of the newest records',
       'The columns of "t150", "t151", "t152" and 47 more may be missing, because sampling ends after 10 s',
       'The columns of "t200", "t201" may be missing, because at most 200 topics are sampled',

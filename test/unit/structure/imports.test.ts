@@ -156,7 +156,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'signature.ts',
     'membership/',
   ],
-  sql: ['service.ts', 'limits.ts', 'sql-error.ts', 'statement.ts', 'encoded-rows.ts', 'binary-forms.ts'],
+  sql: ['service.ts', 'limits.ts', 'notice.ts', 'sql-error.ts', 'statement.ts', 'encoded-rows.ts', 'binary-forms.ts'],
   embed: ['embed.ts', 'streams/saved-positions.ts'],
   web: ['types.ts', 'error.ts', 'own-writes.ts'],
   node: [''],

@@ -1,4 +1,5 @@
 import type { DiffSummary, PastProgress, WritesOverTime } from '../../../query/past.ts';
+import type { ErrorFacts } from '../../../runtime/errors.ts';
 import { integer, text } from '../../../runtime/options/option-types.ts';
 import { UsageError, type ValuesOf } from '../../../runtime/options/read-options.ts';
 import { withCommas } from '../../../runtime/with-commas.ts';
@@ -7,6 +8,7 @@ import { withFixedTimes, zoneFlag } from '../../moments.ts';
 import { NodeError, type NodeRequest, nodeFlags, olderNode, openResponse } from '../../node-request.ts';
 import { linesOf } from '../../node-stream.ts';
 import { memberOf } from '../../print/entry-text.ts';
+import { withFlags } from '../../print/gaps.ts';
 import { ProgressBar } from '../../print/progress-bar.ts';
 import { queryFlags } from '../query/flags.ts';
 import { nodeFilterOf } from '../query/zoned.ts';
@@ -72,10 +74,9 @@ export function openPast(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest
     if (!(error instanceof NodeError)) throw error;
     if (error.code === 'path_not_found') throw olderNode(flags, 'past', error);
     if (error.code === 'parameter_unknown' && request.body) throw olderNode(flags, '--fields or --only', error);
-    const asFlags = error.message.replace(
-      /"(since|until|asOf|fields|only)"/g,
-      (_, name) => `--${name.replace('Of', '-of')}`,
-    );
+    // A node of 0.4.0 names its parameters only in the message.
+    const { parameters = ['since', 'until', 'asOf'] }: ErrorFacts = error.problem ?? {};
+    const asFlags = withFlags(error.message, parameters);
     throw error.code === 'parameter_invalid' && asFlags !== error.message ? new UsageError(asFlags) : error;
   });
 }

@@ -415,13 +415,14 @@ function askedOf(
 ): Asked {
   const place = errorsHaveName ? placeOf(name) : 'the query';
   if (!member.startsWith('{')) throw invalid(`The value of ${place} must be an object, as in ${example}.`);
-  const texts = memberTexts(member, [...queryMembers, 'table'], place);
   const textBytes = Buffer.byteLength(`${JSON.stringify(name)}:${member},`);
   try {
+    const texts = memberTexts(member, [...queryMembers, 'table'], 'the query');
     const tableName = texts.has('table') ? text(JSON.parse(texts.get('table')!), '"table"').toString() : defaultTable;
     return { name, table: tables.named(tableName, 'read'), query: parseQuery(textsOf(texts, undefined)), textBytes };
   } catch (error) {
     if (!errorsHaveName || !(error instanceof BitacoraError)) throw error;
-    throw new BitacoraError(error.code, `In ${place}: ${error.detail}`);
+    const facts = { query: name, reason: error.detail };
+    throw new BitacoraError(error.code, `In ${placeOf(name)}: ${error.detail}`, { facts });
   }
 }

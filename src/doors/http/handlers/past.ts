@@ -2,7 +2,7 @@ import type { TableFormat } from '../../../formats/format.ts';
 import { shownType } from '../../../formats/kept/row-note.ts';
 import { limitsOfLog } from '../../../node/log-queries.ts';
 import { type ChangeKind, changeKinds } from '../../../query/past.ts';
-import { orError } from '../../../runtime/errors.ts';
+import { invalidParameters, orError } from '../../../runtime/errors.ts';
 import type {
   ChangedRow,
   DiffRequest,
@@ -112,11 +112,11 @@ function requestOf(call: TableCall, given: Members): DiffRequest {
 
 function momentOf(name: string, given: string | undefined, { api, table }: TableCall): Moment {
   const forms = 'a time such as 2026-03-01T10:00Z, a duration such as 90m, or a position such as 0:41,1:7';
-  if (given === undefined) throw invalid(`The request needs "${name}": ${forms}.`);
+  if (given === undefined) throw invalidParameters([name], `The request needs "${name}": ${forms}.`);
   if (position.test(given)) return { positions: parsePositions(given, table) };
   const timeMs = orError(() => boundMsOf(name, given, api.clock.nowMs()));
   if (typeof timeMs === 'number') return { timeMs };
-  throw invalid(`"${name}" must be ${forms}. A time needs its date.`);
+  throw invalidParameters([name], `"${name}" must be ${forms}. A time needs its date.`);
 }
 
 function positionTextOf(table: TableApi): DiffRequest['positionText'] {
@@ -143,14 +143,16 @@ function headersIn(list: unknown): DiffRequest['headers'] {
 function textsIn(given: Members, name: string): string[] | undefined {
   if (!given.has(name)) return undefined;
   const list: unknown = JSON.parse(given.get(name)!);
-  if (!Array.isArray(list) || list.length === 0) throw invalid(`"${name}" must be an array with at least one text.`);
+  if (!Array.isArray(list) || list.length === 0) {
+    throw invalidParameters([name], `"${name}" must be an array with at least one text.`);
+  }
   return list.map((each: unknown, i) => text(each, `${name}[${i}]`).toString());
 }
 
 function kindsIn(given: Members): ChangeKind[] | undefined {
   const kinds = textsIn(given, 'only') as ChangeKind[] | undefined;
   if (kinds === undefined || kinds.every((kind) => changeKinds.includes(kind))) return kinds && [...new Set(kinds)];
-  throw invalid(`"only" takes these kinds of changes: ${changeKinds.join(', ')}.`);
+  throw invalidParameters(['only'], `"only" takes these kinds of changes: ${changeKinds.join(', ')}.`);
 }
 
 function countIn(given: Members, name: string, min: number, max: number): number | undefined {

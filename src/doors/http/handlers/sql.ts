@@ -2,6 +2,7 @@ import { itemsOf } from '../../../formats/json/text.ts';
 import { sqlClientOf } from '../../../node/sql-client.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { firstNotices } from '../../../sql/limits.ts';
+import type { Notice } from '../../../sql/notice.ts';
 import {
   type RunOptions,
   type SqlClient,
@@ -131,8 +132,8 @@ function fieldsOf(result: SqlResult, isCsv: boolean): FieldText {
   const staleMs = Math.max(...tables.map((table) => table.staleMs ?? -1));
   const common = `Vary: Accept\r\n${positions}${staleMs >= 0 ? `Bitacora-Stale-Ms: ${staleMs}\r\n` : ''}`;
   if (!isCsv) return json + common;
-  const noticeField = (notice: string): FieldText =>
-    `Bitacora-Notice: ${notice.slice(0, 500).replace(/[^ -~]/g, '?')}\r\n`;
+  const noticeField = ({ message }: Notice): FieldText =>
+    `Bitacora-Notice: ${message.slice(0, 500).replace(/[^ -~]/g, '?')}\r\n`;
   return `Content-Type: text/csv; charset=utf-8\r\n${common}${firstNotices(notices, noticesInHeadersMax).map(noticeField).join('')}`;
 }
 

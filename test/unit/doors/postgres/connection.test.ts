@@ -8,6 +8,7 @@ import { Tables } from '../../../../src/node/tables.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
 import { stalledMs, WorkingMemory } from '../../../../src/runtime/working-memory.ts';
+import { notice } from '../../../../src/sql/notice.ts';
 import type { RunOptions } from '../../../../src/sql/service.ts';
 import type { Statement } from '../../../../src/sql/statement.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
@@ -83,7 +84,7 @@ class ScriptedSql implements Sql {
     const checkRights = (): void => {
       if (client.rights() !== rights) throw new BitacoraError('access_denied', 'The rights have changed.');
     };
-    const notices = text === 'noticed' ? ['Some rows are left out.'] : [];
+    const notices = text === 'noticed' ? [notice('undecoded', 'Some rows are left out.')] : [];
     return { columns, tables: [], notices, next, checkRights, close };
   };
 }

@@ -383,6 +383,9 @@ describe('POST /rpc/live', () => {
       const problem = JSON.parse((await ask(node, 'POST', `/rpc/live?${parameters}`, parts)).text);
       expect(problem.code, parts.body.slice(0, 100)).to.equal(code);
       expect(problem.detail).to.include(detail);
+      if (!parts.body.includes('"b"')) continue;
+      expect(problem).to.include({ query: 'b', detail: `In the query "b": ${problem.reason}` });
+      expect(problem.reason).not.to.include('"b"');
     }
     expect([await metric('live_queries'), await metric('watchers')]).to.deep.equal([0, 0]);
   });
