@@ -413,10 +413,9 @@ function askedOf(
   defaultTable: string | undefined,
   errorsHaveName: boolean,
 ): Asked {
-  const place = errorsHaveName ? placeOf(name) : 'the query';
-  if (!member.startsWith('{')) throw invalid(`The value of ${place} must be an object, as in ${example}.`);
   const textBytes = Buffer.byteLength(`${JSON.stringify(name)}:${member},`);
   try {
+    if (!member.startsWith('{')) throw invalid(`The value of the query must be an object, as in ${example}.`);
     const texts = memberTexts(member, [...queryMembers, 'table'], 'the query');
     const tableName = texts.has('table') ? text(JSON.parse(texts.get('table')!), '"table"').toString() : defaultTable;
     return { name, table: tables.named(tableName, 'read'), query: parseQuery(textsOf(texts, undefined)), textBytes };

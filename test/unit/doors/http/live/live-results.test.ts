@@ -370,7 +370,7 @@ describe('POST /rpc/live', () => {
       [{ queries: many }, 'parameter_invalid', '1 to 1000'],
       [{ queries: { ['n'.repeat(201)]: {} } }, 'parameter_invalid', '200 characters'],
       ['{"queries":{"a":{},"a":{}}}', 'parameter_repeated', 'twice'],
-      [{ queries: { a: 1 } }, 'parameter_invalid', '"a" must be an object'],
+      [{ queries: { a: {}, b: 1 } }, 'parameter_invalid', '"b": The value of the query must be an object'],
       [{ queries: { a: {}, b: { wher: {} } } }, 'parameter_unknown', 'the query "b"'],
       [{ queries: { a: {}, b: { where: { n: { $no: 1 } } } } }, 'parameter_invalid', 'In the query "b"'],
       [{ queries: { a: { table: 5 } } }, 'parameter_invalid', '"table"'],
