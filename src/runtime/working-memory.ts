@@ -254,7 +254,9 @@ export class WorkingMemory {
   readonly #count = (holding: Holding, moreBytes: number): void => {
     const { part } = holding;
     this.#bytesByPart[part] += moreBytes;
-    if (part !== 'bookkeeping' && part !== 'caches' && part !== 'idle_buffers') this.#noteRequestBytes(moreBytes);
+    // Bookkeeping grows with the users of a whole day. If it took room, requests would fail on a nearly idle node.
+    if (part === 'bookkeeping') return;
+    if (part !== 'caches' && part !== 'idle_buffers') this.#noteRequestBytes(moreBytes);
     if (holding.holder.isExempt) return;
     if (holding.holder.giveWay === undefined) this.#firmBytes += moreBytes;
     else {

@@ -43,6 +43,12 @@ describe('working memory', () => {
     expect(ended).to.deep.equal(['ana 200']);
   });
 
+  it('ends nothing for bookkeeping, however much of it there is', async () => {
+    account.open('bookkeeping').resize(5_000);
+    for (const user of ['ana', 'bob']) await hold(user, 450, 'log');
+    expect([ended, account.isFull, account.bytesOf('bookkeeping')]).to.deep.equal([[], false, 5_000]);
+  });
+
   const roomFor = (user: string, step: Step = 'request') => account.room(user, step, () => false);
   const moving: Holder = { activity: () => clock.monotonicMs() };
 
