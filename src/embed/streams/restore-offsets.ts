@@ -61,12 +61,11 @@ export async function refusePartialResume(
     const lacking = [...ends.keys()].filter((partition) => known[partition] === undefined);
     if (lacking.length === 0 || !(await saved.hasAny(lacking))) return;
     const found = await saved.find(lacking);
-    // A task that has just started saves its position and its offset together, so the offsets are read last.
-    const offsets = await writer.positions(topic, lacking);
     for (const [index, partition] of lacking.entries()) {
       const { earliest, end } = ends[partition]!;
       const position = found[index]?.position ?? earliest;
-      if (offsets[index] !== undefined || position <= earliest || position > end) continue;
+      // A task that has just started saves its position and its offset together, so the offset is read last.
+      if (position <= earliest || position > end || (await hasOffset(writer, topic, [partition], true))) continue;
       const detail = `The consumer group "${group}" has offsets, but none for partition ${partition} of "${topic}". If a process without resumeAfterPause has started over, let it read all partitions first. If that offset was deleted, set it to ${position}.`;
       throw new BitacoraError('topic_unusable', detail);
     }
@@ -79,7 +78,24 @@ function fence(writer: TransactionalWriter): Promise<void> {
   return writer.begin().finally(() => writer.close());
 }
 
-/** Whether the consumer group has an offset in one of these partitions. */
+/**
+ * Whether the consumer group has an offset in one of these partitions. With `requireStable`, it waits for open
+ * transactions, but only if it sees no offset: a busy process nearly always has one open.
+ */
+export async function hasOffset(
+  writer: TransactionalWriter,
+  topic: string,
+  partitions: number[],
+  requireStable: boolean,
+): Promise<boolean> {
+  if ((await writer.positions(topic, partitions, false)).some(Boolean)) return true;
+  if (!requireStable) return false;
+  const offsets = await writer.positions(topic, partitions, true).catch((error: unknown) => {
+    throw asLogError(error, `learn where the stream has stopped in "${topic}"`);
+  });
+  return offsets.some(Boolean);
+}
+
 async function hasAny(
   writer: TransactionalWriter,
   offsets: readonly SourceOffset[],
@@ -87,7 +103,7 @@ async function hasAny(
 ): Promise<boolean> {
   for (const topic of new Set(offsets.map((each) => each.topic))) {
     const partitions = offsets.filter((each) => each.topic === topic).map(({ partition }) => partition);
-    if ((await writer.positions(topic, partitions, requireStable)).some(Boolean)) return true;
+    if (await hasOffset(writer, topic, partitions, requireStable)) return true;
   }
   return false;
 }

@@ -10,7 +10,7 @@ import { formatOf } from '../value-formats.ts';
 import type { GroupMember } from './group-member.ts';
 import { untilTransactionsEnd } from './open-transactions.ts';
 import type { Plan } from './plan.ts';
-import { refusePartialResume, restoreOffsets, taskWriter } from './restore-offsets.ts';
+import { hasOffset, refusePartialResume, restoreOffsets, taskWriter } from './restore-offsets.ts';
 import { forgetPositions, SavedPositions } from './saved-positions.ts';
 import { type Counts, type OnError, Task } from './task.ts';
 import { areCurrent, savedHeader, TrailKeeper } from './trail.ts';
@@ -271,12 +271,10 @@ export class RunningStream extends Openable {
     const group = client.transactionalWriter(this.name, this.name);
     const partitions = [...Array(route.partitions).keys()];
     const inputs = [...Array(sourcePartitions).keys()];
-    const isKnown = async (requireStable: boolean): Promise<boolean> =>
-      (await group.positions(route.topic, partitions, requireStable)).some(Boolean);
+    const isKnown = (requireStable: boolean) => hasOffset(group, route.topic, partitions, requireStable);
     try {
-      // Another process may be committing its first results just now. So before refusing the table, ask for the group's
-      // offsets again, and this time wait for open transactions.
-      if ((await isKnown(false)) || (hasResults && (await isKnown(true)))) {
+      // Do not wait for open transactions yet. One may belong to a crashed resume, which `restoreOffsets` ends.
+      if (await isKnown(false)) {
         if (!isTableNew) return;
         const detail = `Table "${target}" is new, but the consumer group "${this.name}" has read records for an older one. Use another table, or delete the group.`;
         throw new BitacoraError('topic_unusable', detail);
@@ -284,7 +282,7 @@ export class RunningStream extends Openable {
       // Kafka drops the offsets of a group that has had no member for `offsets.retention.minutes`.
       if (!hasResults) {
         if (!(await this.#saved?.hasAny(inputs))) return;
-        if ((await group.positions(source.topic, inputs, false)).some(Boolean)) return;
+        if (await hasOffset(group, source.topic, inputs, false)) return;
         // An empty table starts over. Without topic ids, a new one finds the positions of an earlier one.
         if (isTableNew) return await forgetPositions(client, this.name);
       }
@@ -299,7 +297,7 @@ export class RunningStream extends Openable {
         for (const { topic, partition, position } of restored) this.#warnOfResume(topic, partition, position);
         return;
       }
-      // Another process may have continued during the check.
+      // Another process may have continued during the check, or may be committing its first results just now.
       if (await isKnown(true)) return;
       const cure = this.#mayResume
         ? 'Use a new table.'

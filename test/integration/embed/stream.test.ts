@@ -10,12 +10,14 @@ import {
   type Topology,
 } from '../../../src/embed/embed.ts';
 import { GroupMember } from '../../../src/embed/streams/group-member.ts';
+import { SavedPositions } from '../../../src/embed/streams/saved-positions.ts';
 import { Task } from '../../../src/embed/streams/task.ts';
 import { TransactionalWriter } from '../../../src/kafka/write/transactional-writer.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import {
   abortedTransaction,
+  addPartitions,
   createTopic,
   deleteTopic,
   freshTopicName,
@@ -257,6 +259,86 @@ describe(`stream on ${kafkaName}`, function () {
     });
   });
 
+  describe('with a table and resumeAfterPause', () => {
+    const { begin, commit, commitOffsetsIf } = TransactionalWriter.prototype;
+    const { hasAny } = SavedPositions.prototype;
+    const resume = () => run(spending(), { resumeAfterPause: true });
+    const book = (amount: number, partition = 0) => produceRaw(kafka, orders, [{ ...order('ana', amount), partition }]);
+    const runAndPause = async (): Promise<void> => {
+      await book(5);
+      const first = await resume();
+      await expectResults({ ana: 5 });
+      await until(async () => (await first.status()).isReady);
+      await first.close();
+      await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
+    };
+    /** Runs a process that commits a record, and then leaves its next offset pending. */
+    const runBusy = async (sum: number): Promise<void> => {
+      await book(1);
+      await using busy = await resume();
+      await expectResults({ ana: sum });
+      await until(async () => (await busy.status()).isReady);
+      const isPending = deferred();
+      TransactionalWriter.prototype.commit = async function (written, sources, last) {
+        if (sources[0]!.topic !== orders) return commit.call(this, written, sources, last);
+        TransactionalWriter.prototype.commit = commit;
+        await this.commitOffsetsIf(sources, () => Promise.reject()).catch(isPending.resolve);
+      };
+      await book(100);
+      await isPending.promise;
+    };
+
+    afterEach(() => {
+      Object.assign(TransactionalWriter.prototype, { begin, commit, commitOffsetsIf });
+      SavedPositions.prototype.hasAny = hasAny;
+    });
+
+    it('starts although a process that began a moment earlier is in a transaction', async () => {
+      SavedPositions.prototype.hasAny = async () => {
+        SavedPositions.prototype.hasAny = async function (partitions) {
+          SavedPositions.prototype.hasAny = hasAny;
+          await runBusy(1);
+          return this.hasAny(partitions);
+        };
+        return false;
+      };
+      await resume();
+      await expectResults({ ana: 101 });
+    });
+
+    it('starts although a process that resumed a moment earlier is in a transaction', async () => {
+      await runAndPause();
+      TransactionalWriter.prototype.begin = async function () {
+        TransactionalWriter.prototype.begin = begin;
+        await runBusy(6);
+        return this.begin();
+      };
+      await resume();
+      await expectResults({ ana: 106 });
+    });
+
+    it('starts after a process has failed in the middle of its resume', async () => {
+      await runAndPause();
+      TransactionalWriter.prototype.commitOffsetsIf = function (sources) {
+        TransactionalWriter.prototype.commitOffsetsIf = commitOffsetsIf;
+        return this.commitOffsetsIf(sources, () => Promise.reject(new Error('crashed')));
+      };
+      expect(await resume().then(() => '', String)).to.include('crashed');
+      await book(1);
+      await resume();
+      await expectResults({ ana: 6 });
+    });
+
+    it('starts with idle partitions, and with one that was added', async () => {
+      await runAndPause();
+      await (await resume()).close();
+      await addPartitions(kafka, orders, 4);
+      await book(1, 3);
+      await resume();
+      await expectResults({ ana: 6 });
+    });
+  });
+
   describe('with an empty table, while a process that saves no positions starts over', () => {
     const { run: runTask } = Task.prototype;
     const { begin, commit, positions } = TransactionalWriter.prototype;
@@ -295,9 +377,9 @@ describe(`stream on ${kafkaName}`, function () {
       await book(1, 0);
       TransactionalWriter.prototype.begin = function () {
         TransactionalWriter.prototype.begin = begin;
-        this.positions = async (topic, ...rest) => {
-          const found = await positions.call(this, topic, ...rest);
-          if (topic === orders) return found;
+        this.positions = async (topic, partitions, requireStable) => {
+          const found = await positions.call(this, topic, partitions, requireStable);
+          if (topic === orders || !requireStable) return found;
           this.positions = positions;
           await using plain = await startOver();
           await until(async () => (await plain.status()).records === 8);
