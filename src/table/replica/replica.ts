@@ -243,15 +243,18 @@ export class Replica implements Service {
         if (this.#outdated !== undefined) return this.#readAgain(this.#outdated);
         // The snapshot may have been written under a higher memory limit.
         this.checkMemory();
+        // The follower has no lineage once the table has been given up.
+        const { lineage } = this.#follower;
+        if (lineage === undefined) return;
         if (homes.objection !== undefined) logger.warn(homes.objection);
         this.#warnOfHomes();
-        this.#logLosses(this.#follower.lineage!);
+        this.#logLosses(lineage);
         this.#share();
         this.#snapshots?.caughtUp();
         caughtUp.resolve();
         this.sorting = this.#orderKeys();
         this.overruns.review();
-        if (window === undefined) void this.#checkDeletions(this.#follower.lineage!);
+        if (window === undefined && !this.#hasFailed) void this.#checkDeletions(lineage);
       },
       dropBefore: (starts, lineage) => {
         this.#snapshots?.startsMoved();

@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import type { Runner } from 'mocha';
 import { optimizeOnlyHotCode } from '../../../src/runtime/optimizer.ts';
 import { mocha } from '../conformance/kept.ts';
@@ -12,9 +13,20 @@ export const mochaHooks = process.env.FAULT_OUTCOMES === undefined ? {} : { afte
 export function mochaGlobalSetup(this: Runner): void {
   mocha.runner = this;
   reportStalls(this);
+  process.on('unhandledRejection', throwIfBug);
   // Most code of a short test is done before optimizing it has paid off.
   if (isShortForm) optimizeOnlyHotCode();
   if (process.env.TEST_REPORTS !== undefined) reportFiles(this, process.env.TEST_REPORTS);
+}
+
+/**
+ * Mocha ignores unhandled rejections, although one would end a user's process. Only the product's programming errors
+ * fail the test, because a test may await an expected refusal late.
+ */
+function throwIfBug(reason: unknown): void {
+  if (!(reason instanceof TypeError || reason instanceof ReferenceError)) return;
+  const [place = ''] = /^ +at .*/m.exec(reason.stack ?? '') ?? [];
+  if (place.includes(resolve('src'))) throw reason;
 }
 
 export async function mochaGlobalTeardown(): Promise<void> {
