@@ -13,6 +13,7 @@ import { type HashSeed, keyHash } from '../../../../src/store/key-hash.ts';
 import { SnapshotFile } from '../../../../src/store/snapshot/snapshot-file.ts';
 import type { SnapshotDisk } from '../../../../src/store/snapshot/snapshot-writer.ts';
 import { Homes } from '../../../../src/table/homes.ts';
+import { MemoryBudget } from '../../../../src/table/memory/memory-budget.ts';
 import { Replica } from '../../../../src/table/replica/replica.ts';
 import { Shard } from '../../../../src/table/shard.ts';
 import { Table } from '../../../../src/table/table.ts';
@@ -50,6 +51,7 @@ class EpochLog extends SteeredLog {
 interface NodeOptions {
   readonly ordered?: boolean;
   readonly shard?: Shard;
+  readonly memory?: MemoryBudget;
   readonly disk?: SnapshotDisk;
   readonly allowsRetention?: boolean;
   readonly format?: ReturnType<typeof tableFormat>;
@@ -75,13 +77,14 @@ class Run {
     path: string,
     log: SteeredLog,
     clock: FakeClock,
-    { ordered = true, shard, disk, allowsRetention = false, format, onFatal = failTest }: NodeOptions,
+    { ordered = true, shard, memory, disk, allowsRetention = false, format, onFatal = failTest }: NodeOptions,
   ) {
     seeds += 1;
     const seed: HashSeed = [seeds, -seeds];
     this.store = new ArenaStore({ tombstoneRetentionMs: retentionMs, hash: keyHash(seed), ordered });
     const file = new SnapshotFile({ path, store: this.store, seed, ...(disk !== undefined && { disk }) });
     const homes = new Homes('murmur2', this.store);
+    memory?.add(this.store);
     this.replica = new Replica({
       log,
       store: this.store,
@@ -89,6 +92,7 @@ class Run {
       retention: { isAllowed: allowsRetention },
       ...(format !== undefined && { format }),
       shard,
+      memory,
       homes,
       settings: { partitions: 1, maxMessageBytes },
       readyLagMaxMs: 10_000,
@@ -179,6 +183,16 @@ describe('snapshots of a replica', () => {
     await run.replica.stop();
     expect(written(run)).to.equal(1);
   }
+
+  it('are not served under a memory limit that they exceed, and are kept for a start with more memory', async () => {
+    await stopped();
+    const { replica } = await start({ memory: new MemoryBudget(1) });
+    await until(() => replica.status().state === 'refused');
+    expect(replica.troubles.map(({ code }) => code)).to.deep.equal(['table_too_large']);
+    await replica.stop();
+    const run = await ready();
+    expect(run.replica.status().startedFrom).to.deep.equal({ place: 'snapshot', keys: 3 });
+  });
 
   describe('of a topic without an id', () => {
     beforeEach(() => {
