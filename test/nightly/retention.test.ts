@@ -115,12 +115,6 @@ describe('retention that deletes segments', () => {
 
       // Kafka deletes records that this node has not read.
       restarted.pause();
-      // The node may own a partition, and a write that is forwarded to a frozen owner rightly ends as unknown.
-      await until(async () => {
-        const { members } = (await (await owner.fetch('/cluster')).json()) as { members: Record<string, string>[] };
-        // A frozen node is listed as unreachable only for a moment, if at all, and then leaves the list.
-        return !members.some(({ url, state }) => url!.endsWith(`:${restarted.port}`) && state !== 'unreachable');
-      });
       for (let i = 0; i < 4; i += 1) await writeUntilStartsMove();
       restarted.resume();
       await expectFold([owner, threaded, restarted]);
