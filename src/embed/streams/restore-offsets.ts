@@ -74,7 +74,7 @@ export async function refusePartialResume(
   }
 }
 
-function fence(writer: TransactionalWriter): Promise<void> {
+export function fence(writer: TransactionalWriter): Promise<void> {
   return writer.begin().finally(() => writer.close());
 }
 

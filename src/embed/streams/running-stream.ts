@@ -12,6 +12,7 @@ import { untilTransactionsEnd } from './open-transactions.ts';
 import type { Plan } from './plan.ts';
 import { hasOffset, refusePartialResume, restoreOffsets, taskWriter } from './restore-offsets.ts';
 import { forgetPositions, SavedPositions } from './saved-positions.ts';
+import { refuseLostTable, skipLeftovers } from './starting-over.ts';
 import { type Counts, type OnError, Task } from './task.ts';
 import { areCurrent, savedHeader, TrailKeeper } from './trail.ts';
 import { Fold, Route, type RouteOptions, type Work } from './work.ts';
@@ -156,6 +157,7 @@ export class RunningStream extends Openable {
       const results = bound(target, table.format);
       const found = await client.topic(target).describe();
       const isNew = found === undefined;
+      if (isNew) await refuseLostTable(client, this.name, topic, target);
       // The table's topic must not have retention. If Kafka deleted a result, the key would start again from the
       // initial value.
       const whyUnfit = found && unfit(found, { retention: { isAllowed: false } });
@@ -256,8 +258,7 @@ export class RunningStream extends Openable {
 
   /**
    * Checks that the table fits the stream's position. Throws if the table has results but the position is unknown,
-   * because records would be counted twice. Also throws if the table is new but the consumer group has a position,
-   * because earlier records would be skipped. If only the saved copy has the position, the group gets it back.
+   * because records would be counted twice. If only the saved copy has the position, the group gets it back.
    */
   async #checkPosition(
     route: RouteOptions['target'],
@@ -274,17 +275,14 @@ export class RunningStream extends Openable {
     const isKnown = (requireStable: boolean) => hasOffset(group, route.topic, partitions, requireStable);
     try {
       // Do not wait for open transactions yet. One may belong to a crashed resume, which `restoreOffsets` ends.
-      if (await isKnown(false)) {
-        if (!isTableNew) return;
-        const detail = `Table "${target}" is new, but the consumer group "${this.name}" has read records for an older one. Use another table, or delete the group.`;
-        throw new BitacoraError('topic_unusable', detail);
-      }
+      if (await isKnown(false)) return;
       // Kafka drops the offsets of a group that has had no member for `offsets.retention.minutes`.
       if (!hasResults) {
-        if (!(await this.#saved?.hasAny(inputs))) return;
+        const hasSaved = await this.#saved?.hasAny(inputs);
         if (await hasOffset(group, source.topic, inputs, false)) return;
         // An empty table starts over. Without topic ids, a new one finds the positions of an earlier one.
-        if (isTableNew) return await forgetPositions(client, this.name);
+        if (hasSaved && isTableNew) await forgetPositions(client, this.name);
+        if (!hasSaved || isTableNew) return await skipLeftovers(client, this.name, source.topic, route.topic);
       }
       if (ofReduce !== undefined) {
         await Promise.all([route.topic, target].map((topic) => untilTransactionsEnd(topic, client.topic(topic))));

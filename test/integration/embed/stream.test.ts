@@ -365,6 +365,16 @@ describe(`stream on ${kafkaName}`, function () {
       await Promise.all([book(5, 0), book(-5, 1)]);
       const first = await resume();
       await until(async () => (await first.status()).records === 4);
+      // Without records of an earlier run, a process starts over as release 0.4.0 does: one partition at a time.
+      await withAdmin(kafka, async (admin) => {
+        const topic = `${first.name}-repartition`;
+        const partitions = await until(async () => {
+          const [found] = await admin.fetchOffsets({ groupId: first.name, topics: [topic] });
+          const read = found!.partitions.filter(({ offset }) => Number(offset) > 0);
+          return read[0]?.offset === '4' && read;
+        });
+        await admin.deleteTopicRecords({ topic, partitions });
+      });
       await first.close();
       await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
     });
@@ -382,7 +392,7 @@ describe(`stream on ${kafkaName}`, function () {
           if (topic === orders || !requireStable) return found;
           this.positions = positions;
           await using plain = await startOver();
-          await until(async () => (await plain.status()).records === 8);
+          await until(async () => (await plain.status()).records === 6);
           await expectResults({ ana: 1 });
           return found;
         };
@@ -510,6 +520,22 @@ describe(`stream on ${kafkaName}`, function () {
     await expectResults({ ana: 1 });
     expect(await withAdmin(kafka, (admin) => admin.listTopics())).not.to.include(`${first.name}-positions`);
   });
+
+  for (const resumeAfterPause of [false, true]) {
+    it(`counts each record once after its table and group were deleted, with resumeAfterPause ${resumeAfterPause}`, async () => {
+      const start = () => run(spending(), { resumeAfterPause });
+      await produceRaw(kafka, orders, [{ ...order('ana', 5), partition: 0 }]);
+      const first = await start();
+      await expectResults({ ana: 5 });
+      await first.close();
+      await deleteTopic(kafka, target);
+      for (const _attempt of [1, 2]) expect(await start().then(() => '', String)).to.include('delete the group');
+      await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
+      await produceRaw(kafka, orders, [{ ...order('ana', 100), partition: 0 }]);
+      await Promise.all([start(), start()]);
+      await expectResults({ ana: 105 });
+    });
+  }
 
   it('runs with a warning if it cannot use the topic for its positions', async () => {
     const copying = stream(orders, string).to(target);
