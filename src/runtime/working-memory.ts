@@ -254,7 +254,7 @@ export class WorkingMemory {
   readonly #count = (holding: Holding, moreBytes: number): void => {
     const { part } = holding;
     this.#bytesByPart[part] += moreBytes;
-    // Bookkeeping grows with the users of a whole day. If it took room, requests would fail on a nearly idle node.
+    // No request can free bookkeeping. If it took room, requests could fail on a node that has just become idle.
     if (part === 'bookkeeping') return;
     if (part !== 'caches' && part !== 'idle_buffers') this.#noteRequestBytes(moreBytes);
     if (holding.holder.isExempt) return;

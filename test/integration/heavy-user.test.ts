@@ -269,7 +269,7 @@ describe(`a node with three views and one heavy user, on ${kafkaName}`, function
   async function heldParts(): Promise<string[]> {
     const lines = (await (await node.fetch('/metrics')).text()).split('\n');
     return lines.filter((line) =>
-      /^bitacora_working_memory_bytes\{part="(?!bookkeeping|caches|idle_buffers).* [^0]/.test(line),
+      /^bitacora_working_memory_bytes\{part="(?!caches|idle_buffers).* [^0]/.test(line),
     );
   }
 
@@ -303,8 +303,6 @@ describe(`a node with three views and one heavy user, on ${kafkaName}`, function
     expect(await heldParts()).to.not.deep.equal([]);
     heavy.leave();
     await until(async () => (await heldParts()).length === 0, patiently);
-    // A view's size stays for as long as its inserts count, so each of the four companies keeps a few kilobytes.
-    expect(await node.metric('bitacora_working_memory_bytes', 'part="bookkeeping"')).to.be.within(1, 4 * 5_000);
     if (!checksLimits) return;
     const peakKiB = Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/status`, 'utf8'))![1]);
     const besideMiB = peakKiB / 1024 - (await node.metric('bitacora_memory_used_bytes')) / mebibyte;

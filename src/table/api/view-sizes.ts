@@ -11,6 +11,7 @@ import type { Holding } from '../../runtime/working-memory.ts';
 import { local } from '../consistency.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
+import { RecentInserts } from './recent-inserts.ts';
 
 /** A number of rows and the bytes of their shown fields, or a change of both. */
 export interface Size {
@@ -51,8 +52,6 @@ const fullForMsMin = 1_000;
 /** A client that keeps writing to a full view makes the node count for this share of the time. */
 const countingShare = 0.05;
 const rowsPerPage = 2_000;
-/** Recent inserts are counted in this many periods, so that their number costs no memory. */
-const insertPeriods = 16;
 /** An estimate of the memory that a `ViewSize` and its view take, besides the view's name. */
 const sizeBytes = 4_096;
 const sizesByTable = new WeakMap<Table, Sizes>();
@@ -69,8 +68,6 @@ export class ViewSize {
   #counting: { readonly user: string | undefined; readonly ended: Promise<void> } | undefined;
   /** The growth of each write that is under way. */
   readonly #held = new Set<{ size: Size }>();
-  /** The inserts whose keys take memory even if their rows were deleted since, the oldest first. */
-  #inserts: { readonly untilMs: number; count: number }[] = [];
 
   static of(table: Table, view: View): ViewSize {
     const known = sizesByTable.get(table);
@@ -132,7 +129,7 @@ export class ViewSize {
 
   get #isIdle(): boolean {
     const isInUse = this.#held.size > 0 || this.#counting !== undefined;
-    return !isInUse && this.#ageMs >= validForMs && this.#recentInserts() === 0;
+    return !isInUse && this.#ageMs >= validForMs;
   }
 
   #refusalOf(size: Size, wanted: Size): BitacoraError | undefined {
@@ -154,14 +151,15 @@ export class ViewSize {
 
   #hold(size: Size, refusal?: BitacoraError): Room {
     const countBefore = this.#count;
-    const period = size.rows > 0 && this.#bytesMax !== undefined ? this.#presentPeriod() : undefined;
+    const countsKey = size.rows > 0 && this.#bytesMax !== undefined;
+    const takeKeyBack = countsKey ? RecentInserts.add(this.#table, this.#view.name) : undefined;
     const grow = (growth: Size): void => {
-      if (period !== undefined) period.count += growth.rows;
       if (this.#count !== undefined) this.#count.grown = sum(this.#count.grown, growth);
     };
     const held = { size };
     const settle = (change: Size): void => {
       this.#held.delete(held);
+      if (change.rows <= 0) takeKeyBack?.();
       held.size = { rows: Math.max(0, change.rows), bytes: Math.max(0, change.bytes) };
       grow({ rows: held.size.rows - size.rows, bytes: held.size.bytes - size.bytes });
       const hasShrunk = change.rows < 0 || change.bytes < 0;
@@ -172,20 +170,9 @@ export class ViewSize {
     return { size, refusal, settle };
   }
 
-  #presentPeriod(): { count: number } {
-    const { clock, store } = this.#table;
-    const nowMs = clock.monotonicMs();
-    const last = this.#inserts.at(-1);
-    if (last !== undefined && nowMs < last.untilMs) return last;
-    this.#inserts.push({ untilMs: nowMs + store.tombstoneRetentionMs / insertPeriods, count: 0 });
-    return this.#inserts.at(-1)!;
-  }
-
+  /** The keys of these inserts take memory even if their rows were deleted since. */
   #recentInserts(): number {
-    const { clock, store } = this.#table;
-    const sinceMs = clock.monotonicMs() - store.tombstoneRetentionMs;
-    this.#inserts = this.#inserts.filter(({ untilMs }) => untilMs > sinceMs);
-    return this.#inserts.reduce((all, { count }) => all + count, 0);
+    return RecentInserts.countOf(this.#table, this.#view.name);
   }
 
   /** Waits for the running count, or begins one. */

@@ -1,6 +1,9 @@
 import type { Store } from '../../store/store.ts';
 
-export type Counted = Pick<Store, 'memory' | 'rows'>;
+/** A store, or something else that the budget counts as it counts rows. */
+export interface Counted extends Pick<Store, 'rows'> {
+  readonly memory: Pick<Store['memory'], 'tableBytes' | 'liveBytes' | 'indexBytes'>;
+}
 
 /** `measureSome` measures this many stores. */
 const storesPerStep = 4;

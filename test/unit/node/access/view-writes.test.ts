@@ -8,7 +8,8 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { type Client, TableApi } from '../../../../src/table/api/table-api.ts';
 import { unchanged, ViewSize } from '../../../../src/table/api/view-sizes.ts';
-import { MemoryBudget } from '../../../../src/table/memory/memory-budget.ts';
+import { until } from '../../../support/until.ts';
+import { bytesOf, MemoryBudget } from '../../../../src/table/memory/memory-budget.ts';
 import type { View } from '../../../../src/table/view.ts';
 import { connect } from '../../../../src/web/web.ts';
 import { ask } from '../../../support/clients/http-client.ts';
@@ -353,6 +354,20 @@ describe('writes through a view', () => {
       const bytesBefore = heldBytes();
       await node.table.stop();
       expect(bytesBefore - heldBytes()).to.be.above(1_000);
+    });
+
+    it('count their inserts in the memory budget until those are old', async () => {
+      const size = await emptySize();
+      const { table } = node;
+      const extraBytes = () => table.memory!.usedBytes - bytesOf([table.store]);
+      const later = node.clock.after.bind(node.clock);
+      node.clock.after = (ms, call) => later(ms === 60_000 ? 1 : ms, call);
+      (await size.take({ rows: 1, bytes: 1 }, 'ana')).settle(unchanged);
+      expect(extraBytes()).to.equal(0);
+      expect((await insert('2', {})).outcome).to.equal(200);
+      expect(extraBytes()).to.be.within(200, 500);
+      skip(1.1 * table.store.tombstoneRetentionMs);
+      await until(() => extraBytes() === 0);
     });
 
     it('get the room of a write that fails while the rows are counted anew', async () => {
