@@ -371,7 +371,7 @@ export class Slot {
     const lost = lostBy(incoming).find(({ name }) => !lostBy(this.serving).some((each) => each.name === name));
     if (lost === undefined) return undefined;
     return lost.retryBytes === undefined
-      ? 'an index of the new topic cannot be built. The log says which, and why'
+      ? "an index of the new topic cannot be built. The node's log says which, and why"
       : 'an index of the new topic does not fit into 90% of MEMORY_MAX beside the tables that the node serves. ' +
           'Remove an index or a table from the file, or raise MEMORY_MAX and restart the node';
   }

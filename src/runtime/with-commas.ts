@@ -8,7 +8,7 @@ export function withCommas(count: number): string {
 
 /** Returns the form of a regular noun that goes with the count. */
 export function plural(count: number, noun: string): string {
-  return count === 1 ? noun : `${noun}s`;
+  return count === 1 ? noun : `${noun}${/(x|tch)$/.test(noun) ? 'es' : 's'}`;
 }
 
 /** Formats a count with its noun, as in `1 row` and `1,200 rows`. */

@@ -159,7 +159,8 @@ export class OrderedIndex {
 
   /**
    * Finds the first key that does not sort before `bytes[start, end)`, and stores its place in `#leaf` and `#at`. If
-   * `#at` is the end of the leaf, that key is the first of the next leaf.
+   * `#at` is the end of the leaf, that key is the first of the next leaf. Each new key runs this, so it has its own
+   * loops instead of `firstIndexWhere`, and makes no object for its result.
    */
   #seek(bytes: Buffer, start: number, end: number): void {
     const leaves = this.#leaves;

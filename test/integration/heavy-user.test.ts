@@ -268,9 +268,7 @@ describe(`a node with three views and one heavy user, on ${kafkaName}`, function
   /** Returns the gauge's lines for the parts that requests hold. */
   async function heldParts(): Promise<string[]> {
     const lines = (await (await node.fetch('/metrics')).text()).split('\n');
-    return lines.filter((line) =>
-      /^bitacora_working_memory_bytes\{part="(?!caches|idle_buffers).* [^0]/.test(line),
-    );
+    return lines.filter((line) => /^bitacora_working_memory_bytes\{part="(?!caches|idle_buffers).* [^0]/.test(line));
   }
 
   it('gives the others no error, stays within its sizing, and gets all memory back [limits]', async () => {

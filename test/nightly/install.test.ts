@@ -20,6 +20,10 @@ describe('the command that npm has built starts a node, and sets and gets a key'
     await place.expectSqlAfterAdvice(await place.installWithPnpm(await place.tarball()));
   });
 
+  it('globally, from the tarball. SQL runs after the command that it advises', async () => {
+    await place.expectSqlAfterGlobalAdvice(await place.installGlobally(await place.tarball()));
+  });
+
   it('in a clone without the packages for development', async () => {
     const clone = await place.checkout();
     await place.npm(clone, 'ci', '--omit=dev');

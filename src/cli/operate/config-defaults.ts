@@ -1,4 +1,5 @@
 import type { TableSettings } from '../../node/table-settings.ts';
+import { posingWarnings } from '../../node/write-warnings.ts';
 import { defaultSets, newestDefaults } from '../../runtime/options/defaults.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { nodeConfig } from '../../server/config/config.ts';
@@ -45,6 +46,9 @@ export function defaultsReport(
     ...limits.flatMap(([name, value]) => (sources.has(name) ? [] : change(name, value, 'the node, on this machine'))),
     ...after.tables.flatMap((table, at) => tableChanges(before.tables[at]!, table, defaults.keepPastMs)),
     ...after.tables.flatMap((table, at) => (defaults.strictTypes ? typeChanges(before.tables[at]!, table) : [])),
+    ...after.tables
+      .filter((table) => defaults.refusesPosingKeys && posingWarnings([table]).length > 0)
+      .map(({ name }) => change('$isKey', 'required', `views of table ${name}, as the warning explains`)),
   ];
   return { isSet: values.defaults !== undefined, changes };
 }

@@ -88,7 +88,7 @@ async function share(zone: Zone, explore: ExploreExtras | undefined) {
   draw(fixed);
   const onchange = ({ target }: { target: HTMLInputElement }) => draw(target.checked ? fixed : relative);
   const dialog = openDialog(
-    'Share this view',
+    'Share this page',
     fixed !== relative &&
       h(
         'div.choices',

@@ -1,13 +1,10 @@
 // Requests as curl commands, with the user's login.
 
+import { shellQuoted } from '../../runtime/shell-words.ts';
 import { button, h } from './dom.ts';
 import type { Host } from './host.ts';
 import { nodeUrl } from './node-url.ts';
 import { login } from './stored-login.ts';
-
-export function quoted(text: string) {
-  return `'${text.replaceAll("'", String.raw`'\''`)}'`;
-}
 
 export function curlView(
   host: Host,
@@ -25,11 +22,11 @@ export function curlView(
     'curl',
     grant
       ? `-H "Authorization: Bearer ${isShown ? token : '$TOKEN'}"`
-      : name !== undefined && `-u ${quoted(isShown ? `${name}:${token}` : name)}`,
+      : name !== undefined && `-u ${shellQuoted(isShown ? `${name}:${token}` : name)}`,
     method && `-X ${method}`,
-    quoted(nodeUrl(path)),
-    ...Object.entries(headers).map((header) => `-H ${quoted(header.join(': '))}`),
-    body && `-d ${quoted(body)}`,
+    shellQuoted(nodeUrl(path)),
+    ...Object.entries(headers).map((header) => `-H ${shellQuoted(header.join(': '))}`),
+    body && `-d ${shellQuoted(body)}`,
   ];
   const whereTokenGoes = grant ? 'TOKEN is your token. ' : 'curl asks for your token as the password. ';
   const toggle = () => {

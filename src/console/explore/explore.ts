@@ -1,11 +1,11 @@
 // The console under `bitacora explore`. Only that mode loads this file and those that it imports.
 
+import { shellWord } from '../../runtime/shell-words.ts';
 import { spansTables } from '../base/address.ts';
 import { json, type Table } from '../base/api.ts';
 import { button, type Child, copyButton, h, part, show } from '../base/dom.ts';
 import type { ExploreExtras } from '../base/host.ts';
 import { login } from '../base/stored-login.ts';
-import { quoted } from '../base/terminal.ts';
 import type { Context } from '../base/time.ts';
 import { lacksKafka } from '../overview/overview.ts';
 import type { ExploreHost } from './host.ts';
@@ -113,9 +113,7 @@ export class Explore implements ExploreExtras {
       if (command === undefined) {
         return [h('p.problem', '“bitacora explore” does not respond, so its command is missing.')];
       }
-      const words = [...command.words, '--open', address].map((word) =>
-        /^[\w./:-]+$/.test(word) ? word : quoted(word),
-      );
+      const words = [...command.words, '--open', address].map(shellWord);
       const note = command.needsLogin
         ? 'It has no secrets, so your colleague adds their own login.'
         : 'It has no secrets.';

@@ -135,7 +135,7 @@ export function overview(
     members.length === 1 &&
       !isEmpty &&
       !isDemo &&
-      h('p.hint', 'This is the only node. To start another one on this machine: ', command),
+      h('p.hint', 'This is the only node. To start another one here, run this with the same settings: ', command),
   ];
 }
 

@@ -1,8 +1,8 @@
 // Tells whether a node is empty, and which first rows its tables and the token's rights allow.
 
+import { shellWord } from '../../runtime/shell-words.ts';
 import { keyText, type Member, type Table, type Trouble } from '../base/api.ts';
 import { may, prefixesOf } from '../base/rights.ts';
-import { quoted } from '../base/terminal.ts';
 
 /**
  * Whether the node is known to have no rows, and nothing is wrong with it. A count of zero proves nothing with SHARD,
@@ -53,7 +53,7 @@ export function sampleOf(table: Table) {
  */
 export function loadCommand(table: Table, url: string, isOnlyTable: boolean) {
   if (!sampleOf(table) || !prefixesOf(table, 'write').includes('')) return undefined;
-  const flag = (name: string, value: string) => ` --${name} ${/^[\w.:/-]+$/.test(value) ? value : quoted(value)}`;
+  const flag = (name: string, value: string) => ` --${name} ${shellWord(value)}`;
   const node = /^http:\/\/(localhost|127\.0\.0\.1):8082$/.test(url) ? '' : flag('node', url);
   return `npx bitacora load examples/products.csv --key sku${isOnlyTable ? '' : flag('table', table.table)}${node}`;
 }

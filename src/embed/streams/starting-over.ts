@@ -9,7 +9,12 @@ import { fence, hasOffset, restoreOffsets, taskWriter } from './restore-offsets.
  * Throws if the group has reduced records of the repartition topic `between`, but their table does not exist. Call it
  * before the table is created, or the next start would continue without the earlier results.
  */
-export async function refuseLostTable(client: KafkaClient, group: string, between: string, table: string): Promise<void> {
+export async function refuseLostTable(
+  client: KafkaClient,
+  group: string,
+  between: string,
+  table: string,
+): Promise<void> {
   const found = await client.topic(between).describe();
   if (found === undefined) return;
   const writer = client.transactionalWriter(group, group);
@@ -25,7 +30,12 @@ export async function refuseLostTable(client: KafkaClient, group: string, betwee
  * Lets a group without offsets begin behind the records that an earlier run has left in the repartition topic
  * `between`. The stream is about to make them again from its source, so they would count twice.
  */
-export async function skipLeftovers(client: KafkaClient, group: string, source: string, between: string): Promise<void> {
+export async function skipLeftovers(
+  client: KafkaClient,
+  group: string,
+  source: string,
+  between: string,
+): Promise<void> {
   const log = client.topic(between);
   const [inputs, kept, ends] = await Promise.all([client.topic(source).ends(), log.ends(), log.highWatermarks()]);
   if (kept.every(({ partition, earliest }) => earliest === ends[partition])) return;

@@ -20,7 +20,10 @@ interface Verdict {
 const fieldsMax = 1_000;
 const guessedMax = 32;
 const valueBytesMax = 80;
-/** A field gets a type only if at least this share of its values fits the type. */
+/**
+ * A field gets a type only if at least this share of its values fits the type. A guess changes results, so it demands
+ * more than a hint does, and placeholders such as `NA` count against it.
+ */
 const fittingShare = 0.9;
 /**
  * A field that occurs in less than this share of the rows gets no type, because its name is probably a key of a map.

@@ -32,6 +32,7 @@ const timeUnits: Units = [
   [1_000, 'second', 'seconds'],
   [1, 'ms', 'ms'],
 ];
+/** A limit must be rounded down, which `sizeText` does not do. */
 const sizeUnits: Units = [
   [2 ** 30, 'GiB', 'GiB'],
   [2 ** 20, 'MiB', 'MiB'],

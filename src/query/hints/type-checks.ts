@@ -4,6 +4,7 @@ import { momentAt } from '../../formats/documents/time-value.ts';
 import {
   epochDigits,
   type FieldType,
+  isPlaceholder,
   isTimeText,
   plausibleSeconds,
   timeLookOf,
@@ -78,8 +79,8 @@ export function spellingCheck({ name: field }: Path): TypeCheck {
     const value = stringAt(document, at);
     if (/^\d{4}-\d\d-\d\d/.test(value)) return true;
     const look = timeLookOf(value);
-    // A short text may stand for a missing value, as `NA` does.
-    if (look === undefined) return value.length > 4;
+    // A short text may be a placeholder that only this table uses.
+    if (look === undefined) return value.length > 4 && !isPlaceholder(value);
     const remedy =
       look === 'localSpelling'
         ? `${countryAdvice} in SQL.`

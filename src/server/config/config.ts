@@ -126,7 +126,7 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     const limited = views.map((view) => withWriteDefaults(view, values.defaults));
     const served = withViews(tables, limited, shard !== undefined);
     const [posing] = values.defaults?.refusesPosingKeys ? posingWarnings(served) : [];
-    if (posing !== undefined) throw new FatalError(posing);
+    if (posing !== undefined) throw new FatalError(`${posing} The setting "defaults" makes this an error.`);
     return served;
   };
   const tables = checked(tableList(values, file));

@@ -1,5 +1,5 @@
 import { stringAt } from '../../formats/documents/string-at.ts';
-import { epochUnitOf, type TypeName, timeLookOf } from '../../formats/documents/types/field-type.ts';
+import { epochUnitOf, isPlaceholder, type TypeName, timeLookOf } from '../../formats/documents/types/field-type.ts';
 import { visitLeaves } from '../../formats/documents/types/leaves.ts';
 import { amountLimits } from '../../formats/documents/types/stray-numbers.ts';
 import { timeMarkAt } from '../../formats/documents/value-text.ts';
@@ -32,7 +32,6 @@ const depthMax = 12;
 const valueBytesMax = 100;
 /** A field has a look if at least this share of its values has it, apart from those that stand for a missing value. */
 const lookShare = 0.8;
-const missingValue = /^(|n\/?a|#n\/a|null|nil|none|nan|unknown|-+|\.|\?|\\N)$/i;
 const numberText = /^[-+]?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i;
 
 /** Learns from a sample of a table's rows what its fields hold, so that hints can name the type that a field needs. */
@@ -90,7 +89,7 @@ export class Looks {
     if (this.#fields.size === fieldsMax && !this.#fields.has(field)) return;
     const seen = getOrAdd(this.#fields, field, () => ({ counts: new Map(), amountLead: 0, layout: undefined }));
     const text = textAt(document, at);
-    if (missingValue.test(text)) {
+    if (isPlaceholder(text)) {
       if (text !== '' && document.bytes[at] === quote) seen.placeholder = text;
       return;
     }

@@ -1,6 +1,7 @@
 import type { Clause } from '../../query/expr.ts';
 import { indexesMax, indexFieldsMax } from '../../query/index-list.ts';
 import type { Query } from '../../query/query.ts';
+import { plural } from '../../runtime/with-commas.ts';
 import type { FieldIndex } from '../index/field-index.ts';
 
 /** An index that would help a query. */
@@ -67,7 +68,7 @@ export function indexAdvice(wanted: readonly WantedIndex[], indexes: readonly Fi
   const serving = wanted.map((each) => indexes.filter((index) => serves(index, each)));
   const add = wanted.filter((_, i) => serving[i]!.length === 0).map(fieldsOf);
   if (add.length > 0) {
-    const what = `${add.length === 1 ? 'index' : 'indexes'} ${add.map(listed).join(' and ')}`;
+    const what = `${plural(add.length, 'index')} ${add.map(listed).join(' and ')}`;
     const fitsVariable = add.flat().every((name) => /^[^,+:[\]\s]+$/.test(name));
     const variable = fitsVariable ? `, or ${add.map((fields) => fields.join('+'))} to INDEXES` : '';
     const room = indexes.length + add.length > indexesMax ? ` A table may have ${indexesMax}, so remove another.` : '';

@@ -132,7 +132,7 @@ export class QueryLog {
     // If a view's query used no index and found nothing, the view's filter may have a misspelled field. Say so before
     // advising an index.
     if (view?.tested.length && !end.index && !matches && !end.entries?.length) {
-      return `It found no row in view "${view.name}". If the log warns of a field of that view, correct the field. Otherwise give the table an index for the view's "where".`;
+      return `It found no row in view "${view.name}". If the node warns of a field of that view, correct the field. Otherwise give the table an index for the view's "where".`;
     }
     const matchesMax = Math.max(costs.fewRows, this.#parts.rowCount() / costs.jump);
     if (matches !== undefined && (matches >= examined || matches > matchesMax)) {

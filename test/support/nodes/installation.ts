@@ -93,6 +93,13 @@ export class Installation {
     expect(await this.expectToWork(command)).to.include('\n[42]\n');
   }
 
+  /** Runs the command that SQL's refusal gives for a global installation, and expects a result. */
+  async expectSqlAfterGlobalAdvice(command: string): Promise<void> {
+    const [, ...args] = /npm install --global [^"]+/.exec(await this.expectToWork(command))![0].split(' ');
+    await this.npm(this.#folder, ...args, '--prefix', join(command, '../..'));
+    expect(await this.expectToWork(command)).to.include('\n[42]\n');
+  }
+
   async #newProject(): Promise<string> {
     const project = join(this.#folder, 'project');
     await mkdir(project);

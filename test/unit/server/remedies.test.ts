@@ -202,6 +202,7 @@ const hintCases: readonly HintCase[] = [
     1,
   ],
   ['time_as_text', { values: each('01/Mar/2026:10:00:00 +0000'), where: { a: { $gt: '2026-02' } } }, giveType(), 1],
+  ['time_as_text', { values: each('unknown', '10s', '2s'), where: { a: { $gt: '9s', $lt: '99s' } } }, giveType(), 1],
   ['time_as_text', { values: each('10s', '2s'), where: { a: { $gt: '9s' } } }, giveType(), 1],
   [
     'field_unfilled',

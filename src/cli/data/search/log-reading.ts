@@ -1,7 +1,7 @@
 import { BitacoraError, FatalError } from '../../../runtime/errors.ts';
 import type { ValuesOf } from '../../../runtime/options/read-options.ts';
 import { sizeText } from '../../../runtime/size-text.ts';
-import { withCommas } from '../../../runtime/with-commas.ts';
+import { counted } from '../../../runtime/with-commas.ts';
 import {
   type LogMatch,
   type LogProgress,
@@ -171,7 +171,7 @@ export class LogReading {
   #show(request: LogRequest, progress: LogProgress): void {
     const { offsetsDone, offsetsTotal, matches, bytes = 0, bytesEstimate, paused } = progress;
     if (bytesEstimate !== undefined && !this.#hasEstimate) this.#tellEstimate(request, bytesEstimate);
-    const found = `${withCommas(matches)} ${matches === 1 ? 'match' : 'matches'}`;
+    const found = counted(matches, 'match');
     const text = paused === undefined ? `${found}, ${sizeText(bytes)} read` : `${found}, waiting: ${paused}`;
     this.#bar.show(offsetsDone / Math.max(1, offsetsTotal), text);
   }

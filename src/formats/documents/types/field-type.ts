@@ -290,3 +290,8 @@ export function timeLookOf(text: string): 'time' | 'duration' | 'localSpelling' 
   if (dependsOnCountry(text)) return 'localSpelling';
   return text.includes(':') || parseDuration(text) === undefined ? undefined : 'duration';
 }
+
+/** Whether programs write this text for a missing value. */
+export function isPlaceholder(text: string): boolean {
+  return /^(|n\/?a|#n\/a|null|nil|none|nan|unknown|-+|\.|\?|\\N)$/i.test(text);
+}

@@ -8,7 +8,6 @@ import { systemClock } from '../../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { type Client, TableApi } from '../../../../src/table/api/table-api.ts';
 import { unchanged, ViewSize } from '../../../../src/table/api/view-sizes.ts';
-import { until } from '../../../support/until.ts';
 import { bytesOf, MemoryBudget } from '../../../../src/table/memory/memory-budget.ts';
 import type { View } from '../../../../src/table/view.ts';
 import { connect } from '../../../../src/web/web.ts';
@@ -18,6 +17,7 @@ import { registered, scriptedRegistry } from '../../../support/fakes/scripted-re
 import { AccessFile, linesOf, tokenOf } from '../../../support/nodes/access-file.ts';
 import { startReadyNode, type TestNode } from '../../../support/nodes/http-node.ts';
 import { silentLogger } from '../../../support/rigs/kafka-log.ts';
+import { until } from '../../../support/until.ts';
 
 const J = JSON.stringify;
 const notes: ViewSettings = {

@@ -258,7 +258,7 @@ describe('a view', () => {
     const asked = new Rights(orders.table, undefined, true, views.get('mine')).readable.ask(parseQuery({}));
     queryLog.note(asked, false, clock.monotonicMs() - 1_000, await orders.table.query(asked, local));
     const { advice, addIndexes } = queryLog.slowest.find((each) => each.query.includes('compny'))!;
-    expect(advice).to.include('If the log warns of a field');
+    expect(advice).to.include('If the node warns of a field');
     expect(addIndexes).to.deep.equal([]);
   });
 

@@ -74,12 +74,17 @@ views:
     };
     const problem = /view "writing".*view "reading".*\$isKey/s;
     for (const field of ['$record', '$record.key', '$record.key.id']) {
-      expect(() => configOf({ ...on, CONFIG_FILE: fileOf(field) }), field).to.throw(problem);
+      expect(() => configOf({ ...on, CONFIG_FILE: fileOf(field) }), field)
+        .to.throw(problem)
+        .with.property('message')
+        .includes('"defaults"');
       for (const $isKey of [true, false]) configOf({ ...on, CONFIG_FILE: fileOf(field, { $isKey }) });
     }
     configOf({ ...on, CONFIG_FILE: fileOf('$record.time') });
     const { code, stdout } = await runCli({ brokerList: '' }, ['config', 'check', fileOf('$record')]);
-    expect(`${stdout}`).to.match(problem);
+    expect(`${stdout}`)
+      .to.match(problem)
+      .and.match(/\$isKey +required +views of table t/);
     expect(code).to.equal(0);
   });
 
