@@ -1,3 +1,4 @@
+import { resolveObjectURL } from 'node:buffer';
 import { setMaxListeners } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -28,6 +29,13 @@ function storageOf(items = new Map<string, string>()) {
   };
 }
 
+function nameOf(element: FakeElement): string {
+  const label = element.closest('label')?.childNodes.find(({ nodeValue }) => nodeValue !== null);
+  return element.getAttribute('aria-label') ?? (label ?? element).textContent;
+}
+
+type Reply = Response | Promise<Response> | undefined;
+
 interface Login {
   readonly name: string;
   readonly token: string;
@@ -41,13 +49,14 @@ export class ConsoleTab {
   /** The requests so far, such as `POST /rpc/log`. */
   readonly requests: string[] = [];
   /** Returns a response in place of the node's, or undefined to let the request pass. */
-  respond: ((path: string, body: string, search: string) => Response | Promise<Response> | undefined) | undefined;
+  respond: ((path: string, body: string, search: string, options: RequestInit) => Reply) | undefined;
   /** Each call of `performance.now` adds this much to its result, so that load makes no rest of the page longer. */
   msPerCall = 0.001;
   readonly #body = createElement('body');
   readonly #location = new URL('about:blank');
   readonly #events = new EventTarget();
   readonly #sent: AbortController[] = [];
+  readonly #downloads: FakeElement[] = [];
   #isClosed = false;
   #nowMs = 0;
   /** Mocha ignores unhandled rejections, so the tab turns those of the page into uncaught errors. */
@@ -75,7 +84,7 @@ export class ConsoleTab {
     this.#location.href = url;
     const go = (hash: string) => this.go(hash);
     const globals = {
-      ...domOf(this.#body),
+      ...domOf(this.#body, (link) => this.#downloads.push(link)),
       location: Object.assign(this.#location, { assign: go, replace: go }),
       history: {
         replaceState: (_state: null, _title: string, hash: string) => Object.assign(this.#location, { hash }),
@@ -85,6 +94,9 @@ export class ConsoleTab {
       localStorage: storageOf(),
       isSecureContext: true,
       innerWidth: 1_280,
+      innerHeight: 720,
+      navigator: {},
+      matchMedia: () => ({ matches: false }),
       scrollTo() {},
       performance: { now: () => (this.#nowMs += this.msPerCall) },
       setTimeout: (call: (...values: unknown[]) => void, ms?: number, ...values: unknown[]) =>
@@ -113,7 +125,7 @@ export class ConsoleTab {
       signal.addEventListener('abort', () => fail(signal.reason));
       this.#sent.push(request);
       const response =
-        this.respond?.(pathname, String(options.body ?? ''), search) ?? fetch(url, { ...options, signal });
+        this.respond?.(pathname, String(options.body ?? ''), search, options) ?? fetch(url, { ...options, signal });
       Promise.resolve(response).then(resolve, fail);
     });
   }
@@ -122,6 +134,10 @@ export class ConsoleTab {
     const before = this.#location.hash;
     this.#location.hash = hash;
     if (this.#location.hash !== before) setImmediate(() => this.#events.dispatchEvent(new Event('hashchange')));
+  }
+
+  get url(): string {
+    return this.#location.href;
   }
 
   /** The text and the values of all attributes, also of hidden elements. */
@@ -140,7 +156,7 @@ export class ConsoleTab {
 
   /** Returns the elements that have exactly this label or, if they have no label, this text. */
   named(name: string, selector = 'button'): FakeElement[] {
-    return this.all(selector).filter((each) => (each.getAttribute('aria-label') ?? each.textContent) === name);
+    return this.all(selector).filter((each) => nameOf(each) === name);
   }
 
   /** Waits until exactly one element has the name. */
@@ -149,6 +165,16 @@ export class ConsoleTab {
       const found = this.named(name, selector);
       return found.length === 1 && found[0];
     });
+  }
+
+  /** Waits until exactly one element matches the selector. */
+  one(selector: string): Promise<FakeElement> {
+    return this.#until(`one ${selector}`, () => this.all(selector).length === 1 && this.all(selector)[0]);
+  }
+
+  /** Waits until the page states the size of its result in exactly these words, such as "2 rows". */
+  async hasRows(text: string): Promise<void> {
+    await this.find(text, '#result strong');
   }
 
   /** Waits until the text is a part of what an element shows. */
@@ -175,12 +201,28 @@ export class ConsoleTab {
 
   /** Types into the input with this label, or chooses an option of the menu with this label. */
   async fill(label: string, value: string): Promise<void> {
-    const control = await this.find(label, 'input, select');
+    const control = await this.find(label, 'input, textarea, select');
     const isMenu = control.matches('select');
     if (isMenu) await this.#until(`the option "${value}"`, () => control.children.some((each) => each.value === value));
     control.value = value;
     control.fire(isMenu ? 'change' : 'input');
     await nextTurn();
+  }
+
+  async logIn({ name, token }: Login): Promise<void> {
+    await this.fill('Name', name);
+    await this.fill('Token', token);
+    await this.click('Log in');
+    await this.find(`Log out ${name}`);
+  }
+
+  /** Clicks "Download CSV", and returns the file. */
+  async download(): Promise<{ name: string; text: string }> {
+    await this.click('Download CSV');
+    const link = await this.#until('a download', () => this.#downloads.shift());
+    // `Blob.text` would drop a byte order mark.
+    const bytes = await resolveObjectURL(link.getAttribute('href')!)!.arrayBuffer();
+    return { name: link.getAttribute('download')!, text: Buffer.from(bytes).toString() };
   }
 
   close(): void {

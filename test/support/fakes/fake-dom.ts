@@ -42,10 +42,12 @@ export class FakeText extends FakeNode {
 }
 
 export class FakeElement extends FakeNode {
-  readonly style = {};
+  readonly style = { cssText: '' };
+  checked = false;
   readonly #attributes = new Map<string, string>();
   #value: string | undefined;
   #isOpen = false;
+  #isValid = true;
 
   get id(): string {
     return this.getAttribute('id') ?? '';
@@ -53,11 +55,16 @@ export class FakeElement extends FakeNode {
 
   get value(): string {
     if (this.nodeName === 'textarea') return this.#value ?? this.textContent;
-    return this.#value ?? (this.querySelector('option[selected]') ?? this).getAttribute('value') ?? '';
+    if (this.nodeName === 'option') return this.getAttribute('value') ?? this.textContent;
+    return this.#value ?? this.querySelector('option[selected]')?.value ?? this.getAttribute('value') ?? '';
   }
 
   set value(value: string) {
     this.#value = value;
+  }
+
+  get open(): boolean {
+    return this.#isOpen;
   }
 
   get children(): FakeElement[] {
@@ -83,6 +90,7 @@ export class FakeElement extends FakeNode {
 
   setAttribute(name: string, value: string): void {
     this.#attributes.set(name, value);
+    if (name === 'checked') this.checked = true;
   }
 
   removeAttribute(name: string): void {
@@ -104,47 +112,29 @@ export class FakeElement extends FakeNode {
     for (const child of children) this.append(child);
   }
 
-  /** Understands tags, ids, classes, attributes, descendants, lists and `:has(> tag)`. It throws on all else. */
   matches(selector: string): boolean {
-    return selector.split(', ').some((each) => {
-      const [, parent, tag] = /^(.+):has\(> (\w+)\)$/.exec(each) ?? [];
-      if (parent !== undefined) return this.matches(parent) && this.children.some(({ nodeName }) => nodeName === tag);
-      // A space inside brackets belongs to the value of an attribute.
-      const steps = each.split(/ (?![^[]*\])/);
-      const parts = steps.pop()!.split(/(?=[#.[])/);
-      if (!parts.every((part) => this.#has(part))) return false;
-      return steps.length === 0 || Boolean(this.parentElement?.closest(steps.join(' ')));
-    });
-  }
-
-  #has(part: string): boolean {
-    if (part === '*') return true;
-    const [, sign, name, value] = /^([#.[]?)([\w-]+)(?:="?([\w :-]+)"?)?\]?$/.exec(part) ?? [];
-    if (name === undefined) throw new Error(`The fake DOM does not know the selector "${part}". Use a browser.`);
-    if (sign === '#') return this.id === name;
-    if (sign === '.') return (this.getAttribute('class') ?? '').split(' ').includes(name);
-    if (sign === '[') return value === undefined ? this.hasAttribute(name) : this.getAttribute(name) === value;
-    return this.nodeName === name;
+    return matcherOf(selector)(this);
   }
 
   closest(selector: string): FakeElement | null {
     return this.matches(selector) ? this : (this.parentElement?.closest(selector) ?? null);
   }
 
-  *#descendants(): Generator<FakeElement> {
-    for (const child of this.children) {
-      yield child;
-      yield* child.#descendants();
+  #collect(matches: Matcher, max: number, found: FakeElement[] = []): FakeElement[] {
+    for (const child of this.childNodes) {
+      if (found.length >= max || !(child instanceof FakeElement)) continue;
+      if (matches(child)) found.push(child);
+      child.#collect(matches, max, found);
     }
+    return found;
   }
 
   querySelectorAll(selector: string): FakeElement[] {
-    return [...this.#descendants()].filter((each) => each.matches(selector));
+    return this.#collect(matcherOf(selector), Infinity);
   }
 
   querySelector(selector: string): FakeElement | null {
-    for (const each of this.#descendants()) if (each.matches(selector)) return each;
-    return null;
+    return this.#collect(matcherOf(selector), 1)[0] ?? null;
   }
 
   /** Calls the handlers of an event, such as `onclick`, on this element and on its ancestors. */
@@ -172,9 +162,66 @@ export class FakeElement extends FakeNode {
     this.fire('close');
   }
 
+  addEventListener(type: string, handler: () => void): void {
+    const before = Reflect.get(this, `on${type}`) as (() => void) | undefined;
+    Reflect.set(this, `on${type}`, () => [before?.(), handler()]);
+  }
+
+  setCustomValidity(message: string): void {
+    this.#isValid = message === '';
+  }
+
+  reportValidity(): boolean {
+    return this.#isValid && this.children.every((child) => child.reportValidity());
+  }
+
+  getBoundingClientRect(): object {
+    return {};
+  }
+
   focus(): void {}
 
+  select(): void {}
+
+  setSelectionRange(): void {}
+
+  scrollIntoView(): void {}
+
   scrollTo(): void {}
+}
+
+type Matcher = (element: FakeElement) => boolean;
+
+const matchers = new Map<string, Matcher>();
+
+/** Understands tags, ids, classes, attributes, descendants, lists and `:has(> tag)`. It throws on all else. */
+function matcherOf(selector: string): Matcher {
+  if (!matchers.has(selector)) {
+    const paths = selector.split(', ').map(pathMatcher);
+    matchers.set(selector, (element) => paths.some((matches) => matches(element)));
+  }
+  return matchers.get(selector)!;
+}
+
+function pathMatcher(path: string): Matcher {
+  const [, parent, tag] = /^(.+):has\(> (\w+)\)$/.exec(path) ?? [];
+  if (parent !== undefined) return (each) => each.matches(parent) && each.children.some((child) => child.matches(tag!));
+  // A space inside brackets belongs to the value of an attribute.
+  const steps = path.split(/ (?![^[]*\])/);
+  const parts = steps.pop()!.split(/(?=[#.[])/);
+  const all = parts.map(partMatcher);
+  if (steps.length > 0) all.push((each) => Boolean(each.parentElement?.closest(steps.join(' '))));
+  return (each) => all.every((matches) => matches(each));
+}
+
+function partMatcher(part: string): Matcher {
+  if (part === '*') return () => true;
+  const [, sign, name, value] = /^([#.[]?)([\w-]+)(?:="?([\w :-]+)"?)?\]?$/.exec(part) ?? [];
+  if (name === undefined) throw new Error(`The fake DOM does not know the selector "${part}". Use a browser.`);
+  if (sign === '#') return ({ id }) => id === name;
+  if (sign === '.') return (each) => (each.getAttribute('class') ?? '').split(' ').includes(name);
+  if (sign === '') return ({ nodeName }) => nodeName === name;
+  return (each) => (value === undefined ? each.hasAttribute(name) : each.getAttribute(name) === value);
 }
 
 class FakeInput extends FakeElement {}
@@ -183,7 +230,7 @@ class FakeSelect extends FakeElement {}
 
 class FakeFormData extends Map<string | null, string> {
   constructor(form: FakeElement) {
-    super(form.querySelectorAll('input, textarea').map((input) => [input.getAttribute('name'), input.value]));
+    super(form.querySelectorAll('[name]').map((input) => [input.getAttribute('name'), input.value]));
   }
 }
 
@@ -192,8 +239,8 @@ export function createElement(tag: string): FakeElement {
   return new Kind(tag);
 }
 
-/** Returns the global names of the DOM for a page with this body. */
-export function domOf(body: FakeElement) {
+/** Returns the global names of the DOM for a page with this body. `onSave` gets the link of each download. */
+export function domOf(body: FakeElement, onSave: (link: FakeElement) => void) {
   return {
     Node: FakeNode,
     Text: FakeText,
@@ -201,11 +248,15 @@ export function domOf(body: FakeElement) {
     HTMLInputElement: FakeInput,
     HTMLSelectElement: FakeSelect,
     FormData: FakeFormData,
+    getSelection: () => ({ isCollapsed: true }),
     document: Object.assign(new EventTarget(), {
       body,
       activeElement: body,
       head: { append: (link: FakeElement) => link.fire('load') },
-      createElement,
+      createElement(tag: string) {
+        const element = createElement(tag);
+        return tag === 'a' ? Object.assign(element, { click: () => onSave(element) }) : element;
+      },
       createElementNS: (_space: string, tag: string) => createElement(tag),
       getElementById: (id: string) => body.querySelector(`#${id}`),
       querySelector: (selector: string) => body.querySelector(selector),
