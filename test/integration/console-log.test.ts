@@ -9,7 +9,7 @@ import { createTopic, produceRaw } from '../support/kafka/topics.ts';
 import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
 import { Explored } from '../support/nodes/explored.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
-import { eventually } from '../support/until.ts';
+import { eventually, until } from '../support/until.ts';
 
 const orders = 10_000;
 const startMs = Date.UTC(2026, 2, 1);
@@ -32,6 +32,7 @@ function order(n: number) {
   return { key: `k${n}`, value: JSON.stringify(value), partition: n % 2, timestamp: String(startMs + n * minuteMs) };
 }
 
+const cutGaps = [{ code: 'bytes_limit', message: 'The read was cut.' }];
 const linesOf = (events: object[]) => events.map((each) => `${JSON.stringify(each)}\n`).join('');
 
 describe(`the whole log in the console, on ${kafkaName}`, function () {
@@ -92,13 +93,10 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     let browser: Browser;
     let page: Page;
     let errors: string[];
-    /** The paths of the requests that read the log or open a table. */
-    let sent: string[];
 
     const shows = (text: string | RegExp) => page.getByText(text).first().waitFor();
     const button = (name: string) => page.getByRole('button', { name, exact: true });
     const hasRows = (text: string) => page.locator('#result strong').getByText(text, { exact: true }).waitFor();
-    const rowIds = async () => (await page.locator('#rows tbody').innerText()).match(/ORD-\d+/g) ?? [];
     const saved = async () => {
       const [download] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
       return { name: download.suggestedFilename(), text: readFileSync(await download.path(), 'utf8') };
@@ -113,6 +111,13 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     };
     const respondWith = (...events: object[]) =>
       page.route('**/rpc/log', (route) => route.fulfill({ body: linesOf(events) }));
+    /** Asks for pages of 5 rows instead of 100, because a check of accessibility takes time for each cell. */
+    const shortenPages = () =>
+      page.route(/rpc\/(log|query)/, (route) => {
+        const body = route.request().postDataJSON();
+        const isPage = body?.limit === 100 && !body.group;
+        return route.continue(isPage ? { postData: { ...body, limit: 5 } } : {});
+      });
 
     before(async function () {
       browser = await orSkip(this, startBrowser({ hosts: [] }));
@@ -121,12 +126,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       page = await browser.newPage();
       page.setDefaultTimeout(20_000);
       errors = [];
-      sent = [];
       page.on('pageerror', ({ message }) => errors.push(message));
-      page.on('request', (request) => {
-        const { pathname } = new URL(request.url());
-        if (pathname === '/rpc/log' || request.method() === 'PUT') sent.push(pathname);
-      });
     });
     afterEach(async () => {
       await page?.close();
@@ -149,94 +149,48 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await shows('No row matches.');
     });
 
-    it('shades what memory lacks, and then counts, draws, pages and downloads the log with each row once', async () => {
+    it('is accessible with bars, a card, surrounding records, a choice of values and a read in part', async () => {
+      await shortenPages();
       await explore('/keys/orders?q=level%3Derror&split=level&columns=level');
       await page.locator('#plot .shade').waitFor();
-      await hasRows(`${(await rowIds()).length} rows in memory`);
+      await shows(/rows in memory/);
       await expectAccessible(page);
       await button('Search the whole log').click();
-      await hasRows('250 rows');
-      await page.locator('.legend').getByText('250').waitFor();
-      expect(await page.locator('#plot .shade').count()).to.equal(0);
-      await page.locator('#cards').getByText('250').waitFor();
-      expect(await page.locator('#cards').innerText()).to.not.include('memory');
-      expect((await saved()).text.match(/ORD-/g)).to.have.length(250);
-      expect(await page.locator('#rows mark').allTextContents()).to.deep.equal(Array(100).fill('error'));
+      for (const part of ['.legend', '#cards']) await page.locator(part).getByText('250').waitFor();
+      await saved();
+      await button('Find more').waitFor();
       await expectAccessible(page);
-      for (const shown of [200, 250]) {
-        await button('Find more').click();
-        await eventually(async () => expect(await rowIds()).to.have.length(shown));
-      }
-      expect(await rowIds()).to.deep.equal(Array.from({ length: 250 }, (_, i) => `ORD-${40 * (249 - i)}`));
-      await button('Find more').waitFor({ state: 'detached' });
-
-      // Another order needs neither the bars nor the card again.
-      sent = [];
-      await button('id').click();
-      await eventually(async () => expect((await rowIds()).slice(0, 2)).to.deep.equal(['ORD-0', 'ORD-1000']));
-      await shows('This result is from the log');
-      expect(sent).to.have.length(1);
-
       await button('Surrounding records').nth(1).click();
-      const hasAround = (first: number, length: number) =>
-        eventually(async () =>
-          expect((await page.locator('#around').innerText()).match(/ORD-\d+/g)).to.deep.equal(
-            Array.from({ length }, (_, i) => `ORD-${first + 2 * i}`),
-          ),
-        );
-      await hasAround(980, 21);
+      await page.locator('#around tr').nth(21).waitFor();
       await expectAccessible(page);
-      await button('Earlier records').click();
-      await button('Later records').click();
-      await hasAround(960, 41);
       await button('Close').click();
-
       await page.getByLabel('Split by').selectOption('id');
       await shows('Showing 6 of more than 200 values.');
-      await shows('This result is from the log');
-      sent = [];
       await button('Choose values').click();
       await button('None').click();
       await shows('Showing 0 of');
-      const choice = page.locator('#series label').nth(8);
-      await choice.click();
+      await page.locator('#series label').nth(8).click();
       await shows('Showing 1 of');
-      expect(await page.locator('.legend .label').allTextContents()).to.deep.equal([
-        await choice.locator('code').innerText(),
-        'other',
-      ]);
-      expect(sent).to.deep.equal([]);
       await expectAccessible(page);
-    });
+      await page.keyboard.press('Escape');
 
-    it('reads the log for a link only after a click', async () => {
-      await explore('/keys/orders?search=ORD-77-x&log=1&key=1%3A38');
-      await shows('Memory does not hold this record');
-      await page.evaluate("location.hash = '#/search/?q=ORD-77-x&topics=*'");
-      await shows('Press Search');
-      expect(sent).to.deep.equal([]);
-      await page.goBack();
-      await button('Search the whole log').click();
-      await page.locator('#detail').getByText('"ORD-77-x"').waitFor();
-    });
-
-    it('opens an old range from the log, and leaves the shared table as it is', async () => {
-      const completeSince = async () => (await explored.settled('orders')).completeSince;
-      const before = await completeSince();
-      await explore('/keys/orders');
-      await shows('All tabs and SQL clients share these settings');
-      await button('All time').click();
+      await button('All time').first().click();
       await page.getByLabel('From', { exact: true }).fill('2026-03-02 10:00');
       await page.getByLabel('To', { exact: true }).fill('2026-03-02 11:00');
       await button('Apply').click();
-      await shows('The read stopped where the records stay');
-      await hasRows('60 rows found');
+      await button('Read to the end').waitFor();
       await expectAccessible(page);
+
+      const value = { $record: { time: '2026-03-02T10:30:00Z' } };
+      const entry = { table: 'orders', key: '0:0', value, partition: 0, offset: 0, timestamp: startMs };
+      await respondWith(
+        { entry },
+        { result: { offsetsDone: 4, offsetsTotal: 9, matches: 1, gaps: cutGaps, after: 'next' } },
+      );
       await button('Read to the end').click();
-      await hasRows('60 rows');
-      expect(sent).to.not.include('/explore/table');
-      expect(await completeSince()).to.equal(before);
-      expect(await page.getByRole('combobox', { name: 'Since' }).count()).to.equal(0);
+      await button('Go on').first().waitFor();
+      await page.locator('#plot .shade[style*="100%"]').waitFor();
+      await expectAccessible(page);
     });
 
     it('shows progress, ends the request on Stop and on another filter, and goes on', async () => {
@@ -282,64 +236,6 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await shows('No match in the part that was read.');
     });
 
-    it('claims no span of time for a read that the limit on bytes has cut, and goes on from there', async () => {
-      const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
-        BITACORA_LOG_BYTES_MAX: '12MiB',
-      });
-      try {
-        await page.goto(`${limited.process.stdout.trim()}&open=/keys/orders?search=77-x`);
-        await button('Search the whole log').click();
-        await shows('The read reached its limit on bytes');
-        await page.locator('#plot .shade[style*="100%"]').waitFor();
-        expect((await rowIds()).length).to.be.within(1, 99);
-        await expectAccessible(page);
-        await button('Go on').click();
-        await hasRows('100 rows');
-        expect(new Set(await rowIds()).size).to.equal(100);
-      } finally {
-        limited.process.child.kill('SIGKILL');
-      }
-    });
-
-    it('goes on with a count and a card that the limit on bytes has cut, until they are whole', async () => {
-      const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
-        BITACORA_LOG_BYTES_MAX: '5MiB',
-      });
-      try {
-        // The newest records fill the page of rows, so the limit does not cut that.
-        const filter = encodeURIComponent('level=error or id^=ORD-99');
-        await page.goto(`${limited.process.stdout.trim()}&open=/keys/orders?q=${filter}&columns=level`);
-        await button('Search the whole log').click();
-        const whole = page.getByText('This result is from the log');
-        for (let clicks = 0; clicks < 10; clicks += 1) {
-          await button('Go on').or(whole).waitFor();
-          if (await whole.isVisible()) break;
-          await button('Go on').click();
-        }
-        await hasRows('359 rows');
-        await page.locator('#cards').getByText('250').waitFor();
-        expect(await page.locator('main').innerText()).to.not.include('limit on bytes');
-      } finally {
-        limited.process.child.kill('SIGKILL');
-      }
-    });
-
-    it('begins each surrounding record with the fields of the filter, whether it matches or not', async () => {
-      await explore('/keys/orders?q=level%3Derror');
-      await button('Surrounding records').first().click();
-      await page.locator('#around tr').nth(21).waitFor();
-      const names = await page.locator('#around .content > :first-child').allTextContents();
-      expect([...new Set(names)]).to.deep.equal(['level ']);
-    });
-
-    it('shows the surrounding records with the same time field as the rows', async () => {
-      await logIn('oncall', '/keys/visits?time=at&zone=UTC');
-      await button('Surrounding records').first().click();
-      await shows('There is no later record.');
-      const times = await page.locator('#around tr > :nth-child(2)').allTextContents();
-      expect(times).to.deep.equal(['at', ...[10, 11, 12].map((hour) => `2026-03-01 ${hour}:00:00Z`)]);
-    });
-
     it('follows an id through topics on one time line, and opens none of them', async () => {
       await explore('/');
       await page.getByRole('link', { name: 'Search in all topics' }).click();
@@ -367,36 +263,16 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await button('Last hour').click();
       await shows('No record matches.');
       expect((await explored.tables()).map(({ table }) => table)).to.deep.equal(['orders']);
-    });
 
-    it('searches words that "or" joins, names its topics, and goes on after a page has failed', async () => {
-      await explore('/search/?topics=orders,stock&q=ORD-77-x%20or%20level%3Derror');
+      await shortenPages();
+      await page.evaluate(
+        "location.hash = '#/search/?topics=orders&q=level%3Derror&sort=id&columns=level,$record.offset'",
+      );
+      await shows('Press Search');
       await button('Search').click();
-      await hasRows('100 records in 1 topic');
-      await shows('Searched in orders, stock.');
-      await page.route('**/rpc/log', (route) => route.abort(), { times: 1 });
-      await button('Find more').click();
-      await button('Go on').click();
-      await hasRows('200 records in 1 topic');
-      await button('Find more').click();
-      await hasRows('251 records in 1 topic');
-
-      await page.getByLabel('Sort by').selectOption('id');
-      await shows('These are the first of 251 in this order.');
-      await page.getByLabel('Count the values of a field').selectOption('level');
-      await page.locator('#cards').getByText('250').waitFor();
-      const ids = ['ORD-77-x', ...Array.from({ length: 250 }, (_, i) => `ORD-${40 * i}-x`)].sort();
-      const { text } = await saved();
-      expect(text).to.match(/^_topic,.*\norders,/);
-      expect(text.match(/ORD-\d+-x/g)).to.deep.equal(ids);
-      await page.getByLabel('Count the values of a field').selectOption('$record.offset');
+      await shows('These are the first of 250 in this order.');
       await shows('Tallest bar');
       await expectAccessible(page);
-      await button('Find more').click();
-      await hasRows('200 records in 1 topic');
-      expect((await page.locator('#steps').innerText()).match(/ORD-\d+-x/g)).to.deep.equal(ids.slice(0, 200));
-      await page.locator('#cards').getByText('info').click();
-      await hasRows('1 record in 1 topic');
     });
 
     it("finds the newest records although the browser's clock is slow", async () => {
@@ -404,20 +280,6 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await explore('/search/?topics=stock&from=now-1d&to=now');
       await button('Search').click();
       await hasRows('5 records in 1 topic');
-    });
-
-    it('filters for a clicked null, and not for the rows that lack the field', async () => {
-      for (const [at, action, rows] of [
-        [0, 'Filter for this value', '2 rows'],
-        [0, 'Leave this value out', '3 rows'],
-        [2, 'Filter for this value', '1 row'],
-      ] as const) {
-        await explore('/keys/stock');
-        await hasRows('5 rows');
-        await page.locator('#rows tbody').getByText('null', { exact: true }).nth(at).click();
-        await button(action).click();
-        await hasRows(rows);
-      }
     });
 
     it("shows a message and a dead letter's reason before other columns, and empty ones last", async () => {
@@ -432,7 +294,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await expectAccessible(page);
     });
 
-    it('reads the log on a node with the right history', async () => {
+    it('reads the log on a node with the right history, also through a view', async () => {
       await logIn('oncall', '/keys/orders?search=ORD-77-x');
       await button('Search the whole log').click();
       await hasRows('1 row');
@@ -442,26 +304,24 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await hasRows('3 records in 2 topics');
       expect(await page.locator('.problem').allTextContents()).to.deep.equal([]);
       await expectAccessible(page);
-    });
-
-    it('reads the log through a view that opts in, and names no hidden field', async () => {
-      await logIn('oncall', '/keys/support?q=level%3Derror&columns=level');
+      await shortenPages();
+      await page.evaluate("location.hash = '#/keys/support?q=level%3Derror&columns=level'");
       await button('Search the whole log').click();
-      await hasRows('250 rows');
       await page.locator('#cards').getByText('250').waitFor();
-      expect((await saved()).text.match(/ORD-/g)).to.have.length(250);
-      expect(await page.locator('.problem, .around').count()).to.equal(0);
       await expectAccessible(page);
-      await page.evaluate("location.hash = '#/search/?topics=support&q=level%3Derror&from=2026-03-07'");
-      await button('Search').click();
-      await hasRows('34 records in 1 topic');
     });
   });
 
   describe('without a browser', () => {
     let tab: ConsoleTab;
 
-    const hasRows = (text: string) => tab.find(text, '#result strong');
+    const rowIds = () => tab.texts('#rows tbody')[0]?.match(/ORD-\d+/g) ?? [];
+    /** Returns the requests that have read the log or opened a table. */
+    const sent = () => tab.requests.filter((request) => /^PUT|\/rpc\/log/.test(request));
+    const openAround = async () => {
+      await tab.one('#rows');
+      tab.named('Surrounding records')[0]!.fire('click');
+    };
     const explore = (view: string) =>
       tab.open(`http://127.0.0.1:${explored.port}/#token=${explored.token}&open=${view}`);
     const logIn = (name: string, view: string) => tab.open(`${node.url}/#${view}`, { name, token: tokenOf(name) });
@@ -474,6 +334,204 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     });
     afterEach(() => tab.close());
 
+    it('shades what memory lacks, and then counts, draws, pages and downloads the log with each row once', async () => {
+      await explore('/keys/orders?q=level%3Derror&split=level&columns=level');
+      await tab.one('#plot .shade');
+      await tab.hasRows(`${rowIds().length} rows in memory`);
+      await tab.click('Search the whole log');
+      await tab.hasRows('250 rows');
+      await tab.shows('250', '.legend');
+      expect(tab.all('#plot .shade').length).to.equal(0);
+      await tab.shows('250', '#cards');
+      expect((await tab.one('#cards')).textContent).to.not.include('memory');
+      expect((await tab.download()).text.match(/ORD-/g)).to.have.length(250);
+      expect(tab.texts('#rows mark')).to.deep.equal(Array(100).fill('error'));
+      for (const shown of [200, 250]) {
+        await tab.click('Find more');
+        await eventually(() => expect(rowIds()).to.have.length(shown));
+      }
+      expect(rowIds()).to.deep.equal(Array.from({ length: 250 }, (_, i) => `ORD-${40 * (249 - i)}`));
+      await eventually(() => expect(tab.named('Find more').length).to.equal(0));
+
+      // Another order needs neither the bars nor the card again.
+      tab.requests.length = 0;
+      await tab.click('id');
+      await eventually(() => expect(rowIds().slice(0, 2)).to.deep.equal(['ORD-0', 'ORD-1000']));
+      await tab.shows('This result is from the log');
+      expect(sent()).to.have.length(1);
+
+      tab.named('Surrounding records')[1]!.fire('click');
+      const hasAround = (first: number, length: number) =>
+        eventually(async () =>
+          expect((await tab.one('#around')).textContent.match(/ORD-\d+/g)).to.deep.equal(
+            Array.from({ length }, (_, i) => `ORD-${first + 2 * i}`),
+          ),
+        );
+      await hasAround(980, 21);
+      await tab.click('Earlier records');
+      await tab.click('Later records');
+      await hasAround(960, 41);
+      await tab.click('Close');
+
+      await tab.fill('Split by', 'id');
+      await tab.shows('Showing 6 of more than 200 values.');
+      await tab.shows('This result is from the log');
+      tab.requests.length = 0;
+      await tab.click('Choose values');
+      await tab.click('None');
+      await tab.shows('Showing 0 of');
+      const choice = tab.texts('#series label code')[8];
+      tab.all('#series input')[8]!.fire('change');
+      await tab.shows('Showing 1 of');
+      expect(tab.texts('.legend .label')).to.deep.equal([choice, 'other']);
+      expect(sent()).to.deep.equal([]);
+    });
+
+    it('reads the log for a link only after a click', async () => {
+      await explore('/keys/orders?search=ORD-77-x&log=1&key=1%3A38');
+      await tab.shows('Memory does not hold this record');
+      const { hash } = new URL(tab.url);
+      tab.go('#/search/?q=ORD-77-x&topics=*');
+      await tab.shows('Press Search');
+      expect(sent()).to.deep.equal([]);
+      tab.go(hash);
+      await tab.click('Search the whole log');
+      await tab.shows('"ORD-77-x"', '#detail');
+    });
+
+    it('opens an old range from the log, and leaves the shared table as it is', async () => {
+      const completeSince = async () => (await explored.settled('orders')).completeSince;
+      const before = await completeSince();
+      await explore('/keys/orders');
+      await tab.shows('All tabs and SQL clients share these settings');
+      await tab.click('All time');
+      await tab.fill('From', '2026-03-02 10:00');
+      await tab.fill('To', '2026-03-02 11:00');
+      await tab.click('Apply');
+      await tab.shows('The read stopped where the records stay');
+      await tab.hasRows('60 rows found');
+      await tab.click('Read to the end');
+      await tab.hasRows('60 rows');
+      expect(sent()).to.not.include('PUT /explore/table');
+      expect(await completeSince()).to.equal(before);
+      expect(tab.named('Since', 'select').length).to.equal(0);
+    });
+
+    it('claims no span of time for a read that the limit on bytes has cut, and goes on from there', async () => {
+      const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
+        BITACORA_LOG_BYTES_MAX: '12MiB',
+      });
+      try {
+        await tab.open(`${limited.process.stdout.trim()}&open=/keys/orders?search=77-x`);
+        await tab.click('Search the whole log');
+        await tab.shows('The read reached its limit on bytes');
+        await eventually(() => expect(tab.all('#plot .shade')[0]?.style.cssText).to.equal('width:100%'));
+        expect(rowIds().length).to.be.within(1, 99);
+        await tab.click('Go on');
+        await tab.hasRows('100 rows');
+        expect(new Set(rowIds()).size).to.equal(100);
+      } finally {
+        limited.process.child.kill('SIGKILL');
+      }
+    });
+
+    it('goes on with a count and a card that the limit on bytes has cut, until they are whole', async () => {
+      const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
+        BITACORA_LOG_BYTES_MAX: '5MiB',
+      });
+      try {
+        // The newest records fill the page of rows, so the limit does not cut that.
+        const filter = encodeURIComponent('level=error or id^=ORD-99');
+        await tab.open(`${limited.process.stdout.trim()}&open=/keys/orders?q=${filter}&columns=level`);
+        await tab.click('Search the whole log');
+        const isWhole = () => tab.texts('#coverage').join().includes('This result is from the log');
+        for (let clicks = 0; clicks < 10; clicks += 1) {
+          await until(() => tab.named('Go on').length > 0 || isWhole(), { timeoutMs: 20_000 });
+          if (isWhole()) break;
+          await tab.click('Go on');
+        }
+        await tab.hasRows('359 rows');
+        await tab.shows('250', '#cards');
+        expect((await tab.one('main')).textContent).to.not.include('limit on bytes');
+      } finally {
+        limited.process.child.kill('SIGKILL');
+      }
+    });
+
+    it('begins each surrounding record with the fields of the filter, whether it matches or not', async () => {
+      await explore('/keys/orders?q=level%3Derror');
+      await openAround();
+      await until(() => tab.all('#around tr')[21], { timeoutMs: 20_000 });
+      const names = tab.all('#around .content').map(({ children }) => children[0]!.textContent);
+      expect([...new Set(names)]).to.deep.equal(['level ']);
+    });
+
+    it('shows the surrounding records with the same time field as the rows', async () => {
+      await logIn('oncall', '/keys/visits?time=at&zone=UTC');
+      await openAround();
+      await tab.shows('There is no later record.', '#around');
+      const times = tab.all('#around tr').map(({ children }) => children[1]!.textContent);
+      expect(times).to.deep.equal(['at', ...[10, 11, 12].map((hour) => `2026-03-01 ${hour}:00:00Z`)]);
+    });
+
+    it('searches words that "or" joins, names its topics, and goes on after a page has failed', async () => {
+      await explore('/search/?topics=orders,stock&q=ORD-77-x%20or%20level%3Derror');
+      await tab.click('Search');
+      await tab.hasRows('100 records in 1 topic');
+      await tab.shows('Searched in orders, stock.');
+      tab.respond = (path) => (path === '/rpc/log' ? Promise.reject(new TypeError('Failed to fetch')) : undefined);
+      await tab.click('Find more');
+      await tab.find('Go on');
+      tab.respond = undefined;
+      await tab.click('Go on');
+      await tab.hasRows('200 records in 1 topic');
+      await tab.click('Find more');
+      await tab.hasRows('251 records in 1 topic');
+
+      await tab.fill('Sort by', 'id');
+      await tab.shows('These are the first of 251 in this order.');
+      await tab.fill('Count the values of a field', 'level');
+      await tab.shows('250', '#cards');
+      const ids = ['ORD-77-x', ...Array.from({ length: 250 }, (_, i) => `ORD-${40 * i}-x`)].sort();
+      const { text } = await tab.download();
+      expect(text).to.match(/^_topic,.*\norders,/);
+      expect(text.match(/ORD-\d+-x/g)).to.deep.equal(ids);
+      await tab.fill('Count the values of a field', '$record.offset');
+      await tab.shows('Tallest bar');
+      await tab.click('Find more');
+      await tab.hasRows('200 records in 1 topic');
+      expect((await tab.one('#steps')).textContent.match(/ORD-\d+-x/g)).to.deep.equal(ids.slice(0, 200));
+      await tab.click('info', '#cards .label');
+      await tab.hasRows('1 record in 1 topic');
+    });
+
+    it('filters for a clicked null, and not for the rows that lack the field', async () => {
+      await explore('/keys/stock');
+      for (const [at, action, rows] of [
+        [0, 'Filter for this value', '2 rows'],
+        [0, 'Leave this value out', '3 rows'],
+        [2, 'Filter for this value', '1 row'],
+      ] as const) {
+        await tab.hasRows('5 rows');
+        tab.named('null', '#rows tbody .pick')[at]!.fire('click');
+        await tab.click(action);
+        await tab.hasRows(rows);
+        tab.go('#/keys/stock');
+      }
+    });
+
+    it('reads the log through a view that opts in, and names no hidden field', async () => {
+      await logIn('oncall', '/keys/support?q=level%3Derror&columns=level');
+      await tab.click('Search the whole log');
+      await tab.hasRows('250 rows');
+      await tab.shows('250', '#cards');
+      expect((await tab.download()).text.match(/ORD-/g)).to.have.length(250);
+      expect(tab.all('.problem, .around').length).to.equal(0);
+      tab.go('#/search/?topics=support&q=level%3Derror&from=2026-03-07');
+      await tab.click('Search');
+      await tab.hasRows('34 records in 1 topic');
+    });
+
     it('counts the bars and all cards in one read', async () => {
       await explore('/keys/orders?columns=level,id,$record.offset');
       await tab.click('Search the whole log');
@@ -485,11 +543,10 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     });
 
     it('goes on with a card of the page Search whose read was cut', async () => {
-      const gaps = [{ code: 'bytes_limit', message: 'The read was cut.' }];
       await explore('/search/?topics=orders&q=level%3Derror');
       await tab.click('Search');
       await tab.find('Find more');
-      respondWith({ result: { offsetsDone: 4, gaps, facets: [{ groups: [], gaps }] } });
+      respondWith({ result: { offsetsDone: 4, gaps: cutGaps, facets: [{ groups: [], gaps: cutGaps }] } });
       await tab.fill('Count the values of a field', 'level');
       await tab.shows('This card may lack rows. The read was cut.');
       tab.respond = undefined;
@@ -517,15 +574,14 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
             },
             { result: { offsetsTotal: 9, matches: 9, ...result } },
           );
-        const gaps = [{ code: 'bytes_limit', message: 'The read was cut.' }];
         respondWithRow(1, { offsetsDone: 9, complete: true, gaps: [], after: 'next' });
         await explore(view);
         await tab.click(start);
         await tab.find('Find more');
-        respondWithRow(3, { offsetsDone: 4, gaps });
+        respondWithRow(3, { offsetsDone: 4, gaps: cutGaps });
         await tab.click('Find more');
         await tab.shows('ORD-3');
-        respondWithRow(2, { offsetsDone: 4, gaps });
+        respondWithRow(2, { offsetsDone: 4, gaps: cutGaps });
         await tab.click('Go on');
         await tab.shows('Going on has read no further');
         expect(
@@ -555,12 +611,12 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
         const view = '/search/?topics=vis*&q=at%3E2026-03-01%2011:30&zone=Europe%2FMadrid';
         await (where === 'in explore' ? explore(view) : logIn('oncall', view));
         await tab.click('Search');
-        await hasRows('2 records in 1 topic');
+        await tab.hasRows('2 records in 1 topic');
         await tab.click('Time zone: Europe/Madrid');
         await tab.click('UTC');
         await tab.shows('Press Search to read the log.');
         await tab.click('Search');
-        await hasRows('1 record in 1 topic');
+        await tab.hasRows('1 record in 1 topic');
       });
 
       it(`refuses a typed time for a field that is text in another topic, ${where}`, async () => {
@@ -570,7 +626,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
         await tab.shows('Search them separately, or choose UTC.');
         await tab.fill('Topics', 'visits,payments');
         await tab.click('Search');
-        await hasRows('3 records in 1 topic');
+        await tab.hasRows('3 records in 1 topic');
       });
     }
 
@@ -583,7 +639,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
         await tab.shows('No row in memory matches.');
         expect(tab.named('Search the whole log').length).to.equal(0);
         expect(tab.named('Search', 'a').length).to.equal(name === 'root' ? 1 : 0);
-        expect(tab.requests.filter((request) => /^PUT|\/rpc\/log/.test(request))).to.deep.equal([]);
+        expect(sent()).to.deep.equal([]);
       });
     }
 
@@ -596,7 +652,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await tab.shows('This result is from the log');
       await write();
       await tab.click('Filter');
-      await hasRows('2 rows');
+      await tab.hasRows('2 rows');
       // The first choice adds the time field to the address, and the second leaves the address as it is.
       for (const rows of ['3 rows', '4 rows']) {
         // The page does not ask again while a read still runs.
@@ -604,7 +660,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
         await write();
         await tab.click('All time');
         await tab.click('All time', '#range button');
-        await hasRows(rows);
+        await tab.hasRows(rows);
       }
     });
   });
