@@ -72,17 +72,6 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
     node.token = tokenOf('ana');
     await node.ready();
   });
-  beforeEach(async () => {
-    page = await browser.newPage();
-    page.setDefaultTimeout(60_000);
-    page.on('pageerror', ({ message }) => errors.push(message));
-    page.on('request', (request) => requests.push(`${request.method()} ${new URL(request.url()).pathname}`));
-    requests.length = 0;
-  });
-  afterEach(async () => {
-    await page.close();
-    expect(errors.splice(0)).to.deep.equal([]);
-  });
   after(async () => {
     await browser?.close();
     await nodes?.stop();
@@ -130,272 +119,325 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
     );
   }
 
-  it('is offered only with the right, and loads its files only when it is opened', async () => {
-    await enter('keys/orders', 'bo');
-    await hasRows('40 rows');
-    expect(await page.getByText(/SQL/).count()).to.equal(0);
-    await enter('');
-    await page.reload();
-    await page.getByRole('link', { name: 'SQL' }).waitFor();
-    expect(requests.filter((request) => request.includes('sql'))).to.deep.equal([]);
-  });
+  describe('in Chromium', () => {
+    beforeEach(async () => {
+      page = await browser.newPage();
+      page.setDefaultTimeout(60_000);
+      page.on('pageerror', ({ message }) => errors.push(message));
+      page.on('request', (request) => requests.push(`${request.method()} ${new URL(request.url()).pathname}`));
+      requests.length = 0;
+    });
+    afterEach(async () => {
+      await page.close();
+      expect(errors.splice(0)).to.deep.equal([]);
+    });
 
-  it('runs a link only when asked, draws the result in the zone of the page, and marks an error', async () => {
-    const sql =
-      "select date_trunc('day', at) as day, sum(price) + 12345678901234567890 as sum from orders group by 1 order by 1";
-    await enter(`sql/?zone=Europe%2FMadrid&sql=${encodeURIComponent(sql)}`);
-    await button('orders').waitFor();
-    expect(await editor().inputValue()).to.equal(sql);
-    expect(requests).not.to.include('POST /rpc/sql');
-    await button('Run').click();
-    await hasRows('5 rows');
-    expect((await cells()).slice(0, 2)).to.deep.equal(['2026-03-27 00:00:00+01:00', '12345678901234567945.0']);
-    await page.getByRole('img', { name: 'sum by day' }).waitFor();
-    await button('Columns of orders').click();
-    await button('status').waitFor();
-    await expectAccessible(page);
-
-    await run("values ('a', 20.1042128603), ('b', 0.00123456)");
-    await page.locator('.bars').getByText('20.10', { exact: true }).waitFor();
-    await page.locator('.bars').getByText('0.00123', { exact: true }).waitFor();
-
-    await run(
-      "select date '2026-03-01' + d::int as day, 'web-' || n as host, n * d as ms from generate_series(1, 3) a(d), generate_series(1, 8) b(n)",
-    );
-    await page.getByText('Showing 6 of 8 lines.').waitFor();
-    await button('Choose lines').click();
-    await page.getByRole('checkbox', { name: 'web-8' }).uncheck();
-    await page.getByRole('checkbox', { name: 'web-1' }).check();
-    expect(await page.locator('.legend .label').allTextContents()).to.deep.equal(
-      [7, 6, 5, 4, 3, 1].map((n) => `web-${n}`),
-    );
-    await expectAccessible(page);
-    await page.keyboard.press('Escape');
-
-    await run("select '😀',\n  prize from orders");
-    expect(await page.getByRole('alert').textContent())
-      .to.include('Line 2:')
-      .and.include('"orders.price"');
-    expect(await page.getByRole('alert').locator('mark').textContent()).to.equal('prize');
-    await page.keyboard.type('price');
-    expect(await editor().inputValue()).to.equal("select '😀',\n  price from orders");
-    await button('Share').click();
-    expect(await page.getByRole('region', { name: 'Link' }).textContent()).to.include('price%20from%20orders');
-  });
-
-  it('inserts names with their quotes, keeps text as text, and downloads more rows than it shows', async () => {
-    await enter('sql');
-    await button('Columns of shop.events').click();
-    await editor().fill('select');
-    await button(markup).click();
-    await page.keyboard.type(',');
-    await button('order').click();
-    await page.keyboard.type(', n from generate_series(1, 30) n,');
-    await button('shop.events').click();
-    await page.keyboard.type(' order by 1, 3');
-    await page.keyboard.press('Control+Enter');
-    await hasRows('The first 1,000 rows');
-    expect(await page.locator('#sql td').first().textContent()).to.equal(markup);
-    expect(await page.locator('main img').count()).to.equal(0);
-    const [download] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
-    const lines = (await readFile(await download.path(), 'utf8')).trimEnd().split('\n');
-    expect([lines.length, lines[0], lines.at(-1)]).to.deep.equal([1_201, `\ufeff${markup},order,n`, 'Amélie,true,30']);
-  });
-
-  it('cancels a statement, and shows notices and an error after the first rows', async () => {
-    await enter('sql');
-    await run(
-      'select sum(a.price + f.price) from orders a, orders b, orders c, orders d, orders e, orders f, orders g where a.price + b.price + c.price + d.price + e.price <> f.price + g.price',
-    );
-    await Promise.all([page.waitForEvent('requestfailed'), button('Cancel').click()]);
-    await page.getByText('Cancelled.').waitFor();
-    const head = '{"columns":[{"name":"n","type":"integer"}],"notices":["It lacks <b>rows</b>."],"rows":[\n[1]\n';
-    for (const [end, text] of [
-      [']}\n', 'It lacks <b>rows</b>.'],
-      ['],"error":{"detail":"division by zero"}}\n', 'division by zero'],
-      ['', 'The connection broke'],
-    ]) {
-      await page.route('**/rpc/sql?*', (route) => route.fulfill({ body: head + end }), { times: 1 });
-      await run('select n');
-      await page.getByText(text!).waitFor();
-      expect(await cells()).to.deep.equal(end === ']}\n' ? ['1'] : []);
-    }
-  });
-
-  it('turns a view into a statement that finds the same rows in the same order', async () => {
-    const filters = [
-      'status=open price>=2.5',
-      'status!=open',
-      'status=null or (order=true price<0)',
-      'status=["paid",null]',
-      'zip=41001',
-      'zip>41000 or zip>"41001"',
-      'price!=[0,2.5]',
-      'status^="it\'s 100%"',
-      'status^=% or order=false',
-      'tags=sale',
-      'tags!=new',
-      'tags=null',
-      'ship.city^=V',
-      'at>now-1mo or at<2026-03-28',
-      '{"price":{"$not":{"$gt":5}},"zip":"41000"}',
-      'at<now-1d price=0',
-      'at=2026-03-27 03:30',
-      'size=[0,100,2,120]',
-      'size!=[5,150]',
-      'grid=1',
-      'grid!=1',
-      'grid>1 or size=0',
-      'ship.city!=Vigo',
-    ];
-    const views: [string, Record<string, string>][] = [
-      ...filters.map((q): (typeof views)[0] => ['orders', { q, zone: 'Europe/Madrid' }]),
-      ['orders', { prefix: 'a_', sort: '-price', fields: 'price,ship.city' }],
-      ['orders', { from: '2026-03-29', to: '2026-03-30', zone: 'Asia/Tokyo', sort: 'status,-at' }],
-      ['shop.events', { q: '$record.key^=ab $record.offset>8', sort: '-$record.time,-$record.offset' }],
-    ];
-    for (const [table, view] of views) {
-      const { keys, offers } = await translate(table, view);
-      const { sql, notes } = offers[0]!;
-      expect(keys.length, sql).to.be.within(1, 39);
-      expect(notes, sql).to.deep.equal([]);
-      expect(
-        (await rowsOf(sql, view.zone)).map(({ _key }) => _key),
-        sql,
-      ).to.deep.equal(keys);
-    }
-  });
-
-  it('says so where SQL means something else, also in the statement', async () => {
-    for (const [view, note, isSame] of [
-      [{ search: 'VIGO "s 100%"' }, 'ILIKE tells accents apart', true],
-      [{ search: 'amelie' }, 'ILIKE tells accents apart', false],
-      [{ q: 'status~=PAI' }, 'ILIKE tells accents apart', true],
-      [{ q: '{"status":{"$exists":true}}' }, 'does not tell a missing “status”', false],
-      [{ q: 'zip=41001 (tags.1=sale or order=true)' }, 'leaves out the condition {"$or"', false],
-      [{ q: '"a\\nb"=1' }, 'the table has no column', false],
-      [{ q: 'ship.boxes.kg>2' }, 'takes each dot in “ship.boxes.kg” as a step', true],
-      [{ sort: '-ship.city' }, 'may come in another order', true],
-      [{ q: 'ship.city=null' }, 'is null only if it has no value in any item', true],
-      [{ sort: 'tags' }, 'may come in another order', false],
-      [{ sort: 'ship.boxes.kg' }, 'may come in another order', false],
-    ] as const) {
-      const { keys, offers } = await translate('orders', view);
-      const { sql, notes } = offers[0]!;
-      expect(notes.join()).to.include(note);
-      expect(sql.split('\nselect')[0]).to.include(note);
-      expect((await rowsOf(sql)).map(({ _key }) => _key).join() === keys.join(), sql).to.equal(isSame);
-    }
-  });
-
-  it("opens the histogram's groups in SQL, and offers the rows too [nightly]", async () => {
-    await enter('keys/orders?q=price%3E0&split=status&every=6h&zone=Europe%2FMadrid');
-    await page.locator('#plot').waitFor();
-    await button('Open in SQL').click();
-    await button('Histogram').waitFor();
-    const group = {
-      by: [{ field: 'at', every: '6h', zone: 'Europe/Madrid' }, 'status'],
-      values: { count: { $count: {} } },
-    };
-    const body = JSON.stringify({ where: { price: { $gt: 0 } }, group });
-    const { groups } = (await (await node.fetch('/rpc/query?table=orders', { method: 'POST', body })).json()) as {
-      groups: object[];
-    };
-    const rows = await rowsOf(await editor().inputValue(), 'Europe/Madrid');
-    expect(rows.map((row) => ({ ...row, at: new Date(row.at as string).toISOString() }))).to.have.deep.members(groups);
-    await button('Rows').click();
-    await page.keyboard.press('Control+Enter');
-    await hasRows(`${orders.filter(({ value }) => JSON.parse(value).price > 0).length} rows`);
-  });
-
-  it('changes the types that a notice names with one click, under explore', async () => {
-    await createTopic(kafka, 'flights');
-    await produceRaw(
-      kafka,
-      'flights',
-      ['997', 'NA', '4983'].map((distance) => ({ value: JSON.stringify({ distance, n: '1' }) })),
-    );
-    const view = `#/sql/?sql=${encodeURIComponent('select max(distance) + 0 * max(n) from flights')}`;
-    const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view, '--types', 'n=number']);
-    try {
-      await page.goto(explored.process.stdout.trim());
-      await button('Run').click();
-      await button('Change the types and run again').click();
-      await page.getByText('The column _unfit has them').waitFor();
-      expect(await cells()).to.deep.equal(['4983']);
-    } finally {
-      await explored.stop();
-    }
-  });
-
-  it('offers the fixed types in the dialog of types, and keeps the size of a decimal', async () => {
-    const flags = ['--open', '#/keys/orders', '--types', 'price=decimal(8,2)'];
-    const explored = await Explored.start([kafka.brokerList, '--port', '0', ...flags]);
-    try {
-      await page.goto(explored.process.stdout.trim());
-      await page.getByRole('button', { name: /^Types: / }).click();
-      for (const [field, type] of Object.entries({ zip: 'integer', status: 'text', order: 'boolean', grid: 'uuid' })) {
-        await page.getByRole('combobox', { name: `Type of ${field}`, exact: true }).selectOption(type);
-      }
-      await page.getByRole('checkbox', { name: 'Strict columns' }).check();
-      await page.getByRole('dialog').getByRole('button', { name: 'Apply' }).click();
-      await page.getByRole('button', { name: /^Types: .*zip: integer/ }).waitFor();
-      const sql = 'select price, zip, status, "order", grid from orders';
-      const columns = (await explored.ask('POST', '/rpc/sql', { sql })).json().columns as { type: string }[];
-      expect(columns.map(({ type }) => type)).to.deep.equal(['numeric(8,2)', 'bigint', 'text', 'boolean', 'uuid']);
-    } finally {
-      await explored.stop();
-    }
-  });
-
-  it('shows the progress of a read of the log, and the error or the result that follows it', async () => {
-    await createTopic(kafka, 'logs');
-    const records = Array.from({ length: 50 }, (_, n) => ({ value: JSON.stringify({ n, pad: 'x'.repeat(10_000) }) }));
-    for (let i = 0; i < 12; i += 1) await produceRaw(kafka, 'logs', records);
-    const view = `#/sql/?sql=${encodeURIComponent('select sum(1 / n) from logs')}`;
-    const limits = ['--memory-max', '4MiB', '--log-bytes-per-second', '2MiB'];
-    const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view, ...limits]);
-    try {
-      await page.goto(explored.process.stdout.trim());
-      await button('Run').click();
-      await page.getByText(/[1-9]\d* of 600 offsets/).waitFor();
-      await page.getByText('division by zero').waitFor();
-      await produceRaw(kafka, 'logs', records.slice(0, 1));
-      await run('select sum(n) from logs');
-      await hasRows('1 row');
-      expect([await cells(), await page.locator('.reading').count()]).to.deep.equal([['14700'], 0]);
-    } finally {
-      await explored.stop();
-    }
-  });
-
-  it('opens the topics that a statement names under explore [nightly]', async () => {
-    const view = `#/sql/?sql=${encodeURIComponent('select count(*) from orders join "shop.events" using (at)')}`;
-    const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view]);
-    try {
-      await page.goto(explored.process.stdout.trim());
-      await button('shop.events').waitFor();
-      expect(await explored.tables()).to.deep.equal([]);
-      await button('Run').click();
-      await hasRows('1 row');
-      expect(await cells()).to.deep.equal(['40']);
-      const transaction = await openTransaction(kafka, 'orders', orders.slice(0, 1));
-      await until(async () => (await explored.ask('GET', '/tables')).text.includes('hiddenOffsets'));
-      await createTopic(kafka, 'empty');
-      await run('select from orders, empty');
-      await page.getByText('An open transaction hides 1 record of "orders"').waitFor();
-      await page.getByText('"empty": The topic has no records, so its formats are unknown').waitFor();
-      await transaction.abort();
-      await page.getByRole('link', { name: 'Topics' }).click();
-      await page.getByRole('link', { name: 'orders' }).click();
-      await button('Open in SQL').click();
-      await page.waitForURL(/sql=select%20\*/);
-      await button('Run').click();
+    it('is offered only with the right, and loads its files only when it is opened', async () => {
+      await enter('keys/orders', 'bo');
       await hasRows('40 rows');
-      const names = await page.locator('#schema > ul > li > .name').allTextContents();
-      expect(names).to.include('orders').and.deep.equal(names.toSorted());
-    } finally {
-      await explored.stop();
+      expect(await page.getByText(/SQL/).count()).to.equal(0);
+      await enter('');
+      await page.reload();
+      await page.getByRole('link', { name: 'SQL' }).waitFor();
+      expect(requests.filter((request) => request.includes('sql'))).to.deep.equal([]);
+    });
+
+    it('runs a link only when asked, draws the result in the zone of the page, and marks an error', async () => {
+      const sql =
+        "select date_trunc('day', at) as day, sum(price) + 12345678901234567890 as sum from orders group by 1 order by 1";
+      await enter(`sql/?zone=Europe%2FMadrid&sql=${encodeURIComponent(sql)}`);
+      await button('orders').waitFor();
+      expect(await editor().inputValue()).to.equal(sql);
+      expect(requests).not.to.include('POST /rpc/sql');
+      await button('Run').click();
+      await hasRows('5 rows');
+      expect((await cells()).slice(0, 2)).to.deep.equal(['2026-03-27 00:00:00+01:00', '12345678901234567945.0']);
+      await page.getByRole('img', { name: 'sum by day' }).waitFor();
+      await button('Columns of orders').click();
+      await button('status').waitFor();
+      await expectAccessible(page);
+
+      await run("values ('a', 20.1042128603), ('b', 0.00123456)");
+      await page.locator('.bars').getByText('20.10', { exact: true }).waitFor();
+      await page.locator('.bars').getByText('0.00123', { exact: true }).waitFor();
+
+      await run(
+        "select date '2026-03-01' + d::int as day, 'web-' || n as host, n * d as ms from generate_series(1, 3) a(d), generate_series(1, 8) b(n)",
+      );
+      await page.getByText('Showing 6 of 8 lines.').waitFor();
+      await button('Choose lines').click();
+      await page.getByRole('checkbox', { name: 'web-8' }).uncheck();
+      await page.getByRole('checkbox', { name: 'web-1' }).check();
+      expect(await page.locator('.legend .label').allTextContents()).to.deep.equal(
+        [7, 6, 5, 4, 3, 1].map((n) => `web-${n}`),
+      );
+      await expectAccessible(page);
+      await page.keyboard.press('Escape');
+
+      await run("select '😀',\n  prize from orders");
+      expect(await page.getByRole('alert').textContent())
+        .to.include('Line 2:')
+        .and.include('"orders.price"');
+      expect(await page.getByRole('alert').locator('mark').textContent()).to.equal('prize');
+      await page.keyboard.type('price');
+      expect(await editor().inputValue()).to.equal("select '😀',\n  price from orders");
+      await button('Share').click();
+      expect(await page.getByRole('region', { name: 'Link' }).textContent()).to.include('price%20from%20orders');
+    });
+
+    it('inserts names with their quotes, keeps text as text, and downloads more rows than it shows', async () => {
+      await enter('sql');
+      await button('Columns of shop.events').click();
+      await editor().fill('select');
+      await button(markup).click();
+      await page.keyboard.type(',');
+      await button('order').click();
+      await page.keyboard.type(', n from generate_series(1, 30) n,');
+      await button('shop.events').click();
+      await page.keyboard.type(' order by 1, 3');
+      await page.keyboard.press('Control+Enter');
+      await hasRows('The first 1,000 rows');
+      expect(await page.locator('#sql td').first().textContent()).to.equal(markup);
+      expect(await page.locator('main img').count()).to.equal(0);
+      const [download] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
+      const lines = (await readFile(await download.path(), 'utf8')).trimEnd().split('\n');
+      expect([lines.length, lines[0], lines.at(-1)]).to.deep.equal([
+        1_201,
+        `\ufeff${markup},order,n`,
+        'Amélie,true,30',
+      ]);
+      const body = '{"columns":[{"name":"n","type":"integer"}],"notices":["It lacks <b>rows</b>."],"rows":[\n[1]\n]}\n';
+      await page.route('**/rpc/sql?*', (route) => route.fulfill({ body }));
+      await page.locator('#run').click();
+      await page.locator('#troubles').getByText('It lacks <b>rows</b>.').waitFor();
+    });
+
+    it("opens the histogram's groups in SQL, and offers the rows too [nightly]", async () => {
+      await enter('keys/orders?q=price%3E0&split=status&every=6h&zone=Europe%2FMadrid');
+      await page.locator('#plot').waitFor();
+      await button('Open in SQL').click();
+      await button('Histogram').waitFor();
+      const group = {
+        by: [{ field: 'at', every: '6h', zone: 'Europe/Madrid' }, 'status'],
+        values: { count: { $count: {} } },
+      };
+      const body = JSON.stringify({ where: { price: { $gt: 0 } }, group });
+      const { groups } = (await (await node.fetch('/rpc/query?table=orders', { method: 'POST', body })).json()) as {
+        groups: object[];
+      };
+      const rows = await rowsOf(await editor().inputValue(), 'Europe/Madrid');
+      expect(rows.map((row) => ({ ...row, at: new Date(row.at as string).toISOString() }))).to.have.deep.members(
+        groups,
+      );
+      await button('Rows').click();
+      await page.keyboard.press('Control+Enter');
+      await hasRows(`${orders.filter(({ value }) => JSON.parse(value).price > 0).length} rows`);
+    });
+
+    it('opens the topics that a statement names under explore [nightly]', async () => {
+      const view = `#/sql/?sql=${encodeURIComponent('select count(*) from orders join "shop.events" using (at)')}`;
+      const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view]);
+      try {
+        await page.goto(explored.process.stdout.trim());
+        await button('shop.events').waitFor();
+        expect(await explored.tables()).to.deep.equal([]);
+        await button('Run').click();
+        await hasRows('1 row');
+        expect(await cells()).to.deep.equal(['40']);
+        const transaction = await openTransaction(kafka, 'orders', orders.slice(0, 1));
+        await until(async () => (await explored.ask('GET', '/tables')).text.includes('hiddenOffsets'));
+        await createTopic(kafka, 'empty');
+        await run('select from orders, empty');
+        await page.getByText('An open transaction hides 1 record of "orders"').waitFor();
+        await page.getByText('"empty": The topic has no records, so its formats are unknown').waitFor();
+        await transaction.abort();
+        await page.getByRole('link', { name: 'Topics' }).click();
+        await page.getByRole('link', { name: 'orders' }).click();
+        await button('Open in SQL').click();
+        await page.waitForURL(/sql=select%20\*/);
+        await button('Run').click();
+        await hasRows('40 rows');
+        const names = await page.locator('#schema > ul > li > .name').allTextContents();
+        expect(names).to.include('orders').and.deep.equal(names.toSorted());
+      } finally {
+        await explored.stop();
+      }
+    });
+  });
+
+  describe('without a browser', () => {
+    let tab: ConsoleTab;
+
+    const cells = () => tab.texts('#sql td');
+    async function run(sql: string): Promise<void> {
+      await tab.fill('Statement', sql);
+      await tab.click('Run');
     }
+
+    beforeEach(() => {
+      tab = new ConsoleTab();
+    });
+    afterEach(() => tab.close());
+
+    it('cancels a statement, and shows notices and an error after the first rows', async () => {
+      let signal: RequestInit['signal'];
+      tab.respond = (path, _body, _search, options) => {
+        if (path === '/rpc/sql' && options.method === 'POST') ({ signal } = options);
+        return undefined;
+      };
+      await tab.open(`${node.url}/#/sql`, { name: 'ana', token: tokenOf('ana') });
+      await run(
+        'select sum(a.price + f.price) from orders a, orders b, orders c, orders d, orders e, orders f, orders g where a.price + b.price + c.price + d.price + e.price <> f.price + g.price',
+      );
+      expect(signal?.aborted).to.equal(false);
+      await tab.click('Cancel');
+      expect(signal?.aborted).to.equal(true);
+      await tab.shows('Cancelled.');
+      const head = '{"columns":[{"name":"n","type":"integer"}],"notices":["It lacks rows."],"rows":[\n[1]\n';
+      for (const [end, text] of [
+        [']}\n', 'It lacks rows.'],
+        ['],"error":{"detail":"division by zero"}}\n', 'division by zero'],
+        ['', 'The connection broke'],
+      ]) {
+        tab.respond = (path) => (path === '/rpc/sql' ? new Response(head + end) : undefined);
+        await run('select n');
+        await tab.shows(text!);
+        expect(cells()).to.deep.equal(end === ']}\n' ? ['1'] : []);
+      }
+    });
+
+    it('turns a view into a statement that finds the same rows in the same order', async () => {
+      const filters = [
+        'status=open price>=2.5',
+        'status!=open',
+        'status=null or (order=true price<0)',
+        'status=["paid",null]',
+        'zip=41001',
+        'zip>41000 or zip>"41001"',
+        'price!=[0,2.5]',
+        'status^="it\'s 100%"',
+        'status^=% or order=false',
+        'tags=sale',
+        'tags!=new',
+        'tags=null',
+        'ship.city^=V',
+        'at>now-1mo or at<2026-03-28',
+        '{"price":{"$not":{"$gt":5}},"zip":"41000"}',
+        'at<now-1d price=0',
+        'at=2026-03-27 03:30',
+        'size=[0,100,2,120]',
+        'size!=[5,150]',
+        'grid=1',
+        'grid!=1',
+        'grid>1 or size=0',
+        'ship.city!=Vigo',
+      ];
+      const views: [string, Record<string, string>][] = [
+        ...filters.map((q): (typeof views)[0] => ['orders', { q, zone: 'Europe/Madrid' }]),
+        ['orders', { prefix: 'a_', sort: '-price', fields: 'price,ship.city' }],
+        ['orders', { from: '2026-03-29', to: '2026-03-30', zone: 'Asia/Tokyo', sort: 'status,-at' }],
+        ['shop.events', { q: '$record.key^=ab $record.offset>8', sort: '-$record.time,-$record.offset' }],
+      ];
+      for (const [table, view] of views) {
+        const { keys, offers } = await translate(table, view);
+        const { sql, notes } = offers[0]!;
+        expect(keys.length, sql).to.be.within(1, 39);
+        expect(notes, sql).to.deep.equal([]);
+        expect(
+          (await rowsOf(sql, view.zone)).map(({ _key }) => _key),
+          sql,
+        ).to.deep.equal(keys);
+      }
+    });
+
+    it('says so where SQL means something else, also in the statement', async () => {
+      for (const [view, note, isSame] of [
+        [{ search: 'VIGO "s 100%"' }, 'ILIKE tells accents apart', true],
+        [{ search: 'amelie' }, 'ILIKE tells accents apart', false],
+        [{ q: 'status~=PAI' }, 'ILIKE tells accents apart', true],
+        [{ q: '{"status":{"$exists":true}}' }, 'does not tell a missing “status”', false],
+        [{ q: 'zip=41001 (tags.1=sale or order=true)' }, 'leaves out the condition {"$or"', false],
+        [{ q: '"a\\nb"=1' }, 'the table has no column', false],
+        [{ q: 'ship.boxes.kg>2' }, 'takes each dot in “ship.boxes.kg” as a step', true],
+        [{ sort: '-ship.city' }, 'may come in another order', true],
+        [{ q: 'ship.city=null' }, 'is null only if it has no value in any item', true],
+        [{ sort: 'tags' }, 'may come in another order', false],
+        [{ sort: 'ship.boxes.kg' }, 'may come in another order', false],
+      ] as const) {
+        const { keys, offers } = await translate('orders', view);
+        const { sql, notes } = offers[0]!;
+        expect(notes.join()).to.include(note);
+        expect(sql.split('\nselect')[0]).to.include(note);
+        expect((await rowsOf(sql)).map(({ _key }) => _key).join() === keys.join(), sql).to.equal(isSame);
+      }
+    });
+
+    it('changes the types that a notice names with one click, under explore', async () => {
+      await createTopic(kafka, 'flights');
+      await produceRaw(
+        kafka,
+        'flights',
+        ['997', 'NA', '4983'].map((distance) => ({ value: JSON.stringify({ distance, n: '1' }) })),
+      );
+      const view = `#/sql/?sql=${encodeURIComponent('select max(distance) + 0 * max(n) from flights')}`;
+      const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view, '--types', 'n=number']);
+      try {
+        await tab.open(explored.process.stdout.trim());
+        await tab.click('Run');
+        await tab.click('Change the types and run again');
+        await tab.shows('The column _unfit has them');
+        expect(cells()).to.deep.equal(['4983']);
+      } finally {
+        await explored.stop();
+      }
+    });
+
+    it('offers the fixed types in the dialog of types, and keeps the size of a decimal', async () => {
+      const flags = ['--open', '#/keys/orders', '--types', 'price=decimal(8,2)'];
+      const explored = await Explored.start([kafka.brokerList, '--port', '0', ...flags]);
+      try {
+        await tab.open(explored.process.stdout.trim());
+        (await tab.one('#choice-types button')).fire('click');
+        for (const [field, type] of Object.entries({
+          zip: 'integer',
+          status: 'text',
+          order: 'boolean',
+          grid: 'uuid',
+        })) {
+          await tab.fill(`Type of ${field}`, type);
+        }
+        (await tab.one('dialog [type=checkbox]')).checked = true;
+        await tab.click('Apply', 'dialog button');
+        await tab.shows('zip: integer', '#choice-types');
+        await tab.one('#rows');
+        const sql = 'select price, zip, status, "order", grid from orders';
+        const columns = (await explored.ask('POST', '/rpc/sql', { sql })).json().columns as { type: string }[];
+        expect(columns.map(({ type }) => type)).to.deep.equal(['numeric(8,2)', 'bigint', 'text', 'boolean', 'uuid']);
+      } finally {
+        await explored.stop();
+      }
+    });
+
+    it('shows the progress of a read of the log, and the error or the result that follows it', async () => {
+      await createTopic(kafka, 'logs');
+      const records = Array.from({ length: 50 }, (_, n) => ({ value: JSON.stringify({ n, pad: 'x'.repeat(10_000) }) }));
+      for (let i = 0; i < 12; i += 1) await produceRaw(kafka, 'logs', records);
+      const view = `#/sql/?sql=${encodeURIComponent('select sum(1 / n) from logs')}`;
+      const limits = ['--memory-max', '4MiB', '--log-bytes-per-second', '2MiB'];
+      const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view, ...limits]);
+      try {
+        await tab.open(explored.process.stdout.trim());
+        await tab.click('Run');
+        await until(() => /[1-9]\d* of 600 offsets/.test(tab.texts('.reading').join()));
+        await tab.shows('division by zero');
+        await produceRaw(kafka, 'logs', records.slice(0, 1));
+        await run('select sum(n) from logs');
+        await tab.hasRows('1 row');
+        expect(tab.texts('[role=alert]')).to.deep.equal([]);
+        expect([cells(), tab.all('.reading').length]).to.deep.equal([['14700'], 0]);
+      } finally {
+        await explored.stop();
+      }
+    });
   });
 });
