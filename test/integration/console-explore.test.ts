@@ -1,11 +1,13 @@
 import { expect } from 'chai';
 import type { Browser, BrowserContext, Page } from 'playwright-core';
 import { startBrowser } from '../support/clients/browser.ts';
+import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, produceRaw } from '../support/kafka/topics.ts';
 import { Explored } from '../support/nodes/explored.ts';
+import { until } from '../support/until.ts';
 
 describe(`the console under bitacora explore, on ${kafkaName}`, function () {
   this.timeout(120_000);
@@ -35,158 +37,177 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
     }
     explored = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB']);
   });
-  beforeEach(async () => {
-    context = await browser.newContext();
-    context.setDefaultTimeout(60_000);
-    page = await context.newPage();
-    page.on('pageerror', ({ message }) => errors.push(message));
-  });
-  afterEach(async () => {
-    await page?.unrouteAll({ behavior: 'ignoreErrors' });
-    await context?.close();
-    expect(errors).to.deep.equal([]);
-  });
   after(async () => {
     explored?.process.child.kill('SIGKILL');
     await Promise.all([browser?.close(), kafka?.stop()]);
   });
 
-  it('asks for the link, takes its token out of the address, and works in a new tab', async () => {
-    const origin = `http://127.0.0.1:${explored.port}`;
-    await page.goto(origin);
-    await shows('Open the link from your terminal');
-    await enter();
-    await link('products').waitFor();
-    expect(page.url()).to.equal(`${origin}/#/`);
-    expect(await link('_schemas').count()).to.equal(0);
-    await page.getByRole('button', { name: /^Internal/ }).click();
-    await link('_schemas').waitFor();
-    await expectAccessible(page);
-    const other = await context.newPage();
-    await other.goto(origin);
-    await shows('products', other);
-  });
-
-  it('shows a shared link in a new browser once another tab has opened the link from the terminal', async () => {
-    await page.goto(`http://127.0.0.1:${explored.port}/#/keys/products`);
-    await shows('Open that link in another tab');
-    await (await context.newPage()).goto(explored.process.stdout.trim());
-    await page.bringToFront();
-    await page.getByRole('heading', { name: 'products' }).waitFor();
-  });
-
-  it('draws few of 5,000 topics, and searches and sorts all', async () => {
-    const topics = Array.from({ length: 5_000 }, (_, i) => ({
-      name: `t-${i}`,
-      partitions: 1,
-      records: i,
-      kind: 'log',
-    }));
-    await page.route('**/explore/topics', (route) => route.fulfill({ json: { kafka: 'k:9092', topics } }));
-    await enter();
-    await shows('The first 100 of 5,000.');
-    const names = () => page.locator('#topics tbody a').allTextContents();
-    await page.getByRole('button', { name: 'Records' }).click();
-    expect((await names()).slice(0, 2)).to.deep.equal(['t-4999', 't-4998']);
-    await page.getByLabel('Search topics').fill('T 1234');
-    expect(await names()).to.deep.equal(['t-1234']);
-    await page.keyboard.press('Enter');
-    await shows('The topic "t-1234" does not exist.');
-  });
-
-  it('shows the newest rows with progress, then the table, and keeps a choice when it was closed', async () => {
-    let isHeld = true;
-    await page.route('**/tables', async (route) => {
-      const json = await (await route.fetch()).json();
-      const reading = {
-        ready: false,
-        state: 'catching-up',
-        progress: { percent: 33, offsetsDone: 1, offsetsTotal: 3 },
-      };
-      if (isHeld) for (const table of json.tables) Object.assign(table, reading);
-      await route.fulfill({ json });
+  describe('in Chromium', () => {
+    beforeEach(async () => {
+      context = await browser.newContext();
+      context.setDefaultTimeout(60_000);
+      page = await context.newPage();
+      page.on('pageerror', ({ message }) => errors.push(message));
     });
-    await enter();
-    await link('products').click();
-    await shows('1 of 3 records');
-    expect(await page.locator('#preview td').allTextContents()).to.deep.equal(['<b>2</b>', '<b>1</b>']);
-    isHeld = false;
-    await hasRows('2 rows');
-    await page.getByRole('combobox', { name: 'Rows' }).selectOption('records');
-    await hasRows('3 rows');
-    await expectAccessible(page);
-    await explored.ask('DELETE', '/explore/table?topic=products');
-    await page.getByRole('button', { name: 'Open it again' }).click();
-    await hasRows('3 rows');
-    await page.getByRole('combobox', { name: 'Value format' }).selectOption('registry');
-    await shows('The table was not changed.');
-    await page.getByRole('button', { name: 'Get YAML' }).click();
-    const yaml = await page.getByRole('region', { name: 'YAML' }).textContent();
-    expect(yaml).to.match(/valueFormat: json\n +rows: records/);
-  });
+    afterEach(async () => {
+      await page?.unrouteAll({ behavior: 'ignoreErrors' });
+      await context?.close();
+      expect(errors).to.deep.equal([]);
+    });
 
-  it('says if the chosen format does not fit the values', async () => {
-    await createTopic(kafka, 'misread', compacted);
-    await produceRaw(kafka, 'misread', [{ key: 'a', value: '{"n":1}' }]);
-    await enter();
-    await link('misread').click();
-    await hasRows('1 row');
-    const note = page.getByText('double cannot decode 1 of the newest 1 values.');
-    await page.getByRole('combobox', { name: 'Value format' }).selectOption('double');
-    await note.waitFor();
-    await page.getByRole('combobox', { name: 'Rows' }).selectOption('records');
-    await hasRows('1 row');
-    expect(await note.count()).to.equal(1);
-    await page.getByRole('button', { name: 'Guess again' }).click();
-    await note.waitFor({ state: 'detached' });
-  });
-
-  it('follows the settings that another tab has chosen', async () => {
-    await createTopic(kafka, 'shared', compacted);
-    await produceRaw(
-      kafka,
-      'shared',
-      ['{"n":1}', '{"n":2}'].map((value) => ({ key: 'a', value })),
-    );
-    await enter();
-    await link('shared').click();
-    await hasRows('1 row');
-    const other = await context.newPage();
-    await other.goto(page.url());
-    await other.getByRole('combobox', { name: 'Rows' }).selectOption('records');
-    await hasRows('2 rows');
-  });
-
-  it('says that an open transaction hides records, and shows them when it ends', async () => {
-    const topic = 'held';
-    await createTopic(kafka, topic, { config: { 'cleanup.policy': 'delete' } });
-    const producer = kafkajsClient(kafka).producer({ transactionalId: topic, maxInFlightRequests: 1 });
-    await producer.connect();
-    try {
-      const transaction = await producer.transaction();
-      await transaction.send({ topic, messages: [{ value: '{"n":1}' }, { value: '{"n":2}' }] });
+    it('asks for the link, takes its token out of the address, and works in a new tab', async () => {
+      const origin = `http://127.0.0.1:${explored.port}`;
+      await page.goto(origin);
+      await shows('Open the link from your terminal');
       await enter();
-      await link(topic).click();
-      const empty = page.locator('#list .empty');
-      expect(await empty.textContent()).to.include('An open transaction hides up to 2 records');
-      await transaction.commit();
-      await shows('guessed from 2 records');
+      await link('products').waitFor();
+      expect(page.url()).to.equal(`${origin}/#/`);
+      expect(await link('_schemas').count()).to.equal(0);
+      await page.getByRole('button', { name: /^Internal/ }).click();
+      await link('_schemas').waitFor();
+      await expectAccessible(page);
+      const other = await context.newPage();
+      await other.goto(origin);
+      await shows('products', other);
+    });
+
+    it('shows a shared link in a new browser once another tab has opened the link from the terminal', async () => {
+      await page.goto(`http://127.0.0.1:${explored.port}/#/keys/products`);
+      await shows('Open that link in another tab');
+      await (await context.newPage()).goto(explored.process.stdout.trim());
+      await page.bringToFront();
+      await page.getByRole('heading', { name: 'products' }).waitFor();
+    });
+
+    it('draws few of 5,000 topics, and searches and sorts all', async () => {
+      const topics = Array.from({ length: 5_000 }, (_, i) => ({
+        name: `t-${i}`,
+        partitions: 1,
+        records: i,
+        kind: 'log',
+      }));
+      await page.route('**/explore/topics', (route) => route.fulfill({ json: { kafka: 'k:9092', topics } }));
+      await enter();
+      await shows('The first 100 of 5,000.');
+      const names = () => page.locator('#topics tbody a').allTextContents();
+      await page.getByRole('button', { name: 'Records' }).click();
+      expect((await names()).slice(0, 2)).to.deep.equal(['t-4999', 't-4998']);
+      await page.getByLabel('Search topics').fill('T 1234');
+      expect(await names()).to.deep.equal(['t-1234']);
+      await page.keyboard.press('Enter');
+      await shows('The topic "t-1234" does not exist.');
+    });
+
+    it('shows the newest rows with progress, then the table, and keeps a choice when it was closed', async () => {
+      let isHeld = true;
+      await page.route('**/tables', async (route) => {
+        const json = await (await route.fetch()).json();
+        const reading = {
+          ready: false,
+          state: 'catching-up',
+          progress: { percent: 33, offsetsDone: 1, offsetsTotal: 3 },
+        };
+        if (isHeld) for (const table of json.tables) Object.assign(table, reading);
+        await route.fulfill({ json });
+      });
+      await enter();
+      await link('products').click();
+      await shows('1 of 3 records');
+      expect(await page.locator('#preview td').allTextContents()).to.deep.equal(['<b>2</b>', '<b>1</b>']);
+      isHeld = false;
       await hasRows('2 rows');
-      await shows('Complete since the beginning');
-    } finally {
-      await producer.disconnect();
-    }
+      await page.getByRole('combobox', { name: 'Rows' }).selectOption('records');
+      await hasRows('3 rows');
+      await expectAccessible(page);
+      await explored.ask('DELETE', '/explore/table?topic=products');
+      await page.getByRole('button', { name: 'Open it again' }).click();
+      await hasRows('3 rows');
+      await page.getByRole('combobox', { name: 'Value format' }).selectOption('registry');
+      await shows('The table was not changed.');
+      await page.getByRole('button', { name: 'Get YAML' }).click();
+      const yaml = await page.getByRole('region', { name: 'YAML' }).textContent();
+      expect(yaml).to.match(/valueFormat: json\n +rows: records/);
+    });
   });
 
-  it('says that a topic was deleted, and offers the newest records of one that is too large', async () => {
-    await enter();
-    await link('doomed').click();
-    await shows('has no keys');
-    await deleteTopic(kafka, 'doomed');
-    await shows('This topic was deleted');
-    await link('All topics').click();
-    await link('huge').click();
-    await page.getByRole('button', { name: 'Show the newest records' }).click();
-    await page.locator('#rows').getByText('31-63').waitFor();
+  describe('without a browser', () => {
+    let tab: ConsoleTab;
+
+    const enter = () => tab.open(explored.process.stdout.trim());
+
+    beforeEach(() => {
+      tab = new ConsoleTab();
+    });
+    afterEach(() => tab.close());
+
+    it('says if the chosen format does not fit the values', async () => {
+      await createTopic(kafka, 'misread', compacted);
+      await produceRaw(kafka, 'misread', [{ key: 'a', value: '{"n":1}' }]);
+      await enter();
+      await tab.click('misread', 'a');
+      await tab.hasRows('1 row');
+      const notes = () =>
+        tab.texts('p').filter((text) => text.includes('double cannot decode 1 of the newest 1 values.'));
+      await tab.fill('Value format', 'double');
+      await until(() => notes().length === 1);
+      await tab.fill('Rows', 'records');
+      await tab.hasRows('1 row');
+      expect(notes().length).to.equal(1);
+      await tab.click('Guess again');
+      await until(() => notes().length === 0);
+    });
+
+    it('follows the settings that another tab has chosen', async () => {
+      await createTopic(kafka, 'shared', compacted);
+      await produceRaw(
+        kafka,
+        'shared',
+        ['{"n":1}', '{"n":2}'].map((value) => ({ key: 'a', value })),
+      );
+      await enter();
+      await tab.click('shared', 'a');
+      await tab.hasRows('1 row');
+      const other = new ConsoleTab();
+      try {
+        await other.open(tab.url, { name: 'explore', token: explored.token });
+        await other.fill('Rows', 'records');
+        await tab.hasRows('2 rows');
+      } finally {
+        other.close();
+      }
+    });
+
+    it('says that an open transaction hides records, and shows them when it ends', async () => {
+      const topic = 'held';
+      await createTopic(kafka, topic, { config: { 'cleanup.policy': 'delete' } });
+      const producer = kafkajsClient(kafka).producer({ transactionalId: topic, maxInFlightRequests: 1 });
+      await producer.connect();
+      try {
+        const transaction = await producer.transaction();
+        await transaction.send({ topic, messages: [{ value: '{"n":1}' }, { value: '{"n":2}' }] });
+        await enter();
+        await tab.click(topic, 'a');
+        const empty = await tab.one('#list .empty');
+        expect(empty.textContent).to.include('An open transaction hides up to 2 records');
+        await transaction.commit();
+        await tab.shows('guessed from 2 records');
+        await tab.hasRows('2 rows');
+        await tab.shows('Complete since the beginning');
+      } finally {
+        await producer.disconnect();
+      }
+    });
+
+    it('says that a topic was deleted, and offers the newest records of one that is too large', async () => {
+      await enter();
+      await tab.click('doomed', 'a');
+      await tab.shows('has no keys');
+      await deleteTopic(kafka, 'doomed');
+      await tab.shows('This topic was deleted');
+      await tab.click('All topics', 'a');
+      await tab.click('huge', 'a');
+      await tab.click('Show the newest records');
+      await tab.shows('31-63', '#rows');
+    });
   });
 });

@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { deferred } from '../../src/runtime/promises.ts';
 import { startBrowser } from '../support/clients/browser.ts';
+import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw } from '../support/kafka/topics.ts';
@@ -139,31 +140,6 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     expect(third.y + third.height).to.be.lessThan(740);
   });
 
-  it('finds who deleted a key, by its prefix, by a search and among all records', async () => {
-    for (const [name, sort] of [
-      ['Prefix of keys', ''],
-      ['Prefix of keys', 'status'],
-      ['Search text', ''],
-    ] as const) {
-      await visit(view(`/keys/orders?rows=keys&sort=${sort}`), {});
-      await page.getByRole('searchbox', { name }).fill('10644');
-      await page.getByRole('link', { name: 'Show its history' }).click();
-      await shows('Headers: service=cleanup-job');
-      expect(await page.locator('.versions li').first().textContent()).to.include('The version before it:status"paid"');
-    }
-    await visit(view('/keys/orders?rows=keys&prefix=106&search=10644'), {});
-    await shows('Was the key “10644” deleted?');
-    await visit(view('/keys/orders?rows=records&search=nothing'), {});
-    await shows('No row matches.');
-    expect(await page.getByRole('link', { name: 'Show its history' }).count()).to.equal(0);
-    await visit(view('/keys/orders?rows=records&search=10644'), {});
-    await hasRows('2 rows');
-    expect((await shownRows()).map((row) => row.includes('Deleted or null'))).to.deep.equal([true, false]);
-    await page.getByRole('link', { name: 'Deleted' }).click();
-    await shows('This record is a tombstone');
-    await expectAccessible(page);
-  });
-
   it('tells the history command who deleted a key, or how to get a table of keys', async () => {
     const [explored] = started as [Explored];
     const words = ['history', '10644', '--table', 'orders', '--node', `http://127.0.0.1:${explored.port}`];
@@ -204,20 +180,11 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await shows('2025-10-26 01:00Z to 2025-10-26 01:02Z');
     for (const key of ['Home', 'Enter']) await plot().press(key);
     await hasRows('2 rows');
-  });
-
-  it('reads a date in the zone of the page, and draws the chosen interval above rows that lead with its fields', async () => {
-    await visit(view('/keys/logs?zone=America/New_York&split=level&q=ts>=2025-10-25%20ts<2025-10-26'), {});
-    await hasRows('360 rows');
-    const heads = await page.locator('#rows .sort').allTextContents();
-    expect(heads.slice(0, 3)).to.deep.equal(['ts', 'level', '$record.key']);
-    expect(await page.locator('#rows [aria-sort] .sort').textContent()).to.equal('$record.time');
-    await page.getByRole('combobox', { name: 'Interval' }).selectOption('1h');
-    await hasBars('per hour');
-    expect([await plot().getAttribute('aria-valuemax'), page.url().includes('every=1h')]).to.deep.equal(['6', true]);
-    await filter('ts=2025-10-26');
-    await hasRows('1 row');
-    await shows('The whole day is ts>=2025-10-26 ts<2025-10-27.');
+    await page.evaluate("location.hash = '#/keys/orders?rows=records&search=10644'");
+    await page.getByRole('link', { name: 'Deleted' }).click();
+    await shows('This record is a tombstone');
+    await expectAccessible(page);
+    await started[0]!.read('orders', { rows: 'keys' });
   });
 
   it('[nightly] keeps the preview until the first result, and takes no choice in an outdated histogram', async () => {
@@ -358,6 +325,62 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     expect((await started.at(-1)!.ask('GET', '/explore/command')).json()).to.deep.equal({
       words: ['bitacora', 'explore', kafka.brokerList, '--schema-registry-url', registry],
       needsLogin: true,
+    });
+  });
+
+  describe('without a browser', () => {
+    let tab: ConsoleTab;
+
+    const open = (address: string) => {
+      tab.close();
+      tab = new ConsoleTab();
+      return tab.open(view(address));
+    };
+
+    beforeEach(() => {
+      tab = new ConsoleTab();
+    });
+    afterEach(() => tab.close());
+
+    it('finds who deleted a key, by its prefix, by a search and among all records', async () => {
+      for (const [name, sort] of [
+        ['Prefix of keys', ''],
+        ['Prefix of keys', 'status'],
+        ['Search text', ''],
+      ] as const) {
+        await open(`/keys/orders?rows=keys&sort=${sort}`);
+        await tab.fill(name, '10644');
+        await tab.click('Show its history', 'a');
+        await tab.shows('Headers: service=cleanup-job');
+        expect(tab.texts('.versions li')[0]).to.include('The version before it:status"paid"');
+      }
+      await open('/keys/orders?rows=keys&prefix=106&search=10644');
+      await tab.shows('Was the key “10644” deleted?');
+      await open('/keys/orders?rows=records&search=nothing');
+      await tab.shows('No row matches.');
+      expect(tab.named('Show its history', 'a').length).to.equal(0);
+      await open('/keys/orders?rows=records&search=10644');
+      await tab.hasRows('2 rows');
+      expect(tab.texts('#rows tbody tr').map((row) => row.includes('Deleted or null'))).to.deep.equal([true, false]);
+      await tab.click(tab.texts('#rows a').find((text) => text.includes('Deleted'))!, 'a');
+      await tab.shows('This record is a tombstone');
+    });
+
+    it("reads a date in the page's zone, draws the chosen interval, and puts its fields first", async () => {
+      await open('/keys/logs?zone=America/New_York&split=level&q=ts>=2025-10-25%20ts<2025-10-26');
+      await tab.hasRows('360 rows');
+      const heads = tab.texts('#rows .sort');
+      expect(heads.slice(0, 3)).to.deep.equal(['ts', 'level', '$record.key']);
+      expect((await tab.one('#rows [aria-sort] .sort')).textContent).to.equal('$record.time');
+      await tab.fill('Interval', '1h');
+      await tab.shows('per hour', '#timeline option[selected]');
+      await eventually(() => expect(tab.all('#timeline[aria-busy]').length).to.equal(0), { timeoutMs: 30_000 });
+      const bars = (await tab.one('#plot')).getAttribute('aria-valuemax');
+      expect([bars, tab.url.includes('every=1h')]).to.deep.equal(['6', true]);
+      await tab.fill('Filter', 'ts=2025-10-26');
+      await tab.click('Filter');
+      await tab.hasRows('1 row');
+      await tab.shows('The whole day is ts>=2025-10-26 ts<2025-10-27.');
     });
   });
 });

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
 import { startBrowser } from '../support/clients/browser.ts';
+import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { ask } from '../support/clients/http-client.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
@@ -49,8 +50,14 @@ describe("queries on the console's overview", function () {
   });
 
   it('shows a reader only how many have failed', async () => {
-    const page = await openAs('rita');
-    await page.getByText('An admin sees here which ones').waitFor();
-    expect(await page.locator('#slow-queries').count()).to.equal(0);
+    const tab = new ConsoleTab();
+    try {
+      await tab.open(`http://127.0.0.1:${node.port}/`, { name: 'rita', token: tokenOf('rita') });
+      await tab.shows('2 of 3 queries failed in the last 5 minutes.');
+      await tab.shows('An admin sees here which ones');
+      expect(tab.all('#slow-queries').length).to.equal(0);
+    } finally {
+      tab.close();
+    }
   });
 });

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
 import { startBrowser } from '../support/clients/browser.ts';
+import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw } from '../support/kafka/topics.ts';
@@ -8,6 +9,7 @@ import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
 import { outputOf } from '../support/nodes/cli-process.ts';
 import { ConfiguredNodes, type TablesInFile } from '../support/nodes/configured-nodes.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
+import { until } from '../support/until.ts';
 
 describe(`a newcomer's first steps in the console, on ${kafkaName}`, function () {
   this.timeout(240_000);
@@ -16,19 +18,19 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
   let nodes: ConfiguredNodes<InProcessNode>;
   let browser: Browser;
   let page: Page;
+  let tab: ConsoleTab;
 
   before(async function () {
     kafka = await ownKafka(this);
     browser = await orSkip(this, startBrowser({ hosts: [] }));
   });
-  beforeEach(async () => {
+  beforeEach(() => {
     nodes = new ConfiguredNodes(kafka, InProcessNode);
-    page = await browser.newPage();
-    page.setDefaultTimeout(60_000);
-    page.on('pageerror', ({ message }) => errors.push(message));
+    tab = new ConsoleTab();
   });
   afterEach(async () => {
-    await page.close();
+    tab.close();
+    await page?.close();
     await nodes.stop();
     expect(errors.splice(0)).to.deep.equal([]);
   });
@@ -38,13 +40,19 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
   });
 
   const start = async (tables: TablesInFile, environment = {}) => (await nodes.start(tables, environment)).ready();
+  const visit = async (url: string) => {
+    page = await browser.newPage();
+    page.setDefaultTimeout(60_000);
+    page.on('pageerror', ({ message }) => errors.push(message));
+    await page.goto(url);
+  };
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const link = (name: string) => page.getByRole('link', { name, exact: true });
   const welcome = () => page.getByRole('region', { name: 'Welcome to bitacora' });
 
   it('writes a first key from the welcome, which then gives way to the charts', async () => {
     const node = await start({ first: { valueFormat: 'json' } });
-    await page.goto(node.url);
+    await visit(node.url);
     await welcome().getByText('npx bitacora demo').waitFor();
     expect(await page.locator('.chart').or(page.getByText('the only node')).count()).to.equal(0);
     await expectAccessible(page);
@@ -63,7 +71,7 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
   it('gives a command that loads the chosen table of this node, also on the empty page Rows', async () => {
     const node = await start({ one: {}, two: {} });
     const command = () => page.locator('pre', { hasText: 'bitacora load' }).textContent();
-    await page.goto(node.url);
+    await visit(node.url);
     await page.getByLabel('Table to fill').selectOption('two');
     const shown = await command();
     await link('two').click();
@@ -80,14 +88,9 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
     const access = new AccessFile({ bo: ['read'] });
     try {
       const node = await start({ guarded: {} }, { ACCESS_FILE: access.path });
-      const login = JSON.stringify({ name: 'bo', token: tokenOf('bo') });
-      await page.addInitScript(`sessionStorage.setItem('bitacora-login', ${JSON.stringify(login)})`);
-      await page.goto(node.url);
-      await welcome().getByText('Your token may not write').waitFor();
-      expect(await welcome().locator('.way h2').allTextContents()).to.deep.equal([
-        'Start the demo',
-        'Explore your Kafka',
-      ]);
+      await tab.open(node.url, { name: 'bo', token: tokenOf('bo') });
+      await tab.shows('Your token may not write', '#welcome');
+      expect(tab.texts('#welcome .way h2')).to.deep.equal(['Start the demo', 'Explore your Kafka']);
     } finally {
       access.remove();
     }
@@ -95,7 +98,6 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
 
   describe('with a week of rows', () => {
     const tables = { blank: {}, 'shop.orders': { valueFormat: 'json', types: { placedAt: 'time' } } };
-    const editor = () => page.getByRole('textbox', { name: 'Statement' });
 
     before(async () => {
       const rows = Array.from({ length: 168 }, (_, i) => ({
@@ -114,27 +116,28 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
     it("suggests statements that run, but runs none unasked, and keeps the user's text", async () => {
       const node = await start({ ...tables, 'shop.orders': {} });
       const costly: string[] = [];
-      page.on('request', (request) => {
-        if (request.method() === 'POST' || request.url().includes('/rpc/sql?')) costly.push(request.url());
-      });
-      await page.goto(`${node.url}/#/sql`);
-      await button('First rows').waitFor();
-      expect(await editor().inputValue()).to.equal(
+      tab.respond = (path, _body, search, { method }) => {
+        if (method === 'POST' || (path + search).includes('/rpc/sql?')) costly.push(path);
+        return undefined;
+      };
+      await tab.open(`${node.url}/#/sql`);
+      await tab.find('First rows');
+      expect((await tab.one('#statement')).value).to.equal(
         'select _key, "placedAt", status, "order"\nfrom "shop.orders"\nlimit 100',
       );
-      expect([costly, page.url().includes('select')]).to.deep.equal([[], false]);
+      expect([costly, tab.url.includes('select')]).to.deep.equal([[], false]);
       for (const [title, rows] of Object.entries({ 'First rows': 100, 'Count by status': 2, 'Count per hour': 168 })) {
-        await button(title).click();
-        await button('Run').click();
-        await page.getByText(`${rows} rows`, { exact: true }).waitFor();
+        await tab.click(title);
+        await tab.click('Run');
+        await tab.hasRows(`${rows} rows`);
       }
-      await editor().fill('select 1');
-      await link('Overview').click();
-      await link('SQL').click();
-      await page.waitForURL(/sql=select%201/);
-      await button('Run').click();
-      await page.getByText('1 row', { exact: true }).waitFor();
-      expect(await editor().inputValue()).to.equal('select 1');
+      await tab.fill('Statement', 'select 1');
+      await tab.click('Overview', 'a');
+      await tab.click('SQL', 'a');
+      await until(() => tab.url.includes('sql=select%201'));
+      await tab.click('Run');
+      await tab.hasRows('1 row');
+      expect((await tab.one('#statement')).value).to.equal('select 1');
     });
 
     /** Resizes the page. Click before this, because a click waits for animation frames, which may stall afterwards. */
@@ -159,14 +162,14 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
 
     it('names the days in the histogram, without overlaps at any width', async () => {
       const node = await start(tables);
-      await page.goto(`${node.url}/#/keys/shop.orders?zone=Europe%2FMadrid&every=1h`);
+      await visit(`${node.url}/#/keys/shop.orders?zone=Europe%2FMadrid&every=1h`);
       await expectDays();
       expect(await page.locator('.scale span').allTextContents()).to.deep.equal(['0', '1']);
     });
 
     it('names the days in a chart of SQL, without overlaps at any width', async () => {
       const node = await start(tables);
-      await page.goto(`${node.url}/#/sql/?sql=${encodeURIComponent('select "placedAt", "order" from "shop.orders"')}`);
+      await visit(`${node.url}/#/sql/?sql=${encodeURIComponent('select "placedAt", "order" from "shop.orders"')}`);
       await button('Run').click();
       await expectDays();
       expect(await page.locator('.scale span').allTextContents()).to.deep.equal(['-50', '0', '50', '100', '150']);
