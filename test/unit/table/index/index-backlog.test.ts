@@ -83,7 +83,7 @@ describe('a batch that takes long to index', () => {
   it('makes the budget take memory back when the index grows', async () => {
     for (let n = 0; n < 500; n += 1) put(`more${n}`, n);
     const table = { tableBytes: memory.bytesMax - memory.usedBytes, liveBytes: 0, indexBytes: 0 };
-    memory.add({ memory: { ...table, deadBytes: 0, unusedBytes: 0 }, rows: undefined });
+    memory.add({ memory: table, rows: undefined });
     await until(() => indexes.backlog.size === 0);
     expect(memory.usedBytes).to.be.at.most(memory.bytesMax);
     expect(indexes.status[0]!.state).to.equal('failed');
