@@ -1,9 +1,11 @@
 // Keeps what an earlier run of a stream has left in Kafka from falsifying a new or empty table.
 import type { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
+import type { Log, RecordSlices } from '../../kafka/log.ts';
 import { isFenced } from '../../kafka/write/transactional-writer.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { fence, hasOffset, restoreOffsets, taskWriter } from './restore-offsets.ts';
+import { mayHave } from './trail.ts';
 
 /**
  * Throws if the group has reduced records of the repartition topic `between`, but their table does not exist. Call it
@@ -39,15 +41,44 @@ export async function skipLeftovers(
   const log = client.topic(between);
   const [inputs, kept, ends] = await Promise.all([client.topic(source).ends(), log.ends(), log.highWatermarks()]);
   if (kept.every(({ partition, earliest }) => earliest === ends[partition])) return;
-  // If Kafka has removed all of the source's records, none is made again.
-  if (inputs.every(({ earliest, end }) => earliest === end)) return;
   // A process may have crashed in its first transaction, whose pending offsets would block those below for a minute.
   const fences = inputs.map(({ partition }) => fence(taskWriter(client, group, source, partition)));
   await Promise.all(fences).catch((error: unknown) => {
     if (!isFenced(error)) throw asLogError(error, `start the consumer group ${group} over`);
   });
+  // If Kafka has removed their originals, the records are the only copy of work that may still be to do.
+  const hasLost = inputs.some(({ earliest }) => earliest > 0);
+  if (hasLost && !(await hasRecordSince(log, await firstTimeMs(client.topic(source))))) return;
   await restoreOffsets(client, group, {
     [source]: inputs.map(({ earliest }) => ({ position: earliest })),
     [between]: ends.map((position) => ({ position })),
   });
+}
+
+/** Returns the oldest timestamp in the first batch of any partition, or infinity if the topic has no records. */
+async function firstTimeMs(log: Log): Promise<number> {
+  let firstMs = Number.POSITIVE_INFINITY;
+  for (const { partition, earliest } of await log.ends()) {
+    let timesMs: number[] = [];
+    const mayHaveRecords = await mayHave(log, partition, earliest, (batch) => {
+      timesMs = timesIn(batch, earliest);
+      return timesMs.length > 0;
+    });
+    if (mayHaveRecords && timesMs.length === 0) return Number.NEGATIVE_INFINITY;
+    for (const timeMs of timesMs) firstMs = Math.min(firstMs, timeMs);
+  }
+  return firstMs;
+}
+
+/** Reads the records, which have the timestamps of their originals. Kafka's search by time would find markers too. */
+async function hasRecordSince(log: Log, sinceMs: number): Promise<boolean> {
+  for (const { partition, earliest } of await log.ends()) {
+    const isLate = (batch: RecordSlices): boolean => timesIn(batch, earliest).some((timeMs) => timeMs >= sinceMs);
+    if (await mayHave(log, partition, earliest, isLate)) return true;
+  }
+  return false;
+}
+
+function timesIn({ count, offsets, timestampsMs }: RecordSlices, fromOffset: number): number[] {
+  return [...timestampsMs.subarray(0, count)].filter((_, i) => offsets[i]! >= fromOffset);
 }

@@ -537,6 +537,29 @@ describe(`stream on ${kafkaName}`, function () {
     });
   }
 
+  for (const [what, removed, expected] of [
+    ['reduces the waiting records that the source has lost', 2, 125],
+    ['counts no waiting record twice that the source still has', 1, 120],
+  ] as const) {
+    it(`${what}, after Kafka has forgotten the group`, async () => {
+      const book = (amount: number) => produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0 }]);
+      for (const amount of [5, 20]) await book(amount);
+      const failing = stream(orders, json<Order>())
+        .groupBy((each) => each.customer)
+        .reduce<number>(() => expect.fail(), 0);
+      const stuck = await run(failing.toTable(target), { onError: 'retry' });
+      await until(async () => (await stuck.status()).records === 2);
+      await stuck.close();
+      await book(100);
+      await withAdmin(kafka, async (admin) => {
+        await admin.deleteGroups([stuck.name]);
+        await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(removed) }] });
+      });
+      await run(spending());
+      await expectResults({ ana: expected });
+    });
+  }
+
   it('runs with a warning if it cannot use the topic for its positions', async () => {
     const copying = stream(orders, string).to(target);
     for (const topic of [target, `${copying.name}-positions`]) await createTopic(kafka, topic);
