@@ -12,6 +12,7 @@ import {
 import { GroupMember } from '../../../src/embed/streams/group-member.ts';
 import { SavedPositions } from '../../../src/embed/streams/saved-positions.ts';
 import { Task } from '../../../src/embed/streams/task.ts';
+import { KafkaError } from '../../../src/kafka/protocol/errors.ts';
 import { TransactionalWriter } from '../../../src/kafka/write/transactional-writer.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
@@ -324,6 +325,17 @@ describe(`stream on ${kafkaName}`, function () {
         return this.commitOffsetsIf(sources, () => Promise.reject(new Error('crashed')));
       };
       expect(await resume().then(() => '', String)).to.include('crashed');
+      await book(1);
+      await resume();
+      await expectResults({ ana: 6 });
+    });
+
+    it('starts although Kafka ends its resume with an unknown error', async () => {
+      await runAndPause();
+      TransactionalWriter.prototype.commitOffsetsIf = function (sources) {
+        TransactionalWriter.prototype.commitOffsetsIf = commitOffsetsIf;
+        return this.commitOffsetsIf(sources, () => Promise.reject(new KafkaError('UNKNOWN_SERVER_ERROR', 'resume')));
+      };
       await book(1);
       await resume();
       await expectResults({ ana: 6 });
