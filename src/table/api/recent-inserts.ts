@@ -43,11 +43,11 @@ export class RecentInserts implements Counted {
   }
 
   #add(name: string): () => void {
-    const { clock, store } = this.#table;
+    const { clock, replica } = this.#table;
     const nowMs = clock.monotonicMs();
     const periods = this.#recent(name);
     const present = periods.find(({ untilMs }) => nowMs < untilMs);
-    const period = present ?? { untilMs: nowMs + store.tombstoneRetentionMs / periodCount, count: 0 };
+    const period = present ?? { untilMs: nowMs + replica.deleteRetentionMs / periodCount, count: 0 };
     period.count += 1;
     if (present === undefined) this.#set(name, [...periods, period]);
     return () => {
@@ -57,8 +57,8 @@ export class RecentInserts implements Counted {
   }
 
   #recent(name: string): Period[] {
-    const { clock, store } = this.#table;
-    const sinceMs = clock.monotonicMs() - store.tombstoneRetentionMs;
+    const { clock, replica } = this.#table;
+    const sinceMs = clock.monotonicMs() - replica.deleteRetentionMs;
     return this.#periods.get(name)?.filter(({ untilMs, count }) => untilMs > sinceMs && count > 0) ?? [];
   }
 

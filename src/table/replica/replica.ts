@@ -433,6 +433,11 @@ export class Replica implements Service {
     return this.#follower.lineage?.topic;
   }
 
+  /** How long tombstones stay. The store learns this only with its first record or sweep. */
+  get deleteRetentionMs(): number {
+    return this.#follower.lineage?.deleteRetentionMs ?? this.#options.store.tombstoneRetentionMs;
+  }
+
   /**
    * Identifies the topic and the form in which memory keeps its values. Nodes compare this name before they use each
    * other's answers.
