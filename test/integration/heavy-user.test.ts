@@ -268,7 +268,9 @@ describe(`a node with three views and one heavy user, on ${kafkaName}`, function
   /** Returns the gauge's lines for the parts that requests hold. */
   async function heldParts(): Promise<string[]> {
     const lines = (await (await node.fetch('/metrics')).text()).split('\n');
-    return lines.filter((line) => /^bitacora_working_memory_bytes\{part="(?!caches|idle_buffers).* [^0]/.test(line));
+    return lines.filter((line) =>
+      /^bitacora_working_memory_bytes\{part="(?!bookkeeping|caches|idle_buffers).* [^0]/.test(line),
+    );
   }
 
   it('gives the others no error, stays within its sizing, and gets all memory back [limits]', async () => {
@@ -301,7 +303,11 @@ describe(`a node with three views and one heavy user, on ${kafkaName}`, function
     expect(await heldParts()).to.not.deep.equal([]);
     heavy.leave();
     await until(async () => (await heldParts()).length === 0, patiently);
+    // The counts of the four companies take up to two minutes to go, so only the check of limits waits for that.
+    const bookkeepingBytes = () => node.metric('bitacora_working_memory_bytes', 'part="bookkeeping"');
+    expect(await bookkeepingBytes()).to.be.at.most(4 * 5_000);
     if (!checksLimits) return;
+    await until(async () => (await bookkeepingBytes()) === 0, patiently);
     const peakKiB = Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/status`, 'utf8'))![1]);
     const besideMiB = peakKiB / 1024 - (await node.metric('bitacora_memory_used_bytes')) / mebibyte;
     console.log(`      ${visits} visits; at most ${Math.round(besideMiB)} MiB beside the tables`);
