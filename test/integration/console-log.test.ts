@@ -111,12 +111,12 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     };
     const respondWith = (...events: object[]) =>
       page.route('**/rpc/log', (route) => route.fulfill({ body: linesOf(events) }));
-    /** Asks for pages of 5 rows instead of 100, because a check of accessibility takes time for each cell. */
+    /** Asks for pages of 15 rows, which still scroll. A check of accessibility takes time for each cell. */
     const shortenPages = () =>
       page.route(/rpc\/(log|query)/, (route) => {
         const body = route.request().postDataJSON();
         const isPage = body?.limit === 100 && !body.group;
-        return route.continue(isPage ? { postData: { ...body, limit: 5 } } : {});
+        return route.continue(isPage ? { postData: { ...body, limit: 15 } } : {});
       });
 
     before(async function () {
@@ -159,6 +159,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       for (const part of ['.legend', '#cards']) await page.locator(part).getByText('250').waitFor();
       await saved();
       await button('Find more').waitFor();
+      expect(await page.locator('#rows').evaluate((rows) => rows.scrollHeight > rows.clientHeight)).to.equal(true);
       await expectAccessible(page);
       await button('Surrounding records').nth(1).click();
       await page.locator('#around tr').nth(21).waitFor();
