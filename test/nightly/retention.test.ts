@@ -1,6 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { connect } from '../../src/client/client.ts';
 import { onKafkaOnly, ownKafka } from '../support/kafka/kafka.ts';
@@ -59,6 +60,14 @@ describe('retention that deletes segments', () => {
     })();
 
     let round = 0;
+    /** Writes through the owner of the key's partition, and returns that partition. */
+    const create = async (key: string): Promise<number> => {
+      const init = { method: 'PUT', headers: { 'If-None-Match': '*' }, body: `${round}${padding}` };
+      const response = await owner.fetch(`/rpc?key=${key}`, init);
+      const text = await response.text();
+      expect(response.status, text).to.equal(200);
+      return JSON.parse(text).partition;
+    };
     /** Writes keys that never change, keys that change in each round, and deletes some of the round before. */
     const write = async (): Promise<void> => {
       round += 1;
@@ -67,17 +76,19 @@ describe('retention that deletes segments', () => {
         return { key: i % 10 === 1 ? `often-${i}` : `once-${round}-${i}`, value: `${round}${padding}` };
       });
       await produceRaw(kafka, topic, records);
-      const init = { method: 'PUT', headers: { 'If-None-Match': '*' }, body: `${round}${padding}` };
-      expect((await owner.fetch(`/rpc?key=owned-${round}`, init)).status).to.equal(200);
+      await create(`owned-${round}`);
+      // The topic keeps only four rounds. If retention overtook the watched node, its watcher would start again.
+      expect((await threaded.fetch('/rpc/scan?prefix=none&consistency=linearizable')).status).to.equal(200);
     };
     const starts = async (): Promise<number[]> => {
       const offsets = await withAdmin(kafka, (admin) => admin.fetchTopicOffsets(topic));
       return offsets.sort((a, b) => a.partition - b.partition).map(({ low }) => Number(low));
     };
-    const writeUntilStartsMove = async (): Promise<void> => {
+    const writeUntilStartsMove = async (roundsMax = Number.POSITIVE_INFINITY): Promise<void> => {
       const before = await starts();
       const haveMoved = async () => (await starts()).every((offset, partition) => offset > before[partition]!);
-      await until(haveMoved, { ...patiently, pause: write });
+      const lastRound = round + roundsMax;
+      await until(haveMoved, { ...patiently, pause: () => (round < lastRound ? write() : sleep(100)) });
     };
     const scan = async (node: NodeProcess): Promise<Map<string, string>> => {
       const reader = await connect({ nodes: [`127.0.0.1:${node.avroPort}`] });
@@ -107,7 +118,11 @@ describe('retention that deletes segments', () => {
       await writeUntilStartsMove();
       await expectFold([owner, threaded, stopped]);
       expect(await stopped.stop()).to.equal(0);
-      await writeUntilStartsMove();
+      // The others take over its partitions. It will be frozen, and the fate of a write at a frozen owner is unknown.
+      const taken = new Set<number>();
+      for (let i = 0; taken.size < partitions; i += 1) taken.add(await create(`taken-${i}`));
+      // More rounds could let retention overtake the snapshot.
+      await writeUntilStartsMove(2);
       const restarted = await start({ ...snapshots, API_PORT: String(stopped.port) });
       expect((await restarted.tables())[0]!.startedFrom?.place).to.equal('snapshot');
       expect(await restarted.metric('bitacora_vanished_values_total')).to.be.above(0);
