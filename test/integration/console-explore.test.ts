@@ -6,7 +6,7 @@ import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, deleteTopic, produceRaw } from '../support/kafka/topics.ts';
-import { Explored } from '../support/nodes/explored.ts';
+import { exploreInProcess, type RunningExplorer } from '../support/nodes/explored.ts';
 import { until } from '../support/until.ts';
 
 describe(`the console under bitacora explore, on ${kafkaName}`, function () {
@@ -15,14 +15,14 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
   const errors: string[] = [];
   let kafka: OwnKafka;
   let browser: Browser;
-  let explored: Explored;
+  let explored: RunningExplorer;
   let context: BrowserContext;
   let page: Page;
 
   const shows = (text: string, on = page) => on.getByText(text).first().waitFor();
   const link = (name: string) => page.getByRole('link', { name, exact: true });
   const hasRows = (text: string) => page.locator('#result strong').getByText(text, { exact: true }).waitFor();
-  const enter = () => page.goto(explored.process.stdout.trim());
+  const enter = () => page.goto(explored.link);
 
   before(async function () {
     kafka = await ownKafka(this);
@@ -35,10 +35,10 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
       const records = Array.from({ length: 64 }, (_, i) => ({ key: `${batch}-${i}`, value }));
       await produceRaw(kafka, 'huge', records);
     }
-    explored = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB']);
+    explored = await exploreInProcess([kafka.brokerList, '--port', '0', '--memory-max', '12MiB']);
   });
   after(async () => {
-    explored?.process.child.kill('SIGKILL');
+    await explored?.stop();
     await Promise.all([browser?.close(), kafka?.stop()]);
   });
 
@@ -74,7 +74,7 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
     it('shows a shared link in a new browser once another tab has opened the link from the terminal', async () => {
       await page.goto(`http://127.0.0.1:${explored.port}/#/keys/products`);
       await shows('Open that link in another tab');
-      await (await context.newPage()).goto(explored.process.stdout.trim());
+      await (await context.newPage()).goto(explored.link);
       await page.bringToFront();
       await page.getByRole('heading', { name: 'products' }).waitFor();
     });
@@ -133,7 +133,7 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
   describe('without a browser', () => {
     let tab: ConsoleTab;
 
-    const enter = () => tab.open(explored.process.stdout.trim());
+    const enter = () => tab.open(explored.link);
 
     beforeEach(() => {
       tab = new ConsoleTab();

@@ -7,7 +7,7 @@ import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
 import { createTopic, produceRaw } from '../support/kafka/topics.ts';
 import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
-import { Explored } from '../support/nodes/explored.ts';
+import { exploreInProcess, type RunningExplorer } from '../support/nodes/explored.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { eventually, until } from '../support/until.ts';
 
@@ -38,7 +38,7 @@ const linesOf = (events: object[]) => events.map((each) => `${JSON.stringify(eac
 describe(`the whole log in the console, on ${kafkaName}`, function () {
   this.timeout(120_000);
   let kafka: OwnKafka;
-  let explored: Explored;
+  let explored: RunningExplorer;
   let file: AccessFile;
   let node: InProcessNode;
 
@@ -73,7 +73,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     const visits = [10, 11, 12].map((hour) => ({ value: `{"at":"2026-03-01T${hour}:00:00Z"}` }));
     await produceRaw(kafka, 'visits', visits);
     await produceRaw(kafka, 'calls', [{ value: '{"at":"2026-03-01, at noon"}' }]);
-    explored = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB']);
+    explored = await exploreInProcess([kafka.brokerList, '--port', '0', '--memory-max', '12MiB']);
     await explored.read('orders');
     file = new AccessFile({ root: ['admin'], reader: ['read'], oncall: ['read', 'history'] });
     const CONFIG_FILE = `${file.path}.yaml`;
@@ -83,7 +83,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     await node.until(async () => (await node.fetch('/rpc/query?table=orders&consistency=linearizable')).ok);
   });
   after(async () => {
-    explored?.process.child.kill('SIGKILL');
+    await explored?.stop();
     await node?.end();
     await kafka?.stop();
     file?.remove();
@@ -419,11 +419,11 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     });
 
     it('claims no span of time for a read that the limit on bytes has cut, and goes on from there', async () => {
-      const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
+      const limited = await exploreInProcess([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
         BITACORA_LOG_BYTES_MAX: '12MiB',
       });
       try {
-        await tab.open(`${limited.process.stdout.trim()}&open=/keys/orders?search=77-x`);
+        await tab.open(`${limited.link}&open=/keys/orders?search=77-x`);
         await tab.click('Search the whole log');
         await tab.shows('The read reached its limit on bytes');
         await eventually(() => expect(tab.all('#plot .shade')[0]?.style.cssText).to.equal('width:100%'));
@@ -432,18 +432,18 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
         await tab.hasRows('100 rows');
         expect(new Set(rowIds()).size).to.equal(100);
       } finally {
-        limited.process.child.kill('SIGKILL');
+        await limited.stop();
       }
     });
 
     it('goes on with a count and a card that the limit on bytes has cut, until they are whole', async () => {
-      const limited = await Explored.start([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
+      const limited = await exploreInProcess([kafka.brokerList, '--port', '0', '--memory-max', '12MiB'], {
         BITACORA_LOG_BYTES_MAX: '5MiB',
       });
       try {
         // The newest records fill the page of rows, so the limit does not cut that.
         const filter = encodeURIComponent('level=error or id^=ORD-99');
-        await tab.open(`${limited.process.stdout.trim()}&open=/keys/orders?q=${filter}&columns=level`);
+        await tab.open(`${limited.link}&open=/keys/orders?q=${filter}&columns=level`);
         await tab.click('Search the whole log');
         const isWhole = () => tab.texts('#coverage').join().includes('This result is from the log');
         for (let clicks = 0; clicks < 10; clicks += 1) {
@@ -455,7 +455,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
         await tab.shows('250', '#cards');
         expect((await tab.one('main')).textContent).to.not.include('limit on bytes');
       } finally {
-        limited.process.child.kill('SIGKILL');
+        await limited.stop();
       }
     });
 

@@ -8,7 +8,7 @@ import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kaf
 import { createTopic, openTransaction, produceRaw } from '../support/kafka/topics.ts';
 import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
 import { ConfiguredNodes } from '../support/nodes/configured-nodes.ts';
-import { Explored } from '../support/nodes/explored.ts';
+import { exploreInProcess } from '../support/nodes/explored.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { until } from '../support/until.ts';
 
@@ -236,9 +236,9 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
 
     it('opens the topics that a statement names under explore [nightly]', async () => {
       const view = `#/sql/?sql=${encodeURIComponent('select count(*) from orders join "shop.events" using (at)')}`;
-      const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view]);
+      const explored = await exploreInProcess([kafka.brokerList, '--port', '0', '--open', view]);
       try {
-        await page.goto(explored.process.stdout.trim());
+        await page.goto(explored.link);
         await button('shop.events').waitFor();
         expect(await explored.tables()).to.deep.equal([]);
         await button('Run').click();
@@ -380,9 +380,9 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
         ['997', 'NA', '4983'].map((distance) => ({ value: JSON.stringify({ distance, n: '1' }) })),
       );
       const view = `#/sql/?sql=${encodeURIComponent('select max(distance) + 0 * max(n) from flights')}`;
-      const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view, '--types', 'n=number']);
+      const explored = await exploreInProcess([kafka.brokerList, '--port', '0', '--open', view, '--types', 'n=number']);
       try {
-        await tab.open(explored.process.stdout.trim());
+        await tab.open(explored.link);
         await tab.click('Run');
         await tab.click('Change the types and run again');
         await tab.shows('The column _unfit has them');
@@ -394,9 +394,9 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
 
     it('offers the fixed types in the dialog of types, and keeps the size of a decimal', async () => {
       const flags = ['--open', '#/keys/orders', '--types', 'price=decimal(8,2)'];
-      const explored = await Explored.start([kafka.brokerList, '--port', '0', ...flags]);
+      const explored = await exploreInProcess([kafka.brokerList, '--port', '0', ...flags]);
       try {
-        await tab.open(explored.process.stdout.trim());
+        await tab.open(explored.link);
         (await tab.one('#choice-types button')).fire('click');
         for (const [field, type] of Object.entries({
           zip: 'integer',
@@ -424,9 +424,9 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       for (let i = 0; i < 12; i += 1) await produceRaw(kafka, 'logs', records);
       const view = `#/sql/?sql=${encodeURIComponent('select sum(1 / n) from logs')}`;
       const limits = ['--memory-max', '4MiB', '--log-bytes-per-second', '2MiB'];
-      const explored = await Explored.start([kafka.brokerList, '--port', '0', '--open', view, ...limits]);
+      const explored = await exploreInProcess([kafka.brokerList, '--port', '0', '--open', view, ...limits]);
       try {
-        await tab.open(explored.process.stdout.trim());
+        await tab.open(explored.link);
         await tab.click('Run');
         await until(() => /[1-9]\d* of 600 offsets/.test(tab.texts('.reading').join()));
         await tab.shows('division by zero');

@@ -7,7 +7,7 @@ import { runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
 import { type Kafka, kafkaName, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
-import { NodeProcess } from '../support/nodes/node-process.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { type Registry, startRegistry } from '../support/registry/registry.ts';
 
 const writer = fileURLToPath(new URL('../support/registry/writer.py', import.meta.url));
@@ -41,7 +41,7 @@ describe(`values of confluent-kafka's serializers on ${kafkaName}`, () => {
   let registry: Registry;
   let folder: string;
   const topic = freshTopicName('schemas');
-  const nodes: NodeProcess[] = [];
+  const nodes: InProcessNode[] = [];
 
   before(async function () {
     kafka = await sharedKafka(this);
@@ -54,13 +54,13 @@ describe(`values of confluent-kafka's serializers on ${kafkaName}`, () => {
   });
 
   after(async () => {
-    await Promise.all(nodes.map((node) => node.kill()));
+    await Promise.all(nodes.map((node) => node.end()));
     await registry?.stop();
     if (folder !== undefined) await rm(folder, { recursive: true });
   });
 
-  const start = async (environment: Record<string, string> = {}): Promise<NodeProcess> => {
-    const node = await NodeProcess.start({
+  const start = async (environment: Record<string, string> = {}): Promise<InProcessNode> => {
+    const node = await InProcessNode.start({
       BROKER_LIST: kafka.brokerList,
       KAFKA_TOPIC: topic,
       DATA_DIR: folder,
@@ -71,7 +71,7 @@ describe(`values of confluent-kafka's serializers on ${kafkaName}`, () => {
     return node.ready();
   };
 
-  const checkValues = async (node: NodeProcess): Promise<void> => {
+  const checkValues = async (node: InProcessNode): Promise<void> => {
     for (const [key, { value, type }] of Object.entries(expected)) {
       const found = (await (await node.fetch(`/rpc?key=${key}`)).json()) as { value: unknown; schema: object };
       expect(found.value, key).to.deep.equal(value);

@@ -10,7 +10,7 @@ import { testSeed } from '../../support/generators/seeds.ts';
 import { kafkaName, type OwnKafka, ownKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, produceRaw } from '../../support/kafka/topics.ts';
 import { runCli } from '../../support/nodes/cli-process.ts';
-import { Explored } from '../../support/nodes/explored.ts';
+import { exploreInProcess, type RunningExplorer } from '../../support/nodes/explored.ts';
 import { filterOn, typedSchemas, typedTopics } from '../../support/sql/typed-rows.ts';
 
 type Translate = (table: object, columns: object[], filter: string, zone: string) => { sql: string; notes: string[] };
@@ -37,12 +37,12 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
   this.timeout(240_000);
   let kafka: OwnKafka;
   let registry: ScriptedRegistry;
-  let explored: Explored;
+  let explored: RunningExplorer;
 
   before(async function () {
     kafka = await ownKafka(this);
     registry = await scriptedRegistry({ ...typedSchemas });
-    explored = await Explored.start([kafka.brokerList, '--port', '0', '--schema-registry-url', registry.url]);
+    explored = await exploreInProcess([kafka.brokerList, '--port', '0', '--schema-registry-url', registry.url]);
   });
   after(async () => {
     await explored?.stop();

@@ -15,7 +15,7 @@ import { freePort } from '../../support/kafka/ports.ts';
 import { createTopic, keepsOldRecords, produceRaw } from '../../support/kafka/topics.ts';
 import { AccessFile, linesOf, tokenOf } from '../../support/nodes/access-file.ts';
 import { runCli } from '../../support/nodes/cli-process.ts';
-import { Explored } from '../../support/nodes/explored.ts';
+import { exploreInProcess, type RunningExplorer } from '../../support/nodes/explored.ts';
 import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 import { Random } from '../../support/protocol/mutations.ts';
 import { until } from '../../support/until.ts';
@@ -426,7 +426,7 @@ describe('SQL over the whole log', function () {
     const schemaOf = (...fields: object[]) => registered({ type: 'record', name: 'Event', fields });
     const login = { port: 0, password: '' };
     let registry: ScriptedRegistry;
-    let explored: Explored;
+    let explored: RunningExplorer;
 
     before(async () => {
       registry = await scriptedRegistry({
@@ -444,7 +444,7 @@ describe('SQL over the whole log', function () {
       login.port = await freePort();
       const flags = ['--port', '0', '--sql-port', `${login.port}`, '--schema-registry-url', registry.url];
       const range = ['--since', `whole:${at(100)},moving:1m,sliding:1h`, '--until', `whole:${at(200)}`];
-      explored = await Explored.start([kafka.brokerList, ...flags, ...range, '--memory-max', '4MiB']);
+      explored = await exploreInProcess([kafka.brokerList, ...flags, ...range, '--memory-max', '4MiB']);
       login.password = explored.token;
     });
 

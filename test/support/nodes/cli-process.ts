@@ -110,17 +110,25 @@ export function cliModules(): Promise<CliModules> {
   ]);
 }
 
+/** Connects a test to a command that runs until it is interrupted. */
+interface Interaction {
+  readonly signal?: AbortSignal;
+  readonly onOutput?: (text: string) => void;
+}
+
 /** Does what src/cli.ts does, with buffers in place of the standard streams. */
 export async function dispatchIn(
   [{ commands }, { dispatch }, { Output }]: CliModules,
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,
   input: string | Buffer = '',
+  { signal, onOutput }: Interaction = {},
 ): Promise<CliResult> {
   const chunks: Buffer[] = [];
   const stdout = new Writable({
     write(chunk: Buffer, _encoding, done) {
       chunks.push(Buffer.from(chunk));
+      if (chunk.length > 0) onOutput?.(chunk.toString());
       done();
     },
   });
@@ -136,7 +144,7 @@ export async function dispatchIn(
     note: (line) => {
       stderr += `${line}\n`;
     },
-    interrupted: () => new AbortController().signal,
+    interrupted: () => signal ?? new AbortController().signal,
   });
   await output.flush();
   return { code, stdout: Buffer.concat(chunks), stderr };

@@ -1,6 +1,6 @@
 import { type Answer, ask } from '../clients/http-client.ts';
 import { until } from '../until.ts';
-import { CliProcess } from './cli-process.ts';
+import { CliProcess, cliModules, dispatchIn } from './cli-process.ts';
 
 export interface ShownTable {
   readonly table: string;
@@ -12,26 +12,20 @@ export interface ShownTable {
   readonly columns?: readonly { readonly complete: boolean }[];
 }
 
-/** `bitacora explore` as a process, and requests with the token of its link. */
-export class Explored {
-  readonly process: CliProcess;
+/** Sends requests to a running `bitacora explore`, with the token of its link. */
+export class RunningExplorer {
+  readonly link: string;
   readonly port: number;
   readonly token: string;
+  /** Interrupts the command, and resolves with its exit code. */
+  readonly stop: () => Promise<number | null>;
 
-  private constructor(process: CliProcess, link: URL) {
-    this.process = process;
-    this.port = Number(link.port);
-    this.token = link.hash.slice('#token='.length).split('&')[0]!;
-  }
-
-  static async start(
-    argv: readonly string[],
-    environment: Record<string, string> = {},
-    program?: readonly string[],
-  ): Promise<Explored> {
-    const process = new CliProcess({ brokerList: '' }, ['explore', ...argv], environment, program);
-    await process.shows('#token=');
-    return new Explored(process, new URL(process.stdout.trim()));
+  constructor(link: string, stop: RunningExplorer['stop']) {
+    const { port, hash } = new URL(link);
+    this.link = link;
+    this.port = Number(port);
+    this.token = hash.slice('#token='.length).split('&')[0]!;
+    this.stop = stop;
   }
 
   ask(method: string, path: string, body?: object): Promise<Answer> {
@@ -59,10 +53,47 @@ export class Explored {
       (await this.tables()).find(({ table, ready, state }) => table === topic && (ready || state === 'refused')),
     );
   }
+}
 
-  /** Resolves with the exit code. */
-  async stop(): Promise<number | null> {
-    this.process.child.kill('SIGINT');
-    return (await this.process.result()).code;
+/** Runs `bitacora explore` in the test's own process. */
+export async function exploreInProcess(
+  argv: readonly string[],
+  own: Record<string, string> = {},
+): Promise<RunningExplorer> {
+  const modules = await cliModules();
+  const stopping = new AbortController();
+  return new Promise((resolve, reject) => {
+    const stop = async (): Promise<number | null> => {
+      stopping.abort();
+      return (await ended).code;
+    };
+    const ended = dispatchIn(modules, ['explore', '--no-browser', ...argv], { HOME: process.env.HOME, ...own }, '', {
+      signal: stopping.signal,
+      onOutput: (link) => resolve(new RunningExplorer(link.trim(), stop)),
+    });
+    ended.then(({ stderr }) => reject(new Error(`explore ended without a link: ${stderr}`)), reject);
+  });
+}
+
+/** `bitacora explore` as a process. A test that needs no process calls `exploreInProcess`. */
+export class Explored extends RunningExplorer {
+  readonly process: CliProcess;
+
+  private constructor(process: CliProcess) {
+    super(process.stdout.trim(), async () => {
+      process.child.kill('SIGINT');
+      return (await process.result()).code;
+    });
+    this.process = process;
+  }
+
+  static async start(
+    argv: readonly string[],
+    environment: Record<string, string> = {},
+    program?: readonly string[],
+  ): Promise<Explored> {
+    const process = new CliProcess({ brokerList: '' }, ['explore', ...argv], environment, program);
+    await process.shows('#token=');
+    return new Explored(process);
   }
 }
