@@ -1,7 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { expect } from 'chai';
 import type { GroupDetails, GroupSummary } from '../../src/cli/kafka/groups.ts';
+import { EmbeddedBroker } from '../support/kafka/embedded-broker.ts';
 import { briefJvmFlags, javaKafka, killServer } from '../support/kafka/java.ts';
+import { tryJava } from '../support/kafka/java-host.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { LocalBroker } from '../support/kafka/local-broker.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
@@ -61,5 +63,20 @@ describe('bitacora groups on a real Kafka, with groups that are not classic', fu
     expect(await startConsumer('ConsoleShareConsumer', group)).to.deep.equal({ group, type: 'share', state: 'Stable' });
     expect(await outputOf(kafka, ['groups', 'describe', group])).to.include('cannot list the members');
     expect(await failureOf(kafka, reset(group))).to.include('is a share group');
+  });
+});
+
+describe('the embedded broker', () => {
+  it("refuses Java's share consumer", async function () {
+    await orSkip(this, javaKafka());
+    const broker = await EmbeddedBroker.launch();
+    try {
+      await createTopic(broker, 'orders');
+      const args = ['--bootstrap-server', broker.brokerList, '--topic', 'orders', '--timeout-ms', '30000'];
+      const { stdout, stderr } = await tryJava({ main: 'org.apache.kafka.tools.consumer.ConsoleShareConsumer' }, args);
+      expect(stdout + stderr).to.include('does not support the share group protocol');
+    } finally {
+      await broker.stop();
+    }
   });
 });
