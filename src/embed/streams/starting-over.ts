@@ -7,6 +7,22 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { fence, hasOffset, restoreOffsets, taskWriter } from './restore-offsets.ts';
 import { mayHave } from './trail.ts';
 
+/** Whether the group has an offset in `topic`, although the stream's table does not exist. */
+export async function hasReadWithoutTable(
+  client: KafkaClient,
+  group: string,
+  topic: string,
+  table: string,
+): Promise<boolean> {
+  const found = await client.topic(topic).describe();
+  if (found === undefined) return false;
+  const writer = client.transactionalWriter(group, group);
+  const partitions = [...Array(found.partitions).keys()];
+  const hasRead = await hasOffset(writer, topic, partitions, false).finally(() => writer.close());
+  // Another process may have created the table and committed offsets a moment ago.
+  return hasRead && (await client.topic(table).describe()) === undefined;
+}
+
 /**
  * Throws if the group has reduced records of the repartition topic `between`, but their table does not exist. Call it
  * before the table is created, or the next start would continue without the earlier results.
@@ -17,13 +33,7 @@ export async function refuseLostTable(
   between: string,
   table: string,
 ): Promise<void> {
-  const found = await client.topic(between).describe();
-  if (found === undefined) return;
-  const writer = client.transactionalWriter(group, group);
-  const partitions = [...Array(found.partitions).keys()];
-  const hasRead = await hasOffset(writer, between, partitions, false).finally(() => writer.close());
-  // Another process may have created the table and committed offsets a moment ago.
-  if (!hasRead || (await client.topic(table).describe()) !== undefined) return;
+  if (!(await hasReadWithoutTable(client, group, between, table))) return;
   const detail = `Table "${table}" is new, but the consumer group "${group}" has read records for an older one. Use another table, or delete the group.`;
   throw new BitacoraError('topic_unusable', detail);
 }
@@ -48,37 +58,29 @@ export async function skipLeftovers(
   });
   // If Kafka has removed their originals, the records are the only copy of work that may still be to do.
   const hasLost = inputs.some(({ earliest }) => earliest > 0);
-  if (hasLost && !(await hasRecordSince(log, await firstTimeMs(client.topic(source))))) return;
+  if (hasLost && !(await mayHaveOriginals(client.topic(source), log))) return;
   await restoreOffsets(client, group, {
     [source]: inputs.map(({ earliest }) => ({ position: earliest })),
     [between]: ends.map((position) => ({ position })),
   });
 }
 
-/** Returns the oldest timestamp in the first batch of any partition, or infinity if the topic has no records. */
-async function firstTimeMs(log: Log): Promise<number> {
-  let firstMs = Number.POSITIVE_INFINITY;
-  for (const { partition, earliest } of await log.ends()) {
-    let timesMs: number[] = [];
-    const mayHaveRecords = await mayHave(log, partition, earliest, (batch) => {
-      timesMs = timesIn(batch, earliest);
-      return timesMs.length > 0;
-    });
-    if (mayHaveRecords && timesMs.length === 0) return Number.NEGATIVE_INFINITY;
-    for (const timeMs of timesMs) firstMs = Math.min(firstMs, timeMs);
-  }
-  return firstMs;
+/** Whether the source may still have the original of a record in `between`. Both would have the same timestamp. */
+async function mayHaveOriginals(source: Log, between: Log): Promise<boolean> {
+  let newestMs = Number.NEGATIVE_INFINITY;
+  const hasGaps = await mayHaveTime(between, (timeMs) => {
+    newestMs = Math.max(newestMs, timeMs);
+    return false;
+  });
+  return mayHaveTime(source, (timeMs) => hasGaps || timeMs <= newestMs);
 }
 
-/** Reads the records, which have the timestamps of their originals. Kafka's search by time would find markers too. */
-async function hasRecordSince(log: Log, sinceMs: number): Promise<boolean> {
+/** Reads until a record's timestamp passes the test. Kafka's search by time finds only later ones, and markers too. */
+async function mayHaveTime(log: Log, test: (timeMs: number) => boolean): Promise<boolean> {
   for (const { partition, earliest } of await log.ends()) {
-    const isLate = (batch: RecordSlices): boolean => timesIn(batch, earliest).some((timeMs) => timeMs >= sinceMs);
-    if (await mayHave(log, partition, earliest, isLate)) return true;
+    const passes = ({ count, offsets, timestampsMs }: RecordSlices): boolean =>
+      timestampsMs.subarray(0, count).some((timeMs, i) => offsets[i]! >= earliest && test(timeMs));
+    if (await mayHave(log, partition, earliest, passes)) return true;
   }
   return false;
-}
-
-function timesIn({ count, offsets, timestampsMs }: RecordSlices, fromOffset: number): number[] {
-  return [...timestampsMs.subarray(0, count)].filter((_, i) => offsets[i]! >= fromOffset);
 }

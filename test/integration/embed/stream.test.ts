@@ -572,6 +572,43 @@ describe(`stream on ${kafkaName}`, function () {
     });
   }
 
+  it('starts over without counting a record twice that is older than those before it', async () => {
+    const book = (amount: number, timestamp: string) =>
+      produceRaw(kafka, orders, [{ ...order('ana', amount, amount > 0), partition: 0, timestamp }]);
+    const nowMs = Date.now();
+    for (const amount of [0, 0, 5]) await book(amount, String(nowMs - 1_000 * amount));
+    const first = await run(spending());
+    await expectResults({ ana: 5 });
+    await first.close();
+    await deleteTopic(kafka, target);
+    await withAdmin(kafka, async (admin) => {
+      await admin.deleteGroups([first.name]);
+      await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: '1' }] });
+    });
+    await book(100, String(nowMs));
+    await run(spending());
+    await expectResults({ ana: 105 });
+  });
+
+  it("warns if a new table begins at its group's offsets, and counts everything after the advice", async () => {
+    const warnings: string[] = [];
+    const logger = { ...console, debug() {}, info() {}, warn: (line: string) => warnings.push(line) };
+    const { name } = spending();
+    const runOnce = async (amount: number, ana: number): Promise<void> => {
+      await produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0 }]);
+      const started = await run(spending(), { logger });
+      await expectResults({ ana });
+      await started.close();
+      await deleteTopic(kafka, target);
+    };
+    await runOnce(5, 5);
+    await deleteTopic(kafka, `${name}-repartition`);
+    await runOnce(20, 20);
+    await withAdmin(kafka, (admin) => admin.deleteGroups([name]));
+    await runOnce(100, 125);
+    expect(warnings.filter((line) => line.includes('delete the table and the group'))).to.have.length(1);
+  });
+
   it('runs with a warning if it cannot use the topic for its positions', async () => {
     const copying = stream(orders, string).to(target);
     for (const topic of [target, `${copying.name}-positions`]) await createTopic(kafka, topic);
