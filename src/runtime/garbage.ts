@@ -8,8 +8,12 @@ import type { Clock } from './clock.ts';
  */
 const delayMs = 1_000;
 
-/** A tight heap grows by this much between two collections. */
-const tightGrowthPercent = 10;
+/**
+ * The heap may grow by this much between two collections, and 0 leaves that to V8. A steady load lasts for hours, so a
+ * heap that is as tight as under a busy one would delay results every few seconds.
+ */
+const growthPercents = { light: 0, steady: 100, busy: 10 };
+export type Load = keyof typeof growthPercents;
 
 let collect: (() => void) | undefined;
 let isDue = false;
@@ -18,8 +22,8 @@ let isDue = false;
  * Makes V8 collect garbage sooner, or as usual again. By itself, it lets the heap grow to four times what is in use.
  * This concerns the whole process, so the library never calls it. An operator's own flag stays in force.
  */
-export function keepHeapTight(isTight: boolean): void {
-  setGrowth(isTight ? tightGrowthPercent : 0);
+export function fitHeapTo(load: Load): void {
+  setGrowth(growthPercents[load]);
 }
 
 /**

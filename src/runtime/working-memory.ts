@@ -1,5 +1,6 @@
 import { type Clock, systemClock } from './clock.ts';
 import { BitacoraError } from './errors.ts';
+import type { Load } from './garbage.ts';
 import { getOrAdd } from './maps.ts';
 import { workingBytes } from './memory-limits.ts';
 import type { Metrics } from './metrics.ts';
@@ -169,8 +170,8 @@ interface Waiter {
  */
 export class WorkingMemory {
   readonly bytesMax: number;
-  /** Is called when requests begin to hold much memory, and when they hold little again. */
-  onBusy: ((isBusy: boolean) => void) | undefined;
+  /** Is called when the load changes. Requests that hold much make it busy, but live results only steady. */
+  onLoad: ((load: Load) => void) | undefined;
   readonly #clock: Clock;
   readonly #bytesByPart = zeroForEachPart();
   readonly #reclaimsByPart = zeroForEachPart();
@@ -185,7 +186,7 @@ export class WorkingMemory {
   #yieldingBytes = 0;
   #firmBytes = 0;
   #requestBytes = 0;
-  #isBusy = false;
+  #load: Load = 'light';
   /** The time for which the account has been full while the node served its sockets. */
   #watchedMs = 0;
   #isWaking = false;
@@ -336,9 +337,12 @@ export class WorkingMemory {
 
   #noteRequestBytes(moreBytes: number): void {
     this.#requestBytes += moreBytes;
-    const isBusy = this.#requestBytes > (this.#isBusy ? busyBytes / 2 : busyBytes);
-    if (isBusy !== this.#isBusy) this.onBusy?.(isBusy);
-    this.#isBusy = isBusy;
+    const before = this.#load;
+    const passingBytes = this.#requestBytes - this.#bytesByPart.live;
+    if (passingBytes > (before === 'busy' ? busyBytes / 2 : busyBytes)) this.#load = 'busy';
+    else if (this.#requestBytes > (before === 'light' ? busyBytes : busyBytes / 2)) this.#load = 'steady';
+    else this.#load = 'light';
+    if (this.#load !== before) this.onLoad?.(this.#load);
   }
 
   /** Idle buffers save only time, so all of them go before anything that a client would miss. */

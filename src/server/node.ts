@@ -22,7 +22,7 @@ import type { JwtLine } from '../runtime/access.ts';
 import { AuditLog } from '../runtime/audit/audit-log.ts';
 import { type Clock, pause, systemClock } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
-import { keepHeapTight } from '../runtime/garbage.ts';
+import { fitHeapTo } from '../runtime/garbage.ts';
 import { type Service, Services, type StopLimits, together } from '../runtime/lifecycle.ts';
 import { standardOutput } from '../runtime/log-output.ts';
 import { createLogger, type Logger } from '../runtime/logger.ts';
@@ -129,7 +129,7 @@ export function createNode(
   const hasThreads = config.readThreads > 0;
   const registry = schemaRegistry(config, clock, logger);
   memory.register(metrics);
-  if (isProgram) memory.working.account.onBusy = keepHeapTight;
+  if (isProgram) memory.working.account.onLoad = fitHeapTo;
   const keeper = new TableKeeper({
     list: config.tables,
     source: config.tableSource,

@@ -1,12 +1,12 @@
 import { cachedDataVersionTag } from 'node:v8';
 import { expect } from 'chai';
-import { keepHeapTight } from '../../../src/runtime/garbage.ts';
+import { fitHeapTo } from '../../../src/runtime/garbage.ts';
 
 describe('a tight heap', () => {
   const { execArgv } = process;
   afterEach(() => {
     process.execArgv = execArgv;
-    keepHeapTight(false);
+    fitHeapTo('light');
   });
 
   for (const [flag, isSet] of [
@@ -18,7 +18,7 @@ describe('a tight heap', () => {
       process.execArgv = [flag];
       // The tag depends on V8's flags.
       const tag = cachedDataVersionTag();
-      keepHeapTight(true);
+      fitHeapTo('busy');
       expect(cachedDataVersionTag() !== tag).to.equal(isSet);
     });
   }

@@ -27,6 +27,17 @@ describe('working memory', () => {
     await nextTurn();
   }
 
+  it('takes many live results for a steady load, and large requests beside them for a busy one', () => {
+    const loads: string[] = [];
+    account = new WorkingMemory(2 ** 30, clock);
+    account.onLoad = (load) => loads.push(load);
+    const [live, queries] = [account.open('live'), account.open('queries')];
+    live.resize(45 * 2 ** 20);
+    for (const mebibytes of [20, 30, 20, 30, 0]) queries.resize(mebibytes * 2 ** 20);
+    live.release();
+    expect(loads).to.deep.equal(['steady', 'busy', 'steady', 'light']);
+  });
+
   it('takes memory from the user who holds most, and not from the largest or the latest holder', async () => {
     for (const bytes of [200, 250, 150]) await hold('ana', bytes);
     await hold('bob', 400, 'log');

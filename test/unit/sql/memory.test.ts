@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
-import { collectSeldom, keepHeapTight } from '../../../src/runtime/garbage.ts';
+import { collectSeldom, fitHeapTo } from '../../../src/runtime/garbage.ts';
 import { startInstance, workBytesOf } from '../../../src/sql/child/duck.ts';
 import { idleAfterMs, OpenResults } from '../../../src/sql/child/open-results.ts';
 import { PinnedTables } from '../../../src/sql/child/pinned-tables.ts';
@@ -83,7 +83,7 @@ describe('the memory of DuckDB', function () {
 
     // The buffers of each round would otherwise make V8 collect the heap of the whole suite.
     before(collectSeldom);
-    after(() => keepHeapTight(false));
+    after(() => fitHeapTo('light'));
 
     beforeEach(async () => {
       rig = await CopyRig.start({ memory_limit: '64MiB', temp_directory: '' });
