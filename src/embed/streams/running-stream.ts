@@ -12,7 +12,7 @@ import { untilTransactionsEnd } from './open-transactions.ts';
 import type { Plan } from './plan.ts';
 import { hasOffset, refusePartialResume, restoreOffsets, taskWriter } from './restore-offsets.ts';
 import { forgetPositions, SavedPositions } from './saved-positions.ts';
-import { hasReadWithoutTable, refuseLostTable, skipLeftovers } from './starting-over.ts';
+import { beginsLate, refuseLostTable, skipLeftovers } from './starting-over.ts';
 import { type Counts, type OnError, Task } from './task.ts';
 import { areCurrent, savedHeader, TrailKeeper } from './trail.ts';
 import { Fold, Route, type RouteOptions, type Work } from './work.ts';
@@ -261,7 +261,7 @@ export class RunningStream extends Openable {
     const { source, target } = this.#plan;
     const { client } = this.#kafka;
     await refuseLostTable(client, this.name, between, target);
-    if (!(await hasReadWithoutTable(client, this.name, source.topic, target))) return;
+    if (!(await beginsLate(client, this.name, source.topic, target))) return;
     this.#warn(
       `table "${target}" is new, but the stream continues at the offsets that its consumer group has for ` +
         `"${source.topic}"; to count earlier records too, stop the stream, and delete the table and the group`,
@@ -294,7 +294,7 @@ export class RunningStream extends Openable {
         if (await hasOffset(group, source.topic, inputs, false)) return;
         // An empty table starts over. Without topic ids, a new one finds the positions of an earlier one.
         if (hasSaved && isTableNew) await forgetPositions(client, this.name);
-        if (!hasSaved || isTableNew) return await skipLeftovers(client, this.name, source.topic, route.topic);
+        if (!hasSaved || isTableNew) return await skipLeftovers(this.#kafka, this.name, source.topic, route.topic);
       }
       if (ofReduce !== undefined) {
         await Promise.all([route.topic, target].map((topic) => untilTransactionsEnd(topic, client.topic(topic))));

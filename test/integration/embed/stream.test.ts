@@ -562,7 +562,7 @@ describe(`stream on ${kafkaName}`, function () {
       const stuck = await run(failing.toTable(target), { onError: 'retry' });
       await until(async () => (await stuck.status()).records === 2);
       await stuck.close();
-      await book(100);
+      await produceRaw(kafka, orders, [{ ...order('ana', 100), partition: 0, timestamp: `${Date.now() - 60_000}` }]);
       await withAdmin(kafka, async (admin) => {
         await admin.deleteGroups([stuck.name]);
         await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(removed) }] });
@@ -572,23 +572,27 @@ describe(`stream on ${kafkaName}`, function () {
     });
   }
 
-  it('starts over without counting a record twice that is older than those before it', async () => {
-    const book = (amount: number, timestamp: string) =>
-      produceRaw(kafka, orders, [{ ...order('ana', amount, amount > 0), partition: 0, timestamp }]);
-    const nowMs = Date.now();
-    for (const amount of [0, 0, 5]) await book(amount, String(nowMs - 1_000 * amount));
-    const first = await run(spending());
-    await expectResults({ ana: 5 });
-    await first.close();
-    await deleteTopic(kafka, target);
-    await withAdmin(kafka, async (admin) => {
-      await admin.deleteGroups([first.name]);
-      await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: '1' }] });
+  for (const type of ['CreateTime', 'LogAppendTime']) {
+    it(`starts over without counting a record twice that is older than those before it, with ${type}`, async () => {
+      const config = { 'message.timestamp.type': type };
+      await createTopic(kafka, `${spending().name}-repartition`, { partitions: 3, config });
+      const book = (amount: number, timestamp: string) =>
+        produceRaw(kafka, orders, [{ ...order('ana', amount, amount > 0), partition: 0, timestamp }]);
+      const nowMs = Date.now();
+      for (const amount of [0, 0, 5]) await book(amount, String(nowMs - 1_000 * amount));
+      const first = await run(spending());
+      await expectResults({ ana: 5 });
+      await first.close();
+      await deleteTopic(kafka, target);
+      await withAdmin(kafka, async (admin) => {
+        await admin.deleteGroups([first.name]);
+        await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: '1' }] });
+      });
+      await book(100, String(nowMs));
+      await run(spending());
+      await expectResults({ ana: 105 });
     });
-    await book(100, String(nowMs));
-    await run(spending());
-    await expectResults({ ana: 105 });
-  });
+  }
 
   it("warns if a new table begins at its group's offsets, and counts everything after the advice", async () => {
     const warnings: string[] = [];
