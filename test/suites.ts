@@ -71,7 +71,8 @@ const programs = named('integration', 'avro/*', 'client/*', 'embed/*', 'cli/*');
 const among = (files: readonly string[], some: readonly string[]): string[] => without(files, without(files, some));
 
 const unitOfKafka = named('unit', 'broker/*', 'kafka/*');
-const unitOfTable = named('unit', 'store/*', 'table/*');
+const unitOfTable = named('unit', 'table/*');
+const unitOfStore = named('unit', 'store/*');
 const unitOfServer = named('unit', 'doors/*', 'node/*', 'server/*');
 
 const embedded = 'TEST_BROKER=embedded';
@@ -130,7 +131,8 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
     'unit-table': short(unitOfTable, '', 'Java'),
     'unit-server': short(unitOfServer, '', 'Java'),
     'unit-kafka': short(unitOfKafka, '', 'Java'),
-    'unit-rest': short(without(unit, unitOfKafka, unitOfTable, unitOfServer), '', 'Java'),
+    'unit-rest': short(without(unit, unitOfKafka, unitOfTable, unitOfStore, unitOfServer), '', 'Java'),
+    'unit-store': short(unitOfStore, '', 'Java'),
     'main-job': short(mainJob, embedded, 'Java'),
   },
   full: {

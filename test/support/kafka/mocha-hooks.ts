@@ -1,4 +1,5 @@
 import { resolve } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
 import type { Runner } from 'mocha';
 import { optimizeOnlyHotCode } from '../../../src/runtime/optimizer.ts';
 import { mocha } from '../conformance/kept.ts';
@@ -15,7 +16,10 @@ export function mochaGlobalSetup(this: Runner): void {
   reportStalls(this);
   process.on('unhandledRejection', throwIfBug);
   // Most code of a short test is done before optimizing it has paid off.
-  if (isShortForm) optimizeOnlyHotCode();
+  if (isShortForm) {
+    optimizeOnlyHotCode();
+    setFlagsFromString('--max-inlined-bytecode-size-cumulative=200');
+  }
   if (process.env.TEST_REPORTS !== undefined) reportFiles(this, process.env.TEST_REPORTS);
 }
 
