@@ -294,7 +294,9 @@ export class RunningStream extends Openable {
         if (await hasOffset(group, source.topic, inputs, false)) return;
         // An empty table starts over. Without topic ids, a new one finds the positions of an earlier one.
         if (hasSaved && isTableNew) await forgetPositions(client, this.name);
-        if (!hasSaved || isTableNew) return await skipLeftovers(this.#kafka, this.name, source.topic, route.topic);
+        if (!hasSaved || isTableNew) {
+          return await skipLeftovers(this.#kafka, this.name, source.topic, route.topic, (text) => this.#warn(text));
+        }
       }
       if (ofReduce !== undefined) {
         await Promise.all([route.topic, target].map((topic) => untilTransactionsEnd(topic, client.topic(topic))));

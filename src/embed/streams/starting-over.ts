@@ -1,16 +1,16 @@
 // Keeps what an earlier run of a stream has left in Kafka from falsifying a new or empty table.
 import type { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
-import type { Log } from '../../kafka/log.ts';
-import { readHeader } from '../../kafka/protocol/record-batch.ts';
+import type { Log, RecordSlices } from '../../kafka/log.ts';
 import { checkWindowBytes } from '../../kafka/read/all-keys.ts';
 import { PartitionReader, passOn } from '../../kafka/read/partition-reader.ts';
 import { isFenced } from '../../kafka/write/transactional-writer.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { fence, restoreOffsets, taskWriter } from './restore-offsets.ts';
+import { originHeader, originOf } from './trail.ts';
 
-const knownTimesMax = 1_000_000;
+const originsMax = 1_000_000;
 
 /** Returns the group's offset in each partition of `topic`, or none if the stream's table exists. */
 async function offsetsWithoutTable(client: KafkaClient, group: string, topic: string, table: string) {
@@ -55,6 +55,7 @@ export async function skipLeftovers(
   group: string,
   source: string,
   between: string,
+  warn: (text: string) => void,
 ): Promise<void> {
   const log = client.topic(between);
   const [inputs, kept, ends] = await Promise.all([client.topic(source).ends(), log.ends(), log.highWatermarks()]);
@@ -65,48 +66,63 @@ export async function skipLeftovers(
     if (!isFenced(error)) throw asLogError(error, `start the consumer group ${group} over`);
   });
   // If Kafka has removed their originals, the records are the only copy of work that may still be to do.
-  const hasLost = inputs.some(({ earliest }) => earliest > 0);
-  if (hasLost && !(await mayHaveOriginals(client.topic(source), log, logger))) return;
-  await restoreOffsets(client, group, {
+  const isCompacted = (await client.topic(source).describe())?.cleanupPolicy !== 'delete';
+  const mayHaveLost = isCompacted || inputs.some(({ earliest }) => earliest > 0);
+  const originals = mayHaveLost ? await findOriginals(client.topic(source), log, logger) : 'all';
+  if (originals === 'none') return;
+  if (originals === 'unknown') {
+    return warn(
+      `the stream starts over, but cannot tell whether "${source}" still has the records left in "${between}"; if so, ` +
+        'they count twice: then stop the stream, and delete that topic, the table and the consumer group',
+    );
+  }
+  const restored = await restoreOffsets(client, group, {
     [source]: inputs.map(({ earliest }) => ({ position: earliest })),
     [between]: ends.map((position) => ({ position })),
   });
-  if (hasLost) logger.warn(`the stream starts over, so its table lacks what Kafka has removed from "${source}"`);
+  if (originals === 'some' && restored.length > 0) {
+    warn(`the stream starts over, so its table lacks the records that Kafka has removed from "${source}"`);
+  }
 }
 
-/** Whether the source may still have the original of a record in `between`. Both would have the same timestamp. */
-async function mayHaveOriginals(source: Log, between: Log, logger: Logger): Promise<boolean> {
-  const known = new Set<number>();
-  // Any record up to this time may be an original, because Kafka has replaced the timestamps, or there are too many.
-  let unsureMs = Number.NEGATIVE_INFINITY;
-  for await (const { timesMs, areOfAppend } of timesIn(between)) {
-    for (const timeMs of timesMs) {
-      if (areOfAppend || known.size === knownTimesMax) unsureMs = Math.max(unsureMs, timeMs);
-      else known.add(timeMs);
-    }
+/**
+ * Returns how many originals of the records in `between` the source still has. That is unknown if there are too many
+ * to compare, or if 0.4.0 or an earlier release has written them, which names no originals.
+ */
+async function findOriginals(source: Log, between: Log, logger: Logger): Promise<'none' | 'some' | 'all' | 'unknown'> {
+  const missing = new Set<string>();
+  for await (const origins of textsOf(
+    between,
+    ({ headers }, i) => headers?.get(i)?.get(originHeader)?.toString() ?? '',
+  )) {
+    for (const origin of origins) missing.add(origin);
+    if (missing.size > originsMax || missing.has('')) return 'unknown';
   }
-  if (known.size === 0 && unsureMs === Number.NEGATIVE_INFINITY) return false;
+  const wanted = missing.size;
+  if (wanted === 0) return 'none';
   logger.info('the stream starts over, and searches its source for the records that an earlier run has regrouped');
-  for await (const { timesMs } of timesIn(source)) {
-    if (timesMs.some((timeMs) => timeMs <= unsureMs || known.has(timeMs))) return true;
+  const ownOrigin: TextOf = ({ partition, offsets, timestampsMs }, i) =>
+    originOf(partition, offsets[i]!, timestampsMs[i]!);
+  for await (const origins of textsOf(source, ownOrigin)) {
+    for (const origin of origins) missing.delete(origin);
+    if (missing.size === 0) return 'all';
   }
-  return false;
+  return missing.size === wanted ? 'none' : 'some';
 }
 
-/** Yields the timestamps of all committed records, piece by piece. */
-async function* timesIn(log: Log): AsyncGenerator<{ timesMs: number[]; areOfAppend: boolean }> {
+type TextOf = (batch: RecordSlices, index: number) => string;
+
+/** Yields a text for each committed record, piece by piece. */
+async function* textsOf(log: Log, textOf: TextOf): AsyncGenerator<string[]> {
   for (const { partition, earliest, end } of await log.ends()) {
     const reader = new PartitionReader(log, partition);
     for (let from = earliest; from < end; ) {
       const { batches, to } = await reader.first({ from, to: end }, checkWindowBytes);
-      const areOfAppend = batches.some(
-        ({ stored }) => !stored || readHeader(stored.bytes, stored.start).isLogAppendTime,
-      );
-      const timesMs: number[] = [];
-      await passOn(batches, ({ count, offsets, timestampsMs }) => {
-        for (let i = 0; i < count; i += 1) if (offsets[i]! >= earliest) timesMs.push(timestampsMs[i]!);
+      const texts: string[] = [];
+      await passOn(batches, (batch) => {
+        for (let i = 0; i < batch.count; i += 1) if (batch.offsets[i]! >= earliest) texts.push(textOf(batch, i));
       });
-      yield { timesMs, areOfAppend };
+      yield texts;
       from = to;
     }
   }

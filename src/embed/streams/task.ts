@@ -7,7 +7,7 @@ import { BitacoraError, type ErrorCode, rootMessage } from '../../runtime/errors
 import type { Logger } from '../../runtime/logger.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import type { SavedPositions } from './saved-positions.ts';
-import { metadataOf, type Position, savedHeader, type TrailKeeper } from './trail.ts';
+import { metadataOf, originHeader, type Position, savedHeader, type TrailKeeper } from './trail.ts';
 import { Outbox, type SourceRecord, type Work } from './work.ts';
 
 /**
@@ -297,6 +297,7 @@ export class Task {
       const own = Object.entries(notes).map(([name, note]) => [name, Buffer.from(note)] as const);
       const headers = new Map([...(source.headers ?? []), ...own]);
       headers.delete(savedHeader);
+      headers.delete(originHeader);
       this.#deadLetters.add(0, { key: keyBytes, value: valueBytes, timestampMs, headers });
     }
   }

@@ -6,6 +6,7 @@ import { cloneOf } from '../json-numbers.ts';
 import type { TopicTable } from '../topic-table.ts';
 import { asBuffer, type Format } from '../value-formats.ts';
 import type { Step, StreamRecord, TablePlan } from './plan.ts';
+import { originHeader, originOf } from './trail.ts';
 
 /** Processes the records of one partition. */
 export interface Work {
@@ -116,7 +117,11 @@ export class Route implements Work {
     const { timestampMs } = record;
     // Headers may describe the value's format, so a changed value does not keep them.
     const kept = changedFormat === undefined ? source.headers : undefined;
-    const headers = mark === undefined ? kept : [...(kept ?? []), [mark, noBytes] as const];
+    const own: [string, Buffer][] = mark === undefined ? [] : [[mark, noBytes]];
+    if (keyOf !== undefined) {
+      own.push([originHeader, Buffer.from(originOf(record.partition, record.offset, timestampMs))]);
+    }
+    const headers = own.length === 0 ? kept : [...(kept ?? []), ...own];
     const results: unknown[] = [];
     advance(steps, 0, value, record, results);
     const records = results.map((result) => {

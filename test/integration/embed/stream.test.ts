@@ -75,6 +75,11 @@ describe(`stream on ${kafkaName}`, function () {
       .groupBy((each) => each.customer)
       .reduce((sum, each) => sum + each.amount, 0)
       .toTable(target);
+  const warningsOfRun = async (): Promise<string> => {
+    const warnings: string[] = [];
+    await run(spending(), { logger: { ...console, debug() {}, info() {}, warn: (line) => warnings.push(line) } });
+    return warnings.join();
+  };
   const expectResults = async (expected: object): Promise<void> => {
     await using table = await openTable({ brokers: brokers(), topic: target, value: json() });
     await eventually(async () => {
@@ -554,7 +559,9 @@ describe(`stream on ${kafkaName}`, function () {
     ['counts no waiting record twice that the source still has', 1, 120],
   ] as const) {
     it(`${what}, after Kafka has forgotten the group`, async () => {
-      const book = (amount: number) => produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0 }]);
+      const timestamp = String(Date.now());
+      const book = (amount: number) =>
+        produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0, timestamp }]);
       for (const amount of [5, 20]) await book(amount);
       const failing = stream(orders, json<Order>())
         .groupBy((each) => each.customer)
@@ -562,15 +569,27 @@ describe(`stream on ${kafkaName}`, function () {
       const stuck = await run(failing.toTable(target), { onError: 'retry' });
       await until(async () => (await stuck.status()).records === 2);
       await stuck.close();
-      await produceRaw(kafka, orders, [{ ...order('ana', 100), partition: 0, timestamp: `${Date.now() - 60_000}` }]);
+      await book(100);
       await withAdmin(kafka, async (admin) => {
         await admin.deleteGroups([stuck.name]);
         await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(removed) }] });
       });
-      await run(spending());
+      const warnings = await warningsOfRun();
       await expectResults({ ana: expected });
+      expect(warnings.includes('its table lacks')).to.equal(expected < 125);
     });
   }
+
+  it('reduces the waiting records of 0.4.0 with a warning, if the source is compacted', async () => {
+    orders = freshTopicName('compacted');
+    const between = `${spending().name}-repartition`;
+    await createTopic(kafka, orders, { config: { 'cleanup.policy': 'compact' } });
+    await createTopic(kafka, between);
+    await produceRaw(kafka, between, [{ ...order('ana', 5), key: 'ana' }]);
+    await produceRaw(kafka, orders, [order('ana', 100)]);
+    expect(await warningsOfRun()).to.include('cannot tell');
+    await expectResults({ ana: 105 });
+  });
 
   for (const type of ['CreateTime', 'LogAppendTime']) {
     it(`starts over without counting a record twice that is older than those before it, with ${type}`, async () => {
@@ -578,7 +597,7 @@ describe(`stream on ${kafkaName}`, function () {
       await createTopic(kafka, `${spending().name}-repartition`, { partitions: 3, config });
       const book = (amount: number, timestamp: string) =>
         produceRaw(kafka, orders, [{ ...order('ana', amount, amount > 0), partition: 0, timestamp }]);
-      const nowMs = Date.now();
+      const nowMs = Date.now() + 60_000;
       for (const amount of [0, 0, 5]) await book(amount, String(nowMs - 1_000 * amount));
       const first = await run(spending());
       await expectResults({ ana: 5 });
