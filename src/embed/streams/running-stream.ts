@@ -295,7 +295,7 @@ export class RunningStream extends Openable {
         // An empty table starts over. Without topic ids, a new one finds the positions of an earlier one.
         if (hasSaved && isTableNew) await forgetPositions(client, this.name);
         if (!hasSaved || isTableNew) {
-          return await skipLeftovers(this.#kafka, this.name, source.topic, route.topic, (text) => this.#warn(text));
+          return await skipLeftovers(client, this.name, source.topic, route.topic, (text) => this.#warn(text));
         }
       }
       if (ofReduce !== undefined) {

@@ -1,16 +1,10 @@
 // Keeps what an earlier run of a stream has left in Kafka from falsifying a new or empty table.
 import type { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
-import type { Log, RecordSlices } from '../../kafka/log.ts';
-import { checkWindowBytes } from '../../kafka/read/all-keys.ts';
-import { PartitionReader, passOn } from '../../kafka/read/partition-reader.ts';
 import { isFenced } from '../../kafka/write/transactional-writer.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { Logger } from '../../runtime/logger.ts';
+import { findOriginals } from './leftovers.ts';
 import { fence, restoreOffsets, taskWriter } from './restore-offsets.ts';
-import { originHeader, originOf } from './trail.ts';
-
-const originsMax = 1_000_000;
 
 /** Returns the group's offset in each partition of `topic`, or none if the stream's table exists. */
 async function offsetsWithoutTable(client: KafkaClient, group: string, topic: string, table: string) {
@@ -51,7 +45,7 @@ export async function refuseLostTable(
  * `between`. The stream is about to make them again from its source, so they would count twice.
  */
 export async function skipLeftovers(
-  { client, logger }: { readonly client: KafkaClient; readonly logger: Logger },
+  client: KafkaClient,
   group: string,
   source: string,
   between: string,
@@ -65,65 +59,17 @@ export async function skipLeftovers(
   await Promise.all(fences).catch((error: unknown) => {
     if (!isFenced(error)) throw asLogError(error, `start the consumer group ${group} over`);
   });
-  // If Kafka has removed their originals, the records are the only copy of work that may still be to do.
-  const isCompacted = (await client.topic(source).describe())?.cleanupPolicy !== 'delete';
-  const mayHaveLost = isCompacted || inputs.some(({ earliest }) => earliest > 0);
-  const originals = mayHaveLost ? await findOriginals(client.topic(source), log, logger) : 'all';
-  if (originals === 'none') return;
-  if (originals === 'unknown') {
-    return warn(
-      `the stream starts over, but cannot tell whether "${source}" still has the records left in "${between}"; if so, ` +
-        'they count twice: then stop the stream, and delete that topic, the table and the consumer group',
+  const originals = await findOriginals(client.topic(source), log);
+  if (originals === 'some') {
+    warn(
+      `the stream starts over, and records left in "${between}" count twice if "${source}" still has them; ` +
+        'to count only the source, stop the stream, and delete the former topic, the table and the consumer group',
     );
   }
-  const restored = await restoreOffsets(client, group, {
+  // A record whose original is gone may be the only copy of work that is still to do.
+  if (originals !== 'all') return;
+  await restoreOffsets(client, group, {
     [source]: inputs.map(({ earliest }) => ({ position: earliest })),
     [between]: ends.map((position) => ({ position })),
   });
-  if (originals === 'some' && restored.length > 0) {
-    warn(`the stream starts over, so its table lacks the records that Kafka has removed from "${source}"`);
-  }
-}
-
-/**
- * Returns how many originals of the records in `between` the source still has. That is unknown if there are too many
- * to compare, or if 0.4.0 or an earlier release has written them, which names no originals.
- */
-async function findOriginals(source: Log, between: Log, logger: Logger): Promise<'none' | 'some' | 'all' | 'unknown'> {
-  const missing = new Set<string>();
-  for await (const origins of textsOf(
-    between,
-    ({ headers }, i) => headers?.get(i)?.get(originHeader)?.toString() ?? '',
-  )) {
-    for (const origin of origins) missing.add(origin);
-    if (missing.size > originsMax || missing.has('')) return 'unknown';
-  }
-  const wanted = missing.size;
-  if (wanted === 0) return 'none';
-  logger.info('the stream starts over, and searches its source for the records that an earlier run has regrouped');
-  const ownOrigin: TextOf = ({ partition, offsets, timestampsMs }, i) =>
-    originOf(partition, offsets[i]!, timestampsMs[i]!);
-  for await (const origins of textsOf(source, ownOrigin)) {
-    for (const origin of origins) missing.delete(origin);
-    if (missing.size === 0) return 'all';
-  }
-  return missing.size === wanted ? 'none' : 'some';
-}
-
-type TextOf = (batch: RecordSlices, index: number) => string;
-
-/** Yields a text for each committed record, piece by piece. */
-async function* textsOf(log: Log, textOf: TextOf): AsyncGenerator<string[]> {
-  for (const { partition, earliest, end } of await log.ends()) {
-    const reader = new PartitionReader(log, partition);
-    for (let from = earliest; from < end; ) {
-      const { batches, to } = await reader.first({ from, to: end }, checkWindowBytes);
-      const texts: string[] = [];
-      await passOn(batches, (batch) => {
-        for (let i = 0; i < batch.count; i += 1) if (batch.offsets[i]! >= earliest) texts.push(textOf(batch, i));
-      });
-      yield texts;
-      from = to;
-    }
-  }
 }

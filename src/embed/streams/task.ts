@@ -7,8 +7,8 @@ import { BitacoraError, type ErrorCode, rootMessage } from '../../runtime/errors
 import type { Logger } from '../../runtime/logger.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import type { SavedPositions } from './saved-positions.ts';
-import { metadataOf, originHeader, type Position, savedHeader, type TrailKeeper } from './trail.ts';
-import { Outbox, type SourceRecord, type Work } from './work.ts';
+import { metadataOf, type Position, savedHeader, type TrailKeeper } from './trail.ts';
+import { Outbox, originHeader, type SourceRecord, type Work } from './work.ts';
 
 /**
  * Decides about a record for which a function throws, or that cannot be decoded:
@@ -349,7 +349,7 @@ export class Task {
 }
 
 /** Returns the records that have a value. Their bytes are copied, because the reader reuses the batch's buffer. */
-function recordsOf(
+export function recordsOf(
   { count, buffer, offsets, timestampsMs, headers, ...at }: RecordSlices,
   topic: string,
 ): ReadRecord[] {

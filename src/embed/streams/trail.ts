@@ -21,14 +21,6 @@ export interface Position extends Trail {
 /** Marks a record of the repartition topic whose transaction has also saved a position. */
 export const savedHeader = 'bitacora-saved';
 
-/** Says from which record of the source a record of the repartition topic was made. */
-export const originHeader = 'bitacora-origin-1';
-
-/** Returns the text of `originHeader`. The timestamp tells the record from one of a recreated source. */
-export function originOf(partition: number, offset: number, timestampMs: number): string {
-  return `${partition}:${offset}:${timestampMs}`;
-}
-
 /** Returns the metadata for the consumer group's offset. */
 export function metadataOf({ unsavedEnd }: Trail): string {
   return unsavedEnd === undefined ? '' : `unsavedEnd=${unsavedEnd}`;

@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib';
 import type { RecordHeaders } from '../../kafka/log.ts';
 import { partitioners } from '../../kafka/partitioner.ts';
 import type { EncodableRecord } from '../../kafka/protocol/batch-encoder.ts';
@@ -6,7 +7,6 @@ import { cloneOf } from '../json-numbers.ts';
 import type { TopicTable } from '../topic-table.ts';
 import { asBuffer, type Format } from '../value-formats.ts';
 import type { Step, StreamRecord, TablePlan } from './plan.ts';
-import { originHeader, originOf } from './trail.ts';
 
 /** Processes the records of one partition. */
 export interface Work {
@@ -76,6 +76,14 @@ const waitingMax = 50_000;
 
 const noBytes = Buffer.alloc(0);
 
+/** Says from which record of the source a record of the repartition topic was made. */
+export const originHeader = 'bitacora-origin-1';
+
+/** Returns the text of `originHeader`. The time and the checksum tell the record from one of a recreated source. */
+export function originOf({ record, keyBytes, valueBytes }: SourceRecord): string {
+  return `${record.partition}:${record.offset}:${record.timestampMs}:${crc32(valueBytes, crc32(keyBytes ?? noBytes))}`;
+}
+
 export interface RouteOptions {
   /** The name of an empty header that each result gets. */
   readonly mark: string | undefined;
@@ -119,7 +127,7 @@ export class Route implements Work {
     const kept = changedFormat === undefined ? source.headers : undefined;
     const own: [string, Buffer][] = mark === undefined ? [] : [[mark, noBytes]];
     if (keyOf !== undefined) {
-      own.push([originHeader, Buffer.from(originOf(record.partition, record.offset, timestampMs))]);
+      own.push([originHeader, Buffer.from(originOf(source))]);
     }
     const headers = own.length === 0 ? kept : [...(kept ?? []), ...own];
     const results: unknown[] = [];

@@ -554,9 +554,10 @@ describe(`stream on ${kafkaName}`, function () {
     });
   }
 
-  for (const [what, removed, expected] of [
-    ['reduces the waiting records that the source has lost', 2, 125],
-    ['counts no waiting record twice that the source still has', 1, 120],
+  for (const [what, removed] of [
+    ['reduces the waiting records that the source has lost', 2],
+    ['says how to count no waiting record twice if the source has only some', 1],
+    ['reduces the waiting records of a source that was recreated', 'topic'],
   ] as const) {
     it(`${what}, after Kafka has forgotten the group`, async () => {
       const timestamp = String(Date.now());
@@ -572,11 +573,23 @@ describe(`stream on ${kafkaName}`, function () {
       await book(100);
       await withAdmin(kafka, async (admin) => {
         await admin.deleteGroups([stuck.name]);
+        if (removed === 'topic') return;
         await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(removed) }] });
       });
-      const warnings = await warningsOfRun();
-      await expectResults({ ana: expected });
-      expect(warnings.includes('its table lacks')).to.equal(expected < 125);
+      if (removed === 'topic') {
+        await deleteTopic(kafka, orders);
+        await createTopic(kafka, orders, { partitions: 3 });
+        await book(100);
+      }
+      expect((await warningsOfRun()).includes('count twice')).to.equal(removed === 1);
+      if (removed !== 1) return expectResults({ ana: 125 });
+
+      await recordsOf(target, 1);
+      await running.at(-1)!.close();
+      for (const topic of [`${stuck.name}-repartition`, target]) await deleteTopic(kafka, topic);
+      await withAdmin(kafka, (admin) => admin.deleteGroups([stuck.name]));
+      await run(spending());
+      await expectResults({ ana: 120 });
     });
   }
 
@@ -587,7 +600,7 @@ describe(`stream on ${kafkaName}`, function () {
     await createTopic(kafka, between);
     await produceRaw(kafka, between, [{ ...order('ana', 5), key: 'ana' }]);
     await produceRaw(kafka, orders, [order('ana', 100)]);
-    expect(await warningsOfRun()).to.include('cannot tell');
+    expect(await warningsOfRun()).to.include('count twice');
     await expectResults({ ana: 105 });
   });
 
