@@ -584,7 +584,8 @@ describe(`stream on ${kafkaName}`, function () {
       expect((await warningsOfRun()).includes('count twice')).to.equal(removed === 1);
       if (removed !== 1) return expectResults({ ana: 125 });
 
-      await recordsOf(target, 1);
+      // The 5 is not lost, but the 20 counts twice, as the warning says.
+      await expectResults({ ana: 145 });
       await running.at(-1)!.close();
       for (const topic of [`${stuck.name}-repartition`, target]) await deleteTopic(kafka, topic);
       await withAdmin(kafka, (admin) => admin.deleteGroups([stuck.name]));
