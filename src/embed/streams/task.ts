@@ -8,7 +8,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import type { SavedPositions } from './saved-positions.ts';
 import { metadataOf, type Position, savedHeader, type TrailKeeper } from './trail.ts';
-import { Outbox, originHeader, type SourceRecord, type Work } from './work.ts';
+import { Outbox, type SourceRecord, type Work } from './work.ts';
 
 /**
  * Decides about a record for which a function throws, or that cannot be decoded:
@@ -297,7 +297,6 @@ export class Task {
       const own = Object.entries(notes).map(([name, note]) => [name, Buffer.from(note)] as const);
       const headers = new Map([...(source.headers ?? []), ...own]);
       headers.delete(savedHeader);
-      headers.delete(originHeader);
       this.#deadLetters.add(0, { key: keyBytes, value: valueBytes, timestampMs, headers });
     }
   }
@@ -349,7 +348,7 @@ export class Task {
 }
 
 /** Returns the records that have a value. Their bytes are copied, because the reader reuses the batch's buffer. */
-export function recordsOf(
+function recordsOf(
   { count, buffer, offsets, timestampsMs, headers, ...at }: RecordSlices,
   topic: string,
 ): ReadRecord[] {

@@ -1,4 +1,3 @@
-import { crc32 } from 'node:zlib';
 import type { RecordHeaders } from '../../kafka/log.ts';
 import { partitioners } from '../../kafka/partitioner.ts';
 import type { EncodableRecord } from '../../kafka/protocol/batch-encoder.ts';
@@ -76,14 +75,6 @@ const waitingMax = 50_000;
 
 const noBytes = Buffer.alloc(0);
 
-/** Says from which record of the source a record of the repartition topic was made. */
-export const originHeader = 'bitacora-origin-1';
-
-/** Returns the text of `originHeader`. The time and the checksum tell the record from one of a recreated source. */
-export function originOf({ record, keyBytes, valueBytes }: SourceRecord): string {
-  return `${record.partition}:${record.offset}:${record.timestampMs}:${crc32(valueBytes, crc32(keyBytes ?? noBytes))}`;
-}
-
 export interface RouteOptions {
   /** The name of an empty header that each result gets. */
   readonly mark: string | undefined;
@@ -125,11 +116,7 @@ export class Route implements Work {
     const { timestampMs } = record;
     // Headers may describe the value's format, so a changed value does not keep them.
     const kept = changedFormat === undefined ? source.headers : undefined;
-    const own: [string, Buffer][] = mark === undefined ? [] : [[mark, noBytes]];
-    if (keyOf !== undefined) {
-      own.push([originHeader, Buffer.from(originOf(source))]);
-    }
-    const headers = own.length === 0 ? kept : [...(kept ?? []), ...own];
+    const headers = mark === undefined ? kept : [...(kept ?? []), [mark, noBytes] as const];
     const results: unknown[] = [];
     advance(steps, 0, value, record, results);
     const records = results.map((result) => {

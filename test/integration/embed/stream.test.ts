@@ -12,7 +12,6 @@ import {
 import { GroupMember } from '../../../src/embed/streams/group-member.ts';
 import { SavedPositions } from '../../../src/embed/streams/saved-positions.ts';
 import { Task } from '../../../src/embed/streams/task.ts';
-import { KafkaError } from '../../../src/kafka/protocol/errors.ts';
 import { TransactionalWriter } from '../../../src/kafka/write/transactional-writer.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
@@ -75,11 +74,6 @@ describe(`stream on ${kafkaName}`, function () {
       .groupBy((each) => each.customer)
       .reduce((sum, each) => sum + each.amount, 0)
       .toTable(target);
-  const warningsOfRun = async (): Promise<string> => {
-    const warnings: string[] = [];
-    await run(spending(), { logger: { ...console, debug() {}, info() {}, warn: (line) => warnings.push(line) } });
-    return warnings.join();
-  };
   const expectResults = async (expected: object): Promise<void> => {
     await using table = await openTable({ brokers: brokers(), topic: target, value: json() });
     await eventually(async () => {
@@ -335,17 +329,6 @@ describe(`stream on ${kafkaName}`, function () {
       await expectResults({ ana: 6 });
     });
 
-    it('starts although Kafka ends its resume with an unknown error', async () => {
-      await runAndPause();
-      TransactionalWriter.prototype.commitOffsetsIf = function (sources) {
-        TransactionalWriter.prototype.commitOffsetsIf = commitOffsetsIf;
-        return this.commitOffsetsIf(sources, () => Promise.reject(new KafkaError('UNKNOWN_SERVER_ERROR', 'resume')));
-      };
-      await book(1);
-      await resume();
-      await expectResults({ ana: 6 });
-    });
-
     it('starts with idle partitions, and with one that was added', async () => {
       await runAndPause();
       await (await resume()).close();
@@ -382,16 +365,6 @@ describe(`stream on ${kafkaName}`, function () {
       await Promise.all([book(5, 0), book(-5, 1)]);
       const first = await resume();
       await until(async () => (await first.status()).records === 4);
-      // Without records of an earlier run, a process starts over as release 0.4.0 does: one partition at a time.
-      await withAdmin(kafka, async (admin) => {
-        const topic = `${first.name}-repartition`;
-        const partitions = await until(async () => {
-          const [found] = await admin.fetchOffsets({ groupId: first.name, topics: [topic] });
-          const read = found!.partitions.filter(({ offset }) => Number(offset) > 0);
-          return read[0]?.offset === '4' && read;
-        });
-        await admin.deleteTopicRecords({ topic, partitions });
-      });
       await first.close();
       await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
     });
@@ -409,7 +382,7 @@ describe(`stream on ${kafkaName}`, function () {
           if (topic === orders || !requireStable) return found;
           this.positions = positions;
           await using plain = await startOver();
-          await until(async () => (await plain.status()).records === 6);
+          await until(async () => (await plain.status()).records === 8);
           await expectResults({ ana: 1 });
           return found;
         };
@@ -536,114 +509,6 @@ describe(`stream on ${kafkaName}`, function () {
     await run(customers.reduce((count) => count + 1, 0).toTable(target));
     await expectResults({ ana: 1 });
     expect(await withAdmin(kafka, (admin) => admin.listTopics())).not.to.include(`${first.name}-positions`);
-  });
-
-  for (const resumeAfterPause of [false, true]) {
-    it(`counts each record once after its table and group were deleted, with resumeAfterPause ${resumeAfterPause}`, async () => {
-      const start = () => run(spending(), { resumeAfterPause });
-      await produceRaw(kafka, orders, [{ ...order('ana', 5), partition: 0 }]);
-      const first = await start();
-      await expectResults({ ana: 5 });
-      await first.close();
-      await deleteTopic(kafka, target);
-      for (const _attempt of [1, 2]) expect(await start().then(() => '', String)).to.include('delete the group');
-      await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
-      await produceRaw(kafka, orders, [{ ...order('ana', 100), partition: 0 }]);
-      await Promise.all([start(), start()]);
-      await expectResults({ ana: 105 });
-    });
-  }
-
-  for (const [what, removed] of [
-    ['reduces the waiting records that the source has lost', 2],
-    ['says how to count no waiting record twice if the source has only some', 1],
-    ['reduces the waiting records of a source that was recreated', 'topic'],
-  ] as const) {
-    it(`${what}, after Kafka has forgotten the group`, async () => {
-      const timestamp = String(Date.now());
-      const book = (amount: number) =>
-        produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0, timestamp }]);
-      for (const amount of [5, 20]) await book(amount);
-      const failing = stream(orders, json<Order>())
-        .groupBy((each) => each.customer)
-        .reduce<number>(() => expect.fail(), 0);
-      const stuck = await run(failing.toTable(target), { onError: 'retry' });
-      await until(async () => (await stuck.status()).records === 2);
-      await stuck.close();
-      await book(100);
-      await withAdmin(kafka, async (admin) => {
-        await admin.deleteGroups([stuck.name]);
-        if (removed === 'topic') return;
-        await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(removed) }] });
-      });
-      if (removed === 'topic') {
-        await deleteTopic(kafka, orders);
-        await createTopic(kafka, orders, { partitions: 3 });
-        await book(100);
-      }
-      expect((await warningsOfRun()).includes('count twice')).to.equal(removed === 1);
-      if (removed !== 1) return expectResults({ ana: 125 });
-
-      // The 5 is not lost, but the 20 counts twice, as the warning says.
-      await expectResults({ ana: 145 });
-      await running.at(-1)!.close();
-      for (const topic of [`${stuck.name}-repartition`, target]) await deleteTopic(kafka, topic);
-      await withAdmin(kafka, (admin) => admin.deleteGroups([stuck.name]));
-      await run(spending());
-      await expectResults({ ana: 120 });
-    });
-  }
-
-  it('reduces the waiting records of 0.4.0 with a warning, if the source is compacted', async () => {
-    orders = freshTopicName('compacted');
-    const between = `${spending().name}-repartition`;
-    await createTopic(kafka, orders, { config: { 'cleanup.policy': 'compact' } });
-    await createTopic(kafka, between);
-    await produceRaw(kafka, between, [{ ...order('ana', 5), key: 'ana' }]);
-    await produceRaw(kafka, orders, [order('ana', 100)]);
-    expect(await warningsOfRun()).to.include('count twice');
-    await expectResults({ ana: 105 });
-  });
-
-  for (const type of ['CreateTime', 'LogAppendTime']) {
-    it(`starts over without counting a record twice that is older than those before it, with ${type}`, async () => {
-      const config = { 'message.timestamp.type': type };
-      await createTopic(kafka, `${spending().name}-repartition`, { partitions: 3, config });
-      const book = (amount: number, timestamp: string) =>
-        produceRaw(kafka, orders, [{ ...order('ana', amount, amount > 0), partition: 0, timestamp }]);
-      const nowMs = Date.now() + 60_000;
-      for (const amount of [0, 0, 5]) await book(amount, String(nowMs - 1_000 * amount));
-      const first = await run(spending());
-      await expectResults({ ana: 5 });
-      await first.close();
-      await deleteTopic(kafka, target);
-      await withAdmin(kafka, async (admin) => {
-        await admin.deleteGroups([first.name]);
-        await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: '1' }] });
-      });
-      await book(100, String(nowMs));
-      await run(spending());
-      await expectResults({ ana: 105 });
-    });
-  }
-
-  it("warns if a new table begins at its group's offsets, and counts everything after the advice", async () => {
-    const warnings: string[] = [];
-    const logger = { ...console, debug() {}, info() {}, warn: (line: string) => warnings.push(line) };
-    const { name } = spending();
-    const runOnce = async (amount: number, ana: number): Promise<void> => {
-      await produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0 }]);
-      const started = await run(spending(), { logger });
-      await expectResults({ ana });
-      await started.close();
-      await deleteTopic(kafka, target);
-    };
-    await runOnce(5, 5);
-    await deleteTopic(kafka, `${name}-repartition`);
-    await runOnce(20, 20);
-    await withAdmin(kafka, (admin) => admin.deleteGroups([name]));
-    await runOnce(100, 125);
-    expect(warnings.filter((line) => line.includes('delete the table and the group'))).to.have.length(1);
   });
 
   it('runs with a warning if it cannot use the topic for its positions', async () => {
