@@ -1,10 +1,8 @@
-import { ok } from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { isShortForm } from '../generators/counts.ts';
 import { freshTopicName } from '../kafka/topics.ts';
 import { Random } from '../protocol/mutations.ts';
-import { Cluster } from './cluster.ts';
 import { authorHeader, RowLaw, type UndoTerms } from './field-undo-law.ts';
 import { codecs, registryAnswers } from './field-undo-values.ts';
 import { idOf, roleOf, type Shop, ShopWriters } from './field-undo-writers.ts';
@@ -51,9 +49,7 @@ export async function runFieldUndo(
     SCHEMA_REGISTRY_URL: stage.registry.url,
     RECORD_AUTHOR: 'true',
   };
-  const nodes = kills
-    ? new ProcessPair(environment, rights)
-    : new Cluster({ size: 2, shard: false, environment, rights });
+  const nodes = new ProcessPair(environment, rights);
   const shop = { random: new Random(seed), codec, topic, nodes, spellings };
   const writers = new ShopWriters(shop);
   try {
@@ -148,7 +144,6 @@ class Repair {
   /** Kills a node as soon as the log has a record of the undo, and starts it again. */
   async #undoAndKill(victim: number): Promise<void> {
     const { nodes, topic } = this.#shop;
-    ok(nodes instanceof ProcessPair);
     const { length } = topic.records;
     const ended = new AbortController();
     const writing = this.#ids.slice(0, rowsInUse).map((id) => this.#writers.keepWriting(id, ended.signal));
