@@ -365,6 +365,16 @@ describe(`stream on ${kafkaName}`, function () {
       await Promise.all([book(5, 0), book(-5, 1)]);
       const first = await resume();
       await until(async () => (await first.status()).records === 4);
+      // Records of the first run would be reduced again, and give the awaited totals before the source is read.
+      await withAdmin(kafka, async (admin) => {
+        const topic = `${first.name}-repartition`;
+        const partitions = await until(async () => {
+          const [found] = await admin.fetchOffsets({ groupId: first.name, topics: [topic] });
+          const read = found!.partitions.filter(({ offset }) => Number(offset) > 0);
+          return read[0]?.offset === '4' && read;
+        });
+        await admin.deleteTopicRecords({ topic, partitions });
+      });
       await first.close();
       await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
     });
@@ -382,7 +392,7 @@ describe(`stream on ${kafkaName}`, function () {
           if (topic === orders || !requireStable) return found;
           this.positions = positions;
           await using plain = await startOver();
-          await until(async () => (await plain.status()).records === 8);
+          await until(async () => (await plain.status()).records === 6);
           await expectResults({ ana: 1 });
           return found;
         };
