@@ -111,13 +111,6 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     };
     const respondWith = (...events: object[]) =>
       page.route('**/rpc/log', (route) => route.fulfill({ body: linesOf(events) }));
-    /** Asks for pages of 15 rows, which still scroll. A check of accessibility takes time for each cell. */
-    const shortenPages = () =>
-      page.route(/rpc\/(log|query)/, (route) => {
-        const body = route.request().postDataJSON();
-        const isPage = body?.limit === 100 && !body.group;
-        return route.continue(isPage ? { postData: { ...body, limit: 15 } } : {});
-      });
 
     before(async function () {
       browser = await orSkip(this, startBrowser({ hosts: [] }));
@@ -150,7 +143,6 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     });
 
     it('is accessible with bars, a card, surrounding records, a choice of values and a read in part', async () => {
-      await shortenPages();
       await explore('/keys/orders?q=level%3Derror&split=level&columns=level');
       await page.locator('#plot .shade').waitFor();
       await shows(/rows in memory/);
@@ -265,7 +257,6 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await shows('No record matches.');
       expect((await explored.tables()).map(({ table }) => table)).to.deep.equal(['orders']);
 
-      await shortenPages();
       await page.evaluate(
         "location.hash = '#/search/?topics=orders&q=level%3Derror&sort=id&columns=level,$record.offset'",
       );
@@ -305,7 +296,6 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await hasRows('3 records in 2 topics');
       expect(await page.locator('.problem').allTextContents()).to.deep.equal([]);
       await expectAccessible(page);
-      await shortenPages();
       await page.evaluate("location.hash = '#/keys/support?q=level%3Derror&columns=level'");
       await button('Search the whole log').click();
       await page.locator('#cards').getByText('250').waitFor();
