@@ -1,8 +1,10 @@
+import { ok } from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { isShortForm } from '../generators/counts.ts';
 import { freshTopicName } from '../kafka/topics.ts';
 import { Random } from '../protocol/mutations.ts';
+import { Cluster } from './cluster.ts';
 import { authorHeader, RowLaw, type UndoTerms } from './field-undo-law.ts';
 import { codecs, registryAnswers } from './field-undo-values.ts';
 import { idOf, roleOf, type Shop, ShopWriters } from './field-undo-writers.ts';
@@ -49,7 +51,9 @@ export async function runFieldUndo(
     SCHEMA_REGISTRY_URL: stage.registry.url,
     RECORD_AUTHOR: 'true',
   };
-  const nodes = new ProcessPair(environment, rights);
+  const nodes = kills
+    ? new ProcessPair(environment, rights)
+    : new Cluster({ size: 2, shard: false, environment, rights });
   const shop = { random: new Random(seed), codec, topic, nodes, spellings };
   const writers = new ShopWriters(shop);
   try {
@@ -113,6 +117,7 @@ class Repair {
   }
 
   async #undoInUse(): Promise<void> {
+    const began = [...(await this.#shop.topic.read())];
     const ended = new AbortController();
     const writing = this.#ids.slice(0, rowsInUse).map((id) => this.#writers.keepWriting(id, ended.signal));
     const [{ rows }] = await Promise.all([this.#undo(true).finally(() => ended.abort()), ...writing]);
@@ -126,7 +131,10 @@ class Repair {
       const isWritten = row?.action === 'restore' || row?.action === 'partial' || isSpread;
       if (law.repairs.length !== Number(isWritten)) return `was written ${law.repairs.length} times`;
       const { partition } = law.versions[law.repairs[0] ?? -1] ?? {};
-      if (isSpread !== (isWritten && law.versions.some((each) => each.partition !== partition))) {
+      const outside = isWritten ? law.versions.filter((each) => each.partition !== partition) : [];
+      // To delete a deleted row writes a tombstone to the home of that spelling, perhaps after the undo's last read.
+      const certain = outside.filter((each) => each.product !== undefined || each.offset < began[each.partition]!);
+      if (isSpread ? outside.length === 0 : certain.length > 0) {
         return 'must be unconfirmed exactly if it has records in another partition';
       }
       const { since, until } = this.#terms;
@@ -144,6 +152,7 @@ class Repair {
   /** Kills a node as soon as the log has a record of the undo, and starts it again. */
   async #undoAndKill(victim: number): Promise<void> {
     const { nodes, topic } = this.#shop;
+    ok(nodes instanceof ProcessPair);
     const { length } = topic.records;
     const ended = new AbortController();
     const writing = this.#ids.slice(0, rowsInUse).map((id) => this.#writers.keepWriting(id, ended.signal));

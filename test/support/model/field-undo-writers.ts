@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import kafkajs, { type Message, type PartitionMetadata } from 'kafkajs';
 import type { Random } from '../protocol/mutations.ts';
+import type { Cluster } from './cluster.ts';
 import { authorHeader, type Version, versionsOf } from './field-undo-law.ts';
 import type { Codec, Product } from './field-undo-values.ts';
 import type { ProcessPair } from './process-pair.ts';
@@ -10,7 +11,7 @@ export interface Shop {
   readonly random: Random;
   readonly codec: Codec;
   readonly topic: Topic;
-  readonly nodes: ProcessPair;
+  readonly nodes: ProcessPair | Cluster;
   readonly spellings: boolean;
 }
 
