@@ -54,7 +54,7 @@ pool.findConnectedBroker = async function (this: BrokerPool): Promise<Broker> {
 };
 pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unknown> {
   const all = Object.values(this.brokers);
-  if (all.length < 2) return withBroker.call(this, use);
+  if (all.length === 0) return withBroker.call(this, use);
   const first = Math.floor(Math.random() * all.length);
   const connected = [...all, this.seedBroker ?? []].flat().filter((broker) => broker.isConnected());
   let refusal: Error | undefined;
@@ -67,14 +67,19 @@ pool.withBroker = async function (this: BrokerPool, use: BrokerUse): Promise<unk
     });
     try {
       if (broker !== undefined) return await use({ nodeId, broker });
-    } catch {
-      // This broker has failed, so the loop asks the next one. If no broker answers, the function returns null, as
-      // kafkajs does.
+    } catch (error) {
+      // The loop asks the next broker. If none answers, unpatched kafkajs returns null, which ends a consumer for good.
+      if (isPassing(error as Error)) refusal ??= error as Error;
     }
   }
   if (refusal !== undefined) throw refusal;
   return null;
 };
+
+/** Whether kafkajs starts a consumer again after this error. */
+function isPassing({ name, retriable }: Error & { retriable?: boolean }): boolean {
+  return retriable === true || name === 'KafkaJSNumberOfRetriesExceeded';
+}
 
 /**
  * Returns the bootstrap list for kafkajs: one broker that responds, or all brokers if none does. Given the full list,

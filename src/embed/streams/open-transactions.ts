@@ -7,10 +7,11 @@ const endWithinMs = 3_000;
 
 /**
  * Waits for the transactions that are open in the topic now, because each hides the records that others have committed
- * after its first one. Rejects with `log_unavailable` if one stays open.
+ * after its first one. Rejects with `log_unavailable` if one stays open. With `highWatermarks` of an earlier moment, it
+ * waits only for those that were open then.
  */
-export async function untilTransactionsEnd(topic: string, log: Log): Promise<void> {
-  const written = await log.highWatermarks();
+export async function untilTransactionsEnd(topic: string, log: Log, highWatermarks?: readonly number[]): Promise<void> {
+  const written = highWatermarks ?? (await log.highWatermarks());
   const endByMs = systemClock.monotonicMs() + endWithinMs;
   const backoff = new Backoff(10, 250);
   while ((await log.ends()).some(({ partition, end }) => end < (written[partition] ?? 0))) {

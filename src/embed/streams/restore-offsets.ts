@@ -1,5 +1,6 @@
 import type { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
+import { KafkaError } from '../../kafka/protocol/errors.ts';
 import { isFenced, type SourceOffset, type TransactionalWriter } from '../../kafka/write/transactional-writer.ts';
 import { Backoff, pause, systemClock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -8,6 +9,8 @@ import { metadataOf, type Position } from './trail.ts';
 
 /** The saved position of each partition, by topic. */
 type Positions = Readonly<Record<string, readonly (Position | undefined)[]>>;
+
+const unknownAttemptsMax = 5;
 
 /** Returns the writer of a task. Its id is the same in all processes and releases, so that they fence each other. */
 export function taskWriter(client: KafkaClient, group: string, topic: string, partition: number): TransactionalWriter {
@@ -23,7 +26,7 @@ export async function restoreOffsets(client: KafkaClient, group: string, saved: 
   const writer = client.transactionalWriter(`${group}:resume`, group);
   const backoff = new Backoff(100, 10_000);
   try {
-    for (;;) {
+    for (let attempt = 1; ; attempt += 1) {
       try {
         await writer.begin();
         const offsets = await offsetsOf(client, saved);
@@ -35,7 +38,10 @@ export async function restoreOffsets(client: KafkaClient, group: string, saved: 
         });
         return isRestored ? offsets : [];
       } catch (error) {
-        if (!isFenced(error)) throw asLogError(error, `restore the offsets of the consumer group ${group}`);
+        // Kafka can answer a commit with an unknown error if another process takes the id at that moment.
+        const isUnknown = error instanceof KafkaError && error.error === 'UNKNOWN_SERVER_ERROR';
+        const mayBeFenced = isFenced(error) || (isUnknown && attempt < unknownAttemptsMax);
+        if (!mayBeFenced) throw asLogError(error, `restore the offsets of the consumer group ${group}`);
         await pause(systemClock, backoff.nextMs());
       }
     }
@@ -74,7 +80,7 @@ export async function refusePartialResume(
   }
 }
 
-function fence(writer: TransactionalWriter): Promise<void> {
+export function fence(writer: TransactionalWriter): Promise<void> {
   return writer.begin().finally(() => writer.close());
 }
 

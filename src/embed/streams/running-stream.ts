@@ -12,6 +12,7 @@ import { untilTransactionsEnd } from './open-transactions.ts';
 import type { Plan } from './plan.ts';
 import { hasOffset, refusePartialResume, restoreOffsets, taskWriter } from './restore-offsets.ts';
 import { forgetPositions, SavedPositions } from './saved-positions.ts';
+import { beginsLate, refuseLostTable, skipLeftovers } from './starting-over.ts';
 import { type Counts, type OnError, Task } from './task.ts';
 import { areCurrent, savedHeader, TrailKeeper } from './trail.ts';
 import { Fold, Route, type RouteOptions, type Work } from './work.ts';
@@ -156,6 +157,7 @@ export class RunningStream extends Openable {
       const results = bound(target, table.format);
       const found = await client.topic(target).describe();
       const isNew = found === undefined;
+      if (isNew) await this.#checkNewTable(topic);
       // The table's topic must not have retention. If Kafka deleted a result, the key would start again from the
       // initial value.
       const whyUnfit = found && unfit(found, { retention: { isAllowed: false } });
@@ -254,10 +256,21 @@ export class RunningStream extends Openable {
     return this.#options.resumeAfterPause ?? defaultsIn(this.#options)?.resumeAfterPause ?? false;
   }
 
+  /** A user may have set the offsets of the source on purpose, so those are no reason to refuse a new table. */
+  async #checkNewTable(between: string): Promise<void> {
+    const { source, target } = this.#plan;
+    const { client } = this.#kafka;
+    await refuseLostTable(client, this.name, between, target);
+    if (!(await beginsLate(client, this.name, source.topic, target))) return;
+    this.#warn(
+      `table "${target}" is new, but the stream continues at the offsets that its consumer group has for ` +
+        `"${source.topic}"; to count earlier records too, stop the stream, and delete the table and the group`,
+    );
+  }
+
   /**
    * Checks that the table fits the stream's position. Throws if the table has results but the position is unknown,
-   * because records would be counted twice. Also throws if the table is new but the consumer group has a position,
-   * because earlier records would be skipped. If only the saved copy has the position, the group gets it back.
+   * because records would be counted twice. If only the saved copy has the position, the group gets it back.
    */
   async #checkPosition(
     route: RouteOptions['target'],
@@ -274,17 +287,17 @@ export class RunningStream extends Openable {
     const isKnown = (requireStable: boolean) => hasOffset(group, route.topic, partitions, requireStable);
     try {
       // Do not wait for open transactions yet. One may belong to a crashed resume, which `restoreOffsets` ends.
-      if (await isKnown(false)) {
-        if (!isTableNew) return;
-        const detail = `Table "${target}" is new, but the consumer group "${this.name}" has read records for an older one. Use another table, or delete the group.`;
-        throw new BitacoraError('topic_unusable', detail);
-      }
+      if (await isKnown(false)) return;
       // Kafka drops the offsets of a group that has had no member for `offsets.retention.minutes`.
       if (!hasResults) {
-        if (!(await this.#saved?.hasAny(inputs))) return;
+        const hasSaved = await this.#saved?.hasAny(inputs);
         if (await hasOffset(group, source.topic, inputs, false)) return;
         // An empty table starts over. Without topic ids, a new one finds the positions of an earlier one.
-        if (isTableNew) return await forgetPositions(client, this.name);
+        if (hasSaved && isTableNew) await forgetPositions(client, this.name);
+        if (!hasSaved || isTableNew) {
+          const names = { group: this.name, source: source.topic, between: route.topic };
+          return await skipLeftovers(client, { ...names, isTableNew, warn: (text) => this.#warn(text) });
+        }
       }
       if (ofReduce !== undefined) {
         await Promise.all([route.topic, target].map((topic) => untilTransactionsEnd(topic, client.topic(topic))));
@@ -330,14 +343,18 @@ export class RunningStream extends Openable {
     }
   }
 
-  /** Somebody may have deleted the group to make the stream start over, so even a program without a logger is told. */
   #warnOfResume(topic: string, partition: number, position: number): void {
-    const { logger } = this.#kafka;
     const cure =
       this.#table === undefined ? `stop the stream and run "bitacora groups delete ${this.name}"` : 'use a new table';
     const text =
       `the consumer group has no offset for partition ${partition} of "${topic}", so the stream continues at offset ` +
       `${position}, which topic "${this.#saved!.topic}" has saved; to write everything again, ${cure}`;
+    this.#warn(text);
+  }
+
+  /** Somebody may have tried to make the stream start over, so even a program without a logger is told. */
+  #warn(text: string): void {
+    const { logger } = this.#kafka;
     if (logger.level !== 'silent') logger.warn(text);
     else if (!this.#hasWarnedOfResume) process.emitWarning(text, { code: 'BITACORA_STREAM_RESUMED' });
     this.#hasWarnedOfResume = true;

@@ -31,7 +31,10 @@ describe('bitacora stream', () => {
       await broker.kill();
       await new Promise((resolve) => setTimeout(resolve, outageMs));
       await broker.start();
-      await until(() => spent.get('ben')?.value === orders);
+      const what = () =>
+        `${orders} instead of ${spent.get('ben')?.value}; the stream has the exit code ${running.child.exitCode}:\n` +
+        `${running.stdout}${running.stderr}${broker.output}`;
+      await until(() => spent.get('ben')?.value === orders, { what });
       expect(running.child.exitCode).to.equal(null);
     } finally {
       running.child.kill('SIGKILL');

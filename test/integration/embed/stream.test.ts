@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import kafkajs from 'kafkajs';
+import Connection from 'kafkajs/src/network/connection.js';
 import {
   type BitacoraError,
   json,
@@ -12,6 +14,7 @@ import {
 import { GroupMember } from '../../../src/embed/streams/group-member.ts';
 import { SavedPositions } from '../../../src/embed/streams/saved-positions.ts';
 import { Task } from '../../../src/embed/streams/task.ts';
+import { KafkaError } from '../../../src/kafka/protocol/errors.ts';
 import { TransactionalWriter } from '../../../src/kafka/write/transactional-writer.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
@@ -74,6 +77,11 @@ describe(`stream on ${kafkaName}`, function () {
       .groupBy((each) => each.customer)
       .reduce((sum, each) => sum + each.amount, 0)
       .toTable(target);
+  const warningsOfRun = async (): Promise<string> => {
+    const warnings: string[] = [];
+    await run(spending(), { logger: { ...console, debug() {}, info() {}, warn: (line) => warnings.push(line) } });
+    return warnings.join();
+  };
   const expectResults = async (expected: object): Promise<void> => {
     await using table = await openTable({ brokers: brokers(), topic: target, value: json() });
     await eventually(async () => {
@@ -329,6 +337,17 @@ describe(`stream on ${kafkaName}`, function () {
       await expectResults({ ana: 6 });
     });
 
+    it('starts although Kafka ends its resume with an unknown error', async () => {
+      await runAndPause();
+      TransactionalWriter.prototype.commitOffsetsIf = function (sources) {
+        TransactionalWriter.prototype.commitOffsetsIf = commitOffsetsIf;
+        return this.commitOffsetsIf(sources, () => Promise.reject(new KafkaError('UNKNOWN_SERVER_ERROR', 'resume')));
+      };
+      await book(1);
+      await resume();
+      await expectResults({ ana: 6 });
+    });
+
     it('starts with idle partitions, and with one that was added', async () => {
       await runAndPause();
       await (await resume()).close();
@@ -365,7 +384,7 @@ describe(`stream on ${kafkaName}`, function () {
       await Promise.all([book(5, 0), book(-5, 1)]);
       const first = await resume();
       await until(async () => (await first.status()).records === 4);
-      // Records of the first run would be reduced again, and give the awaited totals before the source is read.
+      // Without records of an earlier run, a process starts over as release 0.4.0 does: one partition at a time.
       await withAdmin(kafka, async (admin) => {
         const topic = `${first.name}-repartition`;
         const partitions = await until(async () => {
@@ -519,6 +538,135 @@ describe(`stream on ${kafkaName}`, function () {
     await run(customers.reduce((count) => count + 1, 0).toTable(target));
     await expectResults({ ana: 1 });
     expect(await withAdmin(kafka, (admin) => admin.listTopics())).not.to.include(`${first.name}-positions`);
+  });
+
+  for (const resumeAfterPause of [false, true]) {
+    it(`counts each record once after its table and group were deleted, with resumeAfterPause ${resumeAfterPause}`, async () => {
+      const start = () => run(spending(), { resumeAfterPause });
+      await produceRaw(kafka, orders, [{ ...order('ana', 5), partition: 0 }]);
+      const first = await start();
+      await expectResults({ ana: 5 });
+      await first.close();
+      await deleteTopic(kafka, target);
+      for (const _attempt of [1, 2]) expect(await start().then(() => '', String)).to.include('delete the group');
+      await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
+      await produceRaw(kafka, orders, [{ ...order('ana', 100), partition: 0 }]);
+      await Promise.all([start(), start()]);
+      await expectResults({ ana: 105 });
+    });
+  }
+
+  describe('with records that wait for reduce, after Kafka has forgotten the group', () => {
+    const startMs = Date.now();
+    const book = (amount: number, afterMs = amount) =>
+      produceRaw(kafka, orders, [
+        { ...order('ana', amount, amount > 0), partition: 0, timestamp: String(startMs + afterMs) },
+      ]);
+    const expire = (count: number) =>
+      withAdmin(kafka, async (admin) => {
+        await admin.fetchTopicOffsets(orders);
+        await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(count) }] });
+      });
+
+    beforeEach(async () => {
+      // The unpaid order is newer than the order behind it.
+      for (const [amount, afterMs] of [[5], [0, 50], [20]]) await book(amount!, afterMs);
+      const failing = stream(orders, json<Order>())
+        .filter((each) => each.paid)
+        .groupBy((each) => each.customer)
+        .reduce<number>(() => expect.fail(), 0);
+      const stuck = await run(failing.toTable(target), { onError: 'retry' });
+      await until(async () => (await stuck.status()).records === 3);
+      await stuck.close();
+      await book(100);
+      await withAdmin(kafka, (admin) => admin.deleteGroups([stuck.name]));
+    });
+
+    for (const [what, expired, ana, isWarned] of [
+      ['counts them once if the source has them all', 0, 125, true],
+      ['counts just what the source has if that is some of them', 1, 120, true],
+      ['reduces them if the source has none of them', 3, 125, false],
+    ] as const) {
+      it(what, async () => {
+        if (expired > 0) await expire(expired);
+        expect((await warningsOfRun()).includes('starts over')).to.equal(isWarned);
+        await expectResults({ ana });
+      });
+    }
+
+    it('gives a new table only what the source has', async () => {
+      await expire(3);
+      await deleteTopic(kafka, target);
+      await run(spending());
+      await expectResults({ ana: 100 });
+    });
+
+    it('counts them once if the source was recreated and filled again', async () => {
+      await deleteTopic(kafka, orders);
+      await createTopic(kafka, orders, { partitions: 3 });
+      for (const amount of [5, 20, 100]) await book(amount, 1_000);
+      await run(spending());
+      await expectResults({ ana: 125 });
+    });
+  });
+
+  it('skips a record of an earlier run that lies behind the open transaction of a crashed process', async () => {
+    const { name } = spending();
+    const topic = `${name}-repartition`;
+    const messages = [{ ...order('ana', 5), key: 'ana', partition: 0 }];
+    await createTopic(kafka, topic, { partitions: 1 });
+    const crashed = await openTransaction(kafka, topic, messages, `${name}:${orders}:1`);
+    await produceRaw(kafka, topic, messages);
+    await produceRaw(kafka, orders, [...messages, { ...order('ana', 100), partition: 0 }]);
+    await run(spending());
+    expect(
+      await crashed.commit().then(
+        () => 'committed',
+        () => 'fenced',
+      ),
+    ).to.equal('fenced');
+    await expectResults({ ana: 105 });
+  });
+
+  it("warns if a new table begins at its group's offsets, and counts everything after the advice", async () => {
+    const warnings: string[] = [];
+    const logger = { ...console, debug() {}, info() {}, warn: (line: string) => warnings.push(line) };
+    const { name } = spending();
+    const runOnce = async (amount: number, ana: number): Promise<void> => {
+      await produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0 }]);
+      const started = await run(spending(), { logger });
+      await expectResults({ ana });
+      await started.close();
+      await deleteTopic(kafka, target);
+    };
+    await runOnce(5, 5);
+    await deleteTopic(kafka, `${name}-repartition`);
+    await runOnce(20, 20);
+    await withAdmin(kafka, (admin) => admin.deleteGroups([name]));
+    await runOnce(100, 125);
+    expect(warnings.filter((line) => line.includes('delete the table and the group'))).to.have.length(1);
+  });
+
+  it('stays in its group if the connection breaks again while it looks for the coordinator', async () => {
+    const started = await run(spending());
+    const { send } = Connection.prototype;
+    const toBreak = ['Heartbeat', 'GroupCoordinator'];
+    const joined = deferred<void>();
+    Connection.prototype.send = function (message) {
+      const { apiName } = message.request;
+      if (apiName === toBreak[1]) toBreak.length = 0;
+      else if (apiName !== toBreak[0]) {
+        if (apiName === 'SyncGroup') joined.resolve();
+        return send.call(this, message);
+      }
+      return Promise.reject(new kafkajs.KafkaJSConnectionError('Connection error: read ECONNRESET'));
+    };
+    await Promise.race([joined.promise, started.ended]).finally(() => {
+      Connection.prototype.send = send;
+    });
+    expect(toBreak).to.deep.equal([]);
+    await produceRaw(kafka, orders, [order('ana', 5)]);
+    await expectResults({ ana: 5 });
   });
 
   it('runs with a warning if it cannot use the topic for its positions', async () => {

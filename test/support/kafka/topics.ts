@@ -79,8 +79,8 @@ export async function openTransaction(
   kafka: Reachable,
   topic: string,
   records: Message[],
+  transactionalId = freshTopicName('transaction'),
 ): Promise<{ readonly transactionalId: string; commit(): Promise<void>; abort(): Promise<void> }> {
-  const transactionalId = freshTopicName('transaction');
   const producer = kafkajsClient(kafka).producer({
     createPartitioner: Partitioners.DefaultPartitioner,
     transactionalId,

@@ -62,8 +62,8 @@ export class CliProcess {
     const ended = this.#closed.then(() => {
       hasEnded = true;
     });
-    while (!this.stdout.includes(text) && !this.#complaints.includes(text)) {
-      if (hasEnded) throw new Error(`it ended without ${JSON.stringify(text)}:\n${this.stdout}\n${this.#complaints}`);
+    while (!this.stdout.includes(text) && !this.stderr.includes(text)) {
+      if (hasEnded) throw new Error(`it ended without ${JSON.stringify(text)}:\n${this.stdout}\n${this.stderr}`);
       const more = new Promise<void>((resolve) => {
         this.#onOutput = resolve;
       });
@@ -74,10 +74,10 @@ export class CliProcess {
   /** Resolves when it has ended and all it printed has been read. */
   async result(): Promise<CliResult> {
     await this.#closed;
-    return { code: this.child.exitCode, stdout: Buffer.concat(this.#stdout), stderr: this.#complaints };
+    return { code: this.child.exitCode, stdout: Buffer.concat(this.#stdout), stderr: this.stderr };
   }
 
-  get #complaints(): string {
+  get stderr(): string {
     return Buffer.concat(this.#stderr).toString();
   }
 }
