@@ -28,7 +28,22 @@ prototype.scheduleCheckPendingRequests = function (this: RequestQueue) {
 interface Broker {
   readonly nodeId: string;
   isConnected(): boolean;
+  connect(): Promise<void>;
+  disconnect(): Promise<void>;
 }
+
+// Patches kafkajs to close a connection whose first request has timed out. Unpatched, its next attempt takes that
+// connection for ready, and then fails for good with "Broker not connected".
+const { prototype: anyBroker } = require('kafkajs/src/broker') as { prototype: Broker };
+const { connect } = anyBroker;
+anyBroker.connect = function (this: Broker): Promise<void> {
+  return connect.call(this).catch(async (error: Error) => {
+    if (error.name !== 'KafkaJSRequestTimeoutError') throw error;
+    await this.disconnect();
+    // This kind of error makes kafkajs try another broker.
+    throw new kafkajs.KafkaJSConnectionError(error);
+  });
+};
 
 type BrokerUse = (found: { readonly nodeId: string; readonly broker: Broker }) => Promise<unknown>;
 

@@ -12,7 +12,7 @@ import { untilTransactionsEnd } from './open-transactions.ts';
 import type { Plan } from './plan.ts';
 import { hasOffset, refusePartialResume, restoreOffsets, taskWriter } from './restore-offsets.ts';
 import { forgetPositions, SavedPositions } from './saved-positions.ts';
-import { beginsLate, refuseLostTable, skipLeftovers } from './starting-over.ts';
+import { refuseLostTable, skipLeftovers, warningOfOffsets } from './starting-over.ts';
 import { type Counts, type OnError, Task } from './task.ts';
 import { areCurrent, savedHeader, TrailKeeper } from './trail.ts';
 import { Fold, Route, type RouteOptions, type Work } from './work.ts';
@@ -261,11 +261,8 @@ export class RunningStream extends Openable {
     const { source, target } = this.#plan;
     const { client } = this.#kafka;
     await refuseLostTable(client, this.name, between, target);
-    if (!(await beginsLate(client, this.name, source.topic, target))) return;
-    this.#warn(
-      `table "${target}" is new, but the stream continues at the offsets that its consumer group has for ` +
-        `"${source.topic}"; to count earlier records too, stop the stream, and delete the table and the group`,
-    );
+    const warning = await warningOfOffsets(client, { group: this.name, source: source.topic, between }, target);
+    if (warning !== undefined) this.#warn(warning);
   }
 
   /**

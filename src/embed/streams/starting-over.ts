@@ -2,12 +2,18 @@
 import type { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
 import type { Log } from '../../kafka/log.ts';
-import { checkWindowBytes } from '../../kafka/read/all-keys.ts';
-import { PartitionReader, passOn } from '../../kafka/read/partition-reader.ts';
 import { isFenced } from '../../kafka/write/transactional-writer.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { untilTransactionsEnd } from './open-transactions.ts';
-import { fence, restoreOffsets, taskWriter } from './restore-offsets.ts';
+import { fence, hasOffset, restoreOffsets, taskWriter } from './restore-offsets.ts';
+import { mayHave } from './trail.ts';
+
+export interface Names {
+  readonly group: string;
+  readonly source: string;
+  /** The name of the repartition topic. */
+  readonly between: string;
+}
 
 /** Returns the group's offset in each partition of `topic`, or none if the stream's table exists. */
 async function offsetsWithoutTable(client: KafkaClient, group: string, topic: string, table: string) {
@@ -20,12 +26,23 @@ async function offsetsWithoutTable(client: KafkaClient, group: string, topic: st
   return offsets.some(Boolean) && (await client.topic(table).describe()) === undefined ? offsets : [];
 }
 
-/** Whether the group would begin a new table behind records that its source still has. */
-export async function beginsLate(client: KafkaClient, group: string, source: string, table: string): Promise<boolean> {
+/** Returns a warning if the group's offsets in the source may give a new table too few records, or too many. */
+export async function warningOfOffsets(
+  client: KafkaClient,
+  { group, source, between }: Names,
+  table: string,
+): Promise<string | undefined> {
   const offsets = await offsetsWithoutTable(client, group, source, table);
-  if (offsets.length === 0) return false;
+  if (offsets.length === 0) return undefined;
+  const state = `table "${table}" is new, but the stream continues at its consumer group's offsets in "${source}"`;
+  const cure = 'stop the stream, and delete the table and the group';
+  const left = client.topic(between);
+  if ((await left.describe()) !== undefined && (await hasRecords(left))) {
+    return `${state}, and reduces the records in "${between}" too; if you have set those offsets back, ${cure}`;
+  }
   const inputs = await client.topic(source).ends();
-  return inputs.some(({ partition, earliest }) => (offsets[partition]?.position ?? 0) > earliest);
+  const isLate = inputs.some(({ partition, earliest }) => (offsets[partition]?.position ?? 0) > earliest);
+  return isLate ? `${state}; to count earlier records too, ${cure}` : undefined;
 }
 
 /**
@@ -43,18 +60,15 @@ export async function refuseLostTable(
   throw new BitacoraError('topic_unusable', detail);
 }
 
-export interface FreshStart {
-  readonly group: string;
-  readonly source: string;
-  /** The name of the repartition topic. */
-  readonly between: string;
+export interface FreshStart extends Names {
   readonly isTableNew: boolean;
   readonly warn: (text: string) => void;
 }
 
 /**
  * Lets a group without offsets begin behind the records that an earlier run has left in the repartition topic. The
- * stream is about to read its source from the start, so they would count twice.
+ * stream is about to read its source from the start, so they would count twice. Throws if the table exists and the
+ * source may have lost their originals, because they may then be the only copy of work that is still to do.
  */
 export async function skipLeftovers(client: KafkaClient, start: FreshStart): Promise<void> {
   const { group, source, between, isTableNew, warn } = start;
@@ -68,54 +82,38 @@ export async function skipLeftovers(client: KafkaClient, start: FreshStart): Pro
     });
   await Promise.all(inputs.map(({ partition }) => endTransaction(partition)));
   await untilTransactionsEnd(between, left, written);
-  if (!(await hasRecordUpTo(left, Infinity))) return;
-  if (!isTableNew && (await precedesSource(left, input))) return;
+  if (!(await hasRecords(left))) return;
+  const isSourceWhole = await isWhole(input);
+  if (!isTableNew && !isSourceWhole) return refuseLeftovers(client, start, inputs.length);
   const skipped = await restoreOffsets(client, group, {
     [source]: inputs.map(({ earliest }) => ({ position: earliest })),
     [between]: written.map((position) => ({ position })),
   });
-  if (skipped.length === 0 || isTableNew) return;
+  if (skipped.length === 0 || (isTableNew && isSourceWhole)) return;
   warn(
-    `the table is empty and the consumer group has no offsets, so the stream starts over with what Kafka still has of ` +
+    `the table is empty and the consumer group has no offsets, so the stream starts over with ` +
       `"${source}", and skips the records that an earlier run has left in "${between}"`,
   );
 }
 
-/**
- * Whether the repartition topic has all that the stream has ever regrouped, and the source has lost all the originals.
- * The two topics together then have each record once. A regrouped record has the timestamp of its original.
- */
-async function precedesSource(left: Log, source: Log): Promise<boolean> {
-  const isCut = async (log: Log) => (await log.ends()).some(({ earliest }) => earliest > 0);
-  if (await isCut(left)) return false;
-  // Such a source has lost nothing. If its records are all newer, somebody has recreated it and filled it again.
-  if (!(await isCut(source)) && (await source.describe())?.cleanupPolicy === 'delete') return false;
-  let newestMs = -Infinity;
-  for await (const times of timestampsIn(left)) {
-    for (const each of times) newestMs = Math.max(newestMs, each);
-  }
-  return !(await hasRecordUpTo(source, newestMs));
+async function refuseLeftovers(client: KafkaClient, { group, source, between }: Names, partitions: number) {
+  const writer = client.transactionalWriter(group, group);
+  // Another process may have written the records a moment ago, or have skipped them.
+  if (await hasOffset(writer, source, [...Array(partitions).keys()], true).finally(() => writer.close())) return;
+  const detail = `An earlier run has left records in "${between}", and Kafka does not know which of them "${source}" still has. If another process of the stream is starting just now, try again. Otherwise delete the topic "${between}" to count only what the source has. Or, if reduce has never succeeded, keep those records: reset the offsets of the consumer group "${group}" in the source to where that run has stopped.`;
+  throw new BitacoraError('topic_unusable', detail);
 }
 
-async function hasRecordUpTo(log: Log, timestampMs: number): Promise<boolean> {
-  for await (const times of timestampsIn(log)) {
-    if (times.some((each) => each <= timestampMs)) return true;
+/** Whether the topic's settings and offsets show that Kafka has removed none of its records. */
+async function isWhole(log: Log): Promise<boolean> {
+  if ((await log.describe())?.cleanupPolicy !== 'delete') return false;
+  return (await log.ends()).every(({ earliest }) => earliest === 0);
+}
+
+/** Whether the topic has a committed record. Its offsets alone may stand for markers and aborted records. */
+async function hasRecords(log: Log): Promise<boolean> {
+  for (const { partition, earliest } of await log.ends()) {
+    if (await mayHave(log, partition, earliest, ({ offsets, count }) => offsets[count - 1]! >= earliest)) return true;
   }
   return false;
-}
-
-/** Yields the timestamps of a topic's committed records, piece by piece. */
-async function* timestampsIn(log: Log): AsyncGenerator<number[]> {
-  for (const { partition, earliest, end } of await log.ends()) {
-    const reader = new PartitionReader(log, partition);
-    for (let from = earliest; from < end; ) {
-      const { batches, to } = await reader.first({ from, to: end }, checkWindowBytes);
-      const times: number[] = [];
-      await passOn(batches, ({ count, offsets, timestampsMs }) => {
-        for (let i = 0; i < count; i += 1) if (offsets[i]! >= from) times.push(timestampsMs[i]!);
-      });
-      yield times;
-      from = to;
-    }
-  }
 }

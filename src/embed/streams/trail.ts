@@ -78,6 +78,8 @@ export async function areCurrent(
   for (const [partition, saved] of reduced.entries()) {
     const routedEnd = Math.min(...routed.map((each) => each?.outputEnds?.[partition] ?? -1));
     const resultsEnd = saved?.outputEnds?.[partition] ?? 0;
+    // Without topic ids, only its offsets show that the table was recreated.
+    if (resultsEnd > 0 && resultsEnd > ((await results.highWatermarks())[partition] ?? 0)) return false;
     const isOutdated =
       (saved?.unsavedEnd ?? 0) > routedEnd ||
       (await mayHave(between, partition, saved?.position ?? 0, (batch) => unsavedEndIn(batch) > routedEnd)) ||
@@ -88,7 +90,7 @@ export async function areCurrent(
 }
 
 /** Whether a batch from `start` on passes the test, or Kafka has removed records there. */
-async function mayHave(log: Log, partition: number, start: number, test: (batch: RecordSlices) => boolean) {
+export async function mayHave(log: Log, partition: number, start: number, test: (batch: RecordSlices) => boolean) {
   const reader = new PartitionReader(log, partition);
   const { end } = (await log.ends())[partition]!;
   let isFound = false;

@@ -1,6 +1,5 @@
+import { createRequire } from 'node:module';
 import { expect } from 'chai';
-import kafkajs from 'kafkajs';
-import Connection from 'kafkajs/src/network/connection.js';
 import {
   type BitacoraError,
   json,
@@ -11,9 +10,11 @@ import {
   string,
   type Topology,
 } from '../../../src/embed/embed.ts';
+import { Kafka as Client } from '../../../src/embed/kafka.ts';
 import { GroupMember } from '../../../src/embed/streams/group-member.ts';
 import { SavedPositions } from '../../../src/embed/streams/saved-positions.ts';
 import { Task } from '../../../src/embed/streams/task.ts';
+import { areCurrent } from '../../../src/embed/streams/trail.ts';
 import { KafkaError } from '../../../src/kafka/protocol/errors.ts';
 import { TransactionalWriter } from '../../../src/kafka/write/transactional-writer.ts';
 import { deferred } from '../../../src/runtime/promises.ts';
@@ -61,6 +62,10 @@ describe(`stream on ${kafkaName}`, function () {
     const started = await topology.run({ brokers: brokers(), ...options });
     running.push(started);
     return started;
+  };
+  const dropTopic = async (topic: string): Promise<void> => {
+    await deleteTopic(kafka, topic);
+    await withAdmin(kafka, (admin) => until(async () => !(await admin.listTopics()).includes(topic)));
   };
   const recordsOf = (topic: string, count: number) =>
     until(async () => {
@@ -207,7 +212,7 @@ describe(`stream on ${kafkaName}`, function () {
 
     it('reads a recreated source from its beginning', async () => {
       await forgetOffsets();
-      await deleteTopic(kafka, orders);
+      await dropTopic(orders);
       await eventually(() => createTopic(kafka, orders, { partitions: 3, config: keepsOldRecords }));
       await produce('second');
       expect(await outputAfter('third')).to.deep.equal(['first', 'second', 'third']);
@@ -547,7 +552,7 @@ describe(`stream on ${kafkaName}`, function () {
       const first = await start();
       await expectResults({ ana: 5 });
       await first.close();
-      await deleteTopic(kafka, target);
+      await dropTopic(target);
       for (const _attempt of [1, 2]) expect(await start().then(() => '', String)).to.include('delete the group');
       await withAdmin(kafka, (admin) => admin.deleteGroups([first.name]));
       await produceRaw(kafka, orders, [{ ...order('ana', 100), partition: 0 }]);
@@ -556,57 +561,63 @@ describe(`stream on ${kafkaName}`, function () {
     });
   }
 
-  describe('with records that wait for reduce, after Kafka has forgotten the group', () => {
-    const startMs = Date.now();
-    const book = (amount: number, afterMs = amount) =>
-      produceRaw(kafka, orders, [
-        { ...order('ana', amount, amount > 0), partition: 0, timestamp: String(startMs + afterMs) },
-      ]);
-    const expire = (count: number) =>
+  describe('with records that wait for reduce', () => {
+    const book = (amount: number) => produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0 }]);
+    const forgetGroup = () => withAdmin(kafka, (admin) => admin.deleteGroups([spending().name]));
+    const expireFirst = () =>
       withAdmin(kafka, async (admin) => {
         await admin.fetchTopicOffsets(orders);
-        await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(count) }] });
+        await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: '1' }] });
       });
+    const expectRefusal = async () =>
+      expect(await run(spending()).then(() => '', String)).to.include('An earlier run has left records');
 
     beforeEach(async () => {
-      // The unpaid order is newer than the order behind it.
-      for (const [amount, afterMs] of [[5], [0, 50], [20]]) await book(amount!, afterMs);
+      for (const amount of [5, 20]) await book(amount);
       const failing = stream(orders, json<Order>())
-        .filter((each) => each.paid)
         .groupBy((each) => each.customer)
         .reduce<number>(() => expect.fail(), 0);
       const stuck = await run(failing.toTable(target), { onError: 'retry' });
-      await until(async () => (await stuck.status()).records === 3);
+      await until(async () => (await stuck.status()).records === 2);
       await stuck.close();
       await book(100);
-      await withAdmin(kafka, (admin) => admin.deleteGroups([stuck.name]));
     });
 
-    for (const [what, expired, ana, isWarned] of [
-      ['counts them once if the source has them all', 0, 125, true],
-      ['counts just what the source has if that is some of them', 1, 120, true],
-      ['reduces them if the source has none of them', 3, 125, false],
+    it('counts them once without its group, if the source has lost nothing', async () => {
+      await forgetGroup();
+      expect(await warningsOfRun()).to.include('starts over');
+      await expectResults({ ana: 125 });
+    });
+
+    it('reduces them, and says so, if only the empty table was deleted', async () => {
+      await dropTopic(target);
+      expect(await warningsOfRun()).to.include('reduces the records in');
+      await expectResults({ ana: 125 });
+    });
+
+    const setOffset = () =>
+      withAdmin(kafka, (admin) =>
+        admin.setOffsets({ groupId: spending().name, topic: orders, partitions: [{ partition: 0, offset: '2' }] }),
+      );
+    for (const [what, cure, ana] of [
+      ['the offsets are set', setOffset, 125],
+      ['their topic is deleted', () => dropTopic(`${spending().name}-repartition`), 120],
+      ['the table is deleted', () => dropTopic(target), 120],
     ] as const) {
-      it(what, async () => {
-        if (expired > 0) await expire(expired);
-        expect((await warningsOfRun()).includes('starts over')).to.equal(isWarned);
+      it(`refuses without its group if the source has lost a record, until ${what}`, async () => {
+        await Promise.all([forgetGroup(), expireFirst()]);
+        await expectRefusal();
+        await cure();
+        await run(spending());
         await expectResults({ ana });
       });
     }
 
-    it('gives a new table only what the source has', async () => {
-      await expire(3);
-      await deleteTopic(kafka, target);
-      await run(spending());
-      await expectResults({ ana: 100 });
-    });
-
-    it('counts them once if the source was recreated and filled again', async () => {
-      await deleteTopic(kafka, orders);
-      await createTopic(kafka, orders, { partitions: 3 });
-      for (const amount of [5, 20, 100]) await book(amount, 1_000);
-      await run(spending());
-      await expectResults({ ana: 125 });
+    it('refuses without its group if the source is compacted', async () => {
+      await forgetGroup();
+      await dropTopic(orders);
+      await createTopic(kafka, orders, { partitions: 3, config: { 'cleanup.policy': 'compact' } });
+      await expectRefusal();
     });
   });
 
@@ -637,36 +648,60 @@ describe(`stream on ${kafkaName}`, function () {
       const started = await run(spending(), { logger });
       await expectResults({ ana });
       await started.close();
-      await deleteTopic(kafka, target);
+      await dropTopic(target);
     };
     await runOnce(5, 5);
-    await deleteTopic(kafka, `${name}-repartition`);
+    await dropTopic(`${name}-repartition`);
     await runOnce(20, 20);
     await withAdmin(kafka, (admin) => admin.deleteGroups([name]));
     await runOnce(100, 125);
     expect(warnings.filter((line) => line.includes('delete the table and the group'))).to.have.length(1);
   });
 
-  it('stays in its group if the connection breaks again while it looks for the coordinator', async () => {
-    const started = await run(spending());
+  describe('whose requests to its group fail', () => {
+    const require = createRequire(import.meta.url);
+    const [kafkajs, Connection] = [require('kafkajs'), require('kafkajs/src/network/connection')];
     const { send } = Connection.prototype;
-    const toBreak = ['Heartbeat', 'GroupCoordinator'];
-    const joined = deferred<void>();
-    Connection.prototype.send = function (message) {
-      const { apiName } = message.request;
-      if (apiName === toBreak[1]) toBreak.length = 0;
-      else if (apiName !== toBreak[0]) {
-        if (apiName === 'SyncGroup') joined.resolve();
-        return send.call(this, message);
-      }
-      return Promise.reject(new kafkajs.KafkaJSConnectionError('Connection error: read ECONNRESET'));
-    };
-    await Promise.race([joined.promise, started.ended]).finally(() => {
+    /** Lets the next request with this name fail, and resolves then. */
+    const failNext = (apiName: string, error: Error) =>
+      new Promise<void>((resolve) => {
+        Connection.prototype.send = function (message: { request: { apiName: string } }) {
+          if (message.request.apiName !== apiName) return send.call(this, message);
+          Connection.prototype.send = send;
+          resolve();
+          return Promise.reject(error);
+        };
+      });
+    afterEach(() => {
       Connection.prototype.send = send;
     });
-    expect(toBreak).to.deep.equal([]);
-    await produceRaw(kafka, orders, [order('ana', 5)]);
-    await expectResults({ ana: 5 });
+
+    it('goes on if the connection breaks while it looks for the coordinator again', async () => {
+      const started = await run(spending());
+      const broken = new kafkajs.KafkaJSConnectionError('Connection error: read ECONNRESET');
+      await failNext('Heartbeat', new kafkajs.KafkaJSNoBrokerAvailableError());
+      await failNext('GroupCoordinator', broken);
+      await Promise.race([failNext('JoinGroup', broken), started.ended]);
+      await produceRaw(kafka, orders, [order('ana', 5)]);
+      await expectResults({ ana: 5 });
+    });
+
+    it('starts if the first request of a connection times out', async () => {
+      await produceRaw(kafka, orders, [order('ana', 5)]);
+      await Promise.all([
+        failNext('ApiVersions', new kafkajs.KafkaJSRequestTimeoutError('timed out')),
+        run(spending()),
+      ]);
+      await expectResults({ ana: 5 });
+    });
+  });
+
+  it('does not trust positions whose results lie beyond the end of the table', async () => {
+    const own = new Client({ brokers: brokers() });
+    const empty = own.client.topic(orders);
+    const upTo = (end: number) => [{ position: 0, outputEnds: { 0: end } }];
+    const answers = Promise.all([0, 1].map((end) => areCurrent(upTo(0), upTo(end), empty, empty)));
+    expect(await answers.finally(() => own.close())).to.deep.equal([true, false]);
   });
 
   it('runs with a warning if it cannot use the topic for its positions', async () => {
