@@ -292,8 +292,14 @@ export class RunningStream extends Openable {
         // An empty table starts over. Without topic ids, a new one finds the positions of an earlier one.
         if (hasSaved && isTableNew) await forgetPositions(client, this.name);
         if (!hasSaved || isTableNew) {
-          const names = { group: this.name, source: source.topic, between: route.topic };
-          return await skipLeftovers(client, { ...names, isTableNew, warn: (text) => this.#warn(text) });
+          return await skipLeftovers(client, {
+            group: this.name,
+            source: source.topic,
+            between: route.topic,
+            mayMultiply: source.steps.some(({ name }) => name === 'flatMap'),
+            isStrict: this.#mayResume,
+            warn: (text) => this.#warn(text),
+          });
         }
       }
       if (ofReduce !== undefined) {

@@ -5,6 +5,7 @@ import type { Log } from '../../kafka/log.ts';
 import { isFenced } from '../../kafka/write/transactional-writer.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { untilTransactionsEnd } from './open-transactions.ts';
+import { hasAllOriginals } from './originals.ts';
 import { fence, hasOffset, restoreOffsets, taskWriter } from './restore-offsets.ts';
 import { mayHave } from './trail.ts';
 
@@ -61,17 +62,20 @@ export async function refuseLostTable(
 }
 
 export interface FreshStart extends Names {
-  readonly isTableNew: boolean;
+  /** Whether the stream can make several records of one, as `flatMap` does. */
+  readonly mayMultiply: boolean;
+  /** Whether the stream refuses to start if records might count twice. Otherwise it only warns. */
+  readonly isStrict: boolean;
   readonly warn: (text: string) => void;
 }
 
 /**
  * Lets a group without offsets begin behind the records that an earlier run has left in the repartition topic. The
- * stream is about to read its source from the start, so they would count twice. Throws if the table exists and the
- * source may have lost their originals, because they may then be the only copy of work that is still to do.
+ * stream is about to read its source from the start, so they would count twice. It skips none if the source lacks
+ * one of their originals, because they may then be the only copy of work that is still to do.
  */
 export async function skipLeftovers(client: KafkaClient, start: FreshStart): Promise<void> {
-  const { group, source, between, isTableNew, warn } = start;
+  const { group, source, between, mayMultiply, warn } = start;
   const [input, left] = [client.topic(source), client.topic(between)];
   const [inputs, kept, written] = await Promise.all([input.ends(), left.ends(), left.highWatermarks()]);
   if (kept.every(({ partition, earliest }) => earliest === written[partition])) return;
@@ -83,31 +87,32 @@ export async function skipLeftovers(client: KafkaClient, start: FreshStart): Pro
   await Promise.all(inputs.map(({ partition }) => endTransaction(partition)));
   await untilTransactionsEnd(between, left, written);
   if (!(await hasRecords(left))) return;
-  const isSourceWhole = await isWhole(input);
-  if (!isTableNew && !isSourceWhole) return refuseLeftovers(client, start, inputs.length);
+  if (!(await hasAllOriginals(input, left, mayMultiply))) return keepLeftovers(client, start, inputs.length);
   const skipped = await restoreOffsets(client, group, {
     [source]: inputs.map(({ earliest }) => ({ position: earliest })),
     [between]: written.map((position) => ({ position })),
   });
-  if (skipped.length === 0 || (isTableNew && isSourceWhole)) return;
+  if (skipped.length === 0) return;
   warn(
     `the table is empty and the consumer group has no offsets, so the stream starts over with ` +
       `"${source}", and skips the records that an earlier run has left in "${between}"`,
   );
 }
 
-async function refuseLeftovers(client: KafkaClient, { group, source, between }: Names, partitions: number) {
+async function keepLeftovers(client: KafkaClient, start: FreshStart, partitions: number): Promise<void> {
+  const { group, source, between, isStrict, warn } = start;
   const writer = client.transactionalWriter(group, group);
   // Another process may have written the records a moment ago, or have skipped them.
   if (await hasOffset(writer, source, [...Array(partitions).keys()], true).finally(() => writer.close())) return;
-  const detail = `An earlier run has left records in "${between}", and Kafka does not know which of them "${source}" still has. If another process of the stream is starting just now, try again. Otherwise delete the topic "${between}" to count only what the source has. Or, if reduce has never succeeded, keep those records: reset the offsets of the consumer group "${group}" in the source to where that run has stopped.`;
-  throw new BitacoraError('topic_unusable', detail);
-}
-
-/** Whether the topic's settings and offsets show that Kafka has removed none of its records. */
-async function isWhole(log: Log): Promise<boolean> {
-  if ((await log.describe())?.cleanupPolicy !== 'delete') return false;
-  return (await log.ends()).every(({ earliest }) => earliest === 0);
+  if (isStrict) {
+    const detail = `An earlier run has left records in "${between}", and "${source}" may lack some of their originals. Delete the topic "${between}" to count only what the source has. Or, to reduce those records too and risk counting some twice, run the stream once with resumeAfterPause: false, which overrides defaults 0.5.`;
+    throw new BitacoraError('topic_unusable', detail);
+  }
+  warn(
+    `the stream starts over, and also reduces the records that an earlier run has left in "${between}", because ` +
+      `"${source}" may lack some of their originals; others may count twice, so to count only what the source has, ` +
+      `stop the stream, and delete its table, its consumer group and the topic "${between}"`,
+  );
 }
 
 /** Whether the topic has a committed record. Its offsets alone may stand for markers and aborted records. */

@@ -562,18 +562,17 @@ describe(`stream on ${kafkaName}`, function () {
   }
 
   describe('with records that wait for reduce', () => {
-    const book = (amount: number) => produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0 }]);
+    const book = (amount: number, timestampMs = amount) =>
+      produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0, timestamp: String(timestampMs) }]);
     const forgetGroup = () => withAdmin(kafka, (admin) => admin.deleteGroups([spending().name]));
-    const expireFirst = () =>
+    const expire = (count: number) =>
       withAdmin(kafka, async (admin) => {
         await admin.fetchTopicOffsets(orders);
-        await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: '1' }] });
+        await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(count) }] });
       });
-    const expectRefusal = async () =>
-      expect(await run(spending()).then(() => '', String)).to.include('An earlier run has left records');
 
     beforeEach(async () => {
-      for (const amount of [5, 20]) await book(amount);
+      for (const amount of [5, 20]) await book(amount, 1);
       const failing = stream(orders, json<Order>())
         .groupBy((each) => each.customer)
         .reduce<number>(() => expect.fail(), 0);
@@ -585,7 +584,7 @@ describe(`stream on ${kafkaName}`, function () {
 
     it('counts them once without its group, if the source has lost nothing', async () => {
       await forgetGroup();
-      expect(await warningsOfRun()).to.include('starts over');
+      expect(await warningsOfRun()).to.include('skips the records');
       await expectResults({ ana: 125 });
     });
 
@@ -595,36 +594,62 @@ describe(`stream on ${kafkaName}`, function () {
       await expectResults({ ana: 125 });
     });
 
-    const setOffset = () =>
-      withAdmin(kafka, (admin) =>
-        admin.setOffsets({ groupId: spending().name, topic: orders, partitions: [{ partition: 0, offset: '2' }] }),
-      );
-    for (const [what, cure, ana] of [
-      ['the offsets are set', setOffset, 125],
-      ['their topic is deleted', () => dropTopic(`${spending().name}-repartition`), 120],
-      ['the table is deleted', () => dropTopic(target), 120],
+    const recreateSource = async () => {
+      await dropTopic(orders);
+      await eventually(() => createTopic(kafka, orders, { partitions: 3, config: keepsOldRecords }));
+      await book(100);
+    };
+    for (const [what, lose] of [
+      ['have expired', () => expire(2)],
+      ['have expired, and the empty table was deleted', () => Promise.all([expire(2), dropTopic(target)])],
+      ['were in a source that was recreated', recreateSource],
     ] as const) {
-      it(`refuses without its group if the source has lost a record, until ${what}`, async () => {
-        await Promise.all([forgetGroup(), expireFirst()]);
-        await expectRefusal();
-        await cure();
-        await run(spending());
-        await expectResults({ ana });
+      it(`reduces them without its group, and says so, if their originals ${what}`, async () => {
+        await Promise.all([forgetGroup(), lose()]);
+        expect(await warningsOfRun()).to.include('also reduces the records');
+        await expectResults({ ana: 125 });
       });
     }
 
-    it('refuses without its group if the source is compacted', async () => {
-      await forgetGroup();
-      await dropTopic(orders);
-      await createTopic(kafka, orders, { partitions: 3, config: { 'cleanup.policy': 'compact' } });
-      await expectRefusal();
+    it('refuses with the new defaults if one of two originals with equal times is lost, until their topic is deleted', async () => {
+      await Promise.all([forgetGroup(), expire(1), dropTopic(target)]);
+      const start = () => run(spending(), { defaults: '0.5' });
+      for (const _attempt of [1, 2]) expect(await start().then(() => '', String)).to.include('defaults 0.5');
+      await dropTopic(`${spending().name}-repartition`);
+      await start();
+      await expectResults({ ana: 120 });
     });
+  });
+
+  it('skips what flatMap has made in an earlier run, although the source has lost older records', async () => {
+    const twice = stream(orders, json<Order>())
+      .flatMap((each) => [each, each])
+      .groupBy((each) => each.customer)
+      .reduce((sum, each) => sum + each.amount, 0)
+      .toTable(target);
+    const at = (amount: number, timestampMs: number) => ({
+      ...order('ana', amount),
+      partition: 0,
+      timestamp: String(timestampMs),
+    });
+    await produceRaw(kafka, orders, [at(1_000, 10), at(5, 30), at(20, 20)]);
+    await withAdmin(kafka, async (admin) => {
+      await admin.fetchTopicOffsets(orders);
+      await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: '1' }] });
+    });
+    const first = await run(twice);
+    await expectResults({ ana: 50 });
+    await first.close();
+    await Promise.all([dropTopic(target), withAdmin(kafka, (admin) => admin.deleteGroups([first.name]))]);
+    await produceRaw(kafka, orders, [at(100, 40)]);
+    await run(twice, { defaults: '0.5' });
+    await expectResults({ ana: 250 });
   });
 
   it('skips a record of an earlier run that lies behind the open transaction of a crashed process', async () => {
     const { name } = spending();
     const topic = `${name}-repartition`;
-    const messages = [{ ...order('ana', 5), key: 'ana', partition: 0 }];
+    const messages = [{ ...order('ana', 5), key: 'ana', partition: 0, timestamp: String(Date.now()) }];
     await createTopic(kafka, topic, { partitions: 1 });
     const crashed = await openTransaction(kafka, topic, messages, `${name}:${orders}:1`);
     await produceRaw(kafka, topic, messages);
