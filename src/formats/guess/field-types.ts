@@ -1,10 +1,20 @@
 import { getOrAdd } from '../../runtime/maps.ts';
 import { shown } from '../documents/path.ts';
-import { epochUnitOf, isTimeText, type TypeName } from '../documents/types/field-type.ts';
+import {
+  addToSample,
+  countOf,
+  emptySample,
+  type FieldSample,
+  isCertain,
+  isEpochLook,
+  sampledValue,
+  sizeOf,
+} from '../documents/types/field-sample.ts';
+import type { TypeName } from '../documents/types/field-type.ts';
 import { visitLeaves } from '../documents/types/leaves.ts';
 import { type TypeList, typesProblem } from '../documents/types/types.ts';
 import { timeMarkAt } from '../documents/value-text.ts';
-import { type Document, skipValue } from '../json/bytes.ts';
+import type { Document } from '../json/bytes.ts';
 
 export interface GuessedTypes {
   readonly types: TypeList;
@@ -17,14 +27,15 @@ interface Verdict {
   readonly note?: string;
 }
 
+interface Seen extends FieldSample {
+  /** The texts that are numbers in plain digits, such as "12.50". */
+  readonly quotedNumbers: string[];
+  /** Counts the numbers in plain digits, with or without quotes. */
+  plainNumbers: number;
+}
+
 const fieldsMax = 1_000;
 const guessedMax = 32;
-const valueBytesMax = 80;
-/**
- * A field gets a type only if at least this share of its values fits the type. A guess changes results, so it demands
- * more than a hint does, and placeholders such as `NA` count against it.
- */
-const fittingShare = 0.9;
 /**
  * A field that occurs in less than this share of the rows gets no type, because its name is probably a key of a map.
  */
@@ -41,29 +52,30 @@ const labelWords = /\b(\w*id|ids|key|code|zip|postal|phone|number|no|by|version|
 
 /** Guesses the setting `types` from valid documents. A field that a schema already marks as a time needs no type. */
 export class TypeGuess {
-  /** The JSON of each field's values, except for null and empty texts. */
-  readonly #values = new Map<string, string[]>();
+  readonly #fields = new Map<string, Seen>();
   readonly #marked = new Set<string>();
   #rows = 0;
 
   add(row: Document): void {
     this.#rows += 1;
     visitLeaves(row, (field, document, at) => {
-      if (this.#values.size === fieldsMax && !this.#values.has(field)) return;
-      const end = skipValue(document.bytes, at, Math.min(document.end, at + valueBytesMax));
-      const json = document.bytes.toString('latin1', at, end);
-      const values = getOrAdd(this.#values, field, () => []);
+      if (this.#fields.size === fieldsMax && !this.#fields.has(field)) return;
+      const seen = getOrAdd(this.#fields, field, () => ({ ...emptySample(), quotedNumbers: [], plainNumbers: 0 }));
       if (timeMarkAt(document, at) > 0) this.#marked.add(field);
-      else if (json !== 'null' && json !== '""') values.push(json);
+      const value = sampledValue(document, at);
+      addToSample(seen, value);
+      if (!/^-?(0|[1-9]\d*)(\.\d+)?$/.test(value.text)) return;
+      seen.plainNumbers += 1;
+      if (value.isQuoted) seen.quotedNumbers.push(value.text);
     });
   }
 
   get result(): GuessedTypes {
-    const verdicts = [...this.#values]
-      .filter(([field, { length }]) => length >= this.#rows * presentShare && !this.#marked.has(field))
+    const verdicts = [...this.#fields]
+      .filter(([field, seen]) => sizeOf(seen) >= this.#rows * presentShare && !this.#marked.has(field))
       .filter(([field]) => typesProblem({ [field]: 'time' }) === undefined)
-      .flatMap(([field, values]) => {
-        const verdict = asTime(field, values) ?? asEpoch(field, values) ?? asNumber(field, values);
+      .flatMap(([field, seen]) => {
+        const verdict = asTime(field, seen) ?? asEpoch(field, seen) ?? asNumber(field, seen);
         return verdict === undefined ? [] : { field, ...verdict };
       })
       .slice(0, guessedMax);
@@ -74,23 +86,21 @@ export class TypeGuess {
   }
 }
 
-function asTime(field: string, values: readonly string[]): Verdict | undefined {
-  const times = values.filter((json) => json.startsWith('"') && isTimeText(json.slice(1, -1).replaceAll('\\/', '/')));
-  if (times.length === 0) return undefined;
-  if (times.length >= values.length * fittingShare) return typed(field, 'time', values.length - times.length);
-  if (!values.some((json) => epochUnitOf(json) !== undefined)) return undefined;
+function asTime(field: string, sample: FieldSample): Verdict | undefined {
+  const times = sample.counts.get('time') ?? 0;
+  if (isCertain(times, sizeOf(sample))) return typed(field, 'time', sizeOf(sample) - times);
+  if (times === 0 || countOf(sample, isEpochLook) === 0) return undefined;
   return { note: `${shown(field)} has times both as text and as numbers, so it gets no type.` };
 }
 
-function asEpoch(field: string, values: readonly string[]): Verdict | undefined {
+function asEpoch(field: string, sample: FieldSample): Verdict | undefined {
   const words = wordsOf(field);
   if (!timeWords.test(words) || durationWords.test(words) || labelWords.test(words)) return undefined;
-  // Programs write 0 or -1 for a time that is not set.
-  const units = values.filter((json) => !/^"?(0|-1)"?$/.test(json)).map(epochUnitOf);
-  const plausible = units.filter((unit) => unit !== undefined);
-  if (plausible.length === 0 || plausible.length < units.length * fittingShare) return undefined;
-  const found = [...new Set(plausible)].sort();
-  if (found.length === 1) return typed(field, found[0]!, units.length - plausible.length);
+  const plausible = countOf(sample, isEpochLook);
+  const values = sizeOf(sample) - sample.unset;
+  if (!isCertain(plausible, values)) return undefined;
+  const found = [...sample.counts.keys()].filter(isEpochLook).sort();
+  if (found.length === 1) return typed(field, found[0]!, values - plausible);
   return { note: `${shown(field)} has times in several units (${found.join(', ')}), so it gets no type.` };
 }
 
@@ -98,15 +108,14 @@ function asEpoch(field: string, values: readonly string[]): Verdict | undefined 
  * Guesses whether a field with quoted digits, such as "12.50", should get the type `number`. Codes such as ZIP codes
  * must stay text, so the field needs a name like `price` or a fixed number of decimals.
  */
-function asNumber(field: string, values: readonly string[]): Verdict | undefined {
+function asNumber(field: string, seen: Seen): Verdict | undefined {
   const words = wordsOf(field);
-  const areNumbers = values.every((json) => /^("?)-?(0|[1-9]\d*)(\.\d+)?\1$/.test(json));
-  const quoted = values.filter((json) => json.startsWith('"'));
-  if (!areNumbers || quoted.length === 0) return undefined;
-  const decimals = new Set(quoted.map((json) => /\.(\d{2,})"/.exec(json)?.[1]?.length));
+  const quoted = seen.quotedNumbers;
+  if (seen.plainNumbers < sizeOf(seen) || quoted.length === 0) return undefined;
+  const decimals = new Set(quoted.map((text) => /\.(\d{2,})$/.exec(text)?.[1]?.length));
   // Quoted numbers that all have the same count of decimals are probably amounts. But versions such as "3.10" and
   // "3.11" look the same, so also require several different integer parts.
-  const wholes = new Set(quoted.map((json) => json.split('.')[0]));
+  const wholes = new Set(quoted.map((text) => text.split('.')[0]));
   const isFixed =
     decimals.size === 1 && !decimals.has(undefined) && wholes.size >= wholesMin && !labelWords.test(words);
   return isFixed || amountWords.test(words) ? { type: 'number' } : undefined;

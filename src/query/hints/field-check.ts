@@ -3,7 +3,7 @@ import { Constant } from '../../formats/documents/constant.ts';
 import { hexIdOf } from '../../formats/documents/hex-id.ts';
 import { type Path, shown, type Visitor } from '../../formats/documents/path.ts';
 import { momentAt } from '../../formats/documents/time-value.ts';
-import { epochUnitOf } from '../../formats/documents/types/field-type.ts';
+import { epochUnitOf } from '../../formats/documents/types/field-sample.ts';
 import { type Kind, kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, documentOf, missing, skipValue } from '../../formats/json/bytes.ts';
 import { itemsOf } from '../../formats/json/text.ts';

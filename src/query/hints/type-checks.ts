@@ -1,14 +1,8 @@
 import { type Path, shown } from '../../formats/documents/path.ts';
 import { stringAt } from '../../formats/documents/string-at.ts';
 import { momentAt } from '../../formats/documents/time-value.ts';
-import {
-  epochDigits,
-  type FieldType,
-  isPlaceholder,
-  isTimeText,
-  plausibleSeconds,
-  timeLookOf,
-} from '../../formats/documents/types/field-type.ts';
+import { isNumberLook, isTimeText, sampledValue } from '../../formats/documents/types/field-sample.ts';
+import { epochDigits, type FieldType, plausibleSeconds } from '../../formats/documents/types/field-type.ts';
 import { kindAt, kinds, timeMarkAt } from '../../formats/documents/value-text.ts';
 import { type Document, missing, quote, skipValue } from '../../formats/json/bytes.ts';
 import { countryAdvice } from '../../formats/times/spellings.ts';
@@ -70,22 +64,22 @@ function largerUnitOf({ name }: FieldType, moment: number): string | undefined {
 
 /**
  * Returns a check for a field without a type that a query sorts, or compares with a bound. It warns of durations, and
- * of times in another spelling than ISO 8601, because their order as text is not their order in time.
+ * of times in another spelling than ISO 8601, because their order as text is not their order in time. Most sorted
+ * queries run it, so the first value that tells anything decides.
  */
 export function spellingCheck({ name: field }: Path): TypeCheck {
   return (document, at) => {
     if (at === missing || kindAt(document, at) === kinds.null) return false;
     if (kindAt(document, at) !== kinds.string || timeMarkAt(document, at) > 0) return true;
-    const value = stringAt(document, at);
-    if (/^\d{4}-\d\d-\d\d/.test(value)) return true;
-    const look = timeLookOf(value);
+    const { text, look, isPlaceholder } = sampledValue(document, at);
+    if (/^\d{4}-\d\d-\d\d/.test(text)) return true;
     // A short text may be a placeholder that only this table uses.
-    if (look === undefined) return value.length > 4 && !isPlaceholder(value);
+    if (look === undefined || isNumberLook(look)) return text.length > 4 && !isPlaceholder;
     const remedy =
       look === 'localSpelling'
         ? `${countryAdvice} in SQL.`
         : `Give the field the type ${look} in the table's setting "types".`;
-    const message = `${shown(field)} holds text such as ${shown(value)}, which compares and sorts as text. ${remedy}`;
+    const message = `${shown(field)} holds text such as ${shown(text)}, which compares and sorts as text. ${remedy}`;
     return { code: 'time_as_text', field, message };
   };
 }

@@ -1,6 +1,7 @@
 // Replaces PostgreSQL's hints for the errors that people make first, with forms that work on the statement's tables.
 
 import { shown } from '../../formats/documents/path.ts';
+import { isNumberLook } from '../../formats/documents/types/field-sample.ts';
 import { countryAdvice } from '../../formats/times/spellings.ts';
 import type { TableShape, WidenedColumn } from '../copy/shape.ts';
 import type { Advice } from '../notice.ts';
@@ -110,8 +111,7 @@ function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]):
       const odd = widened.find((column) => column.name === name);
       const field = contents?.fieldIn(name)?.field;
       // Numbers in quotes are numbers too, which a test of JSON's kinds would drop.
-      const hasNumerals =
-        field !== undefined && odd?.usual !== 'time' && /^(number|epoch)/.test(contents!.looks.of(field) ?? '');
+      const hasNumerals = field !== undefined && odd?.usual !== 'time' && isNumberLook(contents!.looks.of(field));
       if (odd !== undefined) sentences.push(aboutWidened(table, hasNumerals ? { ...odd, usual: 'numeral' } : odd));
       if (odd?.usual === 'oddText' && field !== undefined && !hasNumerals) {
         needs.push({ contents: contents!, field, type: 'text', isClean: true });

@@ -1,38 +1,31 @@
-import { stringAt } from '../../formats/documents/string-at.ts';
-import { epochUnitOf, isPlaceholder, type TypeName, timeLookOf } from '../../formats/documents/types/field-type.ts';
+import {
+  addToSample,
+  emptySample,
+  type FieldSample,
+  type Look,
+  likelyLook,
+  sampledValue,
+} from '../../formats/documents/types/field-sample.ts';
 import { visitLeaves } from '../../formats/documents/types/leaves.ts';
 import { amountLimits } from '../../formats/documents/types/stray-numbers.ts';
-import { timeMarkAt } from '../../formats/documents/value-text.ts';
-import { type Document, quote, skipValue } from '../../formats/json/bytes.ts';
+import type { Document } from '../../formats/json/bytes.ts';
 import { addRepeatedPaths } from '../../formats/json/repeated-names.ts';
 import { isPlainWithin } from '../../formats/numbers.ts';
-import { isClock, timeForms } from '../../formats/times/time.ts';
 import { valuesIn } from '../../formats/vectors/values.ts';
 import type { Vector } from '../../formats/vectors/vectors.ts';
-import { addToCount, getOrAdd } from '../../runtime/maps.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { isSampled, pathKey, type Run, sampleStep, type VectorBatch } from '../../table/feed/vector-batch.ts';
 
-/** The type that a field's values seem to have. */
-export type Look = TypeName | 'localSpelling';
-
-interface Seen {
-  readonly counts: Map<Look | undefined, number>;
+interface Seen extends FieldSample {
   /** The number of values that are short enough for amounts, minus the number of the others. */
   amountLead: number;
   /** The layout of the field's times, such as `0000-00-00T00:00:00Z`. It is empty if they differ in that. */
   layout: string | undefined;
-  /** The last value, and the last text other than the empty one that stands for a missing value, such as `NA`. */
-  example?: string;
-  placeholder?: string;
 }
 
 const fieldsMax = 2_000;
 /** Objects and arrays each count as a level. The attributes of OpenTelemetry's spans are at the level 10. */
 const depthMax = 12;
-const valueBytesMax = 100;
-/** A field has a look if at least this share of its values has it, apart from those that stand for a missing value. */
-const lookShare = 0.8;
-const numberText = /^[-+]?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?$/i;
 
 /** Learns from a sample of a table's rows what its fields hold, so that hints can name the type that a field needs. */
 export class Looks {
@@ -87,29 +80,19 @@ export class Looks {
 
   #see(field: string, document: Document, at: number): void {
     if (this.#fields.size === fieldsMax && !this.#fields.has(field)) return;
-    const seen = getOrAdd(this.#fields, field, () => ({ counts: new Map(), amountLead: 0, layout: undefined }));
-    const text = textAt(document, at);
-    if (isPlaceholder(text)) {
-      if (text !== '' && document.bytes[at] === quote) seen.placeholder = text;
-      return;
-    }
-    seen.example = text;
-    const start = document.bytes[at] === quote ? at + 1 : at;
+    const seen = getOrAdd(this.#fields, field, () => ({ ...emptySample(), amountLead: 0, layout: undefined }));
+    const value = sampledValue(document, at);
+    addToSample(seen, value);
+    const { text, look, isQuoted, isPlaceholder } = value;
+    if (isPlaceholder) return;
+    const start = isQuoted ? at + 1 : at;
     seen.amountLead += isPlainWithin(document.bytes, start, start + text.length, amountLimits) ? 1 : -1;
-    const form = timeForms[timeMarkAt(document, at) - 1];
-    const look = form === undefined ? lookOf(text) : form === 'duration' ? form : isClock(form) ? undefined : 'time';
-    addToCount(seen.counts, look, 1);
     const layout = /^\d{4}[-/]\d\d[-/]\d\d/.test(text) ? text.replace(/(?<![T ].*[-+].*)\d/g, '0') : '';
     if (look === 'time') seen.layout = layout === (seen.layout ?? layout) ? layout : '';
   }
 
   of(path: string): Look | undefined {
-    const counts = [...(this.#fields.get(path)?.counts ?? [])];
-    const hasLook = (fits: (look: Look | undefined) => boolean): boolean =>
-      counts.reduce((sum, [look, count]) => sum + count * (Number(fits(look)) - lookShare), 0) >= 0;
-    if (counts.length === 0) return undefined;
-    const [only] = counts.find(([look]) => hasLook((each) => each === look)) ?? [];
-    return only ?? (hasLook((look) => /^(number|epoch)/.test(look ?? '')) ? 'number' : undefined);
+    return likelyLook(this.#fields.get(path) ?? emptySample());
   }
 
   /** Returns what the sample shows of the field, or undefined if no sampled row has it. */
@@ -137,14 +120,4 @@ function outermostAt(vectors: VectorBatch['vectors'], row: number) {
     values.set(pathKey(path), { path, vector });
   }
   return [...values.values()].filter(({ path }) => !path.some((_, depth) => values.has(pathKey(path.slice(0, depth)))));
-}
-
-function textAt(document: Document, at: number): string {
-  const end = skipValue(document.bytes, at, Math.min(document.end, at + valueBytesMax + 1));
-  if (end - at > valueBytesMax) return 'a long text';
-  return document.bytes[at] === quote ? stringAt(document, at) : document.bytes.toString('latin1', at, end);
-}
-
-function lookOf(text: string): Look | undefined {
-  return numberText.test(text) ? (epochUnitOf(text) ?? 'number') : timeLookOf(text);
 }

@@ -1,8 +1,7 @@
 import type { DeclaredType } from '../../declared.ts';
 import { backslash, type Document, documentOf, missing, quote, skipValue, type ValueType } from '../../json/bytes.ts';
 import { type DigitLimits, fitsDigits, isPlainWithin, partsOf, plainNumber } from '../../numbers.ts';
-import { parseDuration } from '../../times/duration.ts';
-import { dependsOnCountry, isoSpelling } from '../../times/spellings.ts';
+import { isoSpelling } from '../../times/spellings.ts';
 import {
   comparableTimeJson,
   parseTime,
@@ -269,29 +268,4 @@ function writeDecimal(bytes: Buffer, start: number, end: number, to: Buffer): nu
     to[at - start] = byte;
   }
   return end - start;
-}
-
-/** Whether the text is a time with a date, in a spelling that the type `time` reads. */
-export function isTimeText(text: string): boolean {
-  const iso = isoSpelling(text) ?? text;
-  return /^\d{4}-\d\d-\d\d/.test(iso) && parseTime(iso) !== undefined;
-}
-
-/** Returns the type in whose unit the JSON is a time of this century, if there is one. */
-export function epochUnitOf(json: string): TypeName | undefined {
-  const number = /^("?)[1-9][\d.]*(e\+?\d+)?\1$/i.test(json) ? Number(json.replaceAll('"', '')) : 0;
-  const { from, to } = plausibleSeconds;
-  return [...epochDigits].find(([, digits]) => number >= from * 10 ** digits && number < to * 10 ** digits)?.[0];
-}
-
-/** Returns what a text seems to be. `localSpelling` stands for dates such as `03/01/2026`, which no type reads. */
-export function timeLookOf(text: string): 'time' | 'duration' | 'localSpelling' | undefined {
-  if (isTimeText(text)) return 'time';
-  if (dependsOnCountry(text)) return 'localSpelling';
-  return text.includes(':') || parseDuration(text) === undefined ? undefined : 'duration';
-}
-
-/** Whether programs write this text for a missing value. */
-export function isPlaceholder(text: string): boolean {
-  return /^(|n\/?a|#n\/a|null|nil|none|nan|unknown|-+|\.|\?|\\N)$/i.test(text);
 }
