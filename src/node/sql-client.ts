@@ -1,6 +1,6 @@
 import { maySql, prefixesOf, sqlRightsOf } from '../runtime/access.ts';
 import { BitacoraError } from '../runtime/errors.ts';
-import { withCommas } from '../runtime/with-commas.ts';
+import { upTo } from '../runtime/with-commas.ts';
 import { type Notice, notice } from '../sql/notice.ts';
 import type { SqlClient } from '../sql/service.ts';
 import type { TableApi } from '../table/api/table-api.ts';
@@ -81,6 +81,6 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
 export function topicNotices(name: string, doubts: readonly string[], hiddenOffsets: number): Notice[] {
   const notices = doubts.map((doubt) => notice('settings_guessed', `"${name}": ${doubt}`));
   if (hiddenOffsets === 0) return notices;
-  const records = hiddenOffsets === 1 ? '1 record' : `up to ${withCommas(hiddenOffsets)} records`;
+  const records = upTo(hiddenOffsets, 'record');
   return [...notices, notice('open_transaction', `An open transaction hides ${records} of "${name}" until it ends.`)];
 }

@@ -1,6 +1,7 @@
 // Notes about a table: its indexes and columns, what the last query cost, and what a write does to its topic.
 
 import { sizeText } from '../../runtime/size-text.ts';
+import { upTo } from '../../runtime/with-commas.ts';
 import type { Table } from '../base/api.ts';
 import { count, factList, h, rowCount } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
@@ -16,7 +17,7 @@ export function costNote({ index, examined }: Page) {
 /** Returns a note if an open transaction hides records. */
 export function hiddenNote({ hiddenOffsets }: Table) {
   if (hiddenOffsets === undefined) return undefined;
-  const records = hiddenOffsets === 1 ? '1 record' : `up to ${count(hiddenOffsets)} records`;
+  const records = upTo(hiddenOffsets, 'record');
   return `An open transaction hides ${records} until it ends. If it stays open, find it with “bitacora transactions list”.`;
 }
 

@@ -24,7 +24,7 @@ import type { SampledRecord, TopicSample } from '../../kafka/read/newest-records
 import { keylessAdvice } from '../../query/hints/keyless.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
-import { withCommas } from '../../runtime/with-commas.ts';
+import { upTo } from '../../runtime/with-commas.ts';
 import { takesEmptyKey } from '../../table/key-limits.ts';
 import { isReserved } from '../../table/protocol/old-records.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
@@ -243,7 +243,7 @@ function keylessNote(topic: string, records: readonly SampledRecord[], format: T
 
 function whyNoRecords(hiddenOffsets: number): string {
   if (hiddenOffsets === 0) return 'The topic has no records, so its formats are unknown. Try again when it has some.';
-  const hidden = hiddenOffsets === 1 ? '1 record' : `up to ${withCommas(hiddenOffsets)} records`;
+  const hidden = upTo(hiddenOffsets, 'record');
   return `The formats are unknown, because an open transaction hid ${hidden} when the topic was read. Try again when it has ended. If it stays open, find it with "bitacora transactions list".`;
 }
 

@@ -1,6 +1,7 @@
 // A card for each column that the user has chosen, with bars that filter on a click.
 
 import { splitFields, termsOf } from '../../../query/short-filter.ts';
+import { plural } from '../../../runtime/with-commas.ts';
 import type { Place } from '../../base/address.ts';
 import { ApiError, keyText } from '../../base/api.ts';
 import { button, count, factList, h, rowCount, svg } from '../../base/dom.ts';
@@ -180,7 +181,7 @@ function valueList(field: string, { values: { top, isWhole }, histogram }: Summa
         svg('svg', { 'aria-hidden': 'true' }, svg('rect', { width: percent(rows, most), height: '100%', rx: 4 })),
         h('span.label', label),
         ' ',
-        h('span', count(rows), h('span.hidden', rows === 1 ? ' row' : ' rows')),
+        h('span', count(rows), h('span.hidden', ` ${plural(rows, 'row')}`)),
       ),
     );
   });
