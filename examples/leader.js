@@ -1,5 +1,5 @@
-// However many processes run this, one of them does the job. If it dies, another takes over. Needs a node (npm start),
-// and something that restarts it after an error.
+// However many processes run this, one of them does the job. If it dies, another takes over. It needs a node
+// (BITACORA_DEFAULTS=0.5 npm start), and something that restarts it after an error.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'bitacora-db/client';
 
