@@ -124,7 +124,8 @@ function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]):
       const members = isOfCast ? contents.looks.paths.filter((path) => isNamedMember(path, field, route)) : [];
       const isScalar = type === 'text' || odd !== undefined || (type !== 'json' && wantsTime);
       for (const path of isScalar ? [field, ...members] : members) {
-        const needed = neededType(contents, path, wantsTime);
+        const unsampled = path === field && odd?.usual === 'number' ? 'number' : undefined;
+        const needed = neededType(contents, path, wantsTime, unsampled);
         if (needed === type) continue;
         if (needed === undefined || (type !== 'text' && type !== 'json' && !needed.startsWith('epoch'))) continue;
         needs.push({ contents, field: path, type: needed === 'number' && named.has('/') ? 'decimal' : needed });

@@ -61,11 +61,17 @@ export function memberSql(column: string, steps: readonly string[]): string {
 
 /**
  * Returns the type that the field needs, or undefined if its values suggest none, or has its type in a strict column
- * already.
+ * already. `unsampled` is the type for a field so rare that the sample has none of its values.
  */
-export function neededType(contents: Contents, path: string, wantsTime: boolean): TypeName | undefined {
+export function neededType(
+  contents: Contents,
+  path: string,
+  wantsTime: boolean,
+  unsampled?: TypeName,
+): TypeName | undefined {
   const declared = typeOf(contents, path);
   if (declared !== undefined) return contents.hasStrictColumns ? undefined : declared;
+  if (contents.looks.textsOf(path)?.example === undefined) return unsampled;
   const look = contents.looks.of(path);
   return look === 'localSpelling' ? undefined : look?.startsWith('epoch') && !wantsTime ? 'number' : look;
 }

@@ -233,6 +233,8 @@ describe('SQL over HTTP', function () {
       { Delay: 'NA', on: 'y', s: 7 },
       { Delay: 2, on: true, s: 'a' },
     ];
+    // The table's sample takes its first 64 rows, and so misses these values.
+    await Promise.all(Array.from({ length: 64 }, (_, i) => put(long, `before${i}`, {})));
     for (const [i, value] of values.entries()) await put(long, `m${i}`, value);
     for (const [column, form, result] of [
       ['"Delay"', 'avg(?)', 1.5],
@@ -246,6 +248,7 @@ describe('SQL over HTTP', function () {
       expect(hint.match(/The column/g)).to.have.length(1);
       expect(await rows(select(/case when .* end/.exec(hint)![0]))).to.deep.equal([[result]]);
     }
+    expect((await ask(`select avg("Delay") from "${long}"`)).hint).to.include('add { Delay: number } to "types"');
     expect((await ask(`select median(n) from "${long}"`)).hint).to.include('percentile_cont(0.5)');
   });
 
