@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
+import { goFileProgram } from '../support/conformance/go-program.ts';
 import { startNginx } from '../support/conformance/nginx.ts';
 import { installed, runWell } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
@@ -38,7 +39,7 @@ const clients: Readonly<Record<string, (url: string) => Promise<number[]>>> = {
   },
   "Python's requests": async (url) =>
     printedStatuses(await pythonWith('requests==2.32.5'), pathOf('keys.py'), url, ...methods),
-  "Go's net/http": (url) => printedStatuses('go', 'run', pathOf('keys.go'), url, ...methods),
+  "Go's net/http": async (url) => printedStatuses(await goFileProgram(pathOf('keys.go')), url, ...methods),
   "Java's HttpClient": (url) =>
     printedStatuses('java', '-XX:TieredStopAtLevel=1', pathOf('Keys.java'), url, ...methods),
 };

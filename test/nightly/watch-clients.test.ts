@@ -4,6 +4,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { ask } from '../support/clients/http-client.ts';
+import { goFileProgram } from '../support/conformance/go-program.ts';
 import { startNginx } from '../support/conformance/nginx.ts';
 import { installed } from '../support/conformance/program.ts';
 import { pythonWith } from '../support/conformance/python.ts';
@@ -17,7 +18,7 @@ const pathOf = (file: string): string => fileURLToPath(new URL(`../support/watch
 /** Each command takes a URL, and prints the lines of the response. */
 const clients: Readonly<Record<string, () => Promise<string[]>>> = {
   "Python's requests": async () => [await pythonWith('requests==2.32.5'), pathOf('watch.py')],
-  "Go's net/http": () => installed('go', 'run', pathOf('watch.go')),
+  "Go's net/http": async () => [await goFileProgram(pathOf('watch.go'))],
   "Java's HttpClient": () =>
     installed('java', '-Dfile.encoding=UTF-8', '-Dstdout.encoding=UTF-8', pathOf('Watch.java')),
   curl: () => installed('curl', '-sSN'),

@@ -14,7 +14,7 @@ export function goFolder(name: string, source: readonly string[] | URL, build: r
     });
     const go = (...args: string[]) => runWell('go', args, { cwd: unfinished, timeoutMs: fillTimeoutMs });
     if (source instanceof URL) await cp(source, unfinished, { recursive: true });
-    else {
+    else if (source.length > 0) {
       await go('mod', 'init', 'for-tests');
       await go('get', ...source).catch((error: Error) => {
         throw new Unavailable(`${name} cannot be downloaded: ${error.message}`);
