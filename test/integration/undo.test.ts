@@ -20,8 +20,9 @@ describe('diff and undo', function () {
     broker = await sharedKafka(this);
   });
 
+  // On the embedded broker, test/model/past.test.ts runs the last three scenarios on every change.
   for (const seed of [2, 4, 5, 6]) {
-    it(`agree with the model for ${JSON.stringify(pastScenarios[seed])}`, async () => {
+    it(`${seed === 2 ? '' : '[nightly] '}agree with the model for ${JSON.stringify(pastScenarios[seed])}`, async () => {
       expect(await runPast({ broker }, pastScenarios[seed]!, seed + pastScenarios.length)).to.deep.equal([]);
     });
   }

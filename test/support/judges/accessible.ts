@@ -3,6 +3,7 @@ import { createRequire } from 'node:module';
 import type axe from 'axe-core';
 import { expect } from 'chai';
 import type { Page } from 'playwright-core';
+import { isShortForm } from '../generators/counts.ts';
 
 /** A page loads the minified build in a third less time. */
 const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
@@ -12,6 +13,9 @@ const rulesOf = {
   light: {},
   dark: { runOnly: ['color-contrast', 'link-in-text-block'] },
 } as const;
+
+/** One function draws all rows of a table, so the short form checks only the first twelve and the last. */
+const context = { exclude: isShortForm ? ['tbody > tr:nth-child(n + 13):not(:last-child)'] : [] };
 
 /** Checks a page with axe in both themes, and that nothing is cut off on a phone. */
 export async function expectAccessible(page: Page): Promise<void> {
@@ -23,7 +27,9 @@ export async function expectAccessible(page: Page): Promise<void> {
   for (const colorScheme of ['light', 'dark'] as const) {
     await page.emulateMedia({ colorScheme });
     // To describe the elements that pass, and to send them here, takes longer than the check.
-    const options = JSON.stringify({ ...rulesOf[colorScheme], resultTypes: ['violations'] });
+    const options = [context, { ...rulesOf[colorScheme], resultTypes: ['violations'] }].map((each) =>
+      JSON.stringify(each),
+    );
     const violations = await page.evaluate<axe.Result[]>(`axe.run(${options}).then((all) => all.violations)`);
     const found = violations.map(({ id, nodes }) => `${colorScheme} ${id}: ${nodes.map(({ html }) => html).join()}`);
     expect(found).to.deep.equal([]);

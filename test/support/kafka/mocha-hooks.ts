@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import type { Runner } from 'mocha';
+import { collectSeldom } from '../../../src/runtime/garbage.ts';
 import { optimizeOnlyHotCode } from '../../../src/runtime/optimizer.ts';
 import { mocha } from '../conformance/kept.ts';
 import { writeOutcome } from '../faults/fault-run.ts';
@@ -19,6 +20,7 @@ export function mochaGlobalSetup(this: Runner): void {
   if (isShortForm) {
     optimizeOnlyHotCode();
     setFlagsFromString('--max-inlined-bytecode-size-cumulative=200');
+    collectSeldom();
   }
   if (process.env.TEST_REPORTS !== undefined) reportFiles(this, process.env.TEST_REPORTS);
 }

@@ -33,14 +33,16 @@ describe('check of a dump', () => {
   });
 
   it('comes to an end whatever bytes there are, and finds most of them wrong', () => {
-    const { length } = dumped().blocks[1]!.entries;
-    for (let byte = 0; byte < length; byte += 1) {
+    const damaged = dumped();
+    const { entries } = damaged.blocks[1]!;
+    for (const [at, sound] of entries.entries()) {
       for (const put of [0x00, 0x01, 0x7f, 0x80, 0xff]) {
-        const dump = dumped();
-        dump.blocks[1]!.entries[byte] = put;
-        faultOf(dump);
+        entries[at] = put;
+        faultOf(damaged);
       }
+      entries[at] = sound;
     }
+    expect(faultOf(damaged)).to.equal(undefined);
     for (const put of [0x00, 0x80, 0xff]) {
       const dump = dumped();
       dump.blocks[0]!.entries.fill(put);

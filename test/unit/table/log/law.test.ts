@@ -7,7 +7,7 @@ import type { LogTexts } from '../../../../src/table/log/log-query.ts';
 import { slackMs } from '../../../../src/table/log/plan.ts';
 import type { Table } from '../../../../src/table/table.ts';
 import { View } from '../../../../src/table/view.ts';
-import { runCount, testCount } from '../../../support/generators/counts.ts';
+import { isShortForm, runCount } from '../../../support/generators/counts.ts';
 import { RandomQueries } from '../../../support/generators/random-queries.ts';
 import { testSeed } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
@@ -90,7 +90,7 @@ async function ofLog(topic: ScriptedTopic, texts: Parameters<typeof askLog>[1], 
 }
 
 describe('a query over the log, with little memory', () => {
-  for (let seed = testSeed; seed < testSeed + runCount(testCount(40)); seed += 1) {
+  for (let seed = testSeed; seed < testSeed + runCount(isShortForm ? 2 : 40); seed += 1) {
     it(`equals the same query on a table that holds everything (TEST_SEED=${seed} TEST_RUNS=1)`, async () => {
       const random = new Random(seed);
       const queries = new RandomQueries(random);
