@@ -296,7 +296,6 @@ export class RunningStream extends Openable {
             group: this.name,
             source: source.topic,
             between: route.topic,
-            mayMultiply: source.steps.some(({ name }) => name === 'flatMap'),
             isStrict: this.#mayResume,
             warn: (text) => this.#warn(text),
           });

@@ -2,12 +2,12 @@
 import type { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
 import type { Log } from '../../kafka/log.ts';
+import { checkWindowBytes } from '../../kafka/read/all-keys.ts';
+import { PartitionReader, passOn } from '../../kafka/read/partition-reader.ts';
 import { isFenced } from '../../kafka/write/transactional-writer.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { untilTransactionsEnd } from './open-transactions.ts';
-import { hasAllOriginals } from './originals.ts';
 import { fence, hasOffset, restoreOffsets, taskWriter } from './restore-offsets.ts';
-import { mayHave } from './trail.ts';
 
 export interface Names {
   readonly group: string;
@@ -36,9 +36,9 @@ export async function warningOfOffsets(
   const offsets = await offsetsWithoutTable(client, group, source, table);
   if (offsets.length === 0) return undefined;
   const state = `table "${table}" is new, but the stream continues at its consumer group's offsets in "${source}"`;
-  const cure = 'stop the stream, and delete the table and the group';
+  const cure = `stop the stream, and delete the table and the group, and the topic "${between}"`;
   const left = client.topic(between);
-  if ((await left.describe()) !== undefined && (await hasRecords(left))) {
+  if ((await left.describe()) !== undefined && (await firstTimesOf(left)) !== undefined) {
     return `${state}, and reduces the records in "${between}" too; if you have set those offsets back, ${cure}`;
   }
   const inputs = await client.topic(source).ends();
@@ -57,13 +57,11 @@ export async function refuseLostTable(
   table: string,
 ): Promise<void> {
   if (!(await offsetsWithoutTable(client, group, between, table)).some(Boolean)) return;
-  const detail = `Table "${table}" is new, but the consumer group "${group}" has read records for an older one. Use another table, or delete the group.`;
+  const detail = `Table "${table}" is new, but the consumer group "${group}" has read records for an older one. Use another table, or delete the group and the topic "${between}".`;
   throw new BitacoraError('topic_unusable', detail);
 }
 
 export interface FreshStart extends Names {
-  /** Whether the stream can make several records of one, as `flatMap` does. */
-  readonly mayMultiply: boolean;
   /** Whether the stream refuses to start if records might count twice. Otherwise it only warns. */
   readonly isStrict: boolean;
   readonly warn: (text: string) => void;
@@ -71,11 +69,11 @@ export interface FreshStart extends Names {
 
 /**
  * Lets a group without offsets begin behind the records that an earlier run has left in the repartition topic. The
- * stream is about to read its source from the start, so they would count twice. It skips none if the source lacks
- * one of their originals, because they may then be the only copy of work that is still to do.
+ * stream is about to read its source from the start, so they would count twice. It skips none if the source may have
+ * lost records, because they may then be the only copy of work that is still to do.
  */
 export async function skipLeftovers(client: KafkaClient, start: FreshStart): Promise<void> {
-  const { group, source, between, mayMultiply, warn } = start;
+  const { group, source, between, warn } = start;
   const [input, left] = [client.topic(source), client.topic(between)];
   const [inputs, kept, written] = await Promise.all([input.ends(), left.ends(), left.highWatermarks()]);
   if (kept.every(({ partition, earliest }) => earliest === written[partition])) return;
@@ -86,8 +84,9 @@ export async function skipLeftovers(client: KafkaClient, start: FreshStart): Pro
     });
   await Promise.all(inputs.map(({ partition }) => endTransaction(partition)));
   await untilTransactionsEnd(between, left, written);
-  if (!(await hasRecords(left))) return;
-  if (!(await hasAllOriginals(input, left, mayMultiply))) return keepLeftovers(client, start, inputs.length);
+  const leftTimes = await firstTimesOf(left);
+  if (leftTimes === undefined) return;
+  if (!(await isWholeSince(input, leftTimes.newestMs))) return keepLeftovers(client, start, inputs.length);
   const skipped = await restoreOffsets(client, group, {
     [source]: inputs.map(({ earliest }) => ({ position: earliest })),
     [between]: written.map((position) => ({ position })),
@@ -115,10 +114,37 @@ async function keepLeftovers(client: KafkaClient, start: FreshStart, partitions:
   );
 }
 
-/** Whether the topic has a committed record. Its offsets alone may stand for markers and aborted records. */
-async function hasRecords(log: Log): Promise<boolean> {
-  for (const { partition, earliest } of await log.ends()) {
-    if (await mayHave(log, partition, earliest, ({ offsets, count }) => offsets[count - 1]! >= earliest)) return true;
+/**
+ * Whether Kafka has removed no record of the source, and the source is as old as a regrouped record with the timestamp
+ * `leftMs`. A recreated source begins at offset 0 too, but its records are newer.
+ */
+async function isWholeSince(source: Log, leftMs: number): Promise<boolean> {
+  if ((await source.describe())?.cleanupPolicy !== 'delete') return false;
+  if ((await source.ends()).some(({ earliest }) => earliest > 0)) return false;
+  return ((await firstTimesOf(source))?.oldestMs ?? Infinity) <= leftMs;
+}
+
+/**
+ * Returns the range of timestamps among the first committed records of each partition, or undefined if the topic has
+ * none. Its offsets alone may stand for markers and aborted records.
+ */
+async function firstTimesOf(log: Log): Promise<{ oldestMs: number; newestMs: number } | undefined> {
+  let [oldestMs, newestMs] = [Infinity, -Infinity];
+  for (const { partition, earliest, end } of await log.ends()) {
+    const reader = new PartitionReader(log, partition);
+    let hasRecord = false;
+    for (let from = earliest; from < end && !hasRecord; ) {
+      const { batches, to } = await reader.first({ from, to: end }, checkWindowBytes);
+      await passOn(batches, ({ count, offsets, timestampsMs }) => {
+        for (let i = 0; i < count; i += 1) {
+          if (offsets[i]! < earliest) continue;
+          hasRecord = true;
+          oldestMs = Math.min(oldestMs, timestampsMs[i]!);
+          newestMs = Math.max(newestMs, timestampsMs[i]!);
+        }
+      });
+      from = to;
+    }
   }
-  return false;
+  return oldestMs > newestMs ? undefined : { oldestMs, newestMs };
 }

@@ -90,7 +90,7 @@ export async function areCurrent(
 }
 
 /** Whether a batch from `start` on passes the test, or Kafka has removed records there. */
-export async function mayHave(log: Log, partition: number, start: number, test: (batch: RecordSlices) => boolean) {
+async function mayHave(log: Log, partition: number, start: number, test: (batch: RecordSlices) => boolean) {
   const reader = new PartitionReader(log, partition);
   const { end } = (await log.ends())[partition]!;
   let isFound = false;

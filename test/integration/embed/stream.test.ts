@@ -601,6 +601,7 @@ describe(`stream on ${kafkaName}`, function () {
     };
     for (const [what, lose] of [
       ['have expired', () => expire(2)],
+      ['have expired, and others have their time', () => Promise.all([book(7, 1), book(-7, 1)]).then(() => expire(2))],
       ['have expired, and the empty table was deleted', () => Promise.all([expire(2), dropTopic(target)])],
       ['were in a source that was recreated', recreateSource],
     ] as const) {
@@ -611,7 +612,7 @@ describe(`stream on ${kafkaName}`, function () {
       });
     }
 
-    it('refuses with the new defaults if one of two originals with equal times is lost, until their topic is deleted', async () => {
+    it('refuses with the new defaults if the source has lost a record, until their topic is deleted', async () => {
       await Promise.all([forgetGroup(), expire(1), dropTopic(target)]);
       const start = () => run(spending(), { defaults: '0.5' });
       for (const _attempt of [1, 2]) expect(await start().then(() => '', String)).to.include('defaults 0.5');
@@ -619,31 +620,14 @@ describe(`stream on ${kafkaName}`, function () {
       await start();
       await expectResults({ ana: 120 });
     });
-  });
 
-  it('skips what flatMap has made in an earlier run, although the source has lost older records', async () => {
-    const twice = stream(orders, json<Order>())
-      .flatMap((each) => [each, each])
-      .groupBy((each) => each.customer)
-      .reduce((sum, each) => sum + each.amount, 0)
-      .toTable(target);
-    const at = (amount: number, timestampMs: number) => ({
-      ...order('ana', amount),
-      partition: 0,
-      timestamp: String(timestampMs),
+    it('refuses with the new defaults if the source is compacted', async () => {
+      await Promise.all([forgetGroup(), dropTopic(orders)]);
+      await eventually(() => createTopic(kafka, orders, { partitions: 3, config: { 'cleanup.policy': 'compact' } }));
+      await book(20, 1);
+      const refusal = await run(spending(), { defaults: '0.5' }).then(() => '', String);
+      expect(refusal).to.include('An earlier run has left records');
     });
-    await produceRaw(kafka, orders, [at(1_000, 10), at(5, 30), at(20, 20)]);
-    await withAdmin(kafka, async (admin) => {
-      await admin.fetchTopicOffsets(orders);
-      await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: '1' }] });
-    });
-    const first = await run(twice);
-    await expectResults({ ana: 50 });
-    await first.close();
-    await Promise.all([dropTopic(target), withAdmin(kafka, (admin) => admin.deleteGroups([first.name]))]);
-    await produceRaw(kafka, orders, [at(100, 40)]);
-    await run(twice, { defaults: '0.5' });
-    await expectResults({ ana: 250 });
   });
 
   it('skips a record of an earlier run that lies behind the open transaction of a crashed process', async () => {

@@ -19,7 +19,7 @@ import { LogFeed } from '../../../src/table/api/log-feed.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { View } from '../../../src/table/view.ts';
 import { registered, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
-import { isShortForm, runCount } from '../../support/generators/counts.ts';
+import { runCount, testCount } from '../../support/generators/counts.ts';
 import { testSeed } from '../../support/generators/seeds.ts';
 import { fixedTypes, untidyFields, untidyRows, untidyTypes } from '../../support/generators/untidy-rows.ts';
 import { Random } from '../../support/protocol/mutations.ts';
@@ -147,7 +147,7 @@ describe('rows that reach SQL as vectors', () => {
     return { random, options, columns, rows: untidyRows(random, 2_000, oftenPlain) };
   }
 
-  for (let seed = testSeed; seed < testSeed + runCount(isShortForm ? 2 : 30); seed += 1) {
+  for (let seed = testSeed; seed < testSeed + runCount(testCount(30)); seed += 1) {
     it(`give a copy what whole rows give it (seed ${seed})`, async () => {
       const { random, options, columns, rows } = drawn(seed);
       const hasRecords = seed % 5 < 2;
