@@ -14,7 +14,7 @@ import type { TypeName } from '../documents/types/field-type.ts';
 import { visitLeaves } from '../documents/types/leaves.ts';
 import { type TypeList, typesProblem } from '../documents/types/types.ts';
 import { timeMarkAt } from '../documents/value-text.ts';
-import type { Document } from '../json/bytes.ts';
+import { type Document, skipValue } from '../json/bytes.ts';
 
 export interface GuessedTypes {
   readonly types: TypeList;
@@ -41,6 +41,9 @@ const guessedMax = 32;
  */
 const presentShare = 0.02;
 const wholesMin = 5;
+const valueBytesMax = 80;
+/** The types cannot read all escapes, so only values in plain ASCII count for one. */
+const plainJson = /^(?:[ -[\]-~]|\\\/)*$/;
 
 // These patterns match the words of a field's name.
 const timeWords =
@@ -63,8 +66,10 @@ export class TypeGuess {
       const seen = getOrAdd(this.#fields, field, () => ({ ...emptySample(), quotedNumbers: [], plainNumbers: 0 }));
       if (timeMarkAt(document, at) > 0) this.#marked.add(field);
       const value = sampledValue(document, at);
-      addToSample(seen, value);
-      if (!/^-?(0|[1-9]\d*)(\.\d+)?$/.test(value.text)) return;
+      const end = skipValue(document.bytes, at, Math.min(document.end, at + valueBytesMax + 1));
+      const isPlain = end - at <= valueBytesMax && plainJson.test(document.bytes.toString('latin1', at, end));
+      addToSample(seen, isPlain ? value : { ...value, look: undefined });
+      if (!isPlain || !/^-?(0|[1-9]\d*)(\.\d+)?$/.test(value.text)) return;
       seen.plainNumbers += 1;
       if (value.isQuoted) seen.quotedNumbers.push(value.text);
     });

@@ -104,6 +104,12 @@ describe('the guess of types', () => {
     });
   });
 
+  it('gives no type to times with an escape that the type cannot read', () => {
+    const json = String.raw`"Jan 3, 2026 1:00:00\u202fPM"`;
+    expect(converted('time', json)).to.equal(undefined);
+    expect(guess(`{"a":${json},"b":"2026\\/01\\/03"}`).types).to.deep.equal({ b: 'time' });
+  });
+
   it('leaves ids, codes, durations and the times of a schema alone', () => {
     const numbers = { id: 1772359200, phone: 2125550100, created_by: 1772359200, response_time: 1772359200, time: 12 };
     const texts = { zip: '41001', amount: '007', version: '1.10', order: '42', date: 'today', opens: '10:00' };
