@@ -1,7 +1,7 @@
 import { truncateSync } from 'node:fs';
 import { expect } from 'chai';
 import { View } from '../../../../src/table/view.ts';
-import { isShortForm, runCount, testCount } from '../../../support/generators/counts.ts';
+import { runCount, testCount } from '../../../support/generators/counts.ts';
 import { testSeed } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { filesUnder } from '../../../support/rigs/cache-rig.ts';
@@ -80,8 +80,6 @@ async function wholeOf(ask: ExcerptRig['ask'], question: Question) {
   return { result: { count, groups, gaps, lines: entries.map((each) => JSON.stringify(each)) }, report };
 }
 
-const rounds = isShortForm ? 24 : 48;
-
 describe('a chain of questions to a topic that changes', () => {
   for (let seed = testSeed; seed < testSeed + runCount(testCount(18)); seed += 1) {
     it(`has the results of fresh reads (TEST_SEED=${seed} TEST_RUNS=1)`, async () => {
@@ -95,14 +93,14 @@ describe('a chain of questions to a topic that changes', () => {
         rig.isUntidy = true;
         rig.settings = { newestSchema: true };
         await rig.append(100);
-        for (let round = 0; round < rounds; round += 1) {
+        for (let round = 0; round < 48; round += 1) {
           const [name, change] = random.pick(Object.entries(changesOf(rig, random)));
           if (round % 2 === 1) await change();
           for (const path of folder && round % 5 === 4 ? filesUnder(folder).slice(0, 2) : []) {
             truncateSync(path, 100);
             damaged += 1;
           }
-          const theme = 3 * seed + Math.floor((3 * round) / rounds);
+          const theme = 3 * seed + Math.floor(round / 16);
           const questions = Array.from({ length: 1 + random.below(2) }, () => questionOf(rig, random, theme));
           story.push(`${round % 2 === 1 ? name : ''} ${JSON.stringify(questions)}`);
           const answers = await Promise.all(questions.map((question) => wholeOf(rig.ask.bind(rig), question)));
