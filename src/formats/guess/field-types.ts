@@ -42,8 +42,8 @@ const guessedMax = 32;
 const presentShare = 0.02;
 const wholesMin = 5;
 const valueBytesMax = 80;
-/** The types cannot read all escapes, so only values in plain ASCII count for one. */
-const plainJson = /^(?:[ -[\]-~]|\\\/)*$/;
+/** The types cannot read all escapes, so a value counts only in plain ASCII, apart from a zone's name at its end. */
+const plainJson = /^(?:[ -[\]-~]|\\\/)*(?:\((?:[^\\]|\\u00..)*\)")?$/;
 
 // These patterns match the words of a field's name.
 const timeWords =

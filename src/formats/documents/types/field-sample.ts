@@ -20,7 +20,7 @@ export interface SampledValue {
   readonly look: Look | undefined;
 }
 
-/** What some values of one field have shown. It is plain data, so that it can be sent to another thread. */
+/** The tally of some values of one field. It is plain data, so that it can be sent to another thread. */
 export interface FieldSample {
   /** Counts the values by their look, apart from placeholders. */
   readonly counts: Map<Look | undefined, number>;

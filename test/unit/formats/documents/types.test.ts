@@ -107,7 +107,8 @@ describe('the guess of types', () => {
   it('gives no type to times with an escape that the type cannot read', () => {
     const json = String.raw`"Jan 3, 2026 1:00:00\u202fPM"`;
     expect(converted('time', json)).to.equal(undefined);
-    expect(guess(`{"a":${json},"b":"2026\\/01\\/03"}`).types).to.deep.equal({ b: 'time' });
+    const local = J('Sun Mar 01 2026 10:00:00 GMT+0100 (Mitteleuropäische Normalzeit)');
+    expect(guess(`{"a":${json},"b":"2026\\/01\\/03","c":${local}}`).types).to.deep.equal({ b: 'time', c: 'time' });
   });
 
   it('leaves ids, codes, durations and the times of a schema alone', () => {
