@@ -38,7 +38,7 @@ export async function warningOfOffsets(
   const state = `table "${table}" is new, but the stream continues at its consumer group's offsets in "${source}"`;
   const cure = `stop the stream, and delete the table and the group, and the topic "${between}"`;
   const left = client.topic(between);
-  if ((await left.describe()) !== undefined && (await firstTimesOf(left)) !== undefined) {
+  if ((await left.describe()) !== undefined && (await firstTimeOf(left)) !== undefined) {
     return `${state}, and reduces the records in "${between}" too; if you have set those offsets back, ${cure}`;
   }
   const inputs = await client.topic(source).ends();
@@ -84,9 +84,9 @@ export async function skipLeftovers(client: KafkaClient, start: FreshStart): Pro
     });
   await Promise.all(inputs.map(({ partition }) => endTransaction(partition)));
   await untilTransactionsEnd(between, left, written);
-  const leftTimes = await firstTimesOf(left);
-  if (leftTimes === undefined) return;
-  if (!(await isWholeSince(input, leftTimes.newestMs))) return keepLeftovers(client, start, inputs.length);
+  const leftMs = await firstTimeOf(left);
+  if (leftMs === undefined) return;
+  if (!(await isWholeSince(input, leftMs))) return keepLeftovers(client, start, inputs.length);
   const skipped = await restoreOffsets(client, group, {
     [source]: inputs.map(({ earliest }) => ({ position: earliest })),
     [between]: written.map((position) => ({ position })),
@@ -104,7 +104,7 @@ async function keepLeftovers(client: KafkaClient, start: FreshStart, partitions:
   // Another process may have written the records a moment ago, or have skipped them.
   if (await hasOffset(writer, source, [...Array(partitions).keys()], true).finally(() => writer.close())) return;
   if (isStrict) {
-    const detail = `An earlier run has left records in "${between}", and "${source}" may lack some of their originals. Delete the topic "${between}" to count only what the source has. Or, to reduce those records too and risk counting some twice, run the stream once with resumeAfterPause: false, which overrides defaults 0.5.`;
+    const detail = `An earlier run has left records in "${between}", and "${source}" may lack some of their originals. Delete the topic "${between}" to count only what the source has. Or, to reduce those records too and risk counting some twice, run the stream once without resumeAfterPause and without defaults 0.5.`;
     throw new BitacoraError('topic_unusable', detail);
   }
   warn(
@@ -116,20 +116,20 @@ async function keepLeftovers(client: KafkaClient, start: FreshStart, partitions:
 
 /**
  * Whether Kafka has removed no record of the source, and the source is as old as a regrouped record with the timestamp
- * `leftMs`. A recreated source begins at offset 0 too, but its records are newer.
+ * `leftMs`. A recreated source begins at offset 0 too, but its records are newer unless somebody has dated them back.
  */
 async function isWholeSince(source: Log, leftMs: number): Promise<boolean> {
   if ((await source.describe())?.cleanupPolicy !== 'delete') return false;
   if ((await source.ends()).some(({ earliest }) => earliest > 0)) return false;
-  return ((await firstTimesOf(source))?.oldestMs ?? Infinity) <= leftMs;
+  return ((await firstTimeOf(source)) ?? Infinity) <= leftMs;
 }
 
 /**
- * Returns the range of timestamps among the first committed records of each partition, or undefined if the topic has
+ * Returns the oldest timestamp among the first committed records of each partition, or undefined if the topic has
  * none. Its offsets alone may stand for markers and aborted records.
  */
-async function firstTimesOf(log: Log): Promise<{ oldestMs: number; newestMs: number } | undefined> {
-  let [oldestMs, newestMs] = [Infinity, -Infinity];
+async function firstTimeOf(log: Log): Promise<number | undefined> {
+  let oldestMs: number | undefined;
   for (const { partition, earliest, end } of await log.ends()) {
     const reader = new PartitionReader(log, partition);
     let hasRecord = false;
@@ -139,12 +139,11 @@ async function firstTimesOf(log: Log): Promise<{ oldestMs: number; newestMs: num
         for (let i = 0; i < count; i += 1) {
           if (offsets[i]! < earliest) continue;
           hasRecord = true;
-          oldestMs = Math.min(oldestMs, timestampsMs[i]!);
-          newestMs = Math.max(newestMs, timestampsMs[i]!);
+          oldestMs = Math.min(oldestMs ?? Infinity, timestampsMs[i]!);
         }
       });
       from = to;
     }
   }
-  return oldestMs > newestMs ? undefined : { oldestMs, newestMs };
+  return oldestMs;
 }

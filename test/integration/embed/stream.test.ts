@@ -571,14 +571,18 @@ describe(`stream on ${kafkaName}`, function () {
         await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(count) }] });
       });
 
-    beforeEach(async () => {
-      for (const amount of [5, 20]) await book(amount, 1);
+    const runStuck = async (records: number) => {
       const failing = stream(orders, json<Order>())
         .groupBy((each) => each.customer)
         .reduce<number>(() => expect.fail(), 0);
       const stuck = await run(failing.toTable(target), { onError: 'retry' });
-      await until(async () => (await stuck.status()).records === 2);
+      await until(async () => (await stuck.status()).records === records);
       await stuck.close();
+    };
+
+    beforeEach(async () => {
+      for (const amount of [5, 20]) await book(amount, 1);
+      await runStuck(2);
       await book(100);
     });
 
@@ -619,6 +623,13 @@ describe(`stream on ${kafkaName}`, function () {
       await dropTopic(`${spending().name}-repartition`);
       await start();
       await expectResults({ ana: 120 });
+    });
+
+    it('still keeps them after a run on the recreated source has added newer ones', async () => {
+      await Promise.all([forgetGroup(), recreateSource()]);
+      await runStuck(1);
+      await forgetGroup();
+      expect(await warningsOfRun()).to.include('also reduces the records');
     });
 
     it('refuses with the new defaults if the source is compacted', async () => {
