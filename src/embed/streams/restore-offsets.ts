@@ -20,8 +20,14 @@ export function taskWriter(client: KafkaClient, group: string, topic: string, pa
 /**
  * Commits the saved positions and returns them, unless the consumer group has an offset for one of them. They need one
  * transaction, because a process that ignores saved positions reads each partition without an offset from its start.
+ * Offsets that are still as in `replaced` do not count, and are overwritten.
  */
-export async function restoreOffsets(client: KafkaClient, group: string, saved: Positions): Promise<SourceOffset[]> {
+export async function restoreOffsets(
+  client: KafkaClient,
+  group: string,
+  saved: Positions,
+  replaced: Positions = {},
+): Promise<SourceOffset[]> {
   // All processes share this id, so a slow one cannot set back the offsets from which another has continued.
   const writer = client.transactionalWriter(`${group}:resume`, group);
   const backoff = new Backoff(100, 10_000);
@@ -30,11 +36,11 @@ export async function restoreOffsets(client: KafkaClient, group: string, saved: 
       try {
         await writer.begin();
         const offsets = await offsetsOf(client, saved);
-        if (offsets.length === 0 || (await hasAny(writer, offsets, true))) return [];
+        if (offsets.length === 0 || (await hasAny(writer, offsets, true, replaced))) return [];
         // If the table is empty, such a process may be running already. Once fenced, it waits for the pending offsets.
         const isRestored = await writer.commitOffsetsIf(offsets, async () => {
           await Promise.all(offsets.map(({ topic, partition }) => fence(taskWriter(client, group, topic, partition))));
-          return !(await hasAny(writer, offsets, false));
+          return !(await hasAny(writer, offsets, false, replaced));
         });
         return isRestored ? offsets : [];
       } catch (error) {
@@ -85,31 +91,35 @@ export function fence(writer: TransactionalWriter): Promise<void> {
 }
 
 /**
- * Whether the consumer group has an offset in one of these partitions. With `requireStable`, it waits for open
- * transactions, but only if it sees no offset: a busy process nearly always has one open.
+ * Whether the consumer group has an offset in one of these partitions, other than those in `ignored`. With
+ * `requireStable`, it waits for open transactions, but only if it sees no offset: a busy process nearly always has one.
  */
 export async function hasOffset(
   writer: TransactionalWriter,
   topic: string,
   partitions: number[],
   requireStable: boolean,
+  ignored: Positions[string] = [],
 ): Promise<boolean> {
-  if ((await writer.positions(topic, partitions, false)).some(Boolean)) return true;
+  const counts = (offset: Position | undefined, index: number): boolean =>
+    offset !== undefined && offset.position !== ignored[partitions[index]!]?.position;
+  if ((await writer.positions(topic, partitions, false)).some(counts)) return true;
   if (!requireStable) return false;
   const offsets = await writer.positions(topic, partitions, true).catch((error: unknown) => {
     throw asLogError(error, `learn where the stream has stopped in "${topic}"`);
   });
-  return offsets.some(Boolean);
+  return offsets.some(counts);
 }
 
 async function hasAny(
   writer: TransactionalWriter,
   offsets: readonly SourceOffset[],
   requireStable: boolean,
+  ignored: Positions,
 ): Promise<boolean> {
   for (const topic of new Set(offsets.map((each) => each.topic))) {
     const partitions = offsets.filter((each) => each.topic === topic).map(({ partition }) => partition);
-    if (await hasOffset(writer, topic, partitions, requireStable)) return true;
+    if (await hasOffset(writer, topic, partitions, requireStable, ignored[topic])) return true;
   }
   return false;
 }

@@ -12,7 +12,7 @@ import { untilTransactionsEnd } from './open-transactions.ts';
 import type { Plan } from './plan.ts';
 import { hasOffset, refusePartialResume, restoreOffsets, taskWriter } from './restore-offsets.ts';
 import { forgetPositions, SavedPositions } from './saved-positions.ts';
-import { refuseLostTable, skipLeftovers, warningOfOffsets } from './starting-over.ts';
+import { EmptyStart } from './starting-over.ts';
 import { type Counts, type OnError, Task } from './task.ts';
 import { areCurrent, savedHeader, TrailKeeper } from './trail.ts';
 import { Fold, Route, type RouteOptions, type Work } from './work.ts';
@@ -157,7 +157,16 @@ export class RunningStream extends Openable {
       const results = bound(target, table.format);
       const found = await client.topic(target).describe();
       const isNew = found === undefined;
-      if (isNew) await this.#checkNewTable(topic);
+      const start = new EmptyStart({
+        client,
+        group: this.name,
+        source: source.topic,
+        between: topic,
+        table: target,
+        isStrict: this.#mayResume,
+        warn: (text) => this.#warn(text),
+      });
+      const refusal = isNew ? await start.checkNewTable() : undefined;
       // The table's topic must not have retention. If Kafka deleted a result, the key would start again from the
       // initial value.
       const whyUnfit = found && unfit(found, { retention: { isAllowed: false } });
@@ -170,6 +179,7 @@ export class RunningStream extends Openable {
         value: results,
         createWithPartitions: partitions,
       });
+      if (refusal !== undefined) throw refusal;
       const between = client.topic(topic);
       this.#tidying = setInterval(() => void this.#tidy(topic), tidyEveryMs).unref();
       // The internal topic that regroups records by key is created with the table's number of partitions, and never
@@ -179,7 +189,8 @@ export class RunningStream extends Openable {
       route.partitions = regrouped.partitions;
       if (this.#mayResume) this.#saved = await SavedPositions.open(kafka, this.name, description, output);
       const saved = this.#saved?.ofReduce(regrouped);
-      await this.#checkPosition(route, partitions, isNew, saved);
+      const hasBegun = this.#table.size === 0 && (await this.#beginEmptyTable(start, partitions, isNew));
+      if (!hasBegun) await this.#checkPosition(route, partitions, saved);
       if (this.#saved !== undefined) await refusePartialResume(client, this.name, source.topic, this.#saved);
       this.#stages.set(topic, {
         log: between,
@@ -256,13 +267,18 @@ export class RunningStream extends Openable {
     return this.#options.resumeAfterPause ?? defaultsIn(this.#options)?.resumeAfterPause ?? false;
   }
 
-  /** A user may have set the offsets of the source on purpose, so those are no reason to refuse a new table. */
-  async #checkNewTable(between: string): Promise<void> {
-    const { source, target } = this.#plan;
-    const { client } = this.#kafka;
-    await refuseLostTable(client, this.name, between, target);
-    const warning = await warningOfOffsets(client, { group: this.name, source: source.topic, between }, target);
-    if (warning !== undefined) this.#warn(warning);
+  /** Prepares the start with an empty table. Returns false if only the saved copy has the position in the source. */
+  async #beginEmptyTable(start: EmptyStart, sourcePartitions: number, isTableNew: boolean): Promise<boolean> {
+    // A task saves its position and its offset together, so the offsets are read last.
+    const hasSaved = await this.#saved?.hasAny([...Array(sourcePartitions).keys()]);
+    const offsets = await start.offsets();
+    if (hasSaved && !offsets.routed.some(Boolean)) {
+      if (!isTableNew) return false;
+      // Without topic ids, a new table finds the positions of an earlier one.
+      await forgetPositions(this.#kafka.client, this.name);
+    }
+    await start.begin(offsets);
+    return true;
   }
 
   /**
@@ -272,7 +288,6 @@ export class RunningStream extends Openable {
   async #checkPosition(
     route: RouteOptions['target'],
     sourcePartitions: number,
-    isTableNew: boolean,
     ofReduce: SavedPositions | undefined,
   ): Promise<void> {
     const { source, target } = this.#plan;
@@ -286,21 +301,6 @@ export class RunningStream extends Openable {
       // Do not wait for open transactions yet. One may belong to a crashed resume, which `restoreOffsets` ends.
       if (await isKnown(false)) return;
       // Kafka drops the offsets of a group that has had no member for `offsets.retention.minutes`.
-      if (!hasResults) {
-        const hasSaved = await this.#saved?.hasAny(inputs);
-        if (await hasOffset(group, source.topic, inputs, false)) return;
-        // An empty table starts over. Without topic ids, a new one finds the positions of an earlier one.
-        if (hasSaved && isTableNew) await forgetPositions(client, this.name);
-        if (!hasSaved || isTableNew) {
-          return await skipLeftovers(client, {
-            group: this.name,
-            source: source.topic,
-            between: route.topic,
-            isStrict: this.#mayResume,
-            warn: (text) => this.#warn(text),
-          });
-        }
-      }
       if (ofReduce !== undefined) {
         await Promise.all([route.topic, target].map((topic) => untilTransactionsEnd(topic, client.topic(topic))));
       }

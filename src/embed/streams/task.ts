@@ -201,7 +201,7 @@ export class Task {
     const found = ofGroup === undefined ? await this.#savedPosition() : undefined;
     // The source of a table saves a position before its first record, so that a missing one means an incomplete copy.
     const committed = (ofGroup ?? found)?.position ?? (trail?.isOfReduce === false ? earliest : undefined);
-    // A process that saves no positions commits no metadata, and nothing is known of the records that it has read.
+    // A process that saves no positions commits no `unsavedEnd`, and nothing is known of the records that it has read.
     const unsavedEnd = /^unsavedEnd=(\d+)$/.exec(ofGroup?.metadata ?? '')?.[1] ?? found?.unsavedEnd;
     await trail?.begin(Number(unsavedEnd ?? committed ?? earliest));
     if (committed === undefined) return earliest;

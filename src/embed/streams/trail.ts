@@ -21,9 +21,12 @@ export interface Position extends Trail {
 /** Marks a record of the repartition topic whose transaction has also saved a position. */
 export const savedHeader = 'bitacora-saved';
 
+/** Tells a stream's own offsets in its source from those that a user has set. The number is the format's version. */
+export const ownMetadata = 'bitacora-stream=1';
+
 /** Returns the metadata for the consumer group's offset. */
 export function metadataOf({ unsavedEnd }: Trail): string {
-  return unsavedEnd === undefined ? '' : `unsavedEnd=${unsavedEnd}`;
+  return unsavedEnd === undefined ? ownMetadata : `unsavedEnd=${unsavedEnd}`;
 }
 
 /** Keeps the trail of one task. */

@@ -30,7 +30,7 @@ export interface PartitionRecords {
   readonly records: readonly EncodableRecord[];
 }
 
-interface GroupOffset {
+export interface GroupOffset {
   readonly position: number;
   readonly metadata: string;
 }

@@ -82,10 +82,16 @@ describe(`stream on ${kafkaName}`, function () {
       .groupBy((each) => each.customer)
       .reduce((sum, each) => sum + each.amount, 0)
       .toTable(target);
-  const warningsOfRun = async (): Promise<string> => {
+  const warningsOfRun = async (options?: Partial<RunStreamOptions>): Promise<string> => {
     const warnings: string[] = [];
-    await run(spending(), { logger: { ...console, debug() {}, info() {}, warn: (line) => warnings.push(line) } });
+    const logger = { ...console, debug() {}, info() {}, warn: (line: string) => warnings.push(line) };
+    await run(spending(), { ...options, logger });
     return warnings.join();
+  };
+  /** Sets the group's offset in each partition of the topic, as a user does. */
+  const setOffsets = (topic: string, offsets: number[]) => {
+    const partitions = offsets.map((offset, partition) => ({ partition, offset: String(offset) }));
+    return withAdmin(kafka, (admin) => admin.setOffsets({ groupId: spending().name, topic, partitions }));
   };
   const expectResults = async (expected: object): Promise<void> => {
     await using table = await openTable({ brokers: brokers(), topic: target, value: json() });
@@ -561,6 +567,35 @@ describe(`stream on ${kafkaName}`, function () {
     });
   }
 
+  describe('whose table was deleted, and whose offsets a user has set', () => {
+    const between = () => `${spending().name}-repartition`;
+    const refuseOnce = async (): Promise<void> =>
+      void expect(await run(spending()).then(() => '', String)).to.include('run the stream again');
+
+    beforeEach(async () => {
+      for (const amount of [5, 20]) await produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0 }]);
+      const first = await run(spending());
+      await expectResults({ ana: 25 });
+      await first.close();
+      await dropTopic(target);
+      await produceRaw(kafka, orders, [{ ...order('ana', 100), partition: 0 }]);
+    });
+
+    it('counts each record once after all offsets were reset', async () => {
+      for (const topic of [orders, between()]) await setOffsets(topic, [0, 0, 0]);
+      await refuseOnce();
+      await Promise.all([run(spending()), run(spending())]);
+      await expectResults({ ana: 125 });
+    });
+
+    it('counts from those offsets on, and says so', async () => {
+      await setOffsets(orders, [1, 0, 0]);
+      await refuseOnce();
+      expect(await warningsOfRun()).to.include('may lack earlier records');
+      await expectResults({ ana: 120 });
+    });
+  });
+
   describe('with records that wait for reduce', () => {
     const book = (amount: number, timestampMs = amount) =>
       produceRaw(kafka, orders, [{ ...order('ana', amount), partition: 0, timestamp: String(timestampMs) }]);
@@ -592,9 +627,28 @@ describe(`stream on ${kafkaName}`, function () {
       await expectResults({ ana: 125 });
     });
 
+    it('reduces them without a warning after a restart', async () => {
+      expect(await warningsOfRun()).not.to.include('stream');
+      await expectResults({ ana: 125 });
+    });
+
+    for (const resumeAfterPause of [false, true]) {
+      it(`counts them once if a user has reset its offsets, with resumeAfterPause ${resumeAfterPause}`, async () => {
+        await setOffsets(orders, [0, 0, 0]);
+        expect(await warningsOfRun({ resumeAfterPause })).to.include('skips the records');
+        await expectResults({ ana: 125 });
+      });
+    }
+
+    it('reduces them, and says so, if a user has set its offsets into the middle of the source', async () => {
+      await setOffsets(orders, [3, 0, 0]);
+      expect(await warningsOfRun({ defaults: '0.5' })).to.include('If you have set those offsets back');
+      await expectResults({ ana: 25 });
+    });
+
     it('reduces them, and says so, if only the empty table was deleted', async () => {
       await dropTopic(target);
-      expect(await warningsOfRun()).to.include('reduces the records in');
+      expect(await warningsOfRun()).to.include('may lack earlier records');
       await expectResults({ ana: 125 });
     });
 
