@@ -1,14 +1,19 @@
 import type { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
 import { KafkaError } from '../../kafka/protocol/errors.ts';
-import { isFenced, type SourceOffset, type TransactionalWriter } from '../../kafka/write/transactional-writer.ts';
+import {
+  type GroupOffset,
+  isFenced,
+  type SourceOffset,
+  type TransactionalWriter,
+} from '../../kafka/write/transactional-writer.ts';
 import { Backoff, pause, systemClock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { SavedPositions } from './saved-positions.ts';
 import { metadataOf, type Position } from './trail.ts';
 
-/** The saved position of each partition, by topic. */
-type Positions = Readonly<Record<string, readonly (Position | undefined)[]>>;
+/** The position of each partition, by topic. */
+type Positions = Readonly<Record<string, readonly (Position | GroupOffset | undefined)[]>>;
 
 const unknownAttemptsMax = 5;
 
@@ -131,7 +136,8 @@ async function offsetsOf(client: KafkaClient, saved: Positions): Promise<SourceO
     for (const [partition, found] of positions.entries()) {
       // A position beyond the end belongs to an earlier topic of this name.
       if (found === undefined || found.position > ends[partition]!) continue;
-      offsets.push({ topic, partition, position: found.position, metadata: metadataOf(found) });
+      const metadata = 'metadata' in found ? found.metadata : metadataOf(found);
+      offsets.push({ topic, partition, position: found.position, metadata });
     }
   }
   return offsets;

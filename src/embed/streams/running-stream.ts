@@ -369,6 +369,7 @@ export class RunningStream extends Openable {
     const task = new Task({
       topic,
       partition,
+      isSource: topic === this.#plan.source.topic,
       log,
       writer: taskWriter(client, this.name, topic, partition),
       saved,

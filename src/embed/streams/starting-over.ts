@@ -8,7 +8,7 @@ import { type GroupOffset, isFenced } from '../../kafka/write/transactional-writ
 import { BitacoraError } from '../../runtime/errors.ts';
 import { untilTransactionsEnd } from './open-transactions.ts';
 import { fence, hasOffset, restoreOffsets, taskWriter } from './restore-offsets.ts';
-import { ownMetadata } from './trail.ts';
+import { isOwn } from './trail.ts';
 
 /** The offset of a consumer group in each partition of a topic. */
 type Offsets = readonly (GroupOffset | undefined)[];
@@ -32,9 +32,11 @@ export interface StartOptions {
   readonly warn: (text: string) => void;
 }
 
-/** Whether the stream has committed the offset. A user's offsets lack the mark, and so do those of older releases. */
-const isOwn = (offset: GroupOffset): boolean => offset.metadata === ownMetadata;
 const isPastZero = (offset: GroupOffset | undefined): offset is GroupOffset => (offset?.position ?? 0) > 0;
+/** Whether the stream stands where it has stopped in its source, because nobody else has set an offset there. */
+const isContinued = ({ routed }: GroupOffsets): boolean =>
+  routed.some(Boolean) && routed.every((each) => each === undefined || isOwn(each));
+const hasReduced = ({ reduced }: GroupOffsets): boolean => reduced.filter(isPastZero).some(isOwn);
 
 /** The checks of one start of a stream whose table has no results. */
 export class EmptyStart {
@@ -65,32 +67,33 @@ export class EmptyStart {
    */
   async checkNewTable(): Promise<BitacoraError | undefined> {
     const { client, group, between, table } = this.#options;
-    const { routed, reduced } = await this.offsets();
+    const offsets = await this.offsets();
     // Another process may have created the table and committed offsets a moment ago.
     if ((await client.topic(table).describe()) !== undefined) return undefined;
-    const hasRead = routed.filter(isPastZero).some(isOwn);
-    if (!reduced.some(Boolean)) {
-      if (hasRead) await this.#warnIfLate(routed);
+    if (!offsets.reduced.some(Boolean)) {
+      if (isContinued(offsets)) await this.#warnIfLate(offsets);
       return undefined;
     }
     const detail = `Table "${table}" is new, but the consumer group "${group}" has read records for an older one. Use another table, or delete the group and the topic "${between}".`;
-    if (hasRead) throw new BitacoraError('topic_unusable', detail);
+    if (isContinued(offsets) && hasReduced(offsets)) throw new BitacoraError('topic_unusable', detail);
     return new BitacoraError('topic_unusable', `${detail} If you have set its offsets yourself, run the stream again.`);
   }
 
-  /** Deals with the records that wait in the repartition topic, unless the stream continues where it has stopped. */
+  /** Deals with the records that wait in the repartition topic, and warns if the table may lack earlier ones. */
   async begin(offsets: GroupOffsets): Promise<void> {
-    const { client, between, table } = this.#options;
-    const { routed, reduced } = offsets;
-    if (routed.some(Boolean) && routed.every((each) => each === undefined || isOwn(each))) return;
-    if (!routed.some(isPastZero)) return this.#startOver(offsets);
-    if ((await firstTimeOf(client.topic(between), reduced)) !== undefined) {
+    const { client, between } = this.#options;
+    if (isContinued(offsets)) {
+      // Another program may have recreated the table.
+      if (hasReduced(offsets)) await this.#warnIfLate(offsets);
+    } else if (!offsets.routed.some(isPastZero)) {
+      await this.#startOver(offsets);
+    } else if ((await firstTimeOf(client.topic(between), offsets.reduced)) === undefined) {
+      await this.#warnIfLate(offsets);
+    } else {
       this.#warn(
         `the table is empty, and the stream continues at its offsets, and reduces the records in "${between}"`,
         'If you have set those offsets back, some records count twice.',
       );
-    } else if ((await client.topic(table).highWatermarks()).every((end) => end === 0)) {
-      await this.#warnIfLate(routed);
     }
   }
 
@@ -119,7 +122,8 @@ export class EmptyStart {
     if (!(await isWholeSince(input, leftMs))) return this.#keepLeftovers(offsets);
     const wanted = {
       [source]: inputs.map(({ earliest }) => ({ position: earliest })),
-      [between]: written.map((position) => ({ position })),
+      // These offsets get no mark, because the records before them were not reduced.
+      [between]: written.map((position) => ({ position, metadata: '' })),
     };
     const skipped = await restoreOffsets(client, group, wanted, { [source]: routed, [between]: reduced });
     if (skipped.length === 0) return;
@@ -141,8 +145,11 @@ export class EmptyStart {
     );
   }
 
-  async #warnIfLate(routed: Offsets): Promise<void> {
+  /** Warns if the table has never had a result, although the stream has passed records that the source still has. */
+  async #warnIfLate({ routed }: GroupOffsets): Promise<void> {
     const { client, source, table } = this.#options;
+    const results = client.topic(table);
+    if ((await results.describe()) !== undefined && (await results.highWatermarks()).some((end) => end > 0)) return;
     const inputs = await client.topic(source).ends();
     if (!inputs.some(({ partition, earliest }) => (routed[partition]?.position ?? 0) > earliest)) return;
     this.#warn(

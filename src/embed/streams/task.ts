@@ -7,7 +7,7 @@ import { BitacoraError, type ErrorCode, rootMessage } from '../../runtime/errors
 import type { Logger } from '../../runtime/logger.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import type { SavedPositions } from './saved-positions.ts';
-import { metadataOf, type Position, savedHeader, type TrailKeeper } from './trail.ts';
+import { isOwn, metadataOf, type Position, savedHeader, type TrailKeeper } from './trail.ts';
 import { Outbox, type SourceRecord, type Work } from './work.ts';
 
 /**
@@ -30,6 +30,8 @@ export interface Counts {
 export interface TaskOptions {
   readonly topic: string;
   readonly partition: number;
+  /** Whether the topic is the stream's source, and not its repartition topic. */
+  readonly isSource: boolean;
   readonly log: Log;
   readonly writer: TransactionalWriter;
   readonly saved: SavedPositions | undefined;
@@ -195,7 +197,7 @@ export class Task {
   }
 
   async #start(): Promise<number> {
-    const { topic, partition, log, writer, trail, logger } = this.#options;
+    const { topic, partition, isSource, log, writer, saved, trail, logger } = this.#options;
     const [ofGroup] = await writer.positions(topic, [partition]);
     const { earliest } = (await log.ends())[partition]!;
     const found = ofGroup === undefined ? await this.#savedPosition() : undefined;
@@ -216,8 +218,10 @@ export class Task {
     }
     const position = Math.max(committed, earliest);
     // Make the group and the saved copy agree now, because no further record may come. The group's offset may have been
-    // forgotten, reset by a user, or committed by a release that saves no positions.
-    if (this.#options.saved !== undefined) await this.#commitAt(position, []);
+    // forgotten, reset by a user, or committed by a release that saves no positions. For the same reason, mark an
+    // offset in the source as the stream's own, or the next start would take it for one that a user has just set.
+    const lacksMark = isSource && ofGroup !== undefined && !isOwn(ofGroup);
+    if (saved !== undefined || lacksMark) await this.#commitAt(position, []);
     return position;
   }
 

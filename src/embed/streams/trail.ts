@@ -1,7 +1,7 @@
 import type { Log, RecordSlices } from '../../kafka/log.ts';
 import { checkWindowBytes } from '../../kafka/read/all-keys.ts';
 import { PartitionReader, passOn } from '../../kafka/read/partition-reader.ts';
-import type { TransactionalWriter } from '../../kafka/write/transactional-writer.ts';
+import type { GroupOffset, TransactionalWriter } from '../../kafka/write/transactional-writer.ts';
 
 // Some processes save no positions: those without `resumeAfterPause`, and those without the right to. They leave the
 // saved positions of a stream with a table outdated. So each position has a trail, which reveals their later output.
@@ -21,8 +21,13 @@ export interface Position extends Trail {
 /** Marks a record of the repartition topic whose transaction has also saved a position. */
 export const savedHeader = 'bitacora-saved';
 
-/** Tells a stream's own offsets in its source from those that a user has set. The number is the format's version. */
-export const ownMetadata = 'bitacora-stream=1';
+/** Tells a stream's own offsets from those that a user has set. The number is the format's version. */
+const ownMetadata = 'bitacora-stream=1';
+
+/** Whether a task has committed the offset. A user's offsets lack the mark, and so do those of older releases. */
+export function isOwn({ metadata }: GroupOffset): boolean {
+  return metadata === ownMetadata || metadata.startsWith('unsavedEnd=');
+}
 
 /** Returns the metadata for the consumer group's offset. */
 export function metadataOf({ unsavedEnd }: Trail): string {

@@ -567,7 +567,7 @@ describe(`stream on ${kafkaName}`, function () {
     });
   }
 
-  describe('whose table was deleted, and whose offsets a user has set', () => {
+  describe('whose table was deleted', () => {
     const between = () => `${spending().name}-repartition`;
     const refuseOnce = async (): Promise<void> =>
       void expect(await run(spending()).then(() => '', String)).to.include('run the stream again');
@@ -588,7 +588,19 @@ describe(`stream on ${kafkaName}`, function () {
       await expectResults({ ana: 125 });
     });
 
-    it('counts from those offsets on, and says so', async () => {
+    it('counts each record once after a user has reset the offsets of reduce', async () => {
+      await setOffsets(between(), [0, 0, 0]);
+      await refuseOnce();
+      await run(spending());
+      await expectResults({ ana: 125 });
+    });
+
+    it('warns if another program has recreated the table', async () => {
+      await eventually(() => createTopic(kafka, target, { partitions: 3, config: { 'cleanup.policy': 'compact' } }));
+      expect(await warningsOfRun()).to.include('may lack earlier records');
+    });
+
+    it('counts from the offsets that a user has set, and says so', async () => {
       await setOffsets(orders, [1, 0, 0]);
       await refuseOnce();
       expect(await warningsOfRun()).to.include('may lack earlier records');
@@ -611,7 +623,10 @@ describe(`stream on ${kafkaName}`, function () {
         .groupBy((each) => each.customer)
         .reduce<number>(() => expect.fail(), 0);
       const stuck = await run(failing.toTable(target), { onError: 'retry' });
-      await until(async () => (await stuck.status()).records === records);
+      await until(async () => {
+        const status = await stuck.status();
+        return status.records === records && status.partitions.every(({ lag }) => lag !== undefined);
+      });
       await stuck.close();
     };
 
@@ -629,6 +644,22 @@ describe(`stream on ${kafkaName}`, function () {
 
     it('reduces them without a warning after a restart', async () => {
       expect(await warningsOfRun()).not.to.include('stream');
+      await expectResults({ ana: 125 });
+    });
+
+    it('warns only once of offsets that a user has set, also if some partitions are idle', async () => {
+      await setOffsets(orders, [2, 0, 0]);
+      await runStuck(1);
+      expect(await warningsOfRun()).not.to.include('stream');
+      await expectResults({ ana: 125 });
+    });
+
+    it('goes on with a new table if it has only skipped records', async () => {
+      await forgetGroup();
+      await runStuck(3);
+      await dropTopic(target);
+      expect(await run(spending()).then(() => '', String)).to.include('run the stream again');
+      await run(spending());
       await expectResults({ ana: 125 });
     });
 
