@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Browser, BrowserContext, Page } from 'playwright-core';
-import { startBrowser } from '../support/clients/browser.ts';
+import { goTo, startBrowser } from '../support/clients/browser.ts';
 import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
@@ -22,7 +22,6 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
   const shows = (text: string, on = page) => on.getByText(text).first().waitFor();
   const link = (name: string) => page.getByRole('link', { name, exact: true });
   const hasRows = (text: string) => page.locator('#result strong').getByText(text, { exact: true }).waitFor();
-  const enter = () => page.goto(explored.link);
 
   before(async function () {
     kafka = await ownKafka(this);
@@ -42,8 +41,9 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
     await Promise.all([browser?.close(), kafka?.stop()]);
   });
 
-  describe('in Chromium', () => {
-    beforeEach(async () => {
+  // The first step loads the console, and the others go on in its tab.
+  describe('on a journey in Chromium', () => {
+    before(async () => {
       context = await browser.newContext();
       context.setDefaultTimeout(60_000);
       page = await context.newPage();
@@ -51,51 +51,35 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
     });
     afterEach(async () => {
       await page?.unrouteAll({ behavior: 'ignoreErrors' });
-      await context?.close();
-      expect(errors).to.deep.equal([]);
+      expect(errors.splice(0)).to.deep.equal([]);
     });
+    after(() => context?.close());
 
-    it('asks for the link, takes its token out of the address, and works in a new tab', async () => {
+    it('asks for the link, takes its token out of the address, and lends it to a waiting tab and a new one', async () => {
       const origin = `http://127.0.0.1:${explored.port}`;
       await page.goto(origin);
       await shows('Open the link from your terminal');
-      await enter();
+      const shared = await context.newPage();
+      shared.on('pageerror', ({ message }) => errors.push(message));
+      await shared.goto(`${origin}/#/keys/products`);
+      await shows('Open that link in another tab', shared);
+      await page.goto(explored.link);
       await link('products').waitFor();
       expect(page.url()).to.equal(`${origin}/#/`);
+      await shared.bringToFront();
+      await shared.getByRole('heading', { name: 'products' }).waitFor();
+      await shared.close();
+      const other = await context.newPage();
+      await other.goto(origin);
+      await shows('products', other);
+      await other.close();
+    });
+
+    it('lists internal topics only on request', async () => {
       expect(await link('_schemas').count()).to.equal(0);
       await page.getByRole('button', { name: /^Internal/ }).click();
       await link('_schemas').waitFor();
       await expectAccessible(page);
-      const other = await context.newPage();
-      await other.goto(origin);
-      await shows('products', other);
-    });
-
-    it('shows a shared link in a new browser once another tab has opened the link from the terminal', async () => {
-      await page.goto(`http://127.0.0.1:${explored.port}/#/keys/products`);
-      await shows('Open that link in another tab');
-      await (await context.newPage()).goto(explored.link);
-      await page.bringToFront();
-      await page.getByRole('heading', { name: 'products' }).waitFor();
-    });
-
-    it('draws few of 5,000 topics, and searches and sorts all', async () => {
-      const topics = Array.from({ length: 5_000 }, (_, i) => ({
-        name: `t-${i}`,
-        partitions: 1,
-        records: i,
-        kind: 'log',
-      }));
-      await page.route('**/explore/topics', (route) => route.fulfill({ json: { kafka: 'k:9092', topics } }));
-      await enter();
-      await shows('The first 100 of 5,000.');
-      const names = () => page.locator('#topics tbody a').allTextContents();
-      await page.getByRole('button', { name: 'Records' }).click();
-      expect((await names()).slice(0, 2)).to.deep.equal(['t-4999', 't-4998']);
-      await page.getByLabel('Search topics').fill('T 1234');
-      expect(await names()).to.deep.equal(['t-1234']);
-      await page.keyboard.press('Enter');
-      await shows('The topic "t-1234" does not exist.');
     });
 
     it('shows the newest rows with progress, then the table, and keeps a choice when it was closed', async () => {
@@ -110,7 +94,6 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
         if (isHeld) for (const table of json.tables) Object.assign(table, reading);
         await route.fulfill({ json });
       });
-      await enter();
       await link('products').click();
       await shows('1 of 3 records');
       expect(await page.locator('#preview td').allTextContents()).to.deep.equal(['<b>2</b>', '<b>1</b>']);
@@ -127,6 +110,25 @@ describe(`the console under bitacora explore, on ${kafkaName}`, function () {
       await page.getByRole('button', { name: 'Get YAML' }).click();
       const yaml = await page.getByRole('region', { name: 'YAML' }).textContent();
       expect(yaml).to.match(/valueFormat: json\n +rows: records/);
+    });
+
+    it('draws few of 5,000 topics, and searches and sorts all', async () => {
+      const topics = Array.from({ length: 5_000 }, (_, i) => ({
+        name: `t-${i}`,
+        partitions: 1,
+        records: i,
+        kind: 'log',
+      }));
+      await page.route('**/explore/topics', (route) => route.fulfill({ json: { kafka: 'k:9092', topics } }));
+      await goTo(page, '#/');
+      await shows('The first 100 of 5,000.');
+      const names = () => page.locator('#topics tbody a').allTextContents();
+      await page.getByRole('button', { name: 'Records' }).click();
+      expect((await names()).slice(0, 2)).to.deep.equal(['t-4999', 't-4998']);
+      await page.getByLabel('Search topics').fill('T 1234');
+      expect(await names()).to.deep.equal(['t-1234']);
+      await page.keyboard.press('Enter');
+      await shows('The topic "t-1234" does not exist.');
     });
   });
 

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { expect } from 'chai';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { deferred } from '../../src/runtime/promises.ts';
-import { startBrowser } from '../support/clients/browser.ts';
+import { goTo, startBrowser } from '../support/clients/browser.ts';
 import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
@@ -86,8 +86,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await Promise.all([browser?.close(), kafka?.stop()]);
   });
 
-  it('finds an order and who changed it, then the hour with the most errors, and shares it', async () => {
-    await visit(view('/'), { timezoneId: 'Europe/Madrid' });
+  async function findWhoChangedAnOrder(): Promise<void> {
     await page.getByRole('link', { name: 'orders' }).click();
     await page.getByRole('searchbox', { name: 'Search text' }).fill('10643');
     await hasRows('1 row');
@@ -96,7 +95,9 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await shows('by bruno');
     await page.reload();
     await shows('by bruno');
+  }
 
+  async function findTheHourWithMostErrors(): Promise<void> {
     await button('Time zone: UTC').click();
     await button('This browser: Europe/Madrid').click();
     await page.getByRole('link', { name: 'Topics' }).click();
@@ -123,8 +124,10 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await button('Leave this value out').click();
     await hasRows('20 rows');
     expect(await page.getByRole('searchbox', { name: 'Filter' }).inputValue()).to.equal('level=error app!="pay (eu)"');
-    const mine = await shownRows();
+  }
 
+  /** Returns the arguments of `bitacora explore` in the command that the page offers. */
+  async function share(): Promise<string[]> {
     await button('Share').click();
     const command = (await page.getByRole('region', { name: 'Command' }).textContent())!;
     expect(command).to.not.include(started[0]!.token);
@@ -132,12 +135,48 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
       .trim()
       .split('\n');
     expect(words.slice(0, 4)).to.deep.equal(['bitacora', 'explore', kafka.brokerList, '--open']);
-    await visit(await explore(words.slice(2)), { timezoneId: 'Asia/Tokyo', viewport: { width: 390, height: 740 } });
+    return words.slice(2);
+  }
+
+  async function selectACutBarByKeyboard(): Promise<void> {
+    await goTo(page, '#/keys/logs?split=level&from=2025-10-25T22:08:00Z&to=2025-10-26T01:02:00Z&zone=UTC');
+    await hasRows('174 rows');
+    await hasBars('per 5 minutes');
+    await expectAccessible(page);
+    await plot().press('End');
+    await shows('2025-10-26 01:00Z to 2025-10-26 01:02Z');
+    for (const key of ['Home', 'Enter']) await plot().press(key);
+    await hasRows('2 rows');
+  }
+
+  async function openATombstone(): Promise<void> {
+    await goTo(page, '#/keys/orders?rows=records&search=10644');
+    await page.getByRole('link', { name: 'Deleted' }).click();
+    await shows('This record is a tombstone');
+    await expectAccessible(page);
+    await started[0]!.read('orders', { rows: 'keys' });
+  }
+
+  /** A colleague in another zone runs the shared command, and sees the same rows on a phone. */
+  async function openOnAPhone(words: string[], mine: string[]): Promise<void> {
+    await page.close();
+    await visit(await explore(words), { timezoneId: 'Asia/Tokyo', viewport: { width: 390, height: 740 } });
     await hasRows('20 rows');
     await button('error 20').waitFor();
     expect(await shownRows()).to.deep.equal(mine);
     const third = (await page.locator('#rows tbody tr').nth(2).boundingBox())!;
     expect(third.y + third.height).to.be.lessThan(740);
+  }
+
+  it('finds who changed an order and the hour with the most errors, selects a cut bar, and shares a view', async () => {
+    await visit(view('/'), { timezoneId: 'Europe/Madrid' });
+    await findWhoChangedAnOrder();
+    await findTheHourWithMostErrors();
+    const mine = await shownRows();
+    const words = await share();
+    await selectACutBarByKeyboard();
+    await openATombstone();
+    await openOnAPhone(words, mine);
   });
 
   it('tells the history command who deleted a key, or how to get a table of keys', async () => {
@@ -151,40 +190,6 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await explored.read('orders', { rows: 'records' });
     expect((await history()).stderr).to.include('set "Rows" to "Last of each key"');
     await explored.read('orders', { rows: 'keys' });
-  });
-
-  it('keeps a search cleared if the prefix or the filter changes before the page is drawn again', async () => {
-    const type = (label: string, text: string) =>
-      `{ const input = document.querySelector('[aria-label="${label}"]'); input.value = '${text}'; input.dispatchEvent(new Event('input')); }`;
-    const races = {
-      'prefix=1064': type('Search text', '') + type('Prefix of keys', '1064'),
-      'q=status': `location.replace(location.hash.replace('search=void', '')); ${type('Filter', 'status!=new')} document.forms.filter.requestSubmit();`,
-    };
-    for (const [parameter, script] of Object.entries(races)) {
-      await visit(view('/keys/orders?search=void&rows=keys'), {});
-      await hasRows('1 row');
-      await page.evaluate(script);
-      await eventually(() => expect(page.url()).to.include(parameter));
-      expect(page.url()).to.not.include('search=');
-      await hasRows('2 rows');
-      expect(await page.getByRole('searchbox', { name: 'Search text' }).inputValue()).to.equal('');
-    }
-  });
-
-  it('selects only the rows of a bar that the range cuts, on a page that everybody can use', async () => {
-    await visit(view('/keys/logs?split=level&from=2025-10-25T22:08:00Z&to=2025-10-26T01:02:00Z'), {});
-    await hasRows('174 rows');
-    await hasBars('per 5 minutes');
-    await expectAccessible(page);
-    await plot().press('End');
-    await shows('2025-10-26 01:00Z to 2025-10-26 01:02Z');
-    for (const key of ['Home', 'Enter']) await plot().press(key);
-    await hasRows('2 rows');
-    await page.evaluate("location.hash = '#/keys/orders?rows=records&search=10644'");
-    await page.getByRole('link', { name: 'Deleted' }).click();
-    await shows('This record is a tombstone');
-    await expectAccessible(page);
-    await started[0]!.read('orders', { rows: 'keys' });
   });
 
   it('[nightly] keeps the preview until the first result, and takes no choice in an outdated histogram', async () => {
@@ -341,6 +346,33 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
       tab = new ConsoleTab();
     });
     afterEach(() => tab.close());
+
+    it('keeps a search cleared if the prefix or the filter changes before the page is drawn again', async () => {
+      const races = {
+        async 'prefix=1064'() {
+          tab.holdTimers();
+          await tab.fill('Search text', '');
+          await tab.fill('Prefix of keys', '1064');
+          tab.runHeldTimers();
+        },
+        async 'q=status'() {
+          const input = await tab.find('Filter', 'input');
+          tab.go(new URL(tab.url).hash.replace('search=void', ''));
+          input.value = 'status!=new';
+          input.fire('input');
+          input.closest('form')!.fire('submit');
+        },
+      };
+      for (const [parameter, race] of Object.entries(races)) {
+        await open('/keys/orders?search=void&rows=keys');
+        await tab.hasRows('1 row');
+        await race();
+        await eventually(() => expect(tab.url).to.include(parameter));
+        expect(tab.url).to.not.include('search=');
+        await tab.hasRows('2 rows');
+        expect((await tab.find('Search text', 'input')).value).to.equal('');
+      }
+    });
 
     it('finds who deleted a key, by its prefix, by a search and among all records', async () => {
       for (const [name, sort] of [

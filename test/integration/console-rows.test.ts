@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import type { Browser, Page, Request } from 'playwright-core';
-import { startBrowser } from '../support/clients/browser.ts';
+import { goTo, startBrowser } from '../support/clients/browser.ts';
 import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { ask } from '../support/clients/http-client.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
@@ -15,10 +15,10 @@ describe('rows in the console', function () {
   this.timeout(240_000);
   const catalog = products(1_000);
   const cheapBikes = catalog.filter(({ value }) => value.category === 'bikes' && value.price < 2_000);
+  const errors: string[] = [];
   let browser: Browser;
   let page: Page;
   let node: TestNode;
-  let errors: string[];
 
   before(async function () {
     browser = await orSkip(this, startBrowser({ hosts: [] }));
@@ -36,7 +36,7 @@ describe('rows in the console', function () {
   });
 
   const put = (key: string, body: string) => ask(node, 'PUT', `/rpc?key=${key}`, { body });
-  const open = (hash: string) => page.goto(`http://127.0.0.1:${node.port}/#/${hash}`);
+  const open = (hash: string) => goTo(page, `#/${hash}`);
   const shows = (text: string) => page.getByText(text, { exact: true }).first().waitFor();
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const bar = () => page.getByRole('searchbox', { name: 'Filter' });
@@ -59,19 +59,20 @@ describe('rows in the console', function () {
     return readFile(await file.path(), 'utf8');
   };
 
-  describe('in Chromium', () => {
-    beforeEach(async () => {
+  // The steps share one tab.
+  describe('on a journey in Chromium', () => {
+    before(async () => {
       page = await browser.newPage();
-      errors = [];
       page.on('pageerror', ({ message }) => errors.push(message));
+      await page.goto(`http://127.0.0.1:${node.port}/#/keys/test?prefix=x:`);
     });
     afterEach(async () => {
-      await page.close();
-      expect(errors).to.deep.equal([]);
+      await page.unrouteAll();
+      expect(errors.splice(0)).to.deep.equal([]);
     });
+    after(() => page?.close());
 
     it('keeps digits and text as they are, in cells, filters and files', async () => {
-      await open('keys/test?prefix=x:');
       await shows('3 rows');
       expect(await lines()).to.deep.equal([
         'x:1|9007199254740993|<b>bold</b>',
@@ -128,6 +129,21 @@ describe('rows in the console', function () {
       await page.locator('th [aria-label="Values of category"]:focus').waitFor();
     });
 
+    it('shows in Changes which fields have changed', async () => {
+      await put('diff:1', '{"same":1,"id":9007199254740992,"gone":true}');
+      const read = page.waitForResponse(/rpc\/scan.*limit=10000/);
+      await open('changes/test?prefix=diff:');
+      await read;
+      await put('diff:1', '{"same":1,"id":9007199254740993,"new":"1"}');
+      await page.locator('.difference').waitFor();
+      expect(await page.locator('.difference div').allTextContents()).to.deep.equal([
+        'id 9007199254740992 → 9007199254740993',
+        'new none → "1"',
+        'gone true → none',
+      ]);
+      await expectAccessible(page);
+    });
+
     it('opens, edits and deletes a row on a phone, and keeps the filter', async () => {
       await page.setViewportSize({ width: 360, height: 740 });
       await put('edit:1', '{"state":"open","note":"first"}');
@@ -145,21 +161,6 @@ describe('rows in the console', function () {
       await shows('Deleted.');
       await page.getByRole('link', { name: '← Rows' }).click();
       await shows('No row matches.');
-    });
-
-    it('shows in Changes which fields have changed', async () => {
-      await put('diff:1', '{"same":1,"id":9007199254740992,"gone":true}');
-      const read = page.waitForResponse(/rpc\/scan.*limit=10000/);
-      await open('changes/test?prefix=diff:');
-      await read;
-      await put('diff:1', '{"same":1,"id":9007199254740993,"new":"1"}');
-      await page.locator('.difference').waitFor();
-      expect(await page.locator('.difference div').allTextContents()).to.deep.equal([
-        'id 9007199254740992 → 9007199254740993',
-        'new none → "1"',
-        'gone true → none',
-      ]);
-      await expectAccessible(page);
     });
   });
 

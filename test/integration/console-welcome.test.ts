@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
-import { startBrowser } from '../support/clients/browser.ts';
+import { goTo, startBrowser } from '../support/clients/browser.ts';
 import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
@@ -50,28 +50,12 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
   const link = (name: string) => page.getByRole('link', { name, exact: true });
   const welcome = () => page.getByRole('region', { name: 'Welcome to bitacora' });
 
-  it('writes a first key from the welcome, which then gives way to the charts', async () => {
-    const node = await start({ first: { valueFormat: 'json' } });
-    await visit(node.url);
-    await welcome().getByText('npx bitacora demo').waitFor();
-    expect(await page.locator('.chart').or(page.getByText('the only node')).count()).to.equal(0);
-    await expectAccessible(page);
-    await page.getByLabel('Key', { exact: true }).fill('a & b');
-    await page.getByLabel('Value').fill('{');
-    await button('Write').click();
-    await welcome().getByRole('alert').waitFor();
-    await page.getByLabel('Value').fill('{"name":"Cádiz"}');
-    await button('Write').click();
-    await page.getByRole('region', { name: 'Chosen key' }).getByText('"Cádiz"').waitFor();
-    await link('Overview').click();
-    await page.getByRole('img', { name: 'Reads: ' }).waitFor();
-    expect(await welcome().count()).to.equal(0);
-  });
-
   it('gives a command that loads the chosen table of this node, also on the empty page Rows', async () => {
     const node = await start({ one: {}, two: {} });
     const command = () => page.locator('pre', { hasText: 'bitacora load' }).textContent();
     await visit(node.url);
+    await welcome().getByText('npx bitacora demo').waitFor();
+    await expectAccessible(page);
     await page.getByLabel('Table to fill').selectOption('two');
     const shown = await command();
     await link('two').click();
@@ -82,6 +66,24 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
     await expectAccessible(page);
     expect(await outputOf(kafka, shown!.split(' ').slice(2))).to.include('Wrote 4 rows to table "two"');
     await page.getByText('Brass compass').waitFor();
+  });
+
+  it('writes a first key from the welcome, which then gives way to the charts', async () => {
+    const node = await start({ first: { valueFormat: 'json' } });
+    await tab.open(node.url);
+    await tab.shows('npx bitacora demo', '#welcome');
+    expect(tab.all('.chart').length).to.equal(0);
+    expect(tab.content).to.not.match(/the only node/i);
+    await tab.fill('Key', 'a & b');
+    await tab.fill('Value', '{');
+    await tab.click('Write');
+    await tab.one('#welcome [role=alert]');
+    await tab.fill('Value', '{"name":"Cádiz"}');
+    await tab.click('Write');
+    await tab.shows('"Cádiz"', '#detail');
+    await tab.click('Overview', 'a');
+    await until(() => tab.all('[role=img]').some((each) => each.getAttribute('aria-label')?.includes('Reads: ')));
+    expect(tab.all('#welcome').length).to.equal(0);
   });
 
   it('offers no write to a token that may only read', async () => {
@@ -160,19 +162,17 @@ describe(`a newcomer's first steps in the console, on ${kafkaName}`, function ()
       }
     };
 
-    it('names the days in the histogram, without overlaps at any width', async () => {
+    it('names the days in a chart of SQL and in the histogram, without overlaps at any width', async () => {
       const node = await start(tables);
-      await visit(`${node.url}/#/keys/shop.orders?zone=Europe%2FMadrid&every=1h`);
-      await expectDays();
-      expect(await page.locator('.scale span').allTextContents()).to.deep.equal(['0', '1']);
-    });
-
-    it('names the days in a chart of SQL, without overlaps at any width', async () => {
-      const node = await start(tables);
+      const scale = () => page.locator('.scale span').allTextContents();
       await visit(`${node.url}/#/sql/?sql=${encodeURIComponent('select "placedAt", "order" from "shop.orders"')}`);
       await button('Run').click();
       await expectDays();
-      expect(await page.locator('.scale span').allTextContents()).to.deep.equal(['-50', '0', '50', '100', '150']);
+      expect(await scale()).to.deep.equal(['-50', '0', '50', '100', '150']);
+      await goTo(page, '#/keys/shop.orders?zone=Europe%2FMadrid&every=1h');
+      await page.locator('#plot').waitFor();
+      await expectDays();
+      expect(await scale()).to.deep.equal(['0', '1']);
     });
   });
 });

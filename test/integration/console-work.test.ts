@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { recordsFormat } from '../../src/formats/records/record-format.ts';
 import { framingOf } from '../../src/formats/schema-id.ts';
-import { startBrowser } from '../support/clients/browser.ts';
+import { goTo, startBrowser } from '../support/clients/browser.ts';
 import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { ask } from '../support/clients/http-client.ts';
 import { registered, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
@@ -27,10 +27,10 @@ const people: Recorded[] = [
 describe('work in the console', function () {
   // Each action in the browser has its own deadline, and a test has many.
   this.timeout(240_000);
+  const errors: string[] = [];
   let browser: Browser;
   let page: Page;
   let node: TestNode;
-  let errors: string[];
   let access: AccessFile;
 
   before(async function () {
@@ -41,7 +41,6 @@ describe('work in the console', function () {
       all: ['admin'],
     });
   });
-  afterEach(() => node.stop());
   after(async () => {
     await browser?.close();
     access?.remove();
@@ -75,149 +74,161 @@ describe('work in the console', function () {
   };
 
   describe('in Chromium', () => {
-    beforeEach(async () => {
+    before(async () => {
       page = await browser.newPage();
-      errors = [];
       page.on('pageerror', ({ message }) => errors.push(message));
     });
-    afterEach(async () => {
-      await page.close();
-      expect(errors).to.deep.equal([]);
+    afterEach(() => {
+      expect(errors.splice(0)).to.deep.equal([]);
+    });
+    after(() => page?.close());
+
+    // The first step loads the console, and the others go on in its tab.
+    describe('on a journey through a table of people', () => {
+      before(async () => {
+        node = await nodeOver(people, 'json', { indexes: [['home.city']] });
+      });
+      after(() => node.stop());
+
+      it('completes names, and tells of indexes and examined rows', async () => {
+        await open('keys/test?filter=price>100');
+        await shows('Examined 3 rows for this page, without an index.');
+        const bar = page.getByRole('searchbox', { name: 'Filter' });
+        // No row matches, so the page has to read others for their fields.
+        await becomes(
+          () => bar.fill('id>0 ho').then(() => page.getByRole('option').allTextContents()),
+          ['home.city', 'home.geo.lat', 'home'],
+        );
+        await bar.press('ArrowDown');
+        await expectAccessible(page);
+        await bar.press('Enter');
+        await bar.pressSequentially('=Porto');
+        expect(await bar.inputValue()).to.equal('id>0 home.city=Porto');
+        await bar.fill('cit');
+        await page.getByRole('option', { name: 'home.city' }).click();
+        await page.keyboard.type('=Porto\n');
+        await shows('Examined 1 row for this page, with the index on home.city.');
+        await button('Indexes').click();
+        await page
+          .getByRole('listitem')
+          .filter({ hasText: /^home\.city.*B.*ready$/ })
+          .waitFor();
+        await page.keyboard.press('Escape');
+      });
+
+      it('has nested fields as typed columns, and keeps the chosen ones in its address and its file', async () => {
+        await goTo(page, '#/keys/test');
+        const all = ['zip text', 'id number', 'price number', 'home.city text', 'home.geo.lat number', 'ok boolean'];
+        await becomes(heads, ['Key', ...all]);
+        await expectTexts(page.locator('tbody tr:first-child .number'), ['9007199254740993', '1.50', '41.15']);
+        await button('home.city').click();
+        await expectKeys('eu:2', "us:o'hare", 'eu:1');
+        await button('Columns').click();
+        await button('None').click();
+        await becomes(heads, ['Key', 'No column is chosen undefined']);
+        await page.getByRole('checkbox', { name: 'home.city' }).click();
+        await becomes(heads, ['Key', 'home.city text']);
+        await page.getByRole('checkbox', { name: 'zip' }).click();
+        await shows('Columns: 2 of 6');
+        await expectAccessible(page);
+        await page.reload();
+        await becomes(heads, ['Key', 'zip text', 'home.city text']);
+        const [file] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
+        expect(await readFile(await file.path(), 'utf8')).to.equal(
+          "_key,zip,home.city\neu:2,41001,\nus:o'hare,60666,Chicago\neu:1,004,Porto\n",
+        );
+      });
+
+      it('edits a cell without rounding a number or losing the write of another', async () => {
+        await goTo(page, '#/keys/test');
+        await button('Edit cells').click();
+        await edit('id of eu:1', '12,5');
+        await page.keyboard.press('Enter');
+        await shows('Write a number such as 12.50');
+        await page.getByRole('textbox', { name: 'New value' }).fill('9007199254740995');
+        await put('eu:1', ana.replace('Porto', 'Braga'));
+        await save();
+        const merged = ana.replace('Porto', 'Braga').replace('993', '995');
+        expect(await stored('eu:1')).to.equal(merged);
+
+        await shows('Braga');
+        await edit('home.city of eu:1', '007');
+        await put('eu:1', merged.replace('Braga', 'Faro'));
+        await page.keyboard.press('Enter');
+        await shows('Somebody has changed this field to "Faro". Nothing was written.');
+        expect(await stored('eu:1')).to.include('Faro');
+        await expectAccessible(page);
+        await button('Save mine').focus();
+        await save();
+        expect(await stored('eu:1')).to.equal(merged.replace('Braga', '007'));
+
+        await page.route(/\/rpc\?/, async (route) => void (await route.fetch().then(() => route.abort())), {
+          times: 1,
+        });
+        await edit('home.geo.lat of eu:2', '1.10');
+        await page.keyboard.press('Enter');
+        await shows('The change may or may not have been saved.');
+        await save();
+        expect(await stored('eu:2')).to.include('"home":{"geo":{"lat":1.10}}');
+      });
     });
 
-    it('has nested fields as typed columns, and keeps the chosen ones in its address and its file', async () => {
-      node = await nodeOver(people, 'json');
-      await open('keys/test');
-      const all = ['zip text', 'id number', 'price number', 'home.city text', 'home.geo.lat number', 'ok boolean'];
-      await becomes(heads, ['Key', ...all]);
-      await expectTexts(page.locator('tbody tr:first-child .number'), ['9007199254740993', '1.50', '41.15']);
-      await button('home.city').click();
-      await expectKeys('eu:2', "us:o'hare", 'eu:1');
-      await button('Columns').click();
-      await button('None').click();
-      await becomes(heads, ['Key', 'No column is chosen undefined']);
-      await page.getByRole('checkbox', { name: 'home.city' }).click();
-      await becomes(heads, ['Key', 'home.city text']);
-      await page.getByRole('checkbox', { name: 'zip' }).click();
-      await shows('Columns: 2 of 6');
-      await expectAccessible(page);
-      await page.reload();
-      await becomes(heads, ['Key', 'zip text', 'home.city text']);
-      const [file] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
-      expect(await readFile(await file.path(), 'utf8')).to.equal(
-        "_key,zip,home.city\neu:2,41001,\nus:o'hare,60666,Chicago\neu:1,004,Porto\n",
-      );
-    });
+    // Each of these tables needs a node of its own, from which the tab loads the console again.
+    describe('on other nodes', () => {
+      afterEach(() => node.stop());
 
-    it('completes names, and tells of indexes and examined rows', async () => {
-      node = await nodeOver(people, 'json', { indexes: [['home.city']] });
-      await open('keys/test?filter=price>100');
-      await shows('Examined 3 rows for this page, without an index.');
-      const bar = page.getByRole('searchbox', { name: 'Filter' });
-      // No row matches, so the page has to read others for their fields.
-      await becomes(
-        () => bar.fill('id>0 ho').then(() => page.getByRole('option').allTextContents()),
-        ['home.city', 'home.geo.lat', 'home'],
-      );
-      await bar.press('ArrowDown');
-      await expectAccessible(page);
-      await bar.press('Enter');
-      await bar.pressSequentially('=Porto');
-      expect(await bar.inputValue()).to.equal('id>0 home.city=Porto');
-      await bar.fill('cit');
-      await page.getByRole('option', { name: 'home.city' }).click();
-      await page.keyboard.type('=Porto\n');
-      await shows('Examined 1 row for this page, with the index on home.city.');
-      await button('Indexes').click();
-      await page
-        .getByRole('listitem')
-        .filter({ hasText: /^home\.city.*B.*ready$/ })
-        .waitFor();
-    });
+      it('shows records newest first, says from when they are complete, and offers no edits', async () => {
+        const log = new HeldLog('test');
+        await log.create({ partitions: 1, maxMessageBytes: 10_000 });
+        const produce = (key: string | null, value: string, ms: number) =>
+          log.appendForeign(0, key === null ? null : Buffer.from(key), Buffer.from(value), 1_700_000_000_000 + ms);
+        produce('eu:1', '{"page":"/a"}', 5);
+        produce(null, '{"page":"/b"}', 5);
+        produce('us:1', 'plain', 1);
+        const format = recordsFormat({ topic: 'test', key: 'auto', value: 'auto', registry: undefined });
+        node = await startReadyNode({ log, format, accessFile: access.path });
+        await open('keys');
+        await logIn('all');
+        const ownKeys = page.locator('tbody td:nth-child(2)');
+        await expectTexts(ownKeys, ['null', 'eu:1', 'us:1']);
+        expect((await heads()).slice(0, 3)).to.deep.equal(['$record.time time', '$record.key text', 'page text']);
+        await shows('Complete since the beginning of the topic.');
+        await button('$record.time').click();
+        await expectTexts(ownKeys, ['us:1', 'eu:1', 'null']);
+        await page.getByRole('searchbox', { name: 'Search text' }).fill('PLAIN');
+        await expectTexts(ownKeys, ['us:1']);
+        await page.locator('tbody a').click();
+        await page.getByRole('region', { name: 'Value', exact: true }).getByText('plain').waitFor();
+        expect(await page.getByRole('button', { name: /^(Edit|Delete|New key)/ }).count()).to.equal(0);
+        await expectAccessible(page);
 
-    it('edits a cell without rounding a number or losing the write of another', async () => {
-      node = await nodeOver(people, 'json');
-      await open('keys/test');
-      await button('Edit cells').click();
-      await edit('id of eu:1', '12,5');
-      await page.keyboard.press('Enter');
-      await shows('Write a number such as 12.50');
-      await page.getByRole('textbox', { name: 'New value' }).fill('9007199254740995');
-      await put('eu:1', ana.replace('Porto', 'Braga'));
-      await save();
-      const merged = ana.replace('Porto', 'Braga').replace('993', '995');
-      expect(await stored('eu:1')).to.equal(merged);
+        await button('Log out all').click();
+        await open('keys/test?filter=$record.key^=eu');
+        await logIn('part');
+        await expectTexts(ownKeys, ['eu:1']);
+        await Promise.all([page.waitForResponse(/rpc\/watch\?table=test&prefix=$/), link('Changes').click()]);
+        produce('asia:1', '{"page":"/x"}', 8);
+        produce('eu:2', '{"page":"/c","n":1.10}', 9);
+        await expectTexts(page.locator('tbody td'), [
+          '2023-11-14 22:13:20.009Z',
+          'eu:2',
+          '{"page":"/c","n":1.10}',
+          '0:4',
+        ]);
+      });
 
-      await shows('Braga');
-      await edit('home.city of eu:1', '007');
-      await put('eu:1', merged.replace('Braga', 'Faro'));
-      await page.keyboard.press('Enter');
-      await shows('Somebody has changed this field to "Faro". Nothing was written.');
-      expect(await stored('eu:1')).to.include('Faro');
-      await expectAccessible(page);
-      await button('Save mine').focus();
-      await save();
-      expect(await stored('eu:1')).to.equal(merged.replace('Braga', '007'));
-
-      await page.route(/\/rpc\?/, async (route) => void (await route.fetch().then(() => route.abort())), { times: 1 });
-      await edit('home.geo.lat of eu:2', '1.10');
-      await page.keyboard.press('Enter');
-      await shows('The change may or may not have been saved.');
-      await save();
-      expect(await stored('eu:2')).to.include('"home":{"geo":{"lat":1.10}}');
-    });
-
-    it('shows composite keys whole on a phone', async () => {
-      const shop = 'the-north-eastern-warehouse';
-      const keys = [1, 2, '2'].map((item): Recorded => [JSON.stringify({ shop, item }), '{"stock":1}']);
-      node = await nodeOver(keys, 'json', { key: 'json' });
-      await page.setViewportSize({ width: 360, height: 740 });
-      await open('keys/test');
-      await expectKeys(`${shop} · 1`, `${shop} · 2`, `${shop} · "2"`);
-      expect(await heads()).to.deep.equal(['Key shop · item', 'stock number']);
-      const isWhole = (all: { scrollWidth: number; clientWidth: number }[]) =>
-        all.every((each) => each.scrollWidth <= each.clientWidth && each.clientWidth < 180);
-      expect(await page.locator('tbody th').evaluateAll(isWhole)).to.equal(true);
-    });
-
-    it('shows records newest first, says from when they are complete, and offers no edits', async () => {
-      const log = new HeldLog('test');
-      await log.create({ partitions: 1, maxMessageBytes: 10_000 });
-      const produce = (key: string | null, value: string, ms: number) =>
-        log.appendForeign(0, key === null ? null : Buffer.from(key), Buffer.from(value), 1_700_000_000_000 + ms);
-      produce('eu:1', '{"page":"/a"}', 5);
-      produce(null, '{"page":"/b"}', 5);
-      produce('us:1', 'plain', 1);
-      const format = recordsFormat({ topic: 'test', key: 'auto', value: 'auto', registry: undefined });
-      node = await startReadyNode({ log, format, accessFile: access.path });
-      await open('keys');
-      await logIn('all');
-      const ownKeys = page.locator('tbody td:nth-child(2)');
-      await expectTexts(ownKeys, ['null', 'eu:1', 'us:1']);
-      expect((await heads()).slice(0, 3)).to.deep.equal(['$record.time time', '$record.key text', 'page text']);
-      await shows('Complete since the beginning of the topic.');
-      await button('$record.time').click();
-      await expectTexts(ownKeys, ['us:1', 'eu:1', 'null']);
-      await page.getByRole('searchbox', { name: 'Search text' }).fill('PLAIN');
-      await expectTexts(ownKeys, ['us:1']);
-      await page.locator('tbody a').click();
-      await page.getByRole('region', { name: 'Value', exact: true }).getByText('plain').waitFor();
-      expect(await page.getByRole('button', { name: /^(Edit|Delete|New key)/ }).count()).to.equal(0);
-      await expectAccessible(page);
-
-      await button('Log out all').click();
-      await open('keys/test?filter=$record.key^=eu');
-      await logIn('part');
-      await expectTexts(ownKeys, ['eu:1']);
-      await Promise.all([page.waitForResponse(/rpc\/watch\?table=test&prefix=$/), link('Changes').click()]);
-      produce('asia:1', '{"page":"/x"}', 8);
-      produce('eu:2', '{"page":"/c","n":1.10}', 9);
-      await expectTexts(page.locator('tbody td'), [
-        '2023-11-14 22:13:20.009Z',
-        'eu:2',
-        '{"page":"/c","n":1.10}',
-        '0:4',
-      ]);
+      it('shows composite keys whole on a phone', async () => {
+        const shop = 'the-north-eastern-warehouse';
+        const keys = [1, 2, '2'].map((item): Recorded => [JSON.stringify({ shop, item }), '{"stock":1}']);
+        node = await nodeOver(keys, 'json', { key: 'json' });
+        await page.setViewportSize({ width: 360, height: 740 });
+        await open('keys/test');
+        await expectKeys(`${shop} · 1`, `${shop} · 2`, `${shop} · "2"`);
+        expect(await heads()).to.deep.equal(['Key shop · item', 'stock number']);
+        const isWhole = (all: { scrollWidth: number; clientWidth: number }[]) =>
+          all.every((each) => each.scrollWidth <= each.clientWidth && each.clientWidth < 180);
+        expect(await page.locator('tbody th').evaluateAll(isWhole)).to.equal(true);
+      });
     });
   });
 
@@ -231,7 +242,10 @@ describe('work in the console', function () {
     beforeEach(() => {
       tab = new ConsoleTab();
     });
-    afterEach(() => tab.close());
+    afterEach(async () => {
+      tab.close();
+      await node.stop();
+    });
 
     it("tells a schema's decimals from text that looks like a number, and edits them", async () => {
       const price = { type: 'bytes', logicalType: 'decimal', precision: 9, scale: 2 };

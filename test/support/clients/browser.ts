@@ -1,6 +1,6 @@
 import { access, constants } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
-import { type Browser, chromium } from 'playwright-core';
+import { type Browser, chromium, type Page } from 'playwright-core';
 import { Unavailable } from '../kafka/unavailable.ts';
 
 const wholeBrowsers = ['chromium', 'chromium-browser', 'google-chrome'];
@@ -40,6 +40,16 @@ export async function startBrowser({ hosts, isWhole, hasBackForwardCache }: Brow
     return context;
   };
   return browser;
+}
+
+/** Changes the address of a loaded console as a link does, and waits until the console has handled the change. */
+export async function goTo(page: Page, hash: string): Promise<void> {
+  await page.evaluate(`new Promise((resolve) => {
+    const before = location.hash;
+    addEventListener('hashchange', () => resolve(), { once: true });
+    location.hash = ${JSON.stringify(hash)};
+    if (location.hash === before) resolve();
+  })`);
 }
 
 async function browserOnPath(names: readonly string[]): Promise<string> {

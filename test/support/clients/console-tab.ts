@@ -36,6 +36,11 @@ function nameOf(element: FakeElement): string {
 
 type Reply = Response | Promise<Response> | undefined;
 
+interface Timer {
+  readonly call: () => unknown;
+  readonly ms: number;
+}
+
 interface Login {
   readonly name: string;
   readonly token: string;
@@ -48,15 +53,23 @@ interface Login {
 export class ConsoleTab {
   /** The requests so far, such as `POST /rpc/log`. */
   readonly requests: string[] = [];
+  /** The responses so far that have a status of 400 or more, such as `403 /rpc/watch`. */
+  readonly refusals: string[] = [];
   /** Returns a response in place of the node's, or undefined to let the request pass. */
   respond: ((path: string, body: string, search: string, options: RequestInit) => Reply) | undefined;
   /** Each call of `performance.now` adds this much to its result, so that load makes no rest of the page longer. */
   msPerCall = 0.001;
+  /** The page's `Date.now` is this much ahead of the system's clock. */
+  clockOffsetMs = 0;
   readonly #body = createElement('body');
   readonly #location = new URL('about:blank');
   readonly #events = new EventTarget();
   readonly #sent: AbortController[] = [];
   readonly #downloads: FakeElement[] = [];
+  /** The addresses to which `back` returns. */
+  readonly #earlierHashes: string[] = [];
+  /** The timers that wait for `runHeldTimers`. The set is undefined while timers run by themselves. */
+  #heldTimers: Set<Timer> | undefined;
   #isClosed = false;
   #nowMs = 0;
   /** Mocha ignores unhandled rejections, so the tab turns those of the page into uncaught errors. */
@@ -82,10 +95,13 @@ export class ConsoleTab {
 
   #run<Output>(code: string, url: string, login: Login | undefined): Promise<Output> {
     this.#location.href = url;
-    const go = (hash: string) => this.go(hash);
+    const now = () => Date.now() + this.clockOffsetMs;
     const globals = {
       ...domOf(this.#body, (link) => this.#downloads.push(link)),
-      location: Object.assign(this.#location, { assign: go, replace: go }),
+      location: Object.assign(this.#location, {
+        assign: (hash: string) => this.go(hash),
+        replace: (hash: string) => this.#replace(hash),
+      }),
       history: {
         replaceState: (_state: null, _title: string, hash: string) => Object.assign(this.#location, { hash }),
       },
@@ -99,8 +115,12 @@ export class ConsoleTab {
       matchMedia: () => ({ matches: false }),
       scrollTo() {},
       performance: { now: () => (this.#nowMs += this.msPerCall) },
-      setTimeout: (call: (...values: unknown[]) => void, ms?: number, ...values: unknown[]) =>
-        setTimeout(() => this.#isClosed || call(...values), ms).unref(),
+      Date: new Proxy(Date, { get: (real, name) => (name === 'now' ? now : Reflect.get(real, name)) }),
+      setTimeout: (call: (...values: unknown[]) => void, ms = 0, ...values: unknown[]) => {
+        const timer = { call: () => this.#isClosed || call(...values), ms };
+        return this.#heldTimers?.add(timer) ? timer : setTimeout(timer.call, ms).unref();
+      },
+      clearTimeout: (timer: Timer & NodeJS.Timeout) => this.#heldTimers?.delete(timer) || clearTimeout(timer),
       fetch: (to: string, options: RequestInit) => this.#fetch(to, options),
     };
     const main = compileFunction(`'use strict'; return (async () => { ${code} })();`, Object.keys(globals), {
@@ -126,14 +146,47 @@ export class ConsoleTab {
       this.#sent.push(request);
       const response =
         this.respond?.(pathname, String(options.body ?? ''), search, options) ?? fetch(url, { ...options, signal });
-      Promise.resolve(response).then(resolve, fail);
+      Promise.resolve(response).then((received) => {
+        if (received.status >= 400) this.refusals.push(`${received.status} ${pathname}`);
+        resolve(received);
+      }, fail);
     });
   }
 
   go(hash: string): void {
     const before = this.#location.hash;
+    this.#replace(hash);
+    if (this.#location.hash !== before) this.#earlierHashes.push(before);
+  }
+
+  /** Does what the browser's Back button does. */
+  back(): void {
+    const hash = this.#earlierHashes.pop();
+    if (hash === undefined) throw new Error('The tab has no earlier address.');
+    this.#replace(hash);
+  }
+
+  #replace(hash: string): void {
+    const before = this.#location.hash;
     this.#location.hash = hash;
     if (this.#location.hash !== before) setImmediate(() => this.#events.dispatchEvent(new Event('hashchange')));
+  }
+
+  /** Makes the page's `performance.now` jump ahead. */
+  skip(ms: number): void {
+    this.#nowMs += ms;
+  }
+
+  /** Makes the timers that the page sets from now on wait for `runHeldTimers`. */
+  holdTimers(): void {
+    this.#heldTimers = new Set();
+  }
+
+  /** Runs the held timers in one turn, the shortest first. Later timers run by themselves again. */
+  runHeldTimers(): void {
+    const timers = [...(this.#heldTimers ?? [])].sort((a, b) => a.ms - b.ms);
+    this.#heldTimers = undefined;
+    for (const { call } of timers) call();
   }
 
   get url(): string {

@@ -107,6 +107,10 @@ export class FakeElement extends FakeNode {
     this.insertBefore(typeof child === 'string' ? new FakeText('#text', child) : child, null);
   }
 
+  before(sibling: FakeNode): void {
+    this.parentElement?.insertBefore(sibling, this);
+  }
+
   replaceChildren(...children: FakeNode[]): void {
     for (const child of [...this.childNodes]) child.remove();
     for (const child of children) this.append(child);
