@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
-import { startBrowser } from '../support/clients/browser.ts';
+import { goTo, startBrowser } from '../support/clients/browser.ts';
 import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
@@ -89,10 +89,11 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     file?.remove();
   });
 
-  describe('in Chromium', () => {
+  // The steps share one tab. It loads the console once from explore, and at last from a node that asks for a login.
+  describe('on a journey in Chromium', () => {
+    const errors: string[] = [];
     let browser: Browser;
     let page: Page;
-    let errors: string[];
 
     const shows = (text: string | RegExp) => page.getByText(text).first().waitFor();
     const button = (name: string) => page.getByRole('button', { name, exact: true });
@@ -101,8 +102,11 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       const [download] = await Promise.all([page.waitForEvent('download'), button('Download CSV').click()]);
       return { name: download.suggestedFilename(), text: readFileSync(await download.path(), 'utf8') };
     };
-    const explore = (view: string) =>
-      page.goto(`http://127.0.0.1:${explored.port}/#token=${explored.token}&open=${view}`);
+    /** Goes by way of the list of topics, so that no result of the last step stays on the page while the next loads. */
+    const openRows = async (view: string) => {
+      await goTo(page, '#/');
+      await goTo(page, `#/keys/${view}`);
+    };
     const logIn = async (name: string, view: string) => {
       await page.goto(`http://127.0.0.1:${node.port}/#${view}`);
       await page.locator('#login input').first().fill(name);
@@ -114,21 +118,41 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
 
     before(async function () {
       browser = await orSkip(this, startBrowser({ hosts: [] }));
-    });
-    beforeEach(async () => {
       page = await browser.newPage();
       page.setDefaultTimeout(20_000);
-      errors = [];
       page.on('pageerror', ({ message }) => errors.push(message));
+      await page.goto(explored.link);
     });
     afterEach(async () => {
-      await page?.close();
-      expect(errors).to.deep.equal([]);
+      await page?.unrouteAll();
+      expect(errors.splice(0)).to.deep.equal([]);
     });
     after(() => browser?.close());
 
+    it('follows an id through topics on the page Search, and opens none of them', async () => {
+      await page.getByRole('link', { name: 'Search in all topics' }).click();
+      await page.getByLabel('Topics', { exact: true }).fill('orders, pay*');
+      await page.getByLabel('Words and conditions').fill('ord-77-x');
+      await expectAccessible(page);
+      await page.keyboard.press('Enter');
+      await hasRows('4 records in 3 topics');
+      await page.locator('#steps tbody th a').nth(2).click();
+      await page.locator('#detail').getByText('"<b>paid</b>"').waitFor();
+      await expectAccessible(page);
+      expect((await explored.tables()).map(({ table }) => table)).to.deep.equal(['orders']);
+    });
+
+    it('sorts and counts on the page Search', async () => {
+      await goTo(page, '#/search/?topics=orders&q=level%3Derror&sort=id&columns=level,$record.offset');
+      await shows('Press Search');
+      await button('Search').click();
+      await shows('These are the first of 250 in this order.');
+      await shows('Tallest bar');
+      await expectAccessible(page);
+    });
+
     it('says that memory has only a part, and finds and opens an old record after one click', async () => {
-      await explore('/keys/orders?search=ORD-77-x');
+      await openRows('orders?search=ORD-77-x');
       await shows('No row in memory matches.');
       expect(await page.getByText('No row matches').count()).to.equal(0);
       await expectAccessible(page);
@@ -143,7 +167,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     });
 
     it('is accessible with bars, a card, surrounding records, a choice of values and a read in part', async () => {
-      await explore('/keys/orders?q=level%3Derror&split=level&columns=level');
+      await openRows('orders?q=level%3Derror&split=level&columns=level');
       await page.locator('#plot .shade').waitFor();
       await shows(/rows in memory/);
       await expectAccessible(page);
@@ -186,9 +210,21 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await expectAccessible(page);
     });
 
+    it("shows a message and a dead letter's reason before other columns, and empty ones last", async () => {
+      await openRows('payments-dead');
+      await shows('No such account');
+      const names = await page.locator('#rows thead .sort').allTextContents();
+      expect(names.slice(1, 4)).to.deep.equal([
+        '$record.headers.__connect.errors.exception.message',
+        'message',
+        'order',
+      ]);
+      await expectAccessible(page);
+    });
+
     it('shows progress, ends the request on Stop and on another filter, and goes on', async () => {
       // The page gets one line of progress, and the response stays open until the page aborts it.
-      await page.addInitScript(`{
+      await page.evaluate(`{
       const real = fetch;
       Object.assign(window, { held: 0, isHeld: true });
       window.fetch = async (url, options) => {
@@ -201,7 +237,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
         } }));
       };
     }`);
-      await explore('/keys/orders?search=ORD-78-x');
+      await openRows('orders?search=ORD-78-x');
       await button('Search the whole log').click();
       await shows('1.0 MiB of about 4.0 MiB');
       await expectAccessible(page);
@@ -219,7 +255,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
     it('shows the gaps of a result, and then does not say that nothing matches', async () => {
       const gaps = [{ code: 'hidden', message: 'An open transaction hides up to 2 records.' }];
       await respondWith({ result: { offsetsDone: 9, offsetsTotal: 9, matches: 0, complete: false, gaps } });
-      await explore('/keys/orders?search=ORD-77-x&columns=level');
+      await openRows('orders?search=ORD-77-x&columns=level');
       await button('Search the whole log').click();
       await shows('An open transaction hides up to 2 records.');
       await shows('This card may lack rows. An open transaction');
@@ -227,63 +263,6 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await shows('The file has 0 rows, and may lack others.');
       await expectAccessible(page);
       await shows('No match in the part that was read.');
-    });
-
-    it('follows an id through topics on one time line, and opens none of them', async () => {
-      await explore('/');
-      await page.getByRole('link', { name: 'Search in all topics' }).click();
-      await page.getByLabel('Topics', { exact: true }).fill('orders, pay*');
-      await page.getByLabel('Words and conditions').fill('ord-77-x');
-      await expectAccessible(page);
-      await page.keyboard.press('Enter');
-      await hasRows('4 records in 3 topics');
-      const column = (at: number) => page.locator(`#steps tbody tr > :nth-child(${at})`).allTextContents();
-      expect(await column(2)).to.deep.equal(['', '+250 ms', '+1 min 29 s', '+1 h 58 min']);
-      expect(await column(3)).to.deep.equal(['orders', 'payments', 'payments', 'payments-dead']);
-      await page.locator('#steps tbody th a').nth(2).click();
-      await page.locator('#detail').getByText('"<b>paid</b>"').waitFor();
-      await expectAccessible(page);
-      await page.reload();
-      await button('Search').click();
-      await page.locator('#detail').getByText('"<b>paid</b>"').waitFor();
-      await page.getByLabel('Words and conditions').fill('"<B>pa"');
-      await page.keyboard.press('Enter');
-      await page.locator('#steps mark').getByText('<b>pa', { exact: true }).waitFor();
-      await page.getByLabel('Words and conditions').fill('"card asked" order^=ORD');
-      await page.keyboard.press('Enter');
-      await hasRows('1 record in 1 topic');
-      await button('All time').click();
-      await button('Last hour').click();
-      await shows('No record matches.');
-      expect((await explored.tables()).map(({ table }) => table)).to.deep.equal(['orders']);
-
-      await page.evaluate(
-        "location.hash = '#/search/?topics=orders&q=level%3Derror&sort=id&columns=level,$record.offset'",
-      );
-      await shows('Press Search');
-      await button('Search').click();
-      await shows('These are the first of 250 in this order.');
-      await shows('Tallest bar');
-      await expectAccessible(page);
-    });
-
-    it("finds the newest records although the browser's clock is slow", async () => {
-      await page.clock.setFixedTime(Date.now() - 60 * minuteMs);
-      await explore('/search/?topics=stock&from=now-1d&to=now');
-      await button('Search').click();
-      await hasRows('5 records in 1 topic');
-    });
-
-    it("shows a message and a dead letter's reason before other columns, and empty ones last", async () => {
-      await explore('/keys/payments-dead');
-      await shows('No such account');
-      const names = await page.locator('#rows thead .sort').allTextContents();
-      expect(names.slice(1, 4)).to.deep.equal([
-        '$record.headers.__connect.errors.exception.message',
-        'message',
-        'order',
-      ]);
-      await expectAccessible(page);
     });
 
     it('reads the log on a node with the right history, also through a view', async () => {
@@ -296,7 +275,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await hasRows('3 records in 2 topics');
       expect(await page.locator('.problem').allTextContents()).to.deep.equal([]);
       await expectAccessible(page);
-      await page.evaluate("location.hash = '#/keys/support?q=level%3Derror&columns=level'");
+      await goTo(page, '#/keys/support?q=level%3Derror&columns=level');
       await button('Search the whole log').click();
       await page.locator('#cards').getByText('250').waitFor();
       await expectAccessible(page);
@@ -324,6 +303,47 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       tab = new ConsoleTab();
     });
     afterEach(() => tab.close());
+
+    it('puts the records of an id on one time line, keeps them in its address, and opens no topic', async () => {
+      const openTopics = async () => (await explored.tables()).map(({ table }) => table);
+      const search = async (words: string) => {
+        await tab.fill('Words and conditions', words);
+        await tab.click('Search');
+      };
+      const before = await openTopics();
+      expect(before).to.not.include('payments');
+      await explore('/search/');
+      await tab.fill('Topics', 'orders, pay*');
+      await search('ord-77-x');
+      await tab.hasRows('4 records in 3 topics');
+      const column = (at: number) => tab.all('#steps tbody tr').map(({ children }) => children[at]!.textContent);
+      expect(column(1)).to.deep.equal(['', '+250 ms', '+1 min 29 s', '+1 h 58 min']);
+      expect(column(2)).to.deep.equal(['orders', 'payments', 'payments', 'payments-dead']);
+      await tab.click(tab.texts('#steps tbody th a')[2]!, '#steps tbody th a');
+      await tab.shows('"<b>paid</b>"', '#detail');
+
+      const { hash } = new URL(tab.url);
+      tab.close();
+      tab = new ConsoleTab();
+      await explore(hash.slice(1));
+      await tab.click('Search');
+      await tab.shows('"<b>paid</b>"', '#detail');
+      await search('"<B>pa"');
+      await tab.find('<b>pa', '#steps mark');
+      await search('"card asked" order^=ORD');
+      await tab.hasRows('1 record in 1 topic');
+      await tab.click('All time');
+      await tab.click('Last hour');
+      await tab.shows('No record matches.');
+      expect(await openTopics()).to.deep.equal(before);
+    });
+
+    it("finds the newest records although the browser's clock is slow", async () => {
+      tab.clockOffsetMs = -60 * minuteMs;
+      await explore('/search/?topics=stock&from=now-1d&to=now');
+      await tab.click('Search');
+      await tab.hasRows('5 records in 1 topic');
+    });
 
     it('shades what memory lacks, and then counts, draws, pages and downloads the log with each row once', async () => {
       await explore('/keys/orders?q=level%3Derror&split=level&columns=level');

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import type { Browser, Page } from 'playwright-core';
-import { startBrowser } from '../support/clients/browser.ts';
+import { goTo, startBrowser } from '../support/clients/browser.ts';
 import { ConsoleTab } from '../support/clients/console-tab.ts';
 import { expectAccessible } from '../support/judges/accessible.ts';
 import { kafkaName, type OwnKafka, orSkip, ownKafka } from '../support/kafka/kafka.ts';
@@ -86,8 +86,8 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
     await page.locator('#result strong').getByText(text, { exact: true }).or(page.getByRole('alert')).waitFor();
     expect(await page.getByRole('alert').allTextContents()).to.deep.equal([]);
   }
-  async function enter(hash: string, name = 'ana'): Promise<void> {
-    const login = JSON.stringify({ name, token: tokenOf(name) });
+  async function enter(hash: string): Promise<void> {
+    const login = JSON.stringify({ name: 'ana', token: tokenOf('ana') });
     await page.addInitScript(`sessionStorage.setItem('bitacora-login', ${JSON.stringify(login)})`);
     await page.goto(`${node.url}/#/${hash}`);
   }
@@ -119,33 +119,33 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
     );
   }
 
-  describe('in Chromium', () => {
-    beforeEach(async () => {
-      page = await browser.newPage();
-      page.setDefaultTimeout(60_000);
-      page.on('pageerror', ({ message }) => errors.push(message));
-      page.on('request', (request) => requests.push(`${request.method()} ${new URL(request.url()).pathname}`));
-      requests.length = 0;
-    });
-    afterEach(async () => {
-      await page.close();
-      expect(errors.splice(0)).to.deep.equal([]);
-    });
+  async function openTab(): Promise<void> {
+    page = await browser.newPage();
+    page.setDefaultTimeout(60_000);
+    page.on('pageerror', ({ message }) => errors.push(message));
+    page.on('request', (request) => requests.push(`${request.method()} ${new URL(request.url()).pathname}`));
+  }
+  afterEach(() => {
+    expect(errors.splice(0)).to.deep.equal([]);
+  });
 
-    it('is offered only with the right, and loads its files only when it is opened', async () => {
-      await enter('keys/orders', 'bo');
-      await hasRows('40 rows');
-      expect(await page.getByText(/SQL/).count()).to.equal(0);
+  // The first step loads the console, and the others go on in its tab.
+  describe('on a journey in Chromium', () => {
+    before(openTab);
+    after(() => page?.close());
+
+    it('loads its files only when it is opened', async () => {
       await enter('');
-      await page.reload();
       await page.getByRole('link', { name: 'SQL' }).waitFor();
+      await goTo(page, '#/keys/orders');
+      await hasRows('40 rows');
       expect(requests.filter((request) => request.includes('sql'))).to.deep.equal([]);
     });
 
     it('runs a link only when asked, draws the result in the zone of the page, and marks an error', async () => {
       const sql =
         "select date_trunc('day', at) as day, sum(price) + 12345678901234567890 as sum from orders group by 1 order by 1";
-      await enter(`sql/?zone=Europe%2FMadrid&sql=${encodeURIComponent(sql)}`);
+      await goTo(page, `#/sql/?zone=Europe%2FMadrid&sql=${encodeURIComponent(sql)}`);
       await button('orders').waitFor();
       expect(await editor().inputValue()).to.equal(sql);
       expect(requests).not.to.include('POST /rpc/sql');
@@ -183,10 +183,11 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       expect(await editor().inputValue()).to.equal("select '😀',\n  price from orders");
       await button('Share').click();
       expect(await page.getByRole('region', { name: 'Link' }).textContent()).to.include('price%20from%20orders');
+      await page.keyboard.press('Escape');
     });
 
     it('inserts names with their quotes, keeps text as text, and downloads more rows than it shows', async () => {
-      await enter('sql');
+      await button('Columns of orders').click();
       await button('Columns of shop.events').click();
       await editor().fill('select');
       await button(markup).click();
@@ -211,6 +212,11 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       await page.locator('#run').click();
       await page.locator('#troubles').getByText('It lacks <b>rows</b>.').waitFor();
     });
+  });
+
+  describe('in Chromium, from other pages', () => {
+    beforeEach(openTab);
+    afterEach(() => page.close());
 
     it("opens the histogram's groups in SQL, and offers the rows too [nightly]", async () => {
       await enter('keys/orders?q=price%3E0&split=status&every=6h&zone=Europe%2FMadrid');
@@ -278,6 +284,13 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       tab = new ConsoleTab();
     });
     afterEach(() => tab.close());
+
+    it('is offered only with the right', async () => {
+      await tab.open(`${node.url}/#/keys/orders`, { name: 'bo', token: tokenOf('bo') });
+      await tab.hasRows('40 rows');
+      expect(tab.content).to.not.include('SQL');
+      expect(tab.requests.filter((request) => request.includes('sql'))).to.deep.equal([]);
+    });
 
     it('cancels a statement, and shows notices and an error after the first rows', async () => {
       let signal: RequestInit['signal'];
