@@ -8,7 +8,7 @@ import { type GroupOffset, isFenced } from '../../kafka/write/transactional-writ
 import { BitacoraError } from '../../runtime/errors.ts';
 import { untilTransactionsEnd } from './open-transactions.ts';
 import { fence, hasOffset, restoreOffsets, taskWriter } from './restore-offsets.ts';
-import { isOwn } from './trail.ts';
+import { isOwn, skippedMetadata } from './trail.ts';
 
 /** The offset of a consumer group in each partition of a topic. */
 type Offsets = readonly (GroupOffset | undefined)[];
@@ -83,8 +83,12 @@ export class EmptyStart {
   async begin(offsets: GroupOffsets): Promise<void> {
     const { client, between } = this.#options;
     if (isContinued(offsets)) {
-      // Another program may have recreated the table.
-      if (hasReduced(offsets)) await this.#warnIfLate(offsets);
+      // Another program, or a start that was refused, may have recreated the table.
+      const hasPassed = (await client.topic(between).ends()).some(({ partition, earliest }) => {
+        const offset = offsets.reduced[partition];
+        return offset?.metadata !== skippedMetadata && (earliest > 0 || isPastZero(offset));
+      });
+      if (hasPassed) await this.#warnIfLate(offsets);
     } else if (!offsets.routed.some(isPastZero)) {
       await this.#startOver(offsets);
     } else if ((await firstTimeOf(client.topic(between), offsets.reduced)) === undefined) {
@@ -122,8 +126,7 @@ export class EmptyStart {
     if (!(await isWholeSince(input, leftMs))) return this.#keepLeftovers(offsets);
     const wanted = {
       [source]: inputs.map(({ earliest }) => ({ position: earliest })),
-      // These offsets get no mark, because the records before them were not reduced.
-      [between]: written.map((position) => ({ position, metadata: '' })),
+      [between]: written.map((position) => ({ position, metadata: skippedMetadata })),
     };
     const skipped = await restoreOffsets(client, group, wanted, { [source]: routed, [between]: reduced });
     if (skipped.length === 0) return;

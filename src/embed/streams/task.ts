@@ -7,7 +7,7 @@ import { BitacoraError, type ErrorCode, rootMessage } from '../../runtime/errors
 import type { Logger } from '../../runtime/logger.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import type { SavedPositions } from './saved-positions.ts';
-import { isOwn, metadataOf, type Position, savedHeader, type TrailKeeper } from './trail.ts';
+import { isOwn, metadataOf, type Position, savedHeader, skippedMetadata, type TrailKeeper } from './trail.ts';
 import { Outbox, type SourceRecord, type Work } from './work.ts';
 
 /**
@@ -221,7 +221,7 @@ export class Task {
     // forgotten, reset by a user, or committed by a release that saves no positions. For the same reason, mark an
     // offset in the source as the stream's own, or the next start would take it for one that a user has just set.
     const lacksMark = isSource && ofGroup !== undefined && !isOwn(ofGroup);
-    if (saved !== undefined || lacksMark) await this.#commitAt(position, []);
+    if (saved !== undefined || lacksMark) await this.#commitAt(position, [], ofGroup?.metadata === skippedMetadata);
     return position;
   }
 
@@ -234,9 +234,9 @@ export class Task {
     return found;
   }
 
-  #commitAt(readUpTo: number, written: readonly PartitionRecords[]): Promise<void> {
+  #commitAt(readUpTo: number, written: readonly PartitionRecords[], hasOnlySkipped = false): Promise<void> {
     const { topic, partition, writer, saved, trail } = this.#options;
-    const metadata = metadataOf(trail?.isOfReduce ? trail : {});
+    const metadata = hasOnlySkipped ? skippedMetadata : metadataOf(trail?.isOfReduce ? trail : {});
     const last = saved && {
       topic: saved.topic,
       partition: 0,

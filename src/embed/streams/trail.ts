@@ -23,6 +23,8 @@ export const savedHeader = 'bitacora-saved';
 
 /** Tells a stream's own offsets from those that a user has set. The number is the format's version. */
 const ownMetadata = 'bitacora-stream=1';
+/** Marks an offset in the repartition topic before which the records were skipped, and not reduced. */
+export const skippedMetadata = `${ownMetadata},skipped`;
 
 /** Whether a task has committed the offset. A user's offsets lack the mark, and so do those of older releases. */
 export function isOwn({ metadata }: GroupOffset): boolean {

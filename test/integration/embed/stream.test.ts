@@ -595,6 +595,16 @@ describe(`stream on ${kafkaName}`, function () {
       await expectResults({ ana: 125 });
     });
 
+    it('warns if the records for reduce are gone when a user resets its offsets', async () => {
+      await withAdmin(kafka, async (admin) => {
+        const ends = await admin.fetchTopicOffsets(between());
+        await admin.deleteTopicRecords({ topic: between(), partitions: ends });
+      });
+      await setOffsets(between(), [0, 0, 0]);
+      await refuseOnce();
+      expect(await warningsOfRun()).to.include('may lack earlier records');
+    });
+
     it('warns if another program has recreated the table', async () => {
       await eventually(() => createTopic(kafka, target, { partitions: 3, config: { 'cleanup.policy': 'compact' } }));
       expect(await warningsOfRun()).to.include('may lack earlier records');
@@ -618,11 +628,11 @@ describe(`stream on ${kafkaName}`, function () {
         await admin.deleteTopicRecords({ topic: orders, partitions: [{ partition: 0, offset: String(count) }] });
       });
 
-    const runStuck = async (records: number) => {
+    const runStuck = async (records: number, options?: Partial<RunStreamOptions>) => {
       const failing = stream(orders, json<Order>())
         .groupBy((each) => each.customer)
         .reduce<number>(() => expect.fail(), 0);
-      const stuck = await run(failing.toTable(target), { onError: 'retry' });
+      const stuck = await run(failing.toTable(target), { ...options, onError: 'retry' });
       await until(async () => {
         const status = await stuck.status();
         return status.records === records && status.partitions.every(({ lag }) => lag !== undefined);
@@ -654,16 +664,16 @@ describe(`stream on ${kafkaName}`, function () {
       await expectResults({ ana: 125 });
     });
 
-    it('goes on with a new table if it has only skipped records', async () => {
-      await forgetGroup();
-      await runStuck(3);
-      await dropTopic(target);
-      expect(await run(spending()).then(() => '', String)).to.include('run the stream again');
-      await run(spending());
-      await expectResults({ ana: 125 });
-    });
-
     for (const resumeAfterPause of [false, true]) {
+      it(`goes on with a new table if it has only skipped records, with resumeAfterPause ${resumeAfterPause}`, async () => {
+        await forgetGroup();
+        await runStuck(3, { resumeAfterPause });
+        await dropTopic(target);
+        expect(await run(spending(), { resumeAfterPause }).then(() => '', String)).to.include('run the stream again');
+        expect(await warningsOfRun({ resumeAfterPause })).not.to.include('stream');
+        await expectResults({ ana: 125 });
+      });
+
       it(`counts them once if a user has reset its offsets, with resumeAfterPause ${resumeAfterPause}`, async () => {
         await setOffsets(orders, [0, 0, 0]);
         expect(await warningsOfRun({ resumeAfterPause })).to.include('skips the records');
