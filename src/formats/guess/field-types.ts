@@ -43,7 +43,7 @@ const presentShare = 0.02;
 const wholesMin = 5;
 const valueBytesMax = 80;
 /** The types cannot read all escapes, so a value counts only in plain ASCII, apart from a zone's name at its end. */
-const plainJson = /^(?:[ -[\]-~]|\\\/)*(?:\((?:[^\\]|\\u00..)*\)")?$/;
+const plainJson = /^(?:[ -[\]-~]|\\\/)*(?:\((?:[^\\]|\\u00(?!22|5c)[2-7a-f][\da-f])*\)")?$/i;
 
 // These patterns match the words of a field's name.
 const timeWords =

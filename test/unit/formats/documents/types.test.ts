@@ -111,6 +111,13 @@ describe('the guess of types', () => {
     expect(guess(`{"a":${json},"b":"2026\\/01\\/03","c":${local}}`).types).to.deep.equal({ b: 'time', c: 'time' });
   });
 
+  it("gives no type to times whose zone's name has an escape that the type cannot read", () => {
+    const inZone = (name: string) => `"Sun Mar 01 2026 10:00:00 GMT+0100 (${name})"`;
+    const [read, unread] = [inZone(String.raw`heure d\u0027Europe`), inZone(String.raw`heure\u0009normale`)];
+    expect([read, unread].map((json) => converted('time', json) !== undefined)).to.deep.equal([true, false]);
+    expect(guess(`{"a":${read},"b":${unread}}`).types).to.deep.equal({ a: 'time' });
+  });
+
   it('leaves ids, codes, durations and the times of a schema alone', () => {
     const numbers = { id: 1772359200, phone: 2125550100, created_by: 1772359200, response_time: 1772359200, time: 12 };
     const texts = { zip: '41001', amount: '007', version: '1.10', order: '42', date: 'today', opens: '10:00' };
