@@ -136,7 +136,6 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
     'main-job': short(mainJob, embedded, 'Java'),
   },
   full: {
-    check: { command: 'npm run --silent check', isAlone: true },
     pages: short(pages, embedded),
     node: short(without(onEmbedded, brokers, pages, programs, clusters, sql), embedded),
     model: short(model, embedded),
@@ -154,6 +153,8 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
       'test/support/',
     ),
     'three-brokers': withInputs(short(onThreeBrokers, 'FAULT_PAUSE_MS=200'), ...meetingFaults, 'test/support/'),
+    // The compiler is written in Go, and spends a quarter of its time on garbage unless it may keep more.
+    check: { command: 'GOGC=400 npm run --silent check' },
     java: { command: "TEST_COUNTS=small mocha --fgrep '[Java]'", files: marked(unit, '[Java]') },
     'other-node': short(named('integration', 'node', 'read-threads'), `${embedded} ${otherNode}`, 'Java'),
     install: withInputs(

@@ -19,7 +19,8 @@ export async function runSuites(suites: Readonly<Record<string, Suite>>, options
   const { suitesAtOnce, logFolder, environment, signal, print } = options;
   const runs = Object.entries(suites).map(([name, suite]) => new SuiteRun(name, suite, logFolder));
   const outcomes = new Map<SuiteRun, Outcome>();
-  const runInTurn = async (queue: SuiteRun[]): Promise<void> => {
+  const queue = [...runs];
+  const runInTurn = async (): Promise<void> => {
     for (let run = queue.shift(); run !== undefined && !signal.aborted; run = queue.shift()) {
       const outcome = await run.run(environment);
       outcomes.set(run, outcome);
@@ -32,9 +33,7 @@ export async function runSuites(suites: Readonly<Record<string, Suite>>, options
 
   print(`Running ${runs.length} suites, ${suitesAtOnce} at a time. Their output is in ${logFolder}`);
   const progress = setInterval(() => print(progressLine(runs)), progressEveryMs);
-  await runInTurn(runs.filter(({ suite }) => suite.isAlone));
-  const shared = runs.filter(({ suite }) => !suite.isAlone);
-  await Promise.all(Array.from({ length: suitesAtOnce }, () => runInTurn(shared)));
+  await Promise.all(Array.from({ length: suitesAtOnce }, runInTurn));
   clearInterval(progress);
 
   writeFileSync(join(logFolder, options.costsFile), costTable(runs));

@@ -17,8 +17,6 @@ export interface Suite {
   readonly command: string;
   /** A suite without files is no run of mocha, and counts as one test. */
   readonly files?: readonly string[];
-  /** No other suite runs meanwhile. */
-  readonly isAlone?: boolean;
   /** With `--since`, the suite runs only if one of its files has changed, or a path that begins with one of these. */
   readonly inputs?: readonly string[];
 }

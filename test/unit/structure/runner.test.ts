@@ -78,7 +78,7 @@ describe('the runner of the suites', () => {
 
   it('fails the suite that it stops, and those that it has not started', async () => {
     const stopping = new AbortController();
-    const running = run({ endless: { command: 'sleep 600', isAlone: true }, later: { command: 'true' } }, stopping);
+    const running = run({ endless: { command: 'sleep 600' }, later: { command: 'true' } }, stopping);
     stopping.abort();
     const { havePassed, output, lastLine } = await running;
     expect([havePassed, lastLine]).to.deep.equal([false, '0 passed, 2 failed']);
