@@ -12,6 +12,7 @@ describe('the console, with odd rows and late responses,', function () {
   this.timeout(240_000);
   let tab: ConsoleTab;
   let node: TestNode;
+  const { timeout } = AbortSignal;
   let access: AccessFile;
 
   before(() => {
@@ -22,6 +23,7 @@ describe('the console, with odd rows and late responses,', function () {
   });
   afterEach(async () => {
     tab.close();
+    AbortSignal.timeout = timeout;
     await node.stop();
   });
   after(() => access?.remove());
@@ -34,6 +36,8 @@ describe('the console, with odd rows and late responses,', function () {
     await open();
     await logIn('ana');
     await tab.find('Columns');
+    // The poll that the test holds must not time out.
+    AbortSignal.timeout = () => new AbortController().signal;
     const released = deferred<void>();
     let held: Promise<Response> | undefined;
     tab.respond = (path, _body, _search, { headers }) => {

@@ -240,7 +240,7 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
       await openRows('orders?search=ORD-78-x');
       await button('Search the whole log').click();
       await shows('1.0 MiB of about 4.0 MiB');
-      await expectAccessible(page);
+      await expectAccessible(page, { isLoading: true });
       await page.getByLabel('Search text').fill('ORD-77-x');
       await page.waitForURL(/ORD-77/);
       await button('Stop').click();

@@ -118,6 +118,7 @@ describe('work in the console', function () {
 
       it('has nested fields as typed columns, and keeps the chosen ones in its address and its file', async () => {
         await goTo(page, '#/keys/test');
+        await expectKeys('eu:1', 'eu:2', "us:o'hare");
         const all = ['zip text', 'id number', 'price number', 'home.city text', 'home.geo.lat number', 'ok boolean'];
         await becomes(heads, ['Key', ...all]);
         await expectTexts(page.locator('tbody tr:first-child .number'), ['9007199254740993', '1.50', '41.15']);
@@ -141,6 +142,7 @@ describe('work in the console', function () {
 
       it('edits a cell without rounding a number or losing the write of another', async () => {
         await goTo(page, '#/keys/test');
+        await expectKeys('eu:1', 'eu:2', "us:o'hare");
         await button('Edit cells').click();
         await edit('id of eu:1', '12,5');
         await page.keyboard.press('Enter');

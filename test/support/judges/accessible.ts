@@ -4,6 +4,7 @@ import type axe from 'axe-core';
 import { expect } from 'chai';
 import type { Page } from 'playwright-core';
 import { isShortForm } from '../generators/counts.ts';
+import { until } from '../until.ts';
 
 /** A page loads the minified build in a third less time. */
 const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
@@ -17,8 +18,13 @@ const rulesOf = {
 /** One function draws all rows of a table, so the short form checks only the first twelve and the last. */
 const context = { exclude: isShortForm ? ['tbody > tr:nth-child(n + 13):not(:last-child)'] : [] };
 
-/** Checks a page with axe in both themes, and that nothing is cut off on a phone. */
-export async function expectAccessible(page: Page): Promise<void> {
+/**
+ * Checks a page with axe in both themes, and that nothing is cut off on a phone. The console dims outdated parts while
+ * it loads new ones, so the check waits for those, unless the test holds a request and passes `isLoading`.
+ */
+export async function expectAccessible(page: Page, { isLoading = false } = {}): Promise<void> {
+  if (!isLoading)
+    await until(async () => (await page.locator('[aria-busy]').count()) === 0, { what: 'the page to load' });
   const size = page.viewportSize()!;
   await page.setViewportSize({ width: 360, height: 740 });
   expect(await page.evaluate('document.documentElement.scrollWidth')).to.equal(360);
