@@ -114,8 +114,9 @@ describe(`views in the console, on ${kafkaName}`, function () {
       page.on('pageerror', ({ message }) => faults.push(message));
       page.on('response', (response) => {
         // A row that has left the view gets 404.
-        if (response.status() >= 400 && response.status() !== 404)
+        if (response.status() >= 400 && response.status() !== 404) {
           faults.push(`${response.status()} ${response.url()}`);
+        }
       });
       const login = JSON.stringify({ name: 'ana', token: issuer.token(claims) });
       await page.addInitScript(`sessionStorage['bitacora-login'] = ${JSON.stringify(login)}`);

@@ -23,8 +23,9 @@ const context = { exclude: isShortForm ? ['tbody > tr:nth-child(n + 13):not(:las
  * it loads new ones, so the check waits for those, unless the test holds a request and passes `isLoading`.
  */
 export async function expectAccessible(page: Page, { isLoading = false } = {}): Promise<void> {
-  if (!isLoading)
+  if (!isLoading) {
     await until(async () => (await page.locator('[aria-busy]').count()) === 0, { what: 'the page to load' });
+  }
   const size = page.viewportSize()!;
   await page.setViewportSize({ width: 360, height: 740 });
   expect(await page.evaluate('document.documentElement.scrollWidth')).to.equal(360);
