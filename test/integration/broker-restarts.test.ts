@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
+import { isShortForm } from '../support/generators/counts.ts';
 import { type KafkaCluster, sharedCluster } from '../support/kafka/cluster.ts';
 import { onKafkaOnly } from '../support/kafka/kafka.ts';
 import { freshTopicName, produceRaw } from '../support/kafka/topics.ts';
@@ -69,7 +70,8 @@ describe('reads of the log, while three brokers restart in turn', function () {
       }),
     );
     try {
-      for (const id of [1, 2, 3] as const) {
+      // The short form has one restart of each kind.
+      for (const id of ([1, 2, 3] as const).slice(0, isShortForm ? 2 : 3)) {
         await (id === 2 ? cluster.broker(id).kill() : cluster.broker(id).shutDown());
         await cluster.broker(id).start();
         await cluster.inSync(topic);

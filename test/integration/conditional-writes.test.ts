@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
+import { testCount } from '../support/generators/counts.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freshTopicName, rawRecords } from '../support/kafka/topics.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
@@ -52,7 +53,7 @@ describe('conditional writes at three nodes', function () {
 
   it('lose no increment of a counter', async () => {
     await startAll(InProcessNode);
-    const each = 40;
+    const each = testCount(100);
     const conflicts = { count: 0 };
     await Promise.all(
       [...nodes, ...nodes].map(async (node) => {

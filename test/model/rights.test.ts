@@ -13,7 +13,12 @@ import { runViewCase } from '../support/model/view-run.ts';
 // joins test/support/model/rights-probes.ts.
 
 describe("two tables that differ only outside a token's prefixes give that token the same responses", () => {
-  forEachSeed({ scenarios: rightsCases, suitsShortForm: ({ values }) => values === undefined, run: runRightsCase });
+  forEachSeed({
+    scenarios: rightsCases,
+    // Cases with `shard` cost the most. With one of them, four cases give each setting each of its values.
+    suitsShortForm: ({ values, shard, keys }) => values === undefined && (!shard || keys === 'registry'),
+    run: runRightsCase,
+  });
 });
 
 // A row outside a view is like one that does not exist, and a hidden field like one that no row has. Each response must
