@@ -127,7 +127,10 @@ function update(old: Element, next: Element) {
   const isOther = old instanceof HTMLInputElement && old.getAttribute('value') !== next.getAttribute('value');
   for (const { name } of [...old.attributes]) if (!next.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) setAttribute(old, name, value);
-  for (const name of handlers) Reflect.set(old, name, Reflect.get(next, name));
+  for (const name of handlers) {
+    const handler = Reflect.get(next, name);
+    if (handler !== Reflect.get(old, name)) Reflect.set(old, name, handler);
+  }
   // Read the choice first, because `morph` may move the chosen option out of `next`.
   const chosen = next instanceof HTMLSelectElement ? next.value : '';
   morph(old, [...next.childNodes]);

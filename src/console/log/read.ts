@@ -43,6 +43,8 @@ export type BodyOf = (members: object) => string;
 
 const pageRows = 100;
 const retryEveryMs = 500;
+/** During a request, the page rests this many times as long as its last redraw took, and so stays free for clicks. */
+const restsPerRedraw = 4;
 
 /** Returns the maker of bodies for the rows that the URL selects. It throws if the filter or the range is invalid. */
 export function bodiesOf(place: Place, context: Context, common: { tables: string[]; readToEnd: boolean }): BodyOf {
@@ -94,6 +96,9 @@ export class LogRead {
   /** Whether the request waits because the process runs too many queries over the log. */
   isQueued = false;
   running: AbortController | undefined;
+  /** The redraw that waits for the end of the rest. */
+  redraw: ReturnType<typeof setTimeout> | undefined;
+  restsUntilMs = 0;
 
   /** Fetches what the body of a request depends on. It is stopped, and fails, as a part of the request. */
   prepare: ((signal: AbortSignal) => Promise<void>) | undefined;
@@ -135,6 +140,23 @@ export class LogRead {
   stop() {
     this.running?.abort();
     this.running = undefined;
+    this.cancelRedraw();
+  }
+
+  cancelRedraw() {
+    clearTimeout(this.redraw);
+    this.redraw = undefined;
+  }
+
+  drawNow() {
+    this.cancelRedraw();
+    const startMs = Date.now();
+    this.onChange();
+    this.restsUntilMs = Date.now() + restsPerRedraw * (Date.now() - startMs);
+  }
+
+  drawAfterRest() {
+    this.redraw ??= setTimeout(() => this.drawNow(), Math.max(0, this.restsUntilMs - Date.now()));
   }
 
   /** Reads the next page of rows, or the last one again if it did not end. */
@@ -151,7 +173,7 @@ export class LogRead {
     this.running = new AbortController();
     const { signal } = this.running;
     Object.assign(this, { progress: undefined, result: undefined, problem: undefined, isQueued: false });
-    this.onChange();
+    this.drawNow();
     try {
       if (this.prepare) await this.prepare(signal);
       this.body = bodyOf(members);
@@ -159,7 +181,7 @@ export class LogRead {
         signal.throwIfAborted();
         for (const line of part) this.take(line);
         if (this.result !== undefined) break;
-        this.onChange();
+        this.drawAfterRest();
       }
       if (this.result === undefined) throw new TypeError();
     } catch (error) {
@@ -167,7 +189,7 @@ export class LogRead {
       this.problem = error instanceof TypeError ? new Error('The connection broke during the read.') : (error as Error);
     }
     this.running = undefined;
-    this.onChange();
+    this.drawNow();
     return this.problem === undefined;
   }
 

@@ -260,7 +260,7 @@ export class TableLog {
       this.stop();
       this.cards.stop();
       cancelDownload(page);
-      host.render();
+      this.update();
     };
     const readToEnd = () => {
       this.stop();

@@ -1,3 +1,5 @@
+import { mock } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
 import { readAddress } from '../../../src/console/base/address.ts';
 import type { Table } from '../../../src/console/base/api.ts';
@@ -10,6 +12,7 @@ import { TableLog } from '../../../src/console/log/table-log.ts';
 import type { Card } from '../../../src/console/rows/cards/cards.ts';
 import { outcomeOf } from '../../../src/console/rows/download.ts';
 import { chosenSeries, seriesOf, Timeline } from '../../../src/console/rows/timeline/timeline.ts';
+import { until } from '../../support/until.ts';
 import { plainTable } from './samples.ts';
 
 const context = { table: plainTable, zone: utc };
@@ -53,6 +56,49 @@ describe('a result from the log in the console', () => {
   after(() => Reflect.deleteProperty(globalThis, 'innerWidth'));
   afterEach(() => {
     LogRead.prototype.send = send;
+    mock.restoreAll();
+  });
+
+  describe('while its lines arrive', () => {
+    let stream: ReadableStreamDefaultController<Uint8Array>;
+
+    async function arrive(event: object) {
+      stream.enqueue(Buffer.from(`${JSON.stringify(event)}\n`));
+      await nextTurn();
+    }
+
+    /** Begins a read whose redraws take `drawMs` by the page's clock. `drawn` gets the matches that each has shown. */
+    function begin(drawMs: number) {
+      let nowMs = 0;
+      mock.method(Date, 'now', () => nowMs);
+      const body = new ReadableStream<Uint8Array>({
+        start(controller) {
+          stream = controller;
+        },
+      });
+      LogRead.prototype.send = async () => new Response(body);
+      const drawn: number[] = [];
+      const read: LogRead = new LogRead(() => {
+        drawn.push(read.progress?.matches ?? 0);
+        nowMs += drawMs;
+      });
+      return { drawn, ended: read.run(bodyOf, {}) };
+    }
+
+    it('rests after a slow redraw, but draws the result at once', async () => {
+      const { drawn, ended } = begin(60_000);
+      for (const matches of [1, 2, 3]) await arrive({ progress: { matches } });
+      await arrive({ result: { matches: 4, gaps: [] } });
+      await ended;
+      expect(drawn).to.deep.equal([0, 4]);
+    });
+
+    it('draws the last line after the rest, although no further one arrives', async () => {
+      const { drawn } = begin(2);
+      for (const matches of [1, 2, 3]) await arrive({ progress: { matches } });
+      await until(() => drawn.at(-1) === 3);
+      stream.close();
+    });
   });
 
   it('reads the ends of the topic again only once they are old for the range', async () => {
