@@ -77,6 +77,8 @@ export class FieldOrders {
 
   /** Caches the last result of `shapeOfOne`, because the keys of a table usually all have the same field. */
   #single: Shape | undefined;
+  /** The shape that `shapeOf` has last made for names that are not learned. Its hash costs more than reading a key. */
+  #unlearned: { readonly name: string; readonly shape: Shape } | undefined;
 
   /**
    * Each order of field names that has been seen in a key, such as `['region', 'id']`. Another node can pass these
@@ -111,7 +113,11 @@ export class FieldOrders {
 
   shapeOf(names: readonly string[]): Shape {
     const sorted = names.length < 2 ? names : names.toSorted();
-    return this.#shapes.get(nameOf(sorted)) ?? shapeOf(sorted);
+    const name = nameOf(sorted);
+    const learned = this.#shapes.get(name);
+    if (learned !== undefined) return learned;
+    if (this.#unlearned?.name !== name) this.#unlearned = { name, shape: shapeOf(sorted) };
+    return this.#unlearned.shape;
   }
 
   /**
@@ -122,7 +128,7 @@ export class FieldOrders {
     if (this.#single?.names[0] === name) return this.#single;
     if (learns) this.learn([name]);
     this.#single = this.#shapes.get(nameOf([name]));
-    return this.#single ?? shapeOf([name]);
+    return this.#single ?? this.shapeOf([name]);
   }
 
   clear(): void {
