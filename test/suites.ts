@@ -125,7 +125,7 @@ const meetingFaults = [
   'src/table/write/',
 ];
 
-/** The longest suites come first, so that the processors stay busy until the end. */
+/** The processors stay busy until the end, because long suites come first, and `check`, which never waits, is last. */
 export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> = {
   quick: {
     'unit-table': short(unitOfTable, '', 'Java'),
@@ -145,18 +145,6 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
     sql: short(among(onEmbedded, sql), embedded),
     upgrade: withInputs(short(named('upgrade', '*'), embedded), ...storedAndSent, 'test/support/'),
     conformance: short(without(conformance, nightlyOnly), embedded),
-    broker: withInputs(
-      short([...brokers, ...onBoth], embedded),
-      'src/broker/',
-      'src/kafka/',
-      'src/runtime/',
-      'test/support/',
-    ),
-    'three-brokers': withInputs(short(onThreeBrokers, 'FAULT_PAUSE_MS=200'), ...meetingFaults, 'test/support/'),
-    // The compiler is written in Go, and spends a quarter of its time on garbage unless it may keep more.
-    check: { command: 'GOGC=400 npm run --silent check' },
-    java: { command: "TEST_COUNTS=small mocha --fgrep '[Java]'", files: marked(unit, '[Java]') },
-    'other-node': short(named('integration', 'node', 'read-threads'), `${embedded} ${otherNode}`, 'Java'),
     install: withInputs(
       short(named('install', '*')),
       'scripts/',
@@ -165,6 +153,18 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
       'src/cli.ts',
       'test/support/nodes/installation.ts',
     ),
+    broker: withInputs(
+      short([...brokers, ...onBoth], embedded),
+      'src/broker/',
+      'src/kafka/',
+      'src/runtime/',
+      'test/support/',
+    ),
+    'three-brokers': withInputs(short(onThreeBrokers, 'FAULT_PAUSE_MS=200'), ...meetingFaults, 'test/support/'),
+    java: { command: "TEST_COUNTS=small mocha --fgrep '[Java]'", files: marked(unit, '[Java]') },
+    'other-node': short(named('integration', 'node', 'read-threads'), `${embedded} ${otherNode}`, 'Java'),
+    // The compiler is written in Go, and spends a quarter of its time on garbage unless it may keep more.
+    check: { command: 'GOGC=400 npm run --silent check' },
   },
   release: {
     limits: { command: `TEST_LIMITS=1 ${embedded} mocha --fgrep '[limits]'`, files: marked(allFiles, '[limits]') },

@@ -13,14 +13,14 @@ import { isOwn, skippedMetadata } from './trail.ts';
 /** The offset of a consumer group in each partition of a topic. */
 type Offsets = readonly (GroupOffset | undefined)[];
 
-export interface GroupOffsets {
+interface GroupOffsets {
   /** The offsets in the source. */
   readonly routed: Offsets;
   /** The offsets in the repartition topic. */
   readonly reduced: Offsets;
 }
 
-export interface StartOptions {
+interface StartOptions {
   readonly client: KafkaClient;
   readonly group: string;
   readonly source: string;

@@ -81,7 +81,19 @@ export class PlainStore {
     const valueStart = keyEnd + 3;
     const valueEnd = valueStart + value.copy(this.#buffer, valueStart);
     const { partition, offset, timestampMs, expiresAtMs, contentType, hasHeaders } = meta;
-    const place = { buffer: this.#buffer, keyStart, keyEnd, valueStart, valueEnd };
-    return { ...place, partition, offset, timestampMs, expiresAtMs, contentType, hasHeaders };
+    // A spread would make this object many times slower to create and to read.
+    return {
+      buffer: this.#buffer,
+      keyStart,
+      keyEnd,
+      valueStart,
+      valueEnd,
+      partition,
+      offset,
+      timestampMs,
+      expiresAtMs,
+      contentType,
+      hasHeaders,
+    };
   }
 }

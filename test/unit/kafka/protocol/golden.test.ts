@@ -106,11 +106,16 @@ function encode(message: Message, value: unknown, version: number): Buffer {
 
 /** Without `expect`, which would take most of the time here. */
 function refuses(act: () => unknown, what: string): void {
+  // To record the stack of each refusal would take most of this file's time.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
   try {
     act();
   } catch (error) {
     if (error instanceof WireError) return;
     throw new Error(`${what}: ${error}`, { cause: error });
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
   }
   throw new Error(`${what}: accepted`);
 }
