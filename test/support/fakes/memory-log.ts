@@ -272,7 +272,7 @@ export class MemoryLog implements Log {
     this.#wakeReaders.add(wakeThis);
     const readOnce = async (partition: number, log: MemoryPartition): Promise<void> => {
       const position = next[partition] ?? 0;
-      const fresh = log.records.filter((record) => record.offset >= position);
+      const fresh = log.records.slice(log.records.findLastIndex((record) => record.offset < position) + 1);
       if (position < (log.compactedTo ?? 0)) handler.onHoles?.(partition, log.end);
       while (fresh.length > 0) {
         const batch = fresh.splice(0, this.batchRecords);
