@@ -9,7 +9,7 @@ import { createTopic, produceRaw } from '../support/kafka/topics.ts';
 import { AccessFile, tokenOf } from '../support/nodes/access-file.ts';
 import { exploreInProcess, type RunningExplorer } from '../support/nodes/explored.ts';
 import { InProcessNode } from '../support/nodes/in-process-node.ts';
-import { eventually, until } from '../support/until.ts';
+import { eventually, idle, until } from '../support/until.ts';
 
 const orders = 10_000;
 const startMs = Date.UTC(2026, 2, 1);
@@ -604,6 +604,25 @@ describe(`the whole log in the console, on ${kafkaName}`, function () {
         expect(tab.named('Go on').length + tab.named('Find more').length).to.equal(0);
       });
     }
+
+    it('shows on Stop the rows that have arrived since the last redraw', async () => {
+      let stream: ReadableStreamDefaultController<Uint8Array> | undefined;
+      const start = (controller: typeof stream) => {
+        stream = controller;
+      };
+      tab.respond = (path, body) =>
+        path === '/rpc/log' && body.includes('"limit":100') ? new Response(new ReadableStream({ start })) : undefined;
+      await explore('/keys/orders');
+      await tab.click('Search the whole log');
+      await tab.shows('Reading the log');
+      await until(() => sent().length >= 3 && tab.all('#plot').length > 0);
+      tab.holdTimers();
+      const entry = { table: 'orders', key: '0:7', value: { id: 'ORD-7' }, partition: 0, offset: 7, timestamp: 0 };
+      stream!.enqueue(Buffer.from(linesOf([{ entry }])));
+      await idle();
+      await tab.click('Stop');
+      expect(rowIds()).to.deep.equal(['ORD-7']);
+    });
 
     it('cancels a download on Stop', async () => {
       tab.respond = (path) => (path === '/rpc/log' ? new Promise(() => {}) : undefined);

@@ -98,7 +98,7 @@ export class LogRead {
   running: AbortController | undefined;
   /** The redraw that waits for the end of the rest. */
   redraw: ReturnType<typeof setTimeout> | undefined;
-  restsUntilMs = 0;
+  restMs = 0;
 
   /** Fetches what the body of a request depends on. It is stopped, and fails, as a part of the request. */
   prepare: ((signal: AbortSignal) => Promise<void>) | undefined;
@@ -152,11 +152,11 @@ export class LogRead {
     this.cancelRedraw();
     const startMs = Date.now();
     this.onChange();
-    this.restsUntilMs = Date.now() + restsPerRedraw * (Date.now() - startMs);
+    this.restMs = restsPerRedraw * (Date.now() - startMs);
   }
 
   drawAfterRest() {
-    this.redraw ??= setTimeout(() => this.drawNow(), Math.max(0, this.restsUntilMs - Date.now()));
+    this.redraw ??= setTimeout(() => this.drawNow(), this.restMs);
   }
 
   /** Reads the next page of rows, or the last one again if it did not end. */

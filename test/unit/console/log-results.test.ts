@@ -1,5 +1,5 @@
 import { mock } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { readAddress } from '../../../src/console/base/address.ts';
 import type { Table } from '../../../src/console/base/api.ts';
@@ -67,27 +67,33 @@ describe('a result from the log in the console', () => {
       await nextTurn();
     }
 
-    /** Begins a read whose redraws take `drawMs` by the page's clock. `drawn` gets the matches that each has shown. */
-    function begin(drawMs: number) {
-      let nowMs = 0;
-      mock.method(Date, 'now', () => nowMs);
+    function holdOpen() {
       const body = new ReadableStream<Uint8Array>({
         start(controller) {
           stream = controller;
         },
       });
       LogRead.prototype.send = async () => new Response(body);
+    }
+
+    /** Begins a read whose redraws take `drawMs` by the page's clock. `drawn` gets the matches that each has shown. */
+    function begin(drawMs: number) {
+      let nowMs = 0;
+      mock.method(Date, 'now', () => nowMs);
+      holdOpen();
       const drawn: number[] = [];
       const read: LogRead = new LogRead(() => {
         drawn.push(read.progress?.matches ?? 0);
         nowMs += drawMs;
       });
-      return { drawn, ended: read.run(bodyOf, {}) };
+      return { read, drawn, ended: read.run(bodyOf, {}) };
     }
 
     it('rests after a slow redraw, but draws the result at once', async () => {
       const { drawn, ended } = begin(60_000);
       for (const matches of [1, 2, 3]) await arrive({ progress: { matches } });
+      // This timer runs after any that has been set without a rest.
+      await sleep(5);
       await arrive({ result: { matches: 4, gaps: [] } });
       await ended;
       expect(drawn).to.deep.equal([0, 4]);
@@ -98,6 +104,15 @@ describe('a result from the log in the console', () => {
       for (const matches of [1, 2, 3]) await arrive({ progress: { matches } });
       await until(() => drawn.at(-1) === 3);
       stream.close();
+    });
+
+    it('draws nothing after a stop, because another read may have the page by then', async () => {
+      const { read, drawn } = begin(2);
+      await arrive({ progress: { matches: 1 } });
+      read.stop();
+      const before = [...drawn];
+      await sleep(20);
+      expect(drawn).to.deep.equal(before);
     });
   });
 
