@@ -552,7 +552,9 @@ for (const commit of releases) {
 
     async function createWith(records: Parameters<typeof produceRaw>[2]): Promise<void> {
       await createTopic(kafka, topic, { partitions: 1, config: { 'cleanup.policy': 'compact' } });
-      for (let at = 0; at < records.length; at += 500) await produceRaw(kafka, topic, records.slice(at, at + 500));
+      // Without a partition, kafkajs would spend seconds on hashing long keys.
+      const placed = records.map((record) => ({ ...record, partition: 0 }));
+      for (let at = 0; at < placed.length; at += 500) await produceRaw(kafka, topic, placed.slice(at, at + 500));
     }
 
     itSince('0a158ad7', 'a snapshot of version 3, which lacks some tombstones', async () => {
