@@ -45,6 +45,8 @@ const pageRows = 100;
 const retryEveryMs = 500;
 /** During a request, the page rests this many times as long as its last redraw took, and so stays free for clicks. */
 const restsPerRedraw = 4;
+/** A redraw can seem endless if the computer sleeps or its clock is set. */
+const restMaxMs = 5_000;
 
 /** Returns the maker of bodies for the rows that the URL selects. It throws if the filter or the range is invalid. */
 export function bodiesOf(place: Place, context: Context, common: { tables: string[]; readToEnd: boolean }): BodyOf {
@@ -152,7 +154,7 @@ export class LogRead {
     this.cancelRedraw();
     const startMs = Date.now();
     this.onChange();
-    this.restMs = restsPerRedraw * (Date.now() - startMs);
+    this.restMs = Math.min(restsPerRedraw * (Date.now() - startMs), restMaxMs);
   }
 
   drawAfterRest() {

@@ -106,6 +106,14 @@ describe('a result from the log in the console', () => {
       stream.close();
     });
 
+    it('rests for five seconds at most, also if the clock jumps during a redraw', async () => {
+      const timers = mock.method(globalThis, 'setTimeout');
+      const { read } = begin(600_000);
+      await arrive({ progress: { matches: 1 } });
+      read.stop();
+      expect(timers.mock.calls.map((call) => call.arguments[1])).to.deep.equal([5_000]);
+    });
+
     it('draws nothing after a stop, because another read may have the page by then', async () => {
       const { read, drawn } = begin(2);
       await arrive({ progress: { matches: 1 } });
