@@ -532,6 +532,7 @@ export class Table implements Service {
    * once.
    */
   async scanHere(consistency: Consistency, of: 'bytes' | 'rows' = 'rows'): Promise<Scan> {
+    if (!this.replica.hasCaughtUp) await this.reads.added(consistency);
     const scan = of === 'rows' ? this.keys.scan() : new Scan(this.#parts);
     await Promise.all([scan.sorted(undefined, consistency.deadline), this.reads.reach(consistency)]);
     scan.check();

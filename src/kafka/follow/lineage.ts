@@ -198,6 +198,12 @@ export class Lineage {
     return this.#catchUp.done;
   }
 
+  /** Lists the partitions that have not caught up, but only if all of them were added after reading had started. */
+  get addedBehind(): readonly number[] {
+    const behind = [...this.#positions.keys()].filter((partition) => !this.isCaughtUp(partition));
+    return behind.every((partition) => partition >= this.from.length) ? behind : [];
+  }
+
   get progress(): CatchUpProgress {
     return this.#catchUp.progress(this.#positions, this.#clock.monotonicMs());
   }

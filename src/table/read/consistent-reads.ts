@@ -73,6 +73,16 @@ export class ConsistentReads {
     }
   }
 
+  /**
+   * Waits up to the read timeout for partitions that were added while the node was serving. They usually take one
+   * request to Kafka, whereas the first read of a topic takes too long to wait for.
+   */
+  async added({ deadline }: Consistency): Promise<void> {
+    const { replica, readTimeoutMs } = this.#options;
+    const waitMs = waitMsOf(deadline, readTimeoutMs);
+    await Promise.all(replica.addedBehind.map((each) => replica.reaches(each, replica.end(each), waitMs)));
+  }
+
   #missing(targets: readonly Target[]): readonly Target[] {
     return targets.filter(([partition, position]) => this.#options.replica.settledPosition(partition) < position);
   }

@@ -423,6 +423,11 @@ export class Replica implements Service {
     return this.#follower.lineage?.isCaughtUp(partition) ?? false;
   }
 
+  /** The added partitions that alone keep the node from having caught up. */
+  get addedBehind(): readonly number[] {
+    return this.#follower.lineage?.addedBehind ?? [];
+  }
+
   /** Where the partition ended when Kafka was last asked, and never below the applied position. */
   end(partition: number): number {
     return this.#follower.lineage?.end(partition) ?? 0;

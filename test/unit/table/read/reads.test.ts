@@ -5,7 +5,7 @@ import type { PartitionerChoice } from '../../../../src/table/homes.ts';
 import type { Consistency, Reading, Table } from '../../../../src/table/table.ts';
 import { settled } from '../../../support/fakes/fake-clock.ts';
 import { rejection } from '../../../support/judges/log-contract.ts';
-import { ReplicaRig } from '../../../support/rigs/replica-rig.ts';
+import { ReplicaRig, testStore } from '../../../support/rigs/replica-rig.ts';
 import { putIn } from '../../../support/rigs/table-writes.ts';
 import { until } from '../../../support/until.ts';
 
@@ -19,8 +19,8 @@ describe('reading from the database', () => {
 
   afterEach(() => rig.replica.stop());
 
-  async function setUp(partitions: number): Promise<void> {
-    rig = new ReplicaRig({ partitions });
+  async function setUp(partitions: number, store = testStore({ ordered: false })): Promise<void> {
+    rig = new ReplicaRig({ partitions, store });
     table = rig.table({ valueBytesMax: 1_000, readTimeoutMs, writeTimeoutMs: 100 });
     await rig.createTopic();
   }
@@ -415,6 +415,63 @@ describe('reading from the database', () => {
         await settled();
         expect(result(), partitioner).to.equal('new');
       }
+    });
+  });
+
+  describe('a scan while the node is behind', () => {
+    /** Returns what the scan has ended with: its keys or an error's code, and undefined while it waits. */
+    function scanned(): () => string | undefined {
+      let result: string | undefined;
+      table.scan({ level: 'local' }).then(
+        (scan) => {
+          result = String(scan.page({ limit: 10 }).entries.map(([key]) => key));
+        },
+        (error: { code: string }) => {
+          result = error.code;
+        },
+      );
+      return () => result;
+    }
+
+    async function addUnreadPartition(): Promise<void> {
+      await rig.log.holdReader();
+      rig.log.inner.addPartitions(1);
+      rig.log.inner.appendForeign(1, Buffer.from('b'), Buffer.from('2'));
+      await rig.clock.pass(2_000);
+      expect(rig.replica.positions).to.have.length(2);
+    }
+
+    beforeEach(async () => {
+      await setUp(1, testStore());
+      rig.log.inner.appendForeign(0, Buffer.from('a'), Buffer.from('1'));
+    });
+
+    it('waits for an added partition', async () => {
+      await rig.run();
+      await addUnreadPartition();
+      const result = scanned();
+      await rig.clock.pass(readTimeoutMs - 1);
+      expect(result()).to.equal(undefined);
+      rig.log.releaseReader();
+      await until(() => result() !== undefined);
+      expect(result()).to.equal('a,b');
+    });
+
+    it('is refused if that takes longer than the read timeout', async () => {
+      await rig.run();
+      await addUnreadPartition();
+      const result = scanned();
+      await rig.clock.pass(readTimeoutMs);
+      expect(result()).to.equal('not_caught_up');
+    });
+
+    it('is refused at once during the first read of the topic', async () => {
+      await rig.log.holdReader();
+      await rig.run();
+      await addUnreadPartition();
+      const result = scanned();
+      await settled();
+      expect(result()).to.equal('not_caught_up');
     });
   });
 
