@@ -531,10 +531,13 @@ export class Table implements Service {
    * Returns a scan of the partitions that this node keeps, without asking other nodes. By default, it lists each row
    * once.
    */
-  async scanHere(consistency: Consistency, of: 'bytes' | 'rows' = 'rows'): Promise<Scan> {
+  async scanHere(asked: Consistency, of: 'bytes' | 'rows' = 'rows'): Promise<Scan> {
+    const consistency = timed(asked, this);
     if (!this.replica.hasCaughtUp) await this.reads.added(consistency);
     const scan = of === 'rows' ? this.keys.scan() : new Scan(this.#parts);
     await Promise.all([scan.sorted(undefined, consistency.deadline), this.reads.reach(consistency)]);
+    // The node may have learnt of added partitions during that wait.
+    if (!this.replica.hasCaughtUp) await this.reads.added(consistency);
     scan.check();
     return scan;
   }

@@ -7,7 +7,7 @@ import { settled } from '../../../support/fakes/fake-clock.ts';
 import { rejection } from '../../../support/judges/log-contract.ts';
 import { ReplicaRig, testStore } from '../../../support/rigs/replica-rig.ts';
 import { putIn } from '../../../support/rigs/table-writes.ts';
-import { until } from '../../../support/until.ts';
+import { idle, until } from '../../../support/until.ts';
 
 const readTimeoutMs = 3_000;
 
@@ -420,9 +420,9 @@ describe('reading from the database', () => {
 
   describe('a scan while the node is behind', () => {
     /** Returns what the scan has ended with: its keys or an error's code, and undefined while it waits. */
-    function scanned(): () => string | undefined {
+    function scanned(consistency: Consistency = { level: 'local' }): () => string | undefined {
       let result: string | undefined;
-      table.scan({ level: 'local' }).then(
+      table.scan(consistency).then(
         (scan) => {
           result = String(scan.page({ limit: 10 }).entries.map(([key]) => key));
         },
@@ -451,6 +451,19 @@ describe('reading from the database', () => {
       await addUnreadPartition();
       const result = scanned();
       await rig.clock.pass(readTimeoutMs - 1);
+      expect(result()).to.equal(undefined);
+      rig.log.releaseReader();
+      await until(() => result() !== undefined);
+      expect(result()).to.equal('a,b');
+    });
+
+    it('waits for a partition that is added while it waits for something else', async () => {
+      await rig.run();
+      const ends = await rig.log.latestEnds();
+      rig.log.latestEnds = () => addUnreadPartition().then(() => ends);
+      const result = scanned({ level: 'linearizable' });
+      await until(() => rig.replica.positions.length === 2);
+      await idle();
       expect(result()).to.equal(undefined);
       rig.log.releaseReader();
       await until(() => result() !== undefined);
