@@ -436,14 +436,14 @@ describe('reading from the database', () => {
     async function addUnreadPartition(): Promise<void> {
       await rig.log.holdReader();
       rig.log.inner.addPartitions(1);
-      rig.log.inner.appendForeign(1, Buffer.from('b'), Buffer.from('2'));
+      rig.log.inner.appendForeign(1, Buffer.from('b'), Buffer.from('2'), rig.clock.nowMs());
       await rig.clock.pass(2_000);
       expect(rig.replica.positions).to.have.length(2);
     }
 
     beforeEach(async () => {
       await setUp(1, testStore());
-      rig.log.inner.appendForeign(0, Buffer.from('a'), Buffer.from('1'));
+      rig.log.inner.appendForeign(0, Buffer.from('a'), Buffer.from('1'), rig.clock.nowMs());
     });
 
     it('waits for an added partition', async () => {
