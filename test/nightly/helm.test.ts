@@ -20,7 +20,7 @@ const sources = new URL('../support/helm/', import.meta.url);
 const strimziSource = fileURLToPath(new URL('strimzi/StrictStrimzi.java', sources));
 
 const everything = {
-  image: 'registry.example.com/bitacora:0.5.0',
+  image: 'registry.example.com/bitacora:0.6.0',
   imagePullSecret: 'registry',
   replicas: 5,
   copies: 2,

@@ -17,7 +17,7 @@ const root = fileURLToPath(new URL('../../..', import.meta.url));
 const buildWithinMs = 600_000;
 
 /** The commits that users may run, oldest first. docs/UPGRADING.md has what is promised to them. */
-export const releases = ['42f3d97', '825b14c0', '5d5a4538', '72cf484d', '0a158ad7'] as const;
+export const releases = ['42f3d97', '825b14c0', '5d5a4538', '72cf484d', '0a158ad7', 'f43fe1c7'] as const;
 
 /** A built bitacora: an old one, or the one of this checkout. */
 export class Build {
