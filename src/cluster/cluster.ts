@@ -1,12 +1,13 @@
 import { createHash } from 'node:crypto';
 import type { PartitionStatus } from '../kafka/follow/follower.ts';
+import type { TopicDescription } from '../kafka/log.ts';
 import { type Clock, pause } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import { type Trouble, trouble } from '../runtime/troubles.ts';
-import type { Holder, Peers } from '../table/peers.ts';
+import type { Holder, PeerCopy, Peers } from '../table/peers.ts';
 import type { Shard } from '../table/shard.ts';
 import { membersMax } from './membership/member-set.ts';
 import { type Membership, type Self, takenMessage } from './membership/membership.ts';
@@ -42,6 +43,8 @@ export interface Member {
   readonly ready: boolean;
   readonly partitions: readonly PartitionStatus[];
   readonly lagMs: number | undefined;
+  /** The age of the node's oldest copy. It is undefined if it is unknown, or while the node does not respond. */
+  readonly ageMs: number | undefined;
   /** Whether Kafka responds to the node. It is undefined while the node itself does not respond. */
   readonly logAnswers: boolean | undefined;
   /** The number of keys with records in several partitions. */
@@ -253,6 +256,10 @@ export class Cluster implements Service, Peers {
     return holders;
   }
 
+  copies(topic: TopicDescription): readonly PeerCopy[] {
+    return [...this.#peers.values()].flatMap((peer) => (this.#hasSameShardTotal(peer) ? peer.copiesOf(topic) : []));
+  }
+
   /** Returns the state of this table at each other node that has it. */
   standings(name: string): readonly Standing[] {
     const standings: Standing[] = [];
@@ -384,9 +391,9 @@ export class Cluster implements Service, Peers {
     return peers.map(({ id, reach, health, seenAtMs: lastSeenMs }) => {
       const current = reach === 'reachable' ? health : undefined;
       const { partitions = [], lagMs, splitKeys, shard } = health ?? {};
-      const { state = reach, ready = false, logAnswers } = current ?? {};
+      const { state = reach, ready = false, logAnswers, ageMs } = current ?? {};
       const kept = { partitions, lagMs, splitKeys, shard: shard?.toString() };
-      return { id, url: urlOf(id, this.#options.tls), state, ready, logAnswers, ...kept, lastSeenMs };
+      return { id, url: urlOf(id, this.#options.tls), state, ready, logAnswers, ageMs, ...kept, lastSeenMs };
     });
   }
 

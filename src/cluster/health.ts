@@ -1,4 +1,5 @@
 import type { PartitionStatus } from '../kafka/follow/follower.ts';
+import { getOrAdd } from '../runtime/maps.ts';
 import { Shard } from '../table/shard.ts';
 
 /** The state that a node reports at `/health/ready`. */
@@ -10,6 +11,8 @@ export interface Health {
   /** Why the node is not ready. A ready node may use it to warn that its reads may lack some records. */
   readonly reason: string | undefined;
   readonly lagMs: number;
+  /** The age of the node's oldest copy. It is absent if it is unknown, and nodes before 0.6.0 report none. */
+  readonly ageMs?: number | undefined;
   /** Whether Kafka responded to the node's last request. */
   readonly logAnswers: boolean;
   /** Whether a quota of Kafka may delay the node's heartbeats. The default is false. */
@@ -24,6 +27,8 @@ export interface Health {
    * for these topics.
    */
   readonly tables: ReadonlySet<string>;
+  /** The elements of `partitions`, by the name of their topic. */
+  readonly byTopic?: ReadonlyMap<string, readonly PartitionStatus[]>;
   /**
    * Maps the name of each of the node's tables to its topic and state. Nodes of older releases do not report this map.
    * Their tables always have the name of their topic, so the set of topics in `tables` lists them.
@@ -40,6 +45,9 @@ export interface Health {
 
 export interface NamedTable {
   readonly topic: string;
+  /** The ids of the topic and of its Kafka cluster. Nodes before 0.6.0 report neither. */
+  readonly topicId?: string | undefined;
+  readonly clusterId?: string | undefined;
   /** The topic that the node is going to switch to. */
   readonly next?: string | undefined;
   /** Why the node refuses writes, or undefined if it accepts them. */
@@ -58,24 +66,26 @@ export function parseHealth(text: string): Health | undefined {
   try {
     const fields = (JSON.parse(text) ?? {}) as Record<string, unknown>;
     const { node, instance, state, status, reason, lagMs, partitions, splitKeys, readOnly } = fields;
-    const { shard, replicas, keysAtHome, logAnswers } = fields;
+    const { shard, replicas, keysAtHome, logAnswers, ageMs } = fields;
     if (!isName(node) || !isName(instance)) return undefined;
     if (typeof state !== 'string' || !/^[a-z-]{1,32}$/.test(state) || !isCount(lagMs) || !isCount(splitKeys)) {
       return undefined;
     }
     if (!Array.isArray(partitions)) return undefined;
-    const tables = new Set<string>();
+    const byTopic = new Map<string, PartitionStatus[]>();
     const parsed = partitions.map((fields) => {
-      const { table, topic = table, partition, position, end, lag } = (fields ?? {}) as Record<string, unknown>;
-      if (typeof topic === 'string') tables.add(topic);
+      const { table, topic = table, partition, position, end, lag, ageMs } = (fields ?? {}) as Record<string, unknown>;
       if (!isCount(partition) || !isCount(position) || !isCount(end) || !isCount(lag)) throw new Error('no partition');
-      return { partition, position, end, lag };
+      const status = { partition, position, end, lag, ...(isCount(ageMs) && { ageMs }) };
+      if (typeof topic === 'string') getOrAdd(byTopic, topic, () => []).push(status);
+      return status;
     });
     return {
       node,
       instance,
       state,
       lagMs,
+      ...(isCount(ageMs) && { ageMs }),
       splitKeys,
       ready: status === 'ready' || fields.readyUnlessStrict === true,
       reason: typeof reason === 'string' ? reason.slice(0, reasonLengthMax).replaceAll(/\p{Cc}/gu, ' ') : undefined,
@@ -83,7 +93,8 @@ export function parseHealth(text: string): Health | undefined {
       ...(fields.heartbeatsThrottled === true && { isThrottled: true }),
       partitions: parsed,
       readOnly: readOnly === true,
-      tables,
+      tables: new Set(byTopic.keys()),
+      byTopic,
       ...(fields.tables !== undefined && { named: namedTables(fields.tables) }),
       shard: shard === undefined ? undefined : shardOf(shard, replicas),
       areHomesKept: keysAtHome === true,
@@ -97,11 +108,18 @@ export function parseHealth(text: string): Health | undefined {
 
 function namedTables(tables: unknown): ReadonlyMap<string, NamedTable> {
   return new Map(
-    Object.entries(tables as Record<string, Record<string, unknown>>).map(([name, { topic = name, next, refuses }]) => {
+    Object.entries(tables as Record<string, Record<string, unknown>>).map(([name, fields]) => {
+      const { topic = name, next, refuses, topicId, clusterId } = fields;
+      const ids = { ...(isName(topicId) && { topicId }), ...(isName(clusterId) && { clusterId }) };
       if (!isName(topic) || (next !== undefined && !isName(next))) throw new Error('no table');
       return [
         name,
-        { topic, next, refuses: refuses === undefined || refuses === 'read_only' ? refuses : 'swap_in_progress' },
+        {
+          topic,
+          ...ids,
+          next,
+          refuses: refuses === undefined || refuses === 'read_only' ? refuses : 'swap_in_progress',
+        },
       ];
     }),
   );

@@ -1,3 +1,4 @@
+import type { TopicDescription } from '../kafka/log.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { canonicalHostPort } from '../runtime/host-port.ts';
@@ -9,6 +10,7 @@ import type {
   HolderQuestion,
   OwnerCall,
   PeerAnswer,
+  PeerCopy,
   PeerQuestion,
   SentQuestion,
 } from '../table/peers.ts';
@@ -99,6 +101,8 @@ export class Peer implements AskedPeer, Holder {
   /** The peer's last health report. `seenAtMs` is the time of its arrival, in milliseconds since the epoch. */
   health: Health | undefined;
   seenAtMs: number | undefined;
+  /** When the last report was asked for, on the monotonic clock. The ages in it count from a later moment. */
+  askedAtMs = 0;
   /** How far this node's clock is ahead of the peer's; NaN if unknown. */
   clockAheadMs = Number.NaN;
   readonly #options: PeerOptions;
@@ -161,6 +165,28 @@ export class Peer implements AskedPeer, Holder {
 
   get areHomesKept(): boolean {
     return this.health?.areHomesKept ?? true;
+  }
+
+  /** Returns the age that the peer has reported for its copy of the topic. A ready peer that reports none counts as 0. */
+  ageMsOf(topic: string): number {
+    const unknownMs = this.health?.ready ? 0 : Number.POSITIVE_INFINITY;
+    return (this.health?.byTopic?.get(topic) ?? []).reduce(
+      (oldest, { ageMs = unknownMs }) => Math.max(oldest, ageMs),
+      0,
+    );
+  }
+
+  /** Returns the peer's copies of the topic's partitions, if it is ready and reads that topic's Kafka. */
+  copiesOf({ topic, topicId, clusterId }: TopicDescription): PeerCopy[] {
+    const { id: node, health, askedAtMs: reportedAtMs } = this;
+    const table = [...(health?.named?.values() ?? [])].find((each) => each.topic === topic);
+    if (this.reach !== 'reachable' || !health?.ready || table === undefined || table.clusterId !== clusterId) return [];
+    const isReplaced = topicId !== undefined && table.topicId !== undefined && table.topicId !== topicId;
+    return (health.byTopic?.get(topic) ?? []).flatMap(({ partition, position, ageMs }) => {
+      if (ageMs === undefined) return [];
+      const times = { reportedAtMs, currentAtMs: reportedAtMs - ageMs };
+      return { node, partition, position: isReplaced ? Number.POSITIVE_INFINITY : position, ...times };
+    });
   }
 
   get isOld(): boolean {
@@ -325,10 +351,12 @@ export class Peer implements AskedPeer, Holder {
   async #askHealth(): Promise<void> {
     const { clock } = this.#options;
     this.#checkedAtMs = undefined;
+    const askedAtMs = clock.monotonicMs();
     try {
       const { dateMs, ...health } = await this.#askTwice();
       if (canonicalHostPort(health.node) === this.id) {
         this.health = health;
+        this.askedAtMs = askedAtMs;
         const named = [...(health.named?.values() ?? [])];
         this.#readOnlyTopics = new Set(
           named.filter(({ refuses }) => refuses === 'read_only').map(({ topic }) => topic),
@@ -386,7 +414,7 @@ export function percentEncode(bytes: Buffer): string {
 }
 
 /** The size limit of a health report. A report lists each partition of all tables, and about 40,000 partitions fit. */
-const healthBytesMax = 4 * 1024 * 1024;
+const healthBytesMax = 5 * 1024 * 1024;
 
 /** Fetches a node's health. Rejects with a `PeerRequestError`, also if the server is not a node. */
 export async function askHealth(http: Pick<PeerHttp, 'send'>, timeoutMs = healthTimeoutMsMin): Promise<TimedHealth> {

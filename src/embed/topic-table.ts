@@ -280,11 +280,17 @@ export class TopicTable<V, K = string> extends Openable {
 
   /**
    * Tells whether the table is current, and if not, why, as text for people. While Kafka is down, reads continue from
-   * memory.
+   * memory, and only `ageMs` grows: the time since Kafka last confirmed that memory has all records. It is infinite
+   * while the topic is read from its beginning.
    */
-  get status(): { readonly isReady: boolean; readonly lagMs: number; readonly reason: string | undefined } {
-    const { ready, lagMs, reason } = this.#table.status();
-    return { isReady: ready && !this.isClosed, lagMs, reason };
+  get status(): {
+    readonly isReady: boolean;
+    readonly lagMs: number;
+    readonly ageMs: number;
+    readonly reason: string | undefined;
+  } {
+    const { ready, lagMs, ageMs = Number.POSITIVE_INFINITY, reason } = this.#table.status();
+    return { isReady: ready && !this.isClosed, lagMs, ageMs, reason };
   }
 
   /**

@@ -56,7 +56,7 @@ export class Reading {
     this.settings = settings;
     this.table.writes.isReadOnly = settings.readOnly;
     this.table.sizeLimit.bytesMax = settings.sizeMax;
-    this.table.replica.keepPast(settings.keepPast);
+    this.table.replica.follower.keepPast(settings.keepPast);
     indexes?.set([...settings.indexes, ...this.#spare.map(({ fields }) => fields)]);
     columns?.set(settings.columns);
   }

@@ -55,7 +55,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
     // A change of the configuration replaces this list.
     viewsVersion: () => tables.all,
     noticesOf(name) {
-      const hidden = tables.kindOf(name) === 'table' ? tables.find(name).replica.hiddenOffsets : 0;
+      const hidden = tables.kindOf(name) === 'table' ? tables.find(name).replica.follower.hiddenOffsets : 0;
       return topicNotices(name, unopened?.doubtsOf(name) ?? [], hidden);
     },
     async table(name, signal) {

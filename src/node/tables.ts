@@ -1,3 +1,4 @@
+import { knownAge } from '../kafka/follow/follower.ts';
 import { knowsOf, type Right } from '../runtime/access.ts';
 import type { AuditLine } from '../runtime/audit/audit-line.ts';
 import type { AuditLog } from '../runtime/audit/audit-log.ts';
@@ -225,6 +226,7 @@ export class Tables implements ClientTables {
       ready: counting.every(({ ready }) => ready),
       reason: named.length === 0 ? undefined : named.join('; '),
       lagMs: Math.max(0, ...counting.map(({ lagMs }) => lagMs)),
+      ...knownAge(Math.max(0, ...counting.map(({ ageMs = Number.POSITIVE_INFINITY }) => ageMs))),
       splitKeys: statuses.reduce((sum, { splitKeys }) => sum + splitKeys, 0),
       logAnswers: counting.every(({ logAnswers }) => logAnswers),
       partitions: this.announced.flatMap((table) => {
@@ -236,7 +238,10 @@ export class Tables implements ClientTables {
 }
 
 export interface NodeStatus
-  extends Pick<ReturnType<Table['status']>, 'state' | 'ready' | 'reason' | 'lagMs' | 'logAnswers' | 'splitKeys'> {
+  extends Pick<
+    ReturnType<Table['status']>,
+    'state' | 'ready' | 'reason' | 'lagMs' | 'ageMs' | 'logAnswers' | 'splitKeys'
+  > {
   readonly partitions: readonly {
     readonly table: string;
     /** The table's topic. It is absent if it has the same name as the table. */
@@ -245,5 +250,6 @@ export interface NodeStatus
     readonly position: number;
     readonly end: number;
     readonly lag: number;
+    readonly ageMs?: number;
   }[];
 }

@@ -116,7 +116,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       table,
       metrics,
       leave() {
-        const isUsable = table.replica.refusal === undefined;
+        const isUsable = table.replica.follower.refusal === undefined;
         wasInOrder = log.describe().then(
           (found) => isUsable && found !== undefined,
           () => false,

@@ -307,8 +307,8 @@ export class ArenaStore implements Store {
     share.tell({ seed: this.#hash.seed! }, news);
     this.#entries.arena.tell(news);
     this.#table.show(news);
-    const { control, positions } = share;
-    return { control, positions, chunkBytes: this.#sizes.chunkBytes, hasIds: this.#entries.hasIds };
+    const { control, positions, staleAtMs } = share;
+    return { control, positions, staleAtMs, chunkBytes: this.#sizes.chunkBytes, hasIds: this.#entries.hasIds };
   }
 
   clear(): void {

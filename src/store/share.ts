@@ -44,6 +44,7 @@ export interface SharedStore {
   readonly control: Int32Array;
   /** The next offset to apply in each partition. */
   readonly positions: Float64Array;
+  readonly staleAtMs: Float64Array;
   readonly chunkBytes: number;
   readonly hasIds: boolean;
   readonly news: NewsPort;
@@ -66,6 +67,8 @@ const positionsMax = 4_096;
 export class Share {
   readonly control = new Int32Array(new SharedArrayBuffer(controlWords * 4));
   readonly positions = new Float64Array(new SharedArrayBuffer(positionsMax * 8));
+  /** The one element is the time from which an answer has to state its age, in milliseconds since the epoch. */
+  readonly staleAtMs = new Float64Array(new SharedArrayBuffer(8));
   readonly #readers = new Set<NewsPort>();
   #changes = 0;
 

@@ -85,6 +85,11 @@ export class SharedReader {
     return undefined;
   }
 
+  /** Whether the store is so old that an answer has to state its age, which only the store's own thread knows. */
+  isStale(nowMs: number): boolean {
+    return nowMs >= this.#store.staleAtMs[0]!;
+  }
+
   close(): void {
     this.#store.news.close();
   }

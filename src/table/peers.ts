@@ -43,8 +43,22 @@ export interface Peers {
    * Tells users why this node cannot find other nodes. It is undefined if the node can, even if there are no others.
    */
   readonly whyIsolated?: string | undefined;
+  /** Returns the partitions of the topic as the ready peers last reported them. Peers without ages are left out. */
+  copies?(topic: TopicDescription): readonly PeerCopy[];
   /** Asks the nodes that were not ready for their status again, since one may have become ready meanwhile. */
   recheck?(): void;
+}
+
+/** A peer's copy of one partition. The times are on this node's monotonic clock. */
+export interface PeerCopy {
+  /** The peer's `host:port`. */
+  readonly node: string;
+  readonly partition: number;
+  /** The next offset that the peer applies. It is infinite if the peer reads another topic of the same name. */
+  readonly position: number;
+  readonly reportedAtMs: number;
+  /** When the copy was last known to be current. */
+  readonly currentAtMs: number;
 }
 
 /** A node that keeps a part of a table. */

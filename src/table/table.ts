@@ -452,7 +452,7 @@ export class Table implements Service {
     return {
       ...readingOf(store.look(key, clock.nowMs()), home, replica),
       positions: replica.positions,
-      caughtUp: replica.hasCaughtUp && replica.staleMs === undefined,
+      caughtUp: replica.hasCaughtUp && !replica.isFromSnapshot,
       topic: replica.memoryName!,
     };
   }

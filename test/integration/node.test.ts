@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { withoutAge } from '../support/clients/ages.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../support/kafka/kafka.ts';
 import { kafkaTools } from '../support/kafka/tools.ts';
 import { abortedTransaction, createTopic, freshTopicName, produceRaw, rawRecords } from '../support/kafka/topics.ts';
@@ -153,7 +154,7 @@ describe(`a node on ${kafkaName}`, () => {
     expect(await (await node.fetch('/rpc?key=kept')).json()).to.include({ value: '1' });
     expect((await node.fetch('/rpc?key=never')).status).to.equal(404);
     const [status] = (await node.status()).partitions;
-    expect(status).to.deep.equal({ table: topic, partition: 0, position: 4, end: 4, lag: 0 });
+    expect(withoutAge(status)).to.deep.equal({ table: topic, partition: 0, position: 4, end: 4, lag: 0 });
     expect(await (await node.fetch('/rpc?key=kept&consistency=linearizable')).json()).to.include({ value: '1' });
   });
 

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
+import { withoutAge } from '../support/clients/ages.ts';
 import { storeDigest } from '../support/judges/digest.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { kafkaTools } from '../support/kafka/tools.ts';
@@ -132,7 +133,7 @@ describe('replay of a real topic', () => {
     const node = await start(topic);
     await untilReady(node);
     const [status] = node.openTables.first.status().partitions;
-    expect(status).to.deep.equal({ partition: 0, position: sent, end: sent, lag: 0 });
+    expect(withoutAge(status)).to.deep.equal({ partition: 0, position: sent, end: sent, lag: 0 });
     const held = new Map(
       [...node.openTables.first.store.entries(0)].map(([key, { value }]) => [key.toString(), value.toString()]),
     );

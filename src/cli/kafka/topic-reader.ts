@@ -1,7 +1,7 @@
 import { TopicAdmin } from '../../kafka/admin.ts';
 import type { Brokers } from '../../kafka/connection/brokers.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
-import { type ClockReading, momentNow } from '../../kafka/follow/lineage.ts';
+import { type ClockReading, momentNow } from '../../kafka/follow/age.ts';
 import { type PartitionEnds, type TopicDescription, WithheldError } from '../../kafka/log.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { KafkaError } from '../../kafka/protocol/errors.ts';

@@ -1,4 +1,4 @@
-import { ageMsOf, type ClockReading } from '../../kafka/follow/lineage.ts';
+import { ageMsOf, type ClockReading } from '../../kafka/follow/age.ts';
 import { isCompacted } from '../../kafka/follow/retention.ts';
 import type { PartitionEnds, TopicDescription } from '../../kafka/log.ts';
 import { type OffsetRange, PartitionReader, type Piece, type ReadableLog } from '../../kafka/read/partition-reader.ts';

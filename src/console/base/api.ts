@@ -34,6 +34,7 @@ export interface Table {
   keys?: number;
   memoryBytes?: number;
   lagMs: number;
+  ageMs?: number;
   logAnswers: boolean;
   format: { key: string; value: string };
   startedFrom?: { place: string; keys?: number; because?: string };
@@ -107,6 +108,7 @@ export interface Member {
   state: string;
   ready: boolean;
   lagMs?: number;
+  ageMs?: number;
   lastSeen?: number;
   shard?: string;
   logAnswers?: boolean;

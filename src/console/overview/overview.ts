@@ -26,6 +26,7 @@ interface Condition {
   state: string;
   ready: boolean;
   logAnswers?: boolean;
+  ageMs?: number;
 }
 
 /** Whether a running node cannot reach Kafka. It stays ready, because it still serves reads. */
@@ -73,7 +74,7 @@ export function overview(
       : h('section', { id: 'traffic', 'aria-label': 'Traffic of this node' }, charts(traffic)),
     section(
       'Tables',
-      ['Table', 'State', '#Keys', '#Memory', '#Queries, 5 min', '#Lag', '#Partitions', 'Format'],
+      ['Table', 'State', '#Keys', '#Memory', '#Queries, 5 min', '#Lag', '#Data age', '#Partitions', 'Format'],
       tables.map(
         ({
           table,
@@ -110,6 +111,7 @@ export function overview(
           memoryBytes === undefined ? '–' : sizeText(memoryBytes),
           count(recentOf(queries, table).all),
           isLagKnown(state) ? lag(partitionsOf(table, topic), lagMs) : '–',
+          age(state),
           count(partitionsOf(table, topic).length),
           [
             format.key === format.value ? format.value : `${format.key} → ${format.value}`,
@@ -124,11 +126,12 @@ export function overview(
     ...tables.map(({ table, swap }) => swap && swapSection(table, swap, self?.id)),
     section(
       'Nodes',
-      ['Node', 'State', '#Lag', '#Last response'],
+      ['Node', 'State', '#Lag', '#Data age', '#Last response'],
       members.map(({ id, url, partitions, lagMs, shard, lastSeen, ...state }) => [
         state.self ? [id, h('span.muted', ` this node, ${sizeText(nodeBytes)} of memory`)] : nodeLink(id, url),
         [stateOf(state), shard !== undefined && h('span.muted', ` keeps ${shard}`)],
         lagMs === undefined || !isLagKnown(state) ? '–' : lag(partitions ?? [], lagMs),
+        age(state),
         lastResponse(state, lastSeen, Number(self?.lastSeen)),
       ]),
     ),
@@ -187,6 +190,11 @@ function nodeLink(id: string, url: string) {
 
 function isLagKnown({ state, logAnswers }: Condition) {
   return logAnswers !== false && state !== 'outdated';
+}
+
+/** Shows the time since Kafka last confirmed that the node has all records. */
+function age({ state, ageMs }: Condition) {
+  return ageMs === undefined || state === 'outdated' ? '–' : duration(ageMs);
 }
 
 function lag(partitions: { lag: number }[], ms: number) {

@@ -199,7 +199,7 @@ const typeRemedy = object({
 });
 const sqlFault = { 'sqlState?': string, 'position?': integer, 'hint?': string, 'remedy?': typeRemedy };
 
-const nodeState = { 'lagMs?': long, 'logAnswers?': boolean, 'splitKeys?': long, 'shard?': string };
+const nodeState = { 'lagMs?': long, 'ageMs?': long, 'logAnswers?': boolean, 'splitKeys?': long, 'shard?': string };
 const tableStatus = open({
   table: string,
   'topic?': topic,
@@ -214,6 +214,7 @@ const tableStatus = open({
   'sizeMax?': long,
   'sizeBytes?': long,
   'lagMs?': long,
+  'ageMs?': long,
   'completeSince?': completeSince,
   format: open({ key: string, value: string }),
   'fields?': { ...listOf(string), description: 'The fields that a view shows.' },

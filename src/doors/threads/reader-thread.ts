@@ -87,6 +87,7 @@ const copy = (entry: EntryCursor) => entry.copy();
 function recall({ table: name, key, include, credentials }: PlainRead) {
   const table = tables.get(name ?? firstName);
   if (!table?.isPlain || include !== undefined || !mayRead(credentials, table.name, key)) return undefined;
+  if (table.reader.isStale(nowMs())) return undefined;
   const found = table.reader.read(key, 0, key.length, nowMs, copy);
   if (found === undefined) return undefined;
   const reading = { partition: found.partition, position: table.reader.position, found, source: 'log' as const };

@@ -3,12 +3,14 @@ import { FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import type { LogReader, PartitionEnds, ReadFrom, ReadHandler, TopicDescription } from '../log.ts';
+import { ageMsOf, type ClockReading, momentNow } from './age.ts';
 import { applyingHandler } from './applying-handler.ts';
 import { type CatchUpProgress, progressText } from './catch-up.ts';
 import { keptPastFault } from './kept-past.ts';
-import { Lineage, momentNow } from './lineage.ts';
+import { Lineage, type Opening, type ResumePoint } from './lineage.ts';
 import { OpenTransactions } from './open-transactions.ts';
 import { type Retention, type RetentionRule, retentionNotice, retentionOf } from './retention.ts';
+import { type CopyState, TopicCopy } from './topic-copy.ts';
 import { TopicFinder, type TopicFinderOptions } from './topic-finder.ts';
 import {
   deleted,
@@ -22,6 +24,10 @@ import {
 } from './topic-guard.ts';
 
 export interface FollowerOptions extends TopicFinderOptions {
+  /** The copy whose state the follower keeps. By default, the follower makes its own. */
+  readonly copy?: TopicCopy;
+  /** The age beyond which the copy counts as old. The follower asks Kafka often enough to stay well below it. */
+  readonly readyLagMaxMs?: number;
   /**
    * Whether to create the topic again if somebody deletes it. Set this for a topic whose records can be lost without
    * harm.
@@ -49,6 +55,8 @@ export interface PartitionStatus {
   /** Where the partition ended when Kafka was last asked. */
   readonly end: number;
   readonly lag: number;
+  /** The age of the partition's copy. It is absent until the node has reached an end that Kafka has named. */
+  readonly ageMs?: number;
   /**
    * The number of offsets that cannot be read yet because a transaction is still open. They lie between `end` and the
    * high watermark. It is absent if no transaction has been open for long.
@@ -67,7 +75,9 @@ export interface FollowerStatus {
   readonly reason: string | undefined;
   readonly partitions: readonly PartitionStatus[];
   readonly lagMs: number;
-  /** Whether Kafka answered the latest request about the topic. */
+  /** The age of the oldest partition's copy. It is absent until the node has reached an end in each. */
+  readonly ageMs?: number;
+  /** Whether Kafka answered the latest request about the topic, and leaves none open for too long. */
   readonly logAnswers: boolean;
   /** How much of the topic has been read. It is undefined unless the node is catching up. */
   readonly progress: CatchUpProgress | undefined;
@@ -86,6 +96,16 @@ const reportEveryMs = 5_000;
 const inspectEveryMs = 60_000;
 const retryRefusedMs = 30_000;
 
+/** Returns the pause between two questions to Kafka, for a copy that must stay younger than `ageMsMax`. */
+export function pollMsFor(ageMsMax: number): number {
+  return Math.min(lookEveryMs, ageMsMax / 4);
+}
+
+/** Returns the member `ageMs` of a status, or no member if the age is unknown. */
+export function knownAge(ageMs: number): { readonly ageMs?: number } {
+  return Number.isFinite(ageMs) ? { ageMs: Math.ceil(ageMs) } : {};
+}
+
 /**
  * Keeps memory equal to a topic. It finds or creates the topic and reads every partition. It also checks that the topic
  * is still the one that was read, and starts over if it is not.
@@ -99,22 +119,19 @@ export class Follower implements Service {
   readonly #openTransactions: OpenTransactions;
   /** Maps a partition to the reason why its next batch cannot be read. */
   readonly #unreadable = new Map<number, string>();
-  #lineage: Lineage | undefined;
+  readonly #copy: TopicCopy;
+  readonly #ageMsMax: number;
   #reader: LogReader | undefined;
+  /** Why the topic is not as it must be. What is in memory stays meanwhile. */
   #refusal: string | undefined;
+  /** When the periodic check that is under way has begun. */
+  #lookingSince: ClockReading | undefined;
   /** The topic's settings when they were last accepted. */
   #accepted: TopicDescription | undefined;
   /** Set while the topic keeps less of the past than the table asks for. */
   #pastFault: TopicFault | undefined;
-  #isResuming = false;
-  /**
-   * If Kafka is unavailable at the start, the node tries once to serve reads from its snapshot. This field is `untried`
-   * before that, and `resumed` while the node serves the snapshot. It is `over` if there was no usable snapshot, or
-   * once Kafka has answered.
-   */
-  #early: 'untried' | 'resumed' | 'over' = 'untried';
-  /** Whether the topic is being read again after memory was dropped. */
-  #isRereading = false;
+  /** The pass that reads the topic again after memory was dropped, until it has caught up. */
+  #reread: Lineage | undefined;
   /** Aborting this controller makes the follower check the topic immediately. */
   #alarm = new AbortController();
   /**
@@ -126,6 +143,8 @@ export class Follower implements Service {
 
   constructor(options: FollowerOptions) {
     this.#options = options;
+    this.#copy = options.copy ?? new TopicCopy();
+    this.#ageMsMax = options.readyLagMaxMs ?? Number.POSITIVE_INFINITY;
     this.#needs = { isJournal: options.settings.isJournal, retention: options.retention };
     this.#finder = new TopicFinder(options, this.#stopping.signal);
     this.#openTransactions = new OpenTransactions(options);
@@ -142,12 +161,16 @@ export class Follower implements Service {
   }
 
   /** Stops reading and applying for good. Call this when memory can no longer be trusted. */
-  giveUp(reason: string): void {
-    this.#lineage = undefined;
-    this.#early = 'over';
-    this.#refusal = reason;
+  giveUp(reason: string, trouble?: Trouble): void {
+    const { state } = this.#copy;
+    this.#copy.state = { kind: 'ended', reason, trouble: state.kind === 'ended' ? state.trouble : trouble };
     this.#stopping.abort();
     this.#alarm.abort();
+  }
+
+  /** Changes the state of the copy. A copy that was given up stays so, even if work that was under way ends later. */
+  #become(state: CopyState): void {
+    if (this.#copy.state.kind !== 'ended') this.#copy.state = state;
   }
 
   /**
@@ -163,7 +186,7 @@ export class Follower implements Service {
    * over.
    */
   get lineage(): Lineage | undefined {
-    return this.#lineage;
+    return this.#copy.lineage;
   }
 
   /** Changes how long the topic should keep old values. An existing topic is only checked. */
@@ -180,16 +203,13 @@ export class Follower implements Service {
     this.#pastFault = fault;
   }
 
-  /** Whether memory holds a snapshot of the topic and Kafka has not answered since the start. */
-  get isEarly(): boolean {
-    return this.#early === 'resumed';
-  }
-
   /** Why the topic cannot be used, as text for users. It is undefined if the topic can be used. */
   get refusal(): string | undefined {
+    const { state } = this.#copy;
+    if (state.kind === 'ended') return state.reason;
     // Refuse writes if an unreadable batch keeps the node from catching up. Otherwise, the node would acknowledge
     // writes that its reads never show.
-    return this.#refusal ?? (this.#lineage?.hasCaughtUp === false ? this.#whyUnreadable : undefined);
+    return this.#refusal ?? (state.lineage?.hasCaughtUp === false ? this.#whyUnreadable : undefined);
   }
 
   get #whyUnreadable(): string | undefined {
@@ -203,7 +223,7 @@ export class Follower implements Service {
 
   /** Names the open transaction at which reading of the partition stands, however young it is, and says what to do. */
   transactionAt(partition: number): string | undefined {
-    return this.#openTransactions.explain(partition, this.#lineage?.positions[partition] ?? 0);
+    return this.#openTransactions.explain(partition, this.#copy.position(partition));
   }
 
   /** Counts the offsets that open transactions hide. */
@@ -212,24 +232,40 @@ export class Follower implements Service {
   }
 
   status(): FollowerStatus {
-    const lineage = this.#lineage;
+    const { kind, lineage } = this.#copy.state;
     const positions = lineage?.positions ?? [];
     const partitions = positions.map((position, partition) => {
       const end = lineage!.end(partition);
       const blocked = this.#openTransactions.offsets(partition);
-      return { partition, position, end, lag: end - position, ...(blocked > 0 && { blocked }) };
+      return {
+        partition,
+        position,
+        end,
+        lag: end - position,
+        ...knownAge(lineage!.ageMs(partition)),
+        ...(blocked > 0 && { blocked }),
+      };
     });
-    const known = { partitions, lagMs: lineage?.lagMs ?? 0, logAnswers: this.#finder.logAnswers, progress: undefined };
+    const logAnswers = this.#logAnswers;
+    const known = {
+      partitions,
+      lagMs: lineage?.lagMs ?? 0,
+      ...knownAge(this.#copy.ageMs()),
+      logAnswers,
+      progress: undefined,
+    };
     if (this.refusal !== undefined) return { ...known, state: 'refused', reason: this.refusal };
     const retention = this.#accepted && retentionOf(this.#accepted);
     const { hiddenOffsets } = this.#openTransactions;
     const common = { ...known, ...(retention && { retention }), ...(hiddenOffsets > 0 && { hiddenOffsets }) };
-    if (this.#isResuming) return { ...common, state: 'catching-up', reason: 'the node is reading its snapshot' };
+    if (kind === 'loading' || kind === 'checking') {
+      return { ...common, state: 'catching-up', reason: 'the node is reading its snapshot' };
+    }
     const lacksTopic = this.#finder.whyNoTopic;
     if (lineage === undefined) {
       return { ...common, state: 'connecting', reason: lacksTopic ?? 'Kafka has not answered yet' };
     }
-    if (this.isEarly) {
+    if (kind === 'snapshot') {
       const why = lacksTopic ?? 'Kafka has not answered since the start';
       return { ...common, state: 'degraded', reason: `${why}; reads show what was kept of the topic` };
     }
@@ -239,9 +275,16 @@ export class Follower implements Service {
     return { ...common, state: 'catching-up', reason: 'the node is reading the topic', progress: lineage.progress };
   }
 
+  /** Whether Kafka answers. A link that drops everything fails no request for long, so an overdue answer counts too. */
+  get #logAnswers(): boolean {
+    const since = this.#lookingSince;
+    return this.#finder.logAnswers && (since === undefined || ageMsOf(since, this.#options.clock) <= this.#ageMsMax);
+  }
+
   /** Lists what keeps memory from following the topic. The caller judges whether reading is too slow. */
   get troubles(): Trouble[] {
-    const { logAnswers, lacksKafka, lacksTopic, whyNoTopic, brokerError } = this.#finder;
+    const { lacksKafka, lacksTopic, whyNoTopic, brokerError } = this.#finder;
+    const logAnswers = this.#logAnswers;
     if (this.#refusal !== undefined) return [trouble(lacksTopic ? 'topic_missing' : 'topic_unusable', this.#refusal)];
     if (logAnswers && whyNoTopic !== undefined) {
       return [trouble('topic_missing', `the topic is not available: ${whyNoTopic}`)];
@@ -249,7 +292,7 @@ export class Follower implements Service {
     const unreadable = this.#whyUnreadable;
     const hidden = this.#openTransactions.reason;
     // Nothing has failed yet while the first request about the topic is under way.
-    const hasFailed = !logAnswers && (lacksKafka || this.#lineage !== undefined);
+    const hasFailed = !logAnswers && (lacksKafka || this.lineage !== undefined);
     const failure =
       brokerError === undefined
         ? trouble('kafka_unreachable', kafkaIsSilent)
@@ -282,17 +325,17 @@ export class Follower implements Service {
         continue;
       }
       if (lineage === undefined) return;
+      if (!isFirst) this.#reread = lineage;
       isFirst = false;
       if (this.#refusal !== undefined) logger.info('the topic can be used again');
       this.#refusal = undefined;
-      this.#lineage = lineage;
+      this.#become({ kind: 'following', lineage });
       if (lineage.hasCaughtUp) this.#caughtUp();
       this.#reader = log.read(this.#onlyReadPartitions(lineage.from), this.#handlerFor(lineage));
       const reason = await this.#watch(lineage);
       if (reason !== undefined) {
         logger.error(`${reason}; dropping what is in memory and reading the topic from its beginning`);
-        this.#isRereading = true;
-        this.#lineage = undefined;
+        this.#become({ kind: 'empty' });
         this.#refusal = undefined;
         memory.clear(reason);
       }
@@ -307,7 +350,12 @@ export class Follower implements Service {
   async #open(mayCreate: boolean, mayResume: boolean): Promise<Lineage | undefined> {
     const { readOnly, narrow, memory, clock, logger } = this.#options;
     const { signal } = this.#stopping;
-    const opening = await this.#finder.find(mayCreate, mayResume, () => this.#resumeEarly());
+    let early: Promise<void> | undefined;
+    const resumeEarly = async (): Promise<void> => {
+      if (mayResume) early ??= this.#resumeEarly();
+      await early;
+    };
+    const opening = await this.#finder.find(mayCreate, mayResume, resumeEarly);
     if (opening === undefined) return undefined;
     const reason = unfit(opening.topic, this.#needs);
     if (reason !== undefined) throw new FatalError(reason);
@@ -317,15 +365,7 @@ export class Follower implements Service {
     this.#accept(opening.topic);
     // Check for open transactions now, because a table may be ready before the first regular check.
     void this.#openTransactions.look(opening.ends);
-    this.#isResuming = mayResume && memory.resume !== undefined;
-    // Stop waiting for the snapshot on an abort, so that a hanging disk does not keep the node from stopping.
-    const resumed = this.#isResuming ? await unlessAborted(memory.resume!(opening, signal), signal) : undefined;
-    this.#isResuming = false;
-    if (this.isEarly && resumed === undefined && !signal.aborted) {
-      this.#lineage = undefined;
-      memory.clear('what was kept of the topic does not match it');
-    }
-    this.#early = 'over';
+    const resumed = mayResume ? await this.#resume(opening) : undefined;
     if (resumed === undefined && !signal.aborted) memory.startOver?.(opening);
     return signal.aborted ? undefined : new Lineage(opening, resumed, clock);
   }
@@ -345,15 +385,28 @@ export class Follower implements Service {
     else logger.warn(notice);
   }
 
+  /** Fills memory from a snapshot that fits the topic, or keeps the one that it holds. Otherwise memory is empty. */
+  async #resume(opening: Opening): Promise<ResumePoint | undefined> {
+    const { memory } = this.#options;
+    const { signal } = this.#stopping;
+    if (memory.resume === undefined) return undefined;
+    const { lineage } = this.#copy;
+    this.#become(lineage === undefined ? { kind: 'loading' } : { kind: 'checking', lineage });
+    // Stop waiting for the snapshot on an abort, so that a hanging disk does not keep the node from stopping.
+    const resumed = await unlessAborted(memory.resume(opening, signal), signal);
+    if (resumed !== undefined || signal.aborted) return resumed;
+    this.#become({ kind: 'empty' });
+    if (lineage !== undefined) memory.clear('what was kept of the topic does not match it');
+    return undefined;
+  }
+
+  /** Serves reads from the snapshot, because Kafka is unavailable at the start. */
   async #resumeEarly(): Promise<void> {
-    if (this.#early !== 'untried') return;
     const { memory, clock } = this.#options;
     const { signal } = this.#stopping;
-    this.#early = 'over';
     const early = await unlessAborted(memory.resumeEarly?.(signal) ?? Promise.resolve(undefined), signal);
     if (early === undefined || signal.aborted) return;
-    this.#lineage = new Lineage(early, early.resumed, clock);
-    this.#early = 'resumed';
+    this.#become({ kind: 'snapshot', lineage: new Lineage(early, early.resumed, clock) });
   }
 
   #handlerFor(lineage: Lineage): ReadHandler {
@@ -362,7 +415,7 @@ export class Follower implements Service {
     return applyingHandler(lineage, this.#options, {
       signal: this.#stopping.signal,
       unreadable: this.#unreadable,
-      isFollowed: () => lineage === this.#lineage,
+      isFollowed: () => lineage === this.lineage,
       caughtUp: () => this.#caughtUp(),
       look: () => this.#alarm.abort(),
       inspect: () => {
@@ -374,13 +427,13 @@ export class Follower implements Service {
 
   #caughtUp(): void {
     const { memory, logger } = this.#options;
-    if (this.#isRereading) logger.info('the topic has been read again');
-    this.#isRereading = false;
+    if (this.#reread !== undefined) logger.info('the topic has been read again');
+    this.#reread = undefined;
     memory.caughtUp?.();
   }
 
   /**
-   * Checks the topic every two seconds. Returns the reason once the topic has to be read again, or undefined once the
+   * Checks the topic every two seconds, or more often for a low age limit. Returns the reason once the topic has to be read again, or undefined once the
    * follower has stopped.
    */
   async #watch(lineage: Lineage): Promise<string | undefined> {
@@ -394,12 +447,16 @@ export class Follower implements Service {
         logger.info(progressText(lineage.progress));
         reportAtMs = nowMs + reportEveryMs;
       }
-      const inspects = nowMs >= this.#inspectAtMs || this.#refusal !== undefined || lineage.lacksWitnesses;
+      // After an outage, Kafka may have another topic of this name, whose ends must not make the copy seem current.
+      const mayDiffer = !this.#finder.logAnswers || this.#refusal !== undefined;
+      const inspects = nowMs >= this.#inspectAtMs || mayDiffer || lineage.lacksWitnesses;
       if (inspects) this.#inspectAtMs = nowMs + inspectEveryMs;
+      this.#lookingSince = momentNow(clock);
       const reason = lineage.loss ?? (await unlessAborted(this.#look(lineage, inspects), signal));
+      this.#lookingSince = undefined;
       if (signal.aborted) return undefined;
       if (reason !== undefined) return reason;
-      await pause(clock, lookEveryMs, this.#alarm.signal);
+      await pause(clock, pollMsFor(this.#ageMsMax), this.#alarm.signal);
     }
     return undefined;
   }
@@ -433,7 +490,7 @@ export class Follower implements Service {
         const isCut = !isJournal && earliest > (lineage.logStarts[partition] ?? earliest);
         return end < position || earliest > position || isCut;
       });
-      if (!inspects && !isOdd && ends.length === positions.length) return undefined;
+      if (!inspects && !isOdd && ends.length === positions.length) return this.#confirm(lineage, ends, at);
       const verdict = await this.#inspect(lineage, positions, ends);
       if (verdict.kind === 'rebuild') return verdict.reason;
       if (verdict.kind === 'refuse') this.#refuse(verdict.reason);
@@ -442,6 +499,9 @@ export class Follower implements Service {
       else if (this.#refusal !== undefined) return 'the topic can be used again';
       else {
         if (ends.length > positions.length) this.#readNewPartitions(lineage, ends);
+        // An end below the node's position comes from a leader that was replaced, and proves nothing.
+        const sound = ends.filter(({ partition, end }) => end >= (positions[partition] ?? 0));
+        this.#confirm(lineage, sound, at);
         if (this.#needs.retention !== undefined) await this.#dropDeleted(lineage, ends);
       }
       return undefined;
@@ -456,6 +516,13 @@ export class Follower implements Service {
     }
   }
 
+  /** Lets the ends count for the age of the copy. */
+  #confirm(lineage: Lineage, ends: readonly PartitionEnds[], askedAt: ClockReading): undefined {
+    if (lineage.loss !== undefined || lineage !== this.lineage) return;
+    lineage.confirm(ends, askedAt);
+    this.#options.memory.confirmed?.();
+  }
+
   /**
    * Frees the memory of records that Kafka's retention has deleted. If Kafka has deleted records that this node had not
    * read yet, the reader skips to the first offset that still exists.
@@ -467,7 +534,7 @@ export class Follower implements Service {
     const starts = logStarts.map((start, partition) => Math.max(start, ends[partition]?.earliest ?? 0));
     if (starts.every((start, partition) => start === logStarts[partition])) return;
     const isOver = (): boolean =>
-      lineage !== this.#lineage || lineage.loss !== undefined || this.#stopping.signal.aborted;
+      lineage !== this.lineage || lineage.loss !== undefined || this.#stopping.signal.aborted;
     const isOvertaken = starts.some((start, partition) => start > positions[partition]!);
     if (isOvertaken) await this.#reader?.stop();
     if (!isOver()) await memory.dropBefore?.(starts, lineage);

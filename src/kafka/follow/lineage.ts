@@ -1,30 +1,10 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { PartitionEnds, ReadFrom, RecordSlices, TopicDescription } from '../log.ts';
+import { Age, ageMsOf, type ClockReading } from './age.ts';
 import { CatchUp, type CatchUpProgress } from './catch-up.ts';
 import { Lag } from './lag.ts';
 import { Landmarks } from './landmarks.ts';
 import type { KnownTopic, Witness } from './topic-guard.ts';
-
-/**
- * One point in time, read from both clocks. Neither is reliable alone: the wall clock can be set, and the monotonic
- * clock may stop while the machine sleeps.
- */
-export interface ClockReading {
-  readonly wallMs: number;
-  readonly monotonicMs: number;
-}
-
-export function momentNow(clock: Clock): ClockReading {
-  return { wallMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
-}
-
-/**
- * Returns the time since a moment. It takes the larger result of the two clocks, because the machine may have slept or
- * its wall clock may have been set.
- */
-export function ageMsOf({ wallMs, monotonicMs }: ClockReading, clock: Clock): number {
-  return Math.max(clock.monotonicMs() - monotonicMs, Math.abs(clock.nowMs() - wallMs));
-}
 
 /** The point from which reading continues after memory was restored from a snapshot. */
 export interface ResumePoint {
@@ -73,6 +53,9 @@ export class Lineage {
   /** The partitions that have passed holes: the position before the first hole, and the end that makes up for all. */
   readonly #unsettled = new Map<number, { readonly from: number; readonly to: number }>();
   #hasOutlastedTombstones = false;
+  readonly #age: Age;
+  /** When Kafka was asked for the last ends that `confirm` has taken. */
+  #confirmedAt: ClockReading;
   readonly #lag = new Lag();
   #deleteRetentionMs: number;
   #loss: string | undefined;
@@ -99,7 +82,12 @@ export class Lineage {
       const monotonicMs = clock.monotonicMs() - Math.max(0, clock.nowMs() - wallMs);
       this.#caughtUp = { wallMs, monotonicMs, positions: [...this.#positions] };
     }
+    this.#age = new Age(clock);
+    // A partition that was added after the snapshot was empty at its time.
+    for (const _ of ends) this.#age.add(this.#caughtUp);
+    this.#confirmedAt = at;
     this.sight(ends, at);
+    this.confirm(ends, at);
   }
 
   /**
@@ -139,6 +127,8 @@ export class Lineage {
       this.#leaderEpochs.push(-1);
       this.#newestMs.push(-1);
       this.#catchUp.add(earliest, end);
+      // The partition had no records when Kafka last answered without it.
+      this.#age.add(this.#confirmedAt);
       return { offset: earliest, leaderEpoch: -1 };
     });
   }
@@ -163,13 +153,21 @@ export class Lineage {
     const to = Math.max(end, this.#unsettled.get(partition)?.to ?? 0);
     this.#unsettled.set(partition, { from: this.settledPosition(partition), to });
     this.#catchUp.extend(partition, end);
-    if (this.#caughtUp !== undefined || this.#positions[partition] === this.#logStarts[partition]) return;
+    const isFirstRead = this.#caughtUp === undefined && !this.#catchUp.done;
+    if (!isFirstRead || this.#positions[partition] === this.#logStarts[partition]) return;
     this.#hasOutlastedTombstones ||= this.#msSince(this.#openedAt) > this.#deleteRetentionMs;
   }
 
-  /** Whether the first read of the topic has met holes so late that they may have been tombstones of keys in memory. */
+  /**
+   * Whether the first read of the topic has met holes so late that they may have been tombstones of keys in memory. It
+   * stays true until `droppedMissedDeletions` is called.
+   */
   get hasOutlastedTombstones(): boolean {
     return this.#hasOutlastedTombstones;
+  }
+
+  droppedMissedDeletions(): void {
+    this.#hasOutlastedTombstones = false;
   }
 
   /**
@@ -213,6 +211,25 @@ export class Lineage {
     return this.#lag.ms(this.#clock.monotonicMs());
   }
 
+  /** Returns the age of a partition's copy, or of the oldest one (see `Age`). */
+  ageMs(partition?: number): number {
+    const ageMs = this.#age.ms(partition);
+    // Memory may still have keys that were deleted during the first read.
+    return this.#hasOutlastedTombstones ? Math.max(ageMs, ageMsOf(this.#openedAt, this.#clock)) : ageMs;
+  }
+
+  /** Lets ends count for the age. Call it only if they are known to belong to the topic that is being read. */
+  confirm(ends: readonly PartitionEnds[], askedAt: ClockReading): void {
+    for (const { partition, end } of ends)
+      this.#age.named(partition, { end, askedAt }, this.settledPosition(partition));
+    this.#confirmedAt = askedAt;
+  }
+
+  /** Notes that memory has reached the end that Kafka named when a read asked it at `askedAt`. */
+  reached(partition: number, askedAt: ClockReading): void {
+    this.#age.reached(partition, askedAt);
+  }
+
   /**
    * When memory last held all records of the topic, in milliseconds since the epoch. If the wall clock has been set
    * back since then, the result moves back with it, so that memory never seems more recent than it is.
@@ -241,6 +258,7 @@ export class Lineage {
     const unsettled = this.#unsettled.get(partition);
     if (unsettled !== undefined && position >= unsettled.to) this.#unsettled.delete(partition);
     this.#lag.advance(partition, position);
+    this.#age.advance(partition, this.settledPosition(partition));
     this.#catchUp.advance(partition, position);
     return true;
   }

@@ -3,7 +3,8 @@ import { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import type { Log, PartitionEnds, TopicSettings } from '../log.ts';
 import { KafkaError, type KafkaErrorName } from '../protocol/errors.ts';
-import { momentNow, type Opening } from './lineage.ts';
+import { momentNow } from './age.ts';
+import type { Opening } from './lineage.ts';
 import type { TopicMemory } from './topic-memory.ts';
 
 export interface TopicFinderOptions {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { ageMsOf, type ClockReading, momentNow } from '../follow/lineage.ts';
+import { ageMsOf, type ClockReading, momentNow } from '../follow/age.ts';
 import type { BatchSender, KeyedRecord, SendOutcome } from './batch.ts';
 
 export interface LeaseOptions {

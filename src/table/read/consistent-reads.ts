@@ -55,7 +55,7 @@ export class ConsistentReads {
       // every read.
       if (isAhead && (!isSession || startedMs - this.#lookedAtMs >= patienceMs)) {
         this.#lookedAtMs = startedMs;
-        replica.look();
+        replica.follower.look();
       }
       const waitMs = Math.min(patienceMs, leftMs());
       const reached = await Promise.all(
@@ -66,7 +66,7 @@ export class ConsistentReads {
       if (isSession && leftMs() > 0) await this.#checkPositions(consistency.positions, late, startedMs, leftMs());
       else {
         const [partition, position] = late[0]!;
-        const reason = replica.blockedBy(partition) ?? log.quotaError?.()?.reason;
+        const reason = replica.follower.blockedBy(partition) ?? log.quotaError?.()?.reason;
         const detail = `The node did not reach offset ${position} of partition ${partition} within ${readTimeoutMs} ms${reason === undefined ? '' : `: ${reason}`}.`;
         throw new BitacoraError('position_not_reached', detail);
       }
@@ -80,7 +80,9 @@ export class ConsistentReads {
   async added({ deadline }: Consistency): Promise<void> {
     const { replica, readTimeoutMs } = this.#options;
     const waitMs = waitMsOf(deadline, readTimeoutMs);
-    await Promise.all(replica.addedBehind.map((each) => replica.reaches(each, replica.end(each), waitMs)));
+    await Promise.all(
+      (replica.lineage?.addedBehind ?? []).map((each) => replica.reaches(each, replica.end(each), waitMs)),
+    );
   }
 
   #missing(targets: readonly Target[]): readonly Target[] {
@@ -165,7 +167,7 @@ export class ConsistentReads {
  * only its snapshot, because Kafka has not answered.
  */
 export function checkTopic(replica: Replica): void {
-  if (replica.partitions === undefined || replica.staleMs !== undefined) throw notYet(replica, 'log_unavailable');
+  if (replica.partitions === undefined || replica.isFromSnapshot) throw notYet(replica, 'log_unavailable');
 }
 
 export function notYet(replica: Replica, code: ErrorCode): BitacoraError {

@@ -357,7 +357,7 @@ export class Lookups {
    */
   find(key: Buffer, home: number): Promise<Reading> | undefined {
     const { policy, peers, replica } = this.#options;
-    const isBehind = !replica.hasCaughtUp || replica.staleMs !== undefined;
+    const isBehind = !replica.hasCaughtUp || replica.isFromSnapshot;
     if (policy === 'never' || (policy === 'behind' && !isBehind)) return undefined;
     let reading = this.#current.size === 0 ? undefined : this.#current.get(key.toString('latin1'));
     if (reading === undefined) {

@@ -20,6 +20,15 @@ export function registerReplicaMetrics(
     'blocked',
   );
   gauge('bitacora_lag_seconds', 'How long the node has been behind the end of the topic.', () => status().lagMs / 1000);
+  gauge(
+    'bitacora_age_seconds',
+    'The age of each partition’s copy: the time since the node last asked Kafka for an end that it has reached. There is no sample before the first.',
+    () =>
+      Object.fromEntries(
+        status().partitions.flatMap(({ partition, ageMs }) => (ageMs === undefined ? [] : [[partition, ageMs / 1000]])),
+      ),
+    'partition',
+  );
   gauge('bitacora_ready', '1 when the node is ready.', () => (status().ready ? 1 : 0));
   gauge('bitacora_log_answers', '1 when Kafka answered the last request.', () => (status().logAnswers ? 1 : 0));
   gauge('bitacora_values', 'Values held in memory.', () => store.size.values);

@@ -4,9 +4,10 @@ import { schemasMax } from '../../formats/versions/seen-schemas.ts';
 import { Follower, type FollowerOptions, type FollowerStatus } from '../../kafka/follow/follower.ts';
 import type { Lineage, Opening, ResumePoint } from '../../kafka/follow/lineage.ts';
 import type { RetentionRule } from '../../kafka/follow/retention.ts';
+import { TopicCopy } from '../../kafka/follow/topic-copy.ts';
 import { noPartitionerFault } from '../../kafka/follow/topic-guard.ts';
 import type { TopicMemory } from '../../kafka/follow/topic-memory.ts';
-import type { RecordSlices, TopicDescription } from '../../kafka/log.ts';
+import type { RecordSlices } from '../../kafka/log.ts';
 import { pause } from '../../runtime/clock.ts';
 import type { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
@@ -32,6 +33,7 @@ import { registerReplicaMetrics } from './metrics.ts';
 import { dropMissedDeletions } from './missed-deletions.ts';
 import { OffsetWaits } from './offset-waits.ts';
 import { Overruns } from './overruns.ts';
+import { Overtaking } from './overtaking.ts';
 import { snapshotCoverage } from './resume.ts';
 import { type Skipped, SkippedRecords } from './skipped.ts';
 import { SnapshotKeeper, type SnapshotOptions, type StartedFrom } from './snapshot-keeper.ts';
@@ -41,7 +43,7 @@ import { UnavailableColumns } from './unavailable-columns.ts';
 import { awaitValueSchemas } from './value-schemas.ts';
 
 export interface ReplicaOptions
-  extends Pick<Basics, 'log' | 'store' | 'memory' | 'shard' | 'clock' | 'logger' | 'metrics'>,
+  extends Pick<Basics, 'log' | 'store' | 'memory' | 'shard' | 'peers' | 'clock' | 'logger' | 'metrics'>,
     Partial<Pick<Basics, 'format'>>,
     Pick<FollowerOptions, 'settings' | 'readOnly' | 'whyNotCreate' | 'whyWait'>,
     Pick<TopicMemory, 'prepare'>,
@@ -60,7 +62,7 @@ export interface ReplicaOptions
    * start.
    */
   readonly waitsForTopic?: boolean;
-  /** A node that lags behind Kafka by more than this is not ready. */
+  /** A node that lags behind Kafka or a peer by more than this is not ready. Older answers state their age. */
   readonly readyLagMaxMs: number;
   /**
    * Whether the node counts as ready while it serves only its snapshot, because Kafka has not answered since the start.
@@ -121,7 +123,7 @@ const sweepsPerRound = 200;
  * Keeps the store equal to the topic: applies records, drops what has expired or what Kafka has deleted, orders the
  * keys, and writes snapshots.
  */
-export class Replica implements Service {
+export class Replica extends TopicCopy implements Service {
   readonly name = 'replica';
   readonly kind: TableKind;
   readonly changes: Changes;
@@ -147,7 +149,7 @@ export class Replica implements Service {
   readonly caughtUp: Promise<void>;
   readonly #options: ReplicaOptions;
   readonly #memoryPrefix: string;
-  readonly #follower: Follower;
+  readonly follower: Follower;
   #hasWarnedOfHomes = false;
   readonly #upkeep: Upkeep;
   readonly #tombstones: Tombstones;
@@ -158,18 +160,16 @@ export class Replica implements Service {
   readonly skipped = new SkippedRecords(this.#counters);
   readonly unavailable = new UnavailableColumns();
   readonly #stopping = new AbortController();
-  #hasFailed = false;
-  /** Why the table was given up, unless it was merely closed. */
-  #failure: Trouble | undefined;
+  readonly #overtaking: Overtaking;
   #schemaDelay: string | undefined;
   /** Says why memory may have misread records, as when one of their schemas has changed since it was last empty. */
   #outdated: string | undefined;
-  /** The read that may have missed deletions, until their keys are dropped. */
-  #doubted: Lineage | undefined;
   #sweeping: Promise<void> = Promise.resolve();
 
   constructor(options: ReplicaOptions) {
+    super();
     this.#options = options;
+    this.#overtaking = new Overtaking(this, options);
     const { store, homes, snapshots, shard, share, window, clock, logger } = options;
     this.kind = kindOf(options.format ?? plain);
     const { kept } = this.kind;
@@ -179,7 +179,7 @@ export class Replica implements Service {
     const coverage = shard?.coverage;
     this.#waits = new OffsetWaits(clock);
     this.overruns = new Overruns(store, logger, options.memory?.working.account);
-    const lineage = () => this.#follower.lineage;
+    const lineage = () => this.lineage;
     this.changes = new Changes({ ...options, lineage, coverage, kept, onlyGrows: window !== undefined });
     const parts = { ...options, lineage, changes: this.changes, overruns: this.overruns, counters: this.#counters };
     this.sweeper = new Sweeper(parts);
@@ -195,7 +195,7 @@ export class Replica implements Service {
     this.dropper = new Dropper({
       ...parts,
       waits: this.#waits,
-      look: () => this.look(),
+      look: () => this.follower.look(),
       hasEnded: () => this.#hasEnded,
       fail: (error) => this.#fail(error),
     });
@@ -238,13 +238,14 @@ export class Replica implements Service {
         if (share !== undefined) share.positions[partition] = position;
         this.#waits.advance(partition, settledPosition);
       },
+      confirmed: () => this.#shareAge(),
       caughtUp: () => {
         // A schema may have changed while the snapshot or the topic was read.
         if (this.#outdated !== undefined) return this.#readAgain(this.#outdated);
         // The snapshot may have been written under a higher memory limit.
         this.checkMemory();
         // The follower has no lineage once the table has been given up.
-        const { lineage } = this.#follower;
+        const { lineage } = this;
         if (lineage === undefined) return;
         if (homes.objection !== undefined) logger.warn(homes.objection);
         this.#warnOfHomes();
@@ -254,7 +255,7 @@ export class Replica implements Service {
         caughtUp.resolve();
         this.sorting = this.#orderKeys();
         this.overruns.review();
-        if (window === undefined && !this.#hasFailed) void this.#checkDeletions(lineage);
+        if (!this.#hasFailed) void this.#checkDeletions(lineage);
       },
       dropBefore: (starts, lineage) => {
         this.#snapshots?.startsMoved();
@@ -277,8 +278,9 @@ export class Replica implements Service {
       },
     };
     const { onFatal, ...following } = options;
-    this.#follower = new Follower({
+    this.follower = new Follower({
       ...following,
+      copy: this,
       memory,
       reads: shard && ((partition) => shard.reads(partition)),
       narrow: this.#upkeep.narrow,
@@ -335,12 +337,12 @@ export class Replica implements Service {
     for (const schemas of used) void schemas?.follow(this.#stopping.signal);
     this.#snapshots?.run();
     this.#sweeping = this.#sweep();
-    await this.#follower.run();
+    await this.follower.run();
   }
 
   async stop(): Promise<void> {
     this.#stopping.abort();
-    await this.#follower.stop();
+    await this.follower.stop();
     this.#endWaits();
     await this.#sweeping;
     await this.#snapshots?.stop();
@@ -360,11 +362,18 @@ export class Replica implements Service {
   withdraw(error: BitacoraError | undefined): void {
     this.changes.withdraw(error);
     if (error !== undefined) this.#options.share?.close();
-    else if (this.hasCaughtUp && this.staleMs === undefined) this.#share();
+    else if (this.hasCaughtUp && !this.isFromSnapshot) this.#share();
   }
 
   #share(): void {
+    this.#shareAge();
     if (!this.#hasFailed && this.changes.positions.withdrawal === undefined) this.#upkeep.share?.open(this.positions);
+  }
+
+  /** Tells other threads until when they may answer without stating an age. */
+  #shareAge(): void {
+    const { readyLagMaxMs, share, clock } = this.#options;
+    if (share !== undefined) share.staleAtMs[0] = clock.nowMs() - this.ageMs() + readyLagMaxMs;
   }
 
   /** Aborts when the table stops. */
@@ -372,75 +381,35 @@ export class Replica implements Service {
     return this.#stopping.signal;
   }
 
+  get #hasFailed(): boolean {
+    return this.state.kind === 'ended';
+  }
+
   get #hasEnded(): boolean {
     return this.#hasFailed || this.#stopping.signal.aborted;
   }
 
-  /** The number of partitions of the topic, or undefined until Kafka has answered. */
-  get partitions(): number | undefined {
-    return this.#follower.lineage?.positions.length;
-  }
-
-  /** The next offset to apply in each partition. The array changes as records are applied. */
-  get positions(): readonly number[] {
-    return this.#follower.lineage?.positions ?? [];
-  }
-
-  /** Whether everything has been applied that the topic held when the node started to read it. */
-  get hasCaughtUp(): boolean {
-    return this.#follower.lineage?.hasCaughtUp ?? false;
-  }
-
   /**
-   * The age of the data while the node serves a snapshot because Kafka has not answered since the start. Otherwise it
-   * is undefined.
+   * The age of the data if a response has to state it, and otherwise undefined. It has to while the node serves only
+   * its snapshot, and once the age exceeds `readyLagMaxMs`.
    */
   get staleMs(): number | undefined {
-    const { isEarly, lineage } = this.#follower;
-    return isEarly ? Math.max(0, this.#options.clock.nowMs() - lineage!.caughtUpAtMs) : undefined;
+    const ageMs = this.lineage?.ageMs() ?? 0;
+    return this.isFromSnapshot ? Math.ceil(ageMs) : this.staleMsOf(ageMs);
   }
 
   /**
-   * Asks Kafka for the topic's current state now, instead of at the next periodic check. One reason is that a client
-   * has seen partitions that this node does not read yet.
+   * Returns the age that a response states for data of the age `ageMs`, or undefined if that is within the limit. An
+   * unknown age is stated as the time since 1970, because clients compare it with their own limits.
    */
-  look(): void {
-    this.#follower.look();
-  }
-
-  /** The next offset of the partition to apply. */
-  position(partition: number): number {
-    return this.#follower.lineage?.positions[partition] ?? 0;
-  }
-
-  /** The position below which memory reflects every write to the partition. See `Lineage.settledPosition`. */
-  settledPosition(partition: number): number {
-    return this.#follower.lineage?.settledPosition(partition) ?? 0;
-  }
-
-  /** Whether everything has been applied that the partition held when the node started to read it. */
-  isCaughtUp(partition: number): boolean {
-    return this.#follower.lineage?.isCaughtUp(partition) ?? false;
-  }
-
-  /** The added partitions that alone keep the node from having caught up. */
-  get addedBehind(): readonly number[] {
-    return this.#follower.lineage?.addedBehind ?? [];
-  }
-
-  /** Where the partition ended when Kafka was last asked, and never below the applied position. */
-  end(partition: number): number {
-    return this.#follower.lineage?.end(partition) ?? 0;
-  }
-
-  /** The topic that is being read; undefined until Kafka has answered. */
-  get topic(): TopicDescription | undefined {
-    return this.#follower.lineage?.topic;
+  staleMsOf(ageMs: number): number | undefined {
+    const { readyLagMaxMs, clock } = this.#options;
+    return ageMs > readyLagMaxMs ? Math.ceil(Number.isFinite(ageMs) ? ageMs : clock.nowMs()) : undefined;
   }
 
   /** How long tombstones stay. The store learns this only with its first record or sweep. */
   get deleteRetentionMs(): number {
-    return this.#follower.lineage?.deleteRetentionMs ?? this.#options.store.tombstoneRetentionMs;
+    return this.lineage?.deleteRetentionMs ?? this.#options.store.tombstoneRetentionMs;
   }
 
   /**
@@ -451,47 +420,24 @@ export class Replica implements Service {
     return this.topic && this.#memoryPrefix + topicName(this.topic);
   }
 
-  /** Changes how long the topic should keep old values. */
-  keepPast(ms: number | undefined): void {
-    this.#follower.keepPast(ms);
-  }
-
-  /** The reason why writes are refused, as text for users, or undefined if they are accepted. */
-  get refusal(): string | undefined {
-    return this.#follower.refusal;
-  }
-
-  /** Why this node cannot read new records of the partition, as text for users; undefined if it can. */
-  blockedBy(partition: number): string | undefined {
-    return this.#follower.blockedBy(partition);
-  }
-
-  /** Names the open transaction at which reading of the partition stands, and says what to do. */
-  transactionAt(partition: number): string | undefined {
-    return this.#follower.transactionAt(partition);
-  }
-
   /** Whether the settled position of `partition` reaches `position` within `timeoutMs`. */
   async reaches(partition: number, position: number, timeoutMs: number): Promise<boolean> {
     if (this.settledPosition(partition) >= position) return true;
     return this.#waits.wait(partition, position, timeoutMs);
   }
 
-  get hiddenOffsets(): number {
-    return this.#follower.hiddenOffsets;
-  }
-
   status(): ReplicaStatus {
-    const status = this.#follower.status();
+    const status = this.follower.status();
     const { store, shard } = this.#options;
     const { splitKeys } = store.size;
-    const isLate = status.lagMs > this.#options.readyLagMaxMs;
+    const overtaken = this.#overtaking.review();
+    const lagMs = Math.max(status.lagMs, overtaken?.ms ?? 0);
+    const isLate = lagMs > this.#options.readyLagMaxMs;
     const isServing = status.state === 'serving';
-    const why = status.reason ?? (isLate ? this.#options.log.quotaError?.()?.reason : undefined);
+    const why = status.reason ?? (isLate ? (this.#options.log.quotaError?.()?.reason ?? overtaken?.reason) : undefined);
     const cause = why === undefined ? '' : `: ${why}`;
-    const reason =
-      isServing && isLate ? `the node is ${Math.round(status.lagMs)} ms behind Kafka${cause}` : status.reason;
-    const isReady = (isServing && !isLate) || (status.state === 'degraded' && this.#options.readyFromSnapshot === true);
+    const serves = isServing || (status.state === 'degraded' && this.#options.readyFromSnapshot === true);
+    const reason = serves && isLate ? `the node is ${Math.round(lagMs)} ms behind Kafka${cause}` : status.reason;
     const partitions = status.partitions.filter(({ partition }) => shard?.holds(partition) ?? true);
     const skipped = this.skipped.status;
     return {
@@ -499,7 +445,8 @@ export class Replica implements Service {
       ...(skipped && { skipped }),
       partitions,
       reason: this.delay ?? this.#schemaDelay ?? reason,
-      ready: isReady,
+      lagMs,
+      ready: serves && !isLate,
       startedFrom: this.#snapshots?.startedFrom,
       splitKeys,
     };
@@ -507,10 +454,10 @@ export class Replica implements Service {
 
   /** Lists why memory is not equal to the topic, and what is wrong with the snapshots. */
   get troubles(): Trouble[] {
-    if (this.#hasFailed) return this.#failure === undefined ? [] : [this.#failure];
+    if (this.state.kind === 'ended') return this.state.trouble === undefined ? [] : [this.state.trouble];
     if (this.delay !== undefined) return [trouble('table_waits', `the table waits: ${this.delay}`)];
     const schema = this.#schemaDelay === undefined ? [] : [trouble('schema_unavailable', this.#schemaDelay)];
-    return [...this.#follower.troubles, ...schema, ...(this.#snapshots?.troubles ?? [])];
+    return [...this.follower.troubles, ...schema, ...(this.#snapshots?.troubles ?? [])];
   }
 
   #logLosses({ topic }: Lineage): void {
@@ -546,7 +493,7 @@ export class Replica implements Service {
       this.#upkeep.apply(context, records, clock.nowMs());
       if (this.#tombstones.isMisledBy(records)) {
         lineage.lose(misled);
-        this.look();
+        this.follower.look();
       }
       this.checkMemory(records.count);
     } catch (error) {
@@ -561,17 +508,18 @@ export class Replica implements Service {
   /** Drops the keys whose deletions a slow first read has missed. Reads are served meanwhile. */
   async #checkDeletions(lineage: Lineage): Promise<void> {
     if (!lineage.hasOutlastedTombstones) return;
-    const { shard } = this.#options;
-    this.#doubted = lineage;
+    const { shard, window } = this.#options;
+    // A table of records has no deletions to miss.
+    if (window !== undefined) return lineage.droppedMissedDeletions();
     await dropMissedDeletions({
       ...this.#options,
       positions: lineage.positions.map((position, partition) => (shard?.reads(partition) === false ? 0 : position)),
       signal: this.#stopping.signal,
       settledPosition: (partition) => lineage.settledPosition(partition),
-      isCurrent: () => lineage === this.#follower.lineage,
+      isCurrent: () => lineage === this.lineage,
       drop: (ends, isMissed) => this.dropper.dropMissed(ends, isMissed, lineage),
     });
-    if (!this.#hasEnded && lineage === this.#follower.lineage) this.#doubted = undefined;
+    if (!this.#hasEnded && lineage === this.lineage) lineage.droppedMissedDeletions();
   }
 
   /**
@@ -582,8 +530,8 @@ export class Replica implements Service {
   #readAgain(reason: string): void {
     this.#outdated = reason;
     this.#snapshots?.giveUp();
-    this.#follower.lineage?.lose(reason);
-    this.#follower.look();
+    this.lineage?.lose(reason);
+    this.follower.look();
   }
 
   /**
@@ -629,12 +577,12 @@ export class Replica implements Service {
 
   /** Sorts the keys in small steps, so that other work goes on. Ten million keys take a few seconds. */
   async #orderKeys(): Promise<void> {
-    const { lineage } = this.#follower;
+    const { lineage } = this;
     const { store } = this.#options;
     const { signal } = this.#stopping;
     if (!signal.aborted) this.onComplete?.();
     try {
-      while (lineage === this.#follower.lineage && !signal.aborted && !store.buildIndex()) await yieldToEventLoop();
+      while (lineage === this.lineage && !signal.aborted && !store.buildIndex()) await yieldToEventLoop();
       this.#options.memory?.takeBack();
     } catch (error) {
       this.#fail(error);
@@ -648,12 +596,13 @@ export class Replica implements Service {
   async #sweep(): Promise<void> {
     try {
       while (!this.#hasEnded) {
-        if (this.hasCaughtUp && this.staleMs === undefined) this.overruns.review();
+        if (this.hasCaughtUp && !this.isFromSnapshot) this.overruns.review();
+        this.#overtaking.review();
         this.#warnOfHomes();
         // Listeners must hear of an expired value before the sweep drops it.
         await this.#expiryTimer.report();
         for (let left = sweepsPerRound; left > 0 && !this.#hasEnded; left -= 1) {
-          if (this.#upkeep.sweep(this.#follower.lineage)) break;
+          if (this.#upkeep.sweep(this.lineage)) break;
           await yieldToEventLoop();
         }
         await this.#forgetTombstones();
@@ -683,12 +632,12 @@ export class Replica implements Service {
   }
 
   #snapshotSource(): Lineage | undefined {
-    const { lineage, refusal } = this.#follower;
+    const { lineage, refusal } = this.follower;
     // While the topic is unusable or has lost records, memory may be wrong and must not be saved.
     if (!lineage?.hasCaughtUp || lineage.loss !== undefined || refusal !== undefined) return undefined;
     // Memory must not be saved if the node may have missed tombstones. The topic's reader also detects that, but only
     // at its next periodic check.
-    return lineage !== this.#doubted && lineage.cutOff(lineage.positions) === undefined ? lineage : undefined;
+    return !lineage.hasOutlastedTombstones && lineage.cutOff(lineage.positions) === undefined ? lineage : undefined;
   }
 
   /**
@@ -700,8 +649,7 @@ export class Replica implements Service {
     if (this.#hasFailed) return;
     const failure = storeFailure(error);
     this.#options.logger.debug({ err: error }, 'the store failed');
-    this.#failure = trouble('table_failed', failure.message);
-    this.#giveUp(failure.message);
+    this.#giveUp(failure.message, trouble('table_failed', failure.message));
     this.#options.onFatal(failure);
   }
 
@@ -711,7 +659,7 @@ export class Replica implements Service {
    */
   checkMemory(recordCount = 0): void {
     const { memory, store } = this.#options;
-    const { lineage } = this.#follower;
+    const { lineage } = this;
     // A store that has content without a lineage is being filled from a snapshot.
     if (lineage === undefined && store.memory.liveBytes === 0) return;
     if (memory === undefined) this.dropper.trim();
@@ -721,15 +669,13 @@ export class Replica implements Service {
     const { offsetsDone = 0, offsetsTotal = 1 } = lineage?.progress ?? {};
     const excess = memory.excess(store, lineage?.hasCaughtUp ? 1 : offsetsDone / offsetsTotal);
     this.#options.logger.error(`${excess}; raise MEMORY_MAX or make the topic smaller, then restart the node`);
-    this.#failure = trouble('table_too_large', excess);
-    this.#giveUp(excess);
+    this.#giveUp(excess, trouble('table_too_large', excess));
     this.#options.onMemoryFull?.();
   }
 
-  #giveUp(reason: string): void {
-    this.#hasFailed = true;
+  #giveUp(reason: string, failure?: Trouble): void {
+    this.follower.giveUp(reason, failure);
     this.#snapshots?.giveUp();
-    this.#follower.giveUp(reason);
     this.#options.share?.close();
     this.#endWaits();
     // Other tables of the node need the memory.

@@ -36,7 +36,7 @@ export async function answerFromMemory(table: Table, question: HolderQuestion): 
     const detail = `This node has SHARD=${shard} and does not keep partition ${other}.`;
     throw new BitacoraError('partition_unavailable', detail);
   }
-  if (!replica.hasCaughtUp || replica.staleMs !== undefined) throw notCaughtUp('Another node has to answer.');
+  if (!replica.hasCaughtUp || replica.isFromSnapshot) throw notCaughtUp('Another node has to answer.');
   const { finder } = table.keys;
   if (finder === undefined && range?.byValue) {
     throw new BitacoraError('topic_unusable', 'The nodes of this table have different values of KEY_FORMAT.');

@@ -28,7 +28,7 @@ export class Admission {
     if (this.isReadOnly) {
       throw new BitacoraError('read_only', 'This node takes no writes (READ_ONLY=true). Write to another one.');
     }
-    const { refusal } = replica;
+    const { refusal } = replica.follower;
     if (refusal !== undefined) throw new BitacoraError('topic_unusable', `The node refuses writes: ${refusal}.`);
     checkTopic(replica);
     expectWrite(writeTimeoutMs);

@@ -57,7 +57,7 @@ export function afterAppend(parts: WriteParts, records: Records, wait: Wait, sta
   // Kafka gave the write an offset that this node had already read past before the write began. So the topic was
   // recreated or truncated.
   if (last.partition === start.partition && last.offset < start.position && replica.topic === start.topic) {
-    replica.look();
+    replica.follower.look();
     return inOtherTopic;
   }
   const isApplied = (holders?.holds(last.partition) ?? true) && replica.settledPosition(last.partition) > last.offset;
@@ -76,7 +76,7 @@ async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, sta
   const leftMs = Math.max(0, start.deadlineMs - clock.monotonicMs());
   const isHere = holders?.holds(partition) ?? true;
   let applied = isHere && replica.settledPosition(partition) > offset;
-  const reason = applied ? undefined : replica.blockedBy(partition);
+  const reason = applied ? undefined : replica.follower.blockedBy(partition);
   if (!isHere) applied = wait === 'applied' && (await holders!.reaches(partition, offset + 1, leftMs));
   else if (!applied && reason === undefined && wait === 'applied' && replica.isCaughtUp(partition)) {
     applied = await replica.reaches(partition, offset + 1, leftMs);

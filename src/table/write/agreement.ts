@@ -188,7 +188,7 @@ export class Agreement {
     if (active !== undefined && active.partitions > replica.partitions!) {
       // Without topic ids, the agreement may belong to a deleted topic of the same name.
       const { topicId, partitions = active.partitions } = (await log.describe()) ?? {};
-      if (topicId !== undefined || partitions >= active.partitions) return replica.look();
+      if (topicId !== undefined || partitions >= active.partitions) return replica.follower.look();
       return this.#propose('active', { ...homes.proposal(partitions), generation: active.generation + 1 });
     }
     // Before the first agreement, check that Kafka lets this node take partitions over. With an agreement, plain writes
@@ -273,7 +273,7 @@ export class Agreement {
     const { replica, writeTimeoutMs } = this.#options;
     if (await replica.reaches(partition, position, writeTimeoutMs)) return;
     throw unavailable(
-      replica.blockedBy(partition) ?? `this node has not reached offset ${position} of partition ${partition}`,
+      replica.follower.blockedBy(partition) ?? `this node has not reached offset ${position} of partition ${partition}`,
     );
   }
 }

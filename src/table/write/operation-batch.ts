@@ -197,7 +197,7 @@ export class OperationBatch implements Batch<Job> {
     const tenure = this.sender;
     const end = await log.highWatermark(partition);
     if (end < this.#state.from) {
-      replica.look();
+      replica.follower.look();
       const detail = 'The topic has fewer records than the node has read, so the node is checking it. Try again later.';
       throw new BitacoraError('log_unavailable', detail);
     }
@@ -219,7 +219,7 @@ export class OperationBatch implements Batch<Job> {
   #judge(jobs: readonly Job[], gapEnd: number | undefined): Exceptions<Job> {
     const watch = this.#watch!;
     const { replica, partition } = this.#options;
-    const transaction = gapEnd === undefined ? replica.transactionAt(partition) : undefined;
+    const transaction = gapEnd === undefined ? replica.follower.transactionAt(partition) : undefined;
     const exceptions = new Map<Job, BitacoraError | 'again'>(refusalsOf(jobs));
     for (const job of jobs) {
       if (job.isBlind || job.terms !== this.sender.terms) continue;

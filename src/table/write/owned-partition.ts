@@ -57,7 +57,7 @@ export class OwnedPartition implements Composer<Job> {
 
   whyLate(job: Job): BitacoraError | undefined {
     const { partition, replica } = this.#options;
-    const transaction = this.#tenure?.isRead === false ? replica.transactionAt(partition) : undefined;
+    const transaction = this.#tenure?.isRead === false ? replica.follower.transactionAt(partition) : undefined;
     if (transaction === undefined) return undefined;
     if (job.state !== 'sent') {
       return new BitacoraError('log_unavailable', `The value was not written, because ${transaction}.`);

@@ -53,7 +53,7 @@ export async function rehome(parts: OwnerParts, { partitioner, removesOldRecords
   }
   return changing(parts, async () => {
     const removedRecords = removesOldRecords ? await removeOldRecords(parts) : 0;
-    replica.look();
+    replica.follower.look();
     if (!isSame(agreed()!, after)) await agreement.move(after);
     requireSideTopic();
     return { before, after: agreed(), removedRecords };

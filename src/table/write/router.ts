@@ -64,7 +64,7 @@ export class Router {
     // home. With SHARD, use the partition that has the key's record instead of the home, because the nodes that keep
     // the home may not see that record.
     const seenIn = holders === undefined ? homes.of(key, replica.partitions ?? 1) : partition;
-    return replica.staleMs === undefined && !this.isRetiring && this.candidates(seenIn)[0] === 'self';
+    return !replica.isFromSnapshot && !this.isRetiring && this.candidates(seenIn)[0] === 'self';
   };
 
   /**

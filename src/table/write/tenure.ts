@@ -1,4 +1,4 @@
-import { ageMsOf, type ClockReading, momentNow } from '../../kafka/follow/lineage.ts';
+import { ageMsOf, type ClockReading, momentNow } from '../../kafka/follow/age.ts';
 import type { BatchSender, Epoch, KeyedRecord, SendOutcome, TopicDescription } from '../../kafka/log.ts';
 import { hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { isLaterEpoch, isSameEpoch, isStale, NewTicket } from '../protocol/tickets.ts';

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import type { OpenTransaction } from '../../../src/kafka/transactions.ts';
+import { withoutAge } from '../../support/clients/ages.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, openTransaction } from '../../support/kafka/topics.ts';
 import { failureOf, outputOf } from '../../support/nodes/cli-process.ts';
@@ -28,7 +29,9 @@ describe(`bitacora transactions on ${kafkaName}`, function () {
     const { status, reason, partitions } = await node.status();
     expect(status).to.equal('ready');
     expect(reason).to.include(transactionalId);
-    expect(partitions).to.deep.equal([{ table: topic, partition: 0, position: 0, end: 0, lag: 0, blocked: 1 }]);
+    expect(partitions.map(withoutAge)).to.deep.equal([
+      { table: topic, partition: 0, position: 0, end: 0, lag: 0, blocked: 1 },
+    ]);
 
     const written = await (await node.fetch('/rpc?key=b&value=hidden', { method: 'PUT' })).json();
     expect(written).to.deep.include({ offset: 1, applied: false, reason });

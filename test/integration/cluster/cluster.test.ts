@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect } from 'chai';
 import { connect } from '../../../src/client/client.ts';
+import { withoutAge } from '../../support/clients/ages.ts';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
@@ -92,7 +93,7 @@ describe('nodes on one machine', function () {
             lagMs: 0,
           });
           expect(lastSeen).to.be.a('number');
-          expect(partitions).to.deep.equal([{ partition: 0, position: 1, end: 1, lag: 0 }]);
+          expect(partitions.map(withoutAge)).to.deep.equal([{ partition: 0, position: 1, end: 1, lag: 0 }]);
         }
       });
 

@@ -8,6 +8,7 @@ import { Metrics } from '../../../src/runtime/metrics.ts';
 import { type ArenaSizes, ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
 import { Homes, type PartitionerChoice } from '../../../src/table/homes.ts';
+import type { Peers } from '../../../src/table/peers.ts';
 import { RecordWindow, type WindowLimits } from '../../../src/table/records/record-window.ts';
 import { Replica } from '../../../src/table/replica/replica.ts';
 import { Table, type TableParts } from '../../../src/table/table.ts';
@@ -36,6 +37,7 @@ export interface ReplicaRigOptions {
   readonly recentBytesMax?: number;
   readonly retention?: RetentionRule;
   readonly readOnly?: boolean;
+  readonly peers?: Peers;
   /** Makes it a table of records. */
   readonly records?: WindowLimits;
 }
@@ -69,6 +71,7 @@ export class ReplicaRig {
     retention,
     readOnly = false,
     records,
+    peers,
   }: ReplicaRigOptions = {}) {
     this.clock = clock;
     this.log = log;
@@ -89,6 +92,7 @@ export class ReplicaRig {
       readyLagMaxMs,
       retention,
       readOnly,
+      peers,
       ...(recentBytesMax !== undefined && { recentBytesMax }),
       clock: this.clock,
       logger: keepingLogger(this.lines),

@@ -3,6 +3,7 @@ import { parseHealth } from '../../../src/cluster/health.ts';
 import { askHealth } from '../../../src/cluster/peer.ts';
 import { PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer-http.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
+import { withoutAge } from '../../support/clients/ages.ts';
 import { answerText, ScriptedPeer } from '../../support/fakes/scripted-peer.ts';
 import { fc } from '../../support/generators/fast-check.ts';
 import { startReadyNode } from '../../support/nodes/http-node.ts';
@@ -28,6 +29,7 @@ const parsed = {
   splitKeys: 2,
   readOnly: false,
   tables: new Set(['t']),
+  byTopic: new Map([['t', [{ partition: 0, position: 4, end: 5, lag: 1 }]]]),
   shard: undefined,
   areHomesKept: false,
   isOld: true,
@@ -99,7 +101,7 @@ describe('what a node says of itself', () => {
       fc.property(fields, (changed) => {
         const health = parse({ ...good, ...changed });
         if (health === undefined) return;
-        const { tables, reason, shard, ...plain } = health;
+        const { tables, byTopic: _, reason, shard, ...plain } = health;
         expect(JSON.parse(JSON.stringify(plain))).to.deep.equal(plain);
         expect([tables instanceof Set, reason, shard]).to.deep.equal([true, undefined, undefined]);
       }),
@@ -134,7 +136,8 @@ describe('asking a node how it is', () => {
     try {
       const health = await askHealth(direct);
       expect(health).to.deep.include({ state: 'serving', ready: true });
-      expect(health.partitions).to.deep.equal([{ partition: 0, position: 0, end: 0, lag: 0 }]);
+      expect(health.ageMs).to.be.a('number');
+      expect(health.partitions.map(withoutAge)).to.deep.equal([{ partition: 0, position: 0, end: 0, lag: 0 }]);
     } finally {
       await direct.close();
       await node.stop();
@@ -169,9 +172,9 @@ describe('asking a node how it is', () => {
     expect((await askHealth(http)).partitions).to.have.length(30_000);
   });
 
-  it('reads no more than four megabytes', async () => {
-    answer(200, JSON.stringify({ ...good, node: 'n'.repeat(4 * 1024 * 1024) }));
+  it('reads no more than five megabytes', async () => {
+    answer(200, JSON.stringify({ ...good, node: 'n'.repeat(5 * 1024 * 1024) }));
     const error = await askHealth(http).catch((caught: Error) => caught);
-    expect((error as Error).message).to.match(/more than 4194304 bytes/);
+    expect((error as Error).message).to.match(/more than 5242880 bytes/);
   });
 });

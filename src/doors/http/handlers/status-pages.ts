@@ -150,7 +150,7 @@ function troublesIn({ facts, tables }: ApiContext): readonly Trouble[] {
 
 function showReady(api: ApiContext, response: ServerResponse, isStrict = api.facts.isReadinessStrict): void {
   const { tables, cluster, identity, mode, isShuttingDown } = api;
-  const { state, ready, reason, partitions, lagMs, logAnswers, splitKeys } = tables.status();
+  const { state, ready, reason, partitions, lagMs, ageMs, logAnswers, splitKeys } = tables.status();
   const whyNotComplete = isStrict && ready ? tables.whyNotComplete() : undefined;
   const failsOnlyStrictly = whyNotComplete !== undefined && !isShuttingDown();
   const serves = ready && whyNotComplete === undefined && !isShuttingDown();
@@ -176,6 +176,7 @@ function showReady(api: ApiContext, response: ServerResponse, isStrict = api.fac
       ? 'Only the strict check fails. See strict=false and BITACORA_STRICT_READINESS.'
       : undefined,
     lagMs: Math.round(lagMs),
+    ageMs,
     logAnswers,
     partitions,
     splitKeys,
@@ -198,6 +199,8 @@ function readinessOf(table: Table, { changes }: ApiContext['tables']) {
   const { values, tombstones } = table.store.size;
   return {
     topic: namedTopic(table),
+    topicId: table.replica.topic?.topicId,
+    clusterId: table.replica.topic?.clusterId,
     next: changes.nextOf(name),
     refuses: table.writes.isReadOnly ? 'read_only' : swapping,
     // These members let "bitacora status" warn, without a login, that a table has no rows because all its records were
@@ -261,9 +264,18 @@ function shardOf({ all, announced }: ApiContext['tables']) {
  * spreading this object removes them.
  */
 const withoutStatus = Object.fromEntries(
-  ['topic', 'reason', 'lagMs', 'logAnswers', 'progress', 'ownership', 'hiddenOffsets', 'retention', 'swap'].map(
-    (name) => [name, undefined],
-  ),
+  [
+    'topic',
+    'reason',
+    'lagMs',
+    'ageMs',
+    'logAnswers',
+    'progress',
+    'ownership',
+    'hiddenOffsets',
+    'retention',
+    'swap',
+  ].map((name) => [name, undefined]),
 );
 
 async function showTables(api: ApiContext, response: ServerResponse, client: ClientTables): Promise<void> {
@@ -308,6 +320,7 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
       ...(!isPartial && { splitKeys, memoryBytes, skipped }),
       ...(!isPartial && sizeMax !== undefined && { sizeMax, sizeBytes: table.sizeLimit.usedBytes }),
       lagMs: Math.round(lagMs),
+      ageMs: status.ageMs,
       logAnswers,
       progress,
       ownership: ownershipOf(table),
@@ -389,26 +402,29 @@ function showCluster(
   response: ServerResponse,
   client: ClientTables,
 ): void {
-  const { state, ready, partitions, lagMs, logAnswers, splitKeys } = tables.status();
+  const { state, ready, partitions, lagMs, ageMs, logAnswers, splitKeys } = tables.status();
   const isPartial = tables.all.some(({ name }) => client.named(name, 'login').rights.shown.hidesRows);
   const own = isShuttingDown() ? { state: 'draining', ready: false } : { state, ready };
   const shard = tables.all[0]?.shard?.toString();
-  const self = { id: identity.id, url: cluster.ownUrl, ...own, partitions, lagMs, logAnswers, splitKeys, shard };
+  const self = { id: identity.id, url: cluster.ownUrl, ...own, partitions, lagMs, ageMs, logAnswers, splitKeys, shard };
   const members = [{ ...self, lastSeenMs: clock.nowMs() }, ...cluster.members()];
   sendJson(response, {
-    members: members.map(({ id, url, state, ready, partitions, lagMs, logAnswers, splitKeys, shard, lastSeenMs }) => ({
-      id,
-      url,
-      self: id === identity.id,
-      state,
-      ready,
-      lagMs: lagMs === undefined ? undefined : Math.round(lagMs),
-      logAnswers,
-      lastSeen: lastSeenMs,
-      splitKeys: isPartial ? undefined : splitKeys,
-      shard,
-      partitions,
-    })),
+    members: members.map(
+      ({ id, url, state, ready, partitions, lagMs, ageMs, logAnswers, splitKeys, shard, lastSeenMs }) => ({
+        id,
+        url,
+        self: id === identity.id,
+        state,
+        ready,
+        lagMs: lagMs === undefined ? undefined : Math.round(lagMs),
+        ageMs,
+        logAnswers,
+        lastSeen: lastSeenMs,
+        splitKeys: isPartial ? undefined : splitKeys,
+        shard,
+        partitions,
+      }),
+    ),
   });
 }
 

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect } from 'chai';
 import { FatalError } from '../../../../src/runtime/errors.ts';
+import { withoutAge } from '../../../support/clients/ages.ts';
 import { type Answer, ask } from '../../../support/clients/http-client.ts';
 import { HttpSocket } from '../../../support/clients/http-socket.ts';
 import { HeldLog, startNode, startReadyNode, type TestNode } from '../../../support/nodes/http-node.ts';
@@ -26,7 +27,8 @@ describe('/health, /cluster and /metrics', () => {
     expect(answer.status).to.equal(200);
     expect(answer.headers).not.to.have.property('retry-after');
     const at = { table: 'test', position: 0, end: 0, lag: 0 };
-    expect(answer.json()).to.deep.equal({
+    const shown = answer.json() as { partitions: object[] };
+    expect({ ...withoutAge(shown), partitions: shown.partitions.map(withoutAge) }).to.deep.equal({
       status: 'ready',
       node: self.id,
       instance: self.instance,

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { Lineage, momentNow } from '../../../../src/kafka/follow/lineage.ts';
+import { momentNow } from '../../../../src/kafka/follow/age.ts';
+import { Lineage } from '../../../../src/kafka/follow/lineage.ts';
 import type { RecordSlices } from '../../../../src/kafka/log.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 

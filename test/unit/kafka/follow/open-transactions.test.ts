@@ -25,7 +25,7 @@ describe('a transaction that stays open', () => {
     const reason = 'an open transaction of "billing-7" hides what was written to partition 0 from offset 1 on';
     const status = rig.replica.status();
     expect(status).to.deep.include({ state: 'serving', ready: true, reason });
-    expect(status.partitions).to.deep.equal([{ partition: 0, position: 1, end: 1, lag: 0, blocked: 3 }]);
+    expect(status.partitions).to.deep.equal([{ partition: 0, position: 1, end: 1, lag: 0, ageMs: 0, blocked: 3 }]);
     expect(await rig.metrics.text()).to.include('bitacora_blocked_offsets{partition="0"} 3');
     await rig.clock.pass(600_000);
     expect(warnings()).to.have.length(1);

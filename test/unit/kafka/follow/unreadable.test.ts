@@ -17,11 +17,11 @@ describe('a batch that cannot be read', () => {
     await rig.run();
     rig.log.reportUnreadable(0, reason);
     expect(rig.replica.status()).to.include({ state: 'refused', ready: false, reason });
-    expect(rig.replica.refusal).to.equal(reason);
+    expect(rig.replica.follower.refusal).to.equal(reason);
     rig.log.releaseReader();
     await settled();
     expect(rig.replica.status()).to.include({ state: 'serving', ready: true, reason: undefined });
-    expect(rig.replica.refusal).to.equal(undefined);
+    expect(rig.replica.follower.refusal).to.equal(undefined);
   });
 
   it('is named to health checks and writers by a node that had caught up', async () => {
@@ -29,7 +29,7 @@ describe('a batch that cannot be read', () => {
     await rig.log.holdReader();
     rig.write('a', '1');
     rig.log.reportUnreadable(0, reason);
-    expect(rig.replica.blockedBy(0)).to.equal(reason);
+    expect(rig.replica.follower.blockedBy(0)).to.equal(reason);
     await rig.clock.pass(20_000);
     const status = rig.replica.status();
     expect(status).to.include({ state: 'serving', ready: false });

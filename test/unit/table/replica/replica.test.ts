@@ -221,7 +221,9 @@ describe('replica', () => {
       rig.write('a', '2');
       await rig.clock.pass(8_000);
       expect(rig.replica.status()).to.deep.include({ state: 'serving', ready: true });
-      expect(rig.replica.status().partitions).to.deep.equal([{ partition: 0, position: 1, end: 2, lag: 1 }]);
+      expect(rig.replica.status().partitions).to.deep.equal([
+        { partition: 0, position: 1, end: 2, lag: 1, ageMs: 8_000 },
+      ]);
       await rig.clock.pass(8_000);
       expect(rig.replica.status()).to.deep.include({ state: 'serving', ready: false });
       expect(rig.replica.status().reason).to.match(/ms behind Kafka/);
@@ -241,7 +243,7 @@ describe('replica', () => {
         'info: Kafka is available again',
       ]);
       expect(rig.replica.status()).to.deep.include({ ready: true, logAnswers: true });
-      expect(rig.replica.refusal).to.equal(undefined);
+      expect(rig.replica.follower.refusal).to.equal(undefined);
       expect(await rig.metric('bitacora_rebuilds_total')).to.equal(0);
     });
 

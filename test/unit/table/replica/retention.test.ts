@@ -114,7 +114,7 @@ describe('a table whose topic loses its oldest records', () => {
     expect(node.rig.replica.status().ready).to.equal(true);
     log.describedAs = described;
     await deleteBefore(node, [1, 0]);
-    expect(node.rig.replica.refusal).to.match(/cleanup\.policy=compact.*ALLOW_RETENTION=true/);
+    expect(node.rig.replica.follower.refusal).to.match(/cleanup\.policy=compact.*ALLOW_RETENTION=true/);
     expect(node.rig.value('a')).to.equal('1');
   });
 

@@ -30,12 +30,12 @@ describe('replica, when the topic changes under it', () => {
   async function expectRebuilt(times = 1): Promise<void> {
     expect(await rig.metric('bitacora_rebuilds_total')).to.equal(times);
     expect(rig.replica.status()).to.deep.include({ state: 'serving', ready: true });
-    expect(rig.replica.refusal).to.equal(undefined);
+    expect(rig.replica.follower.refusal).to.equal(undefined);
     expect(rig.lines.filter((line) => line === 'info: the topic has been read again')).to.have.length(times);
   }
 
   async function expectRefused(because: RegExp): Promise<void> {
-    expect(rig.replica.refusal).to.match(because);
+    expect(rig.replica.follower.refusal).to.match(because);
     expect(rig.replica.status()).to.deep.include({ state: 'refused', ready: false });
     expect(rig.replica.status().reason).to.match(because);
     expect(values('a', 'b', 'c')).to.deep.equal(['old', 'old', 'old']);

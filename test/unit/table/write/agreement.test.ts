@@ -77,7 +77,7 @@ describe('the agreement of owners', () => {
     await grow();
     // As if it had not looked at the topic since.
     Object.defineProperty(node.replica, 'partitions', { value: 3, configurable: true });
-    node.replica.look = () => void setTimeout(() => Reflect.deleteProperty(node.replica, 'partitions'), 5);
+    node.replica.follower.look = () => void setTimeout(() => Reflect.deleteProperty(node.replica, 'partitions'), 5);
     await nodes[1]!.table.writes.rehome({});
     expect((await node.table.writes.rehome({})).after).to.deep.equal({ partitioner: 'murmur2', partitions: 6 });
   });

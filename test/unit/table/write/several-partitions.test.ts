@@ -85,7 +85,7 @@ async function run(seed: number): Promise<void> {
       } else {
         partitions += 1;
         topic.addPartitions(1);
-        for (const { rig } of nodes) rig.replica.look();
+        for (const { rig } of nodes) rig.replica.follower.look();
         await settled();
         continue;
       }

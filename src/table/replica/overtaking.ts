@@ -1,0 +1,81 @@
+import { pollMsFor } from '../../kafka/follow/follower.ts';
+import type { TopicCopy } from '../../kafka/follow/topic-copy.ts';
+import type { Basics } from '../parts.ts';
+import type { PeerCopy } from '../peers.ts';
+
+interface OvertakingOptions extends Pick<Basics, 'peers' | 'shard' | 'clock'> {
+  readonly readyLagMaxMs: number;
+}
+
+/** A position that a peer has reached and this node has not. All times are on the monotonic clock. */
+interface Lead {
+  readonly partition: number;
+  /** The peer's position. It is infinite if the peer reads a newer topic of the same name. */
+  readonly position: number;
+  /** For how long peers have been current while they had this lead. */
+  provenMs: number;
+  /** The time up to which `provenMs` has been counted. */
+  countedToMs: number;
+}
+
+/**
+ * The most time that one report of a peer adds to a lead. A peer that has Kafka asks it every two seconds, and reports
+ * every two seconds, so a longer step means that the peer had lost Kafka too.
+ */
+const stepMsMax = 5_000;
+
+/**
+ * Measures the lag of a node that has lost Kafka, and so sees no new ends: it is the time for which a ready peer has
+ * been ahead of it in a partition. Only time in which that peer had Kafka counts. So if all nodes have lost Kafka, all
+ * stay ready, although some have read a few records more than others. See docs/adr/0079-measured-age.md.
+ */
+export class Overtaking {
+  readonly #copy: TopicCopy;
+  readonly #options: OvertakingOptions;
+  #lead: Lead | undefined;
+
+  constructor(copy: TopicCopy, options: OvertakingOptions) {
+    this.#copy = copy;
+    this.#options = options;
+  }
+
+  /** Takes in the peers' latest reports. Returns for how long a peer has been ahead, or undefined if none is. */
+  review(): { readonly ms: number; readonly reason: string } | undefined {
+    const { clock } = this.#options;
+    const ahead = this.#copiesAhead();
+    const known = this.#lead;
+    const isOpen = known !== undefined && this.#copy.position(known.partition) < known.position;
+    const proofs = ahead.filter((each) => isOpen && each.partition === known.partition);
+    if (known === undefined || proofs.length === 0) {
+      const [first] = ahead;
+      this.#lead = first && { ...first, provenMs: 0, countedToMs: first.reportedAtMs };
+      return undefined;
+    }
+    const best = proofs.reduce((a, b) => (b.currentAtMs > a.currentAtMs ? b : a));
+    if (best.currentAtMs > known.countedToMs) {
+      known.provenMs += Math.min(stepMsMax, best.currentAtMs - known.countedToMs);
+      known.countedToMs = best.currentAtMs;
+    }
+    // The step that the peer has not reported yet counts too, or the node would be unready some seconds late.
+    const leadMs = known.provenMs && known.provenMs + Math.min(stepMsMax, clock.monotonicMs() - known.countedToMs);
+    const reason = `node ${best.node} has records of partition ${known.partition} that this one lacks`;
+    return { ms: Math.min(leadMs, this.#copy.ageMs()), reason };
+  }
+
+  /** Returns the ready peers' copies that have records which this node lacks, and were current later than its own. */
+  #copiesAhead(): readonly PeerCopy[] {
+    const { peers, shard, readyLagMaxMs, clock } = this.#options;
+    const copy = this.#copy;
+    const { topic } = copy;
+    // A node that Kafka has just confirmed needs no peer's word.
+    if (topic === undefined || copy.ageMs() < 1.5 * pollMsFor(readyLagMaxMs)) return [];
+    const nowMs = clock.monotonicMs();
+    const ageMsOf = (partition: number): number => copy.ageMs(partition < copy.partitions! ? partition : undefined);
+    return (peers?.copies?.(topic) ?? []).filter(
+      ({ partition, position, currentAtMs }) =>
+        (shard?.holds(partition) ?? true) &&
+        position > copy.position(partition) &&
+        nowMs - currentAtMs < ageMsOf(partition),
+    );
+  }
+}
