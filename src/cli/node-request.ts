@@ -21,6 +21,11 @@ export const nodeFlags = {
   json: { help: 'Print JSON, one object a line.' },
 } as const;
 
+/** Keeps the topic id of the first response, which later requests send back. */
+export interface SameTopic {
+  topicId?: string | undefined;
+}
+
 export interface NodeRequest {
   readonly method?: 'PUT' | 'POST' | 'DELETE';
   /**
@@ -34,6 +39,8 @@ export interface NodeRequest {
   readonly page?: string;
   readonly query: Readonly<Record<string, string | Uint8Array | undefined>>;
   readonly headers?: Readonly<Record<string, string>>;
+  /** Pass the same object with requests that must all reach one topic, such as the pages of a scan. */
+  readonly sameTopic?: SameTopic | undefined;
   readonly body?: Uint8Array<ArrayBuffer>;
   readonly signal?: AbortSignal;
 }
@@ -80,17 +87,19 @@ export async function openResponse(
   { node, table, token }: ValuesOf<typeof nodeFlags>,
   request: NodeRequest,
 ): Promise<Response> {
-  const { path = '', page = `/rpc${path}`, query, headers, isRead: _, ...init } = request;
+  const { path = '', page = `/rpc${path}`, query, headers, sameTopic = {}, isRead: _, ...init } = request;
   const parameters = Object.entries({ ...query, table }).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}=${percentEncoded(value)}`,
   );
   const login = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  const topic = sameTopic.topicId === undefined ? {} : { 'bitacora-topic-id': sameTopic.topicId };
   const url = `${node}${page}?${parameters.join('&')}`;
-  const response = await fetch(url, { ...init, headers: { ...login, ...headers } }).catch((error) =>
+  const response = await fetch(url, { ...init, headers: { ...login, ...topic, ...headers } }).catch((error) =>
     fail(node, error, request),
   );
-  if (response.ok) return response;
-  throw errorOf(node, response.status, await response.text().catch(() => ''));
+  if (!response.ok) throw errorOf(node, response.status, await response.text().catch(() => ''));
+  sameTopic.topicId ??= response.headers.get('bitacora-topic-id') ?? undefined;
+  return response;
 }
 
 /** Returns the error for a node that is too old to have the feature `lacking`. */

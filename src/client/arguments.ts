@@ -14,7 +14,13 @@ export type Bytes = Uint8Array | string;
 export type OnlyIf =
   | 'absent'
   | 'present'
-  | { readonly partition: number; readonly offset: number; readonly topic?: string | undefined };
+  | {
+      readonly partition: number;
+      readonly offset: number;
+      readonly topic?: string | undefined;
+      readonly timestampMs?: number | undefined;
+      readonly topicId?: string | undefined;
+    };
 
 /** The longest delay of a Node.js timer. */
 const timeoutMsMax = 2_147_483_647;
@@ -60,15 +66,24 @@ export function conditionOf(write: { readonly onlyIf?: OnlyIf }, isStrict: boole
   if (onlyIf === 'absent' || onlyIf === 'present') {
     return { exists: onlyIf === 'present', partition: -1, offset: -1, topic: null };
   }
-  const { partition, offset, topic = '' } = onlyIf ?? {};
+  const { partition, offset, topic = '', timestampMs, topicId } = onlyIf ?? {};
   const isVersion = Number.isSafeInteger(partition) && Number.isSafeInteger(offset) && partition >= 0 && offset >= 0;
   expect(
-    isVersion && typeof topic === 'string',
+    isVersion && typeof topic === 'string' && typeof (topicId ?? '') === 'string',
     'onlyIf',
     "'absent', 'present' or the result of a read or write",
     onlyIf,
   );
-  return { exists: true, partition, offset, topic };
+  // A node cuts a timestamp that Avro's libraries could not read, so such a one is not the record's.
+  const isExact = Number.isInteger(timestampMs) && Math.abs(timestampMs!) < 2 ** 52;
+  return {
+    exists: true,
+    partition,
+    offset,
+    topic,
+    timestampMs: isExact ? timestampMs! : null,
+    topicId: topicId ?? null,
+  };
 }
 
 /** Sets `version.topic` if the response has named a topic. It modifies and returns `version`, so pass a new object. */

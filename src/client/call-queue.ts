@@ -1,3 +1,4 @@
+import { type TopicSessions, withTopicId } from '../web/topic-ids.ts';
 import { Call, CallList, type CallOptions, Deadlines } from './calls.ts';
 import type { ConnectionEvents, NodeConnection, TlsOptions } from './connection.ts';
 import { DatabaseError, PositionUnknownError } from './errors.ts';
@@ -23,8 +24,11 @@ export interface CallQueueOptions {
   readonly timeoutMs: number;
   readonly token: string | undefined;
   readonly tls: TlsOptions | undefined;
-  readonly positions: SessionPositions;
+  readonly sessions: TopicSessions<SessionPositions>;
 }
+
+/** A response with the id of its topic. Nodes before 0.6.0 name none. */
+export type Identified<T> = T & { readonly topicId?: string | undefined };
 
 /**
  * Sends calls to a node in the order in which they were made, and resolves or rejects each call once. A read is retried
@@ -112,7 +116,7 @@ export class CallQueue {
   }
 
   #enqueue(call: Call): void {
-    call.topicChanges = this.#options.positions.topicChanges;
+    call.topicChanges = this.#options.sessions.current.topicChanges;
     call.waiting = this.#waiting.add(call);
     this.#waitingBytes += call.options.bytes;
     if (call.ticket !== undefined) this.#order.rejoin(call.ticket);
@@ -137,25 +141,34 @@ export class CallQueue {
 
   #events(): ConnectionEvents {
     return {
-      succeeded: (node, call, value) => {
+      succeeded: (node, call, value, topicId) => {
+        if (topicId !== undefined && typeof value === 'object' && value !== null) {
+          (value as { topicId?: string }).topicId = topicId;
+        }
         if (call.options.message !== '') this.#failover.answered(node);
         this.#settle(call);
         call.resolve(value);
       },
-      failed: (node, call, error) => {
+      failed: (node, call, error, topicId) => {
+        const { sessions } = this.#options;
         if (error instanceof DatabaseError && error.status === 503 && this.#mayRetry(node, call, error)) {
           this.#leave(node, error.message);
           this.#enqueue(call);
-        } else if (error instanceof PositionUnknownError && call.restarts < restartsMax) {
+        } else if (
+          error instanceof PositionUnknownError &&
+          call.restarts < restartsMax &&
+          !isCursorRefused(call, topicId)
+        ) {
           call.restarts += 1;
-          this.#options.positions.restart(error.ends, call.topicChanges);
+          this.#restart(error, call, topicId);
           this.#enqueue(call);
         } else {
           // A failed conditional write reports the key's current version. Add it to the session, so that no later read
           // returns an older value, on any node.
           const { current } = error as Partial<DatabaseError>;
           if (current !== undefined) {
-            this.#options.positions.saw(current.partition, current.offset + 1, current.topic ?? null);
+            withTopicId(current, topicId);
+            sessions.of(topicId).saw(current.partition, current.offset + 1, current.topic ?? null);
           }
           this.#fail(call, error);
         }
@@ -180,6 +193,16 @@ export class CallQueue {
         if (node === this.#failover.current) this.#send();
       },
     };
+  }
+
+  /** Continues the session from the ends that a node has reported with its refusal. */
+  #restart({ ends }: PositionUnknownError, call: Call, topicId: string | undefined): void {
+    const { sessions } = this.#options;
+    const isOtherTopic = topicId !== undefined && topicId !== (call.topicId ?? topicId);
+    const session = sessions.moveTo(topicId);
+    // In a new topic, the client keeps what it has seen there meanwhile.
+    if (isOtherTopic) for (const { partition, position, topic } of ends) session.saw(partition, position, topic);
+    else session.restart(ends, call.topicChanges);
   }
 
   /** Whether to retry a call at another node after `node` refused it without doing anything. */
@@ -231,6 +254,11 @@ export class CallQueue {
     if (call.ticket !== undefined && this.#order.end(call.ticket)) this.#sendSoon();
     if (this.#deadlines.size === 0) this.#onIdle();
   }
+}
+
+/** Whether a node has refused a call because its cursor is from another topic. No new session can help then. */
+function isCursorRefused({ options: { cursorTopicId } }: Call, topicId: string | undefined): boolean {
+  return cursorTopicId !== undefined && cursorTopicId !== (topicId ?? cursorTopicId);
 }
 
 function outcomeUnknown(why: string, cause?: unknown): DatabaseError {

@@ -20,6 +20,10 @@ export interface CallOptions {
     | '';
   /** Builds the parameters. It runs for each attempt, because the session's positions advance. */
   readonly parameters: () => unknown;
+  /** Returns the id of the topic for which a read is meant, if any. It runs for each attempt, as `parameters` does. */
+  readonly topicId?: (() => string | undefined) | undefined;
+  /** The id of the topic from which the previous page came, if the call continues a scan or a query. */
+  readonly cursorTopicId?: string | undefined;
   /** The total size of the call's keys and values. */
   readonly bytes: number;
   /** The keys that the call writes. Absent for a read, which may be sent any number of times. */
@@ -41,6 +45,8 @@ export class Call {
    * the session resets them, except those that have switched to another topic since then, as in a swap.
    */
   topicChanges = 0;
+  /** The topic id with which the call was last sent. */
+  topicId: string | undefined;
   /** The connection on which the call was last sent, and its serial there. */
   sent: { readonly node: { forget(call: Call): void }; readonly serial: number } | undefined;
   resolve!: (value: unknown) => void;

@@ -13,6 +13,7 @@ import {
 import { getOrAdd } from '../runtime/maps.ts';
 import { defaultSets } from '../runtime/options/defaults.ts';
 import { OwnWrites, type Reached, WriteCheck } from '../web/own-writes.ts';
+import { TopicSessions, withTopicId } from '../web/topic-ids.ts';
 import type { AnyRelated, Include, Including, Strict } from '../web/types.ts';
 import {
   addressesOf,
@@ -31,7 +32,7 @@ import {
   ttlOf,
   withTopic,
 } from './arguments.ts';
-import { CallQueue } from './call-queue.ts';
+import { CallQueue, type Identified } from './call-queue.ts';
 import { DatabaseError, errorOf } from './errors.ts';
 import { includeText, warnOfInclude } from './includes.ts';
 import { SessionPositions } from './session.ts';
@@ -121,7 +122,8 @@ export async function connect<Row = unknown, Related = unknown>(
 /**
  * A client of a bitacora cluster. It is connected to one node at a time, and fails over to the next node when that one
  * stops, hangs or cannot serve. Its reads carry the positions that it has seen, so that no node returns older data. If
- * the topic is recreated, truncated or swapped, the client starts a new session by itself.
+ * the topic is recreated, truncated or swapped, the client starts a new session by itself. A scan or a query
+ * whose topic is replaced between two pages rejects with `position_unknown`.
  *
  * Calls are sent in the order in which they are made, without waiting for each other's responses. Every method rejects
  * with a `DatabaseError`, or with a `TypeError` for invalid arguments. The client retries reads at other nodes, but
@@ -133,7 +135,8 @@ export async function connect<Row = unknown, Related = unknown>(
  */
 export class Client<Row = unknown, Related = unknown> {
   readonly #calls: CallQueue;
-  readonly #positions = new SessionPositions();
+  readonly #sessions = new TopicSessions(() => new SessionPositions());
+  readonly #sessionTopicId = (): string | undefined => this.#sessions.topicId;
   readonly #ownWrites: OwnWrites;
   readonly #check = new WriteCheck();
   readonly #table: string | null;
@@ -148,7 +151,7 @@ export class Client<Row = unknown, Related = unknown> {
       nodes: addressesOf(nodes),
       token: tokenOf(token),
       tls: tls === true ? {} : tls || undefined,
-      positions: this.#positions,
+      sessions: this.#sessions,
     };
     this.#calls = new CallQueue({ ...common, timeoutMs: timeoutOf(timeoutMs) });
     this.#watches = new Watches(common, this.#table);
@@ -167,8 +170,13 @@ export class Client<Row = unknown, Related = unknown> {
     // The objects here and in `#entryOf` list every member, because object spread would take half of a call's time.
     const table = this.#table;
     const parameters = () => ({ table, key: bytes, consistency: level, positions: this.#positionsFor(level) });
-    const reading = await this.#calls.call({ message: 'get', bytes: bytes.length, parameters });
-    return this.#entryOf(reading as ReadingData);
+    const reading = (await this.#calls.call({
+      message: 'get',
+      bytes: bytes.length,
+      parameters,
+      topicId: this.#topicIdFor(level),
+    })) as Identified<ReadingData>;
+    return this.#entryOf(reading, reading.topicId);
   }
 
   /**
@@ -180,12 +188,12 @@ export class Client<Row = unknown, Related = unknown> {
     const level = levelOf('getMany', options);
     const table = this.#table;
     const parameters = () => ({ table, keys: list, consistency: level, positions: this.#positionsFor(level) });
-    const call = { message: 'multiGet', bytes: sizeOf(list), parameters } as const;
-    const results = (await this.#calls.call(call)) as EachReading[];
+    const call = { message: 'multiGet', bytes: sizeOf(list), parameters, topicId: this.#topicIdFor(level) } as const;
+    const results = (await this.#calls.call(call)) as Identified<EachReading[]>;
     checkCount(results, list.length, 'internal', 500);
     return results.map((each) =>
       'bitacora.rpc.Reading' in each
-        ? { status: 'fulfilled', value: this.#entryOf(each['bitacora.rpc.Reading']) }
+        ? { status: 'fulfilled', value: this.#entryOf(each['bitacora.rpc.Reading'], results.topicId) }
         : rejectedBy(each),
     );
   }
@@ -210,21 +218,29 @@ export class Client<Row = unknown, Related = unknown> {
       consistency: choiceOf('consistency', consistencies, range.consistency ?? 'session'),
     };
     let after = optionalBytesOf('after', range.after);
+    let cursorTopicId: string | undefined;
     let left = range.limit === undefined ? Number.POSITIVE_INFINITY : countOf('limit', range.limit);
     do {
       const page = { ...bounds, after, limit: Math.min(left, pageEntries) };
       const bytes = sizeOf([page.prefix, page.fromKey, page.toKey, after].flatMap((bound) => bound ?? []));
       const parameters = () => ({ ...page, positions: this.#positionsFor(bounds.consistency) });
-      const found = (await this.#calls.call({ message: 'scan', bytes, parameters })) as ScanPageData;
+      const found = (await this.#calls.call({
+        message: 'scan',
+        bytes,
+        parameters,
+        topicId: this.#topicIdFor(bounds.consistency),
+        cursorTopicId,
+      })) as Identified<ScanPageData>;
+      cursorTopicId ??= found.topicId;
       checkPage(found, page);
-      for (const { partition, position } of found.positions) this.#positions.saw(partition, position, found.topic);
+      this.#sawAll(found);
       for (const entry of found.entries) {
         const { value, expiresAtMs, contentType, ...version } = entry;
         const rest = withTopic(
           { expiresAtMs: expiresAtMs ?? undefined, contentType: contentType ?? undefined },
           found.topic,
         );
-        yield value === null ? { ...version, ...rest } : { ...version, ...rest, value };
+        yield withTopicId(value === null ? { ...version, ...rest } : { ...version, ...rest, value }, found.topicId);
       }
       left -= found.entries.length;
       after = found.after;
@@ -277,7 +293,7 @@ export class Client<Row = unknown, Related = unknown> {
         } else if (include !== undefined) {
           throw wrongPage('query');
         }
-        yield withTopic(match, page.topic);
+        yield withTopicId(withTopic(match, page.topic), page.topicId);
       }
     }
   }
@@ -309,12 +325,14 @@ export class Client<Row = unknown, Related = unknown> {
     request: FilterRequest,
     most: number | undefined,
     itemsOf: (page: Page) => readonly unknown[],
-  ): AsyncGenerator<Page, void> {
+  ): AsyncGenerator<Identified<Page>, void> {
     let left = most === undefined ? Number.POSITIVE_INFINITY : countOf('limit', most);
     let after: string | null = null;
+    let cursorTopicId: string | undefined;
     do {
       const limit = Math.min(left, queryPageEntries);
-      const page: Page = await this.#ask<Page>(message, { ...request, after, limit });
+      const page: Identified<Page> = await this.#ask<Page>(message, { ...request, after, limit }, cursorTopicId);
+      cursorTopicId ??= page.topicId;
       const { length } = itemsOf(page);
       if (length > limit || (after !== null && page.after === after)) throw wrongPage('query');
       yield page;
@@ -335,12 +353,19 @@ export class Client<Row = unknown, Related = unknown> {
   async #ask<T extends QueryFactsData>(
     message: 'query' | 'queryIncluding' | 'count' | 'groups',
     request: FilterRequest & Record<string, unknown>,
-  ): Promise<T> {
+    cursorTopicId?: string,
+  ): Promise<Identified<T>> {
     const bytes = request.where.length + request.prefix.length + (request.include?.length ?? 0);
     const ask = async (consistency: ConsistencySymbol): Promise<T> => {
       const parameters = () => ({ ...request, consistency, positions: this.#positionsFor(consistency) });
-      const found = (await this.#calls.call({ message, bytes, parameters })) as T;
-      for (const { partition, position } of found.positions) this.#positions.saw(partition, position, found.topic);
+      const found = (await this.#calls.call({
+        message,
+        bytes,
+        parameters,
+        topicId: this.#topicIdFor(consistency),
+        cursorTopicId,
+      })) as T;
+      this.#sawAll(found);
       return found;
     };
     if (request.consistency !== 'SESSION') return ask(request.consistency);
@@ -420,12 +445,12 @@ export class Client<Row = unknown, Related = unknown> {
     const bytes = sizeOf(keys) + sizeOf(list.flatMap(({ value }) => value ?? []));
     const call = { message: 'multiPut', bytes, writes: keys, parameters: () => parameters } as const;
     const { count } = this.#ownWrites;
-    const results = (await this.#calls.call(call)) as EachWritten[];
+    const results = (await this.#calls.call(call)) as Identified<EachWritten[]>;
     checkCount(results, list.length, 'write_outcome_unknown', 504);
     return results.map((each) =>
       'bitacora.rpc.Written' in each
-        ? { status: 'fulfilled', value: this.#writtenOf(each['bitacora.rpc.Written'], count) }
-        : rejectedBy(each),
+        ? { status: 'fulfilled', value: this.#writtenOf(each['bitacora.rpc.Written'], count, results.topicId) }
+        : rejectedBy(each, results.topicId),
     );
   }
 
@@ -437,11 +462,20 @@ export class Client<Row = unknown, Related = unknown> {
   }
 
   #positionsFor(level: ConsistencySymbol): readonly PositionData[] {
-    return level === 'SESSION' ? this.#positions.data() : [];
+    return level === 'SESSION' ? this.#sessions.current.data() : [];
   }
 
-  #entryOf({ found, source, partition, position, topic }: ReadingData): Entry | undefined {
-    this.#positions.saw(partition, position, topic);
+  #topicIdFor(level: ConsistencySymbol): (() => string | undefined) | undefined {
+    return level === 'SESSION' ? this.#sessionTopicId : undefined;
+  }
+
+  #sawAll({ positions, topic, topicId }: Identified<Pick<ScanPageData, 'positions' | 'topic'>>): void {
+    const session = this.#sessions.of(topicId);
+    for (const { partition, position } of positions) session.saw(partition, position, topic);
+  }
+
+  #entryOf({ found, source, partition, position, topic }: ReadingData, topicId: string | undefined): Entry | undefined {
+    this.#sessions.of(topicId).saw(partition, position, topic);
     if (found === null) return undefined;
     const entry: Entry = {
       value: found.value,
@@ -452,13 +486,14 @@ export class Client<Row = unknown, Related = unknown> {
       contentType: found.contentType ?? undefined,
       source: source === 'LOG' ? 'log' : 'peer',
     };
-    return withTopic(entry, topic);
+    return withTopicId(withTopic(entry, topic), topicId);
   }
 
-  #writtenOf({ partition, offset, timestampMs, applied, topic }: WrittenData, countBefore: number): Written {
+  #writtenOf(written: Identified<WrittenData>, countBefore: number, topicId = written.topicId): Written {
+    const { partition, offset, timestampMs, applied, topic } = written;
     this.#ownWrites.add(topic ?? this.#table ?? undefined, partition, offset + 1, countBefore);
-    this.#positions.saw(partition, offset + 1, topic);
-    return withTopic({ partition, offset, timestampMs, applied }, topic);
+    this.#sessions.of(topicId).saw(partition, offset + 1, topic);
+    return withTopicId(withTopic({ partition, offset, timestampMs, applied }, topic), topicId);
   }
 }
 
@@ -531,6 +566,8 @@ function checkCount(results: readonly unknown[], count: number, code: string, st
   throw new DatabaseError(code, `The node returned ${results.length} results for ${count} keys.`, status);
 }
 
-function rejectedBy(failure: EachFailure): PromiseRejectedResult {
-  return { status: 'rejected', reason: errorOf(failure) };
+function rejectedBy(failure: EachFailure, topicId?: string): PromiseRejectedResult {
+  const reason = errorOf(failure);
+  if (reason.current !== undefined) withTopicId(reason.current, topicId);
+  return { status: 'rejected', reason };
 }

@@ -18,6 +18,7 @@ import {
   type Protocol,
   typeOf,
 } from './wire/protocol.ts';
+import { MetadataReader, metadataWith } from './wire/topic-id.ts';
 
 const own = ownProtocol('database.avpr');
 const nothing = typeOf('null');
@@ -43,6 +44,8 @@ const closedHere = 'the client closed the connection';
 interface MessageCodec {
   /** The bytes in front of the parameters: empty metadata and the message's name. */
   readonly prefix: Buffer;
+  /** The prefix with the last topic id that was sent with this message. */
+  named?: { readonly topicId: string; readonly prefix: Buffer };
   readonly requestType: Type;
   readonly responses: CheckedType<unknown>;
   readonly errors: CheckedType<unknown>;
@@ -74,9 +77,9 @@ export interface NodeAddress {
  * it was passed to `forget`.
  */
 export interface ConnectionEvents {
-  succeeded(node: NodeConnection, call: Call, value: unknown): void;
+  succeeded(node: NodeConnection, call: Call, value: unknown, topicId: string | undefined): void;
   /** The node returned an error, or the call could not be sent. */
-  failed(node: NodeConnection, call: Call, error: unknown): void;
+  failed(node: NodeConnection, call: Call, error: unknown, topicId?: string): void;
   /** The connection ended before these calls were answered. */
   lost(node: NodeConnection, calls: readonly Call[], error: Error): void;
   /** The node has stopped answering even pings. It may recover. */
@@ -99,6 +102,7 @@ export class NodeConnection {
   readonly #reader = new FrameReader(responseBytesMax);
   readonly #outbox: Outbox;
   readonly #types = new Map<string, MessageCodec>();
+  readonly #metadata = new MetadataReader();
   readonly #pending = new PendingCalls();
   #pendingBytes = 0;
   #server: Protocol = own;
@@ -205,7 +209,10 @@ export class NodeConnection {
 
   #put(call: Call): void {
     try {
-      const { prefix, requestType, takesTable } = this.#typesOf(call.options.message);
+      const codec = this.#typesOf(call.options.message);
+      const { requestType, takesTable } = codec;
+      call.topicId = call.options.cursorTopicId ?? call.options.topicId?.();
+      const prefix = prefixOf(codec, call.topicId);
       const parameters = call.options.parameters();
       if (!takesTable && (parameters as { table: string | null }).table !== null) throw oneTableOnly();
       const serial = this.#pending.nextSerial();
@@ -242,7 +249,11 @@ export class NodeConnection {
   #offer(request: HandshakeRequest, settle: (error?: Error) => void): void {
     const serial = this.#pending.nextSerial();
     this.#handshake = { settle, serial, request };
-    const metadata = this.#token === undefined ? {} : { token: Buffer.from(this.#token) };
+    // An empty `topicId` names no topic, and asks the node to name the topic of each response.
+    const metadata = {
+      topicId: Buffer.alloc(0),
+      ...(this.#token !== undefined && { token: Buffer.from(this.#token) }),
+    };
     const parts = [handshakeRequests().bytesOf(request), callMetadata().bytesOf(metadata), text.toBuffer('')];
     this.#sendPing(serial, Buffer.concat(parts));
   }
@@ -297,14 +308,14 @@ export class NodeConnection {
     const call = this.#pending.get(serial);
     // Ignore the response if it answers a ping, or a call that the client no longer waits for.
     if (call === undefined) return;
-    callMetadata().pass(walk);
+    const { topicId } = this.#metadata.read(walk);
     const isError = walk.byte() !== 0;
     const { responses, errors } = this.#typesOf(call.options.message);
     const value = (isError ? errors : responses).read(walk);
     if (walk.at !== walk.bytes.length) throw new MalformedError('bytes follow the value');
     this.#remove(call);
-    if (isError) this.#events.failed(this, call, errorOf(value));
-    else this.#events.succeeded(this, call, value);
+    if (isError) this.#events.failed(this, call, errorOf(value), topicId);
+    else this.#events.succeeded(this, call, value, topicId);
   }
 
   /**
@@ -389,6 +400,14 @@ export class NodeConnection {
     if (this.#handshake !== undefined) this.#handshake.settle(this.#lost);
     else this.#events.lost(this, calls, this.#lost);
   }
+}
+
+function prefixOf(codec: MessageCodec, topicId: string | undefined): Buffer {
+  if (topicId === undefined) return codec.prefix;
+  if (codec.named?.topicId !== topicId) {
+    codec.named = { topicId, prefix: Buffer.concat([metadataWith(topicId), codec.prefix.subarray(1)]) };
+  }
+  return codec.named.prefix;
 }
 
 function oneTableOnly(): DatabaseError {

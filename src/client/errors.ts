@@ -24,7 +24,9 @@ export class DatabaseError extends Error {
   /**
    * The key's current version, after `condition_failed`. It is undefined if the key has no value, and with other codes.
    */
-  readonly current: { readonly partition: number; readonly offset: number; readonly topic?: string } | undefined;
+  readonly current:
+    | { readonly partition: number; readonly offset: number; readonly topic?: string; readonly topicId?: string }
+    | undefined;
 
   constructor(code: string, detail: string, status = 0, options: ErrorFacts = {}) {
     super(`${code}: ${detail}`, options);

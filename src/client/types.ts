@@ -33,6 +33,8 @@ export interface Version {
    * `partition` and `offset` identify a version only together with the topic.
    */
   readonly topic?: string;
+  /** Tells the topic from others of the same name. It is not enumerable, so copy it by name if you copy a version. */
+  readonly topicId?: string;
   readonly timestampMs: number;
   readonly expiresAtMs: number | undefined;
   readonly contentType: string | undefined;
@@ -150,6 +152,8 @@ export interface Written {
    * `partition` and `offset` identify a version only together with the topic.
    */
   readonly topic?: string;
+  /** Tells the topic from others of the same name. It is not enumerable, so copy it by name if you copy a version. */
+  readonly topicId?: string;
   readonly timestampMs: number;
   /** Whether reads at the node see the write already. */
   readonly applied: boolean;

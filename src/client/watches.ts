@@ -1,8 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Where, warnOfOptions, whereJson } from '../query/javascript.ts';
 import { Backoff } from '../runtime/clock.ts';
+import { withTopicId } from '../web/topic-ids.ts';
 import { type Bytes, bytesOf, flagOf, optionalBytesOf, withTopic } from './arguments.ts';
-import { CallQueue, type CallQueueOptions } from './call-queue.ts';
+import { CallQueue, type CallQueueOptions, type Identified } from './call-queue.ts';
 import { DatabaseError } from './errors.ts';
 import type { ScannedEntry } from './types.ts';
 import type { ChangePageData } from './wire/database-data.ts';
@@ -34,6 +35,7 @@ export type Change<Reason = 'deleted' | 'expired'> =
       readonly partition: number;
       readonly offset: number;
       readonly topic?: string;
+      readonly topicId?: string;
       readonly timestampMs: number;
       readonly reason: Reason;
     }
@@ -126,7 +128,7 @@ export class Watches {
     let isSynced = false;
     while (!signal.aborted) {
       const parameters = { ...request, position, waitMs: isSynced ? waitMs : 0 };
-      let page: ChangePageData;
+      let page: Identified<ChangePageData>;
       try {
         page = (await calls.call({ message, bytes, parameters: () => parameters }, signal)) as ChangePageData;
       } catch (error) {
@@ -141,9 +143,10 @@ export class Watches {
       }
       backoff.reset();
       // Later reads, on any node, must not return anything older than this change.
-      for (const { partition, offset } of page.changes) this.#options.positions.saw(partition, offset + 1, page.topic);
+      const session = this.#options.sessions.of(page.topicId);
+      for (const { partition, offset } of page.changes) session.saw(partition, offset + 1, page.topic);
       for (const change of page.changes) {
-        yield withTopic(changeOf(change), page.topic);
+        yield withTopicId(withTopic(changeOf(change), page.topic), page.topicId);
         if (signal.aborted) return;
       }
       position = page.position;

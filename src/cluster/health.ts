@@ -41,6 +41,8 @@ export interface Health {
   readonly isOld: boolean;
   /** Whether the node takes row terms with forwarded writes, as releases from 0.4.0 on do. */
   readonly judgesRows?: boolean;
+  /** Whether the node compares the timestamp and the topic id of a version, as releases from 0.6.0 on do. */
+  readonly judgesTopics?: boolean;
 }
 
 export interface NamedTable {
@@ -100,6 +102,7 @@ export function parseHealth(text: string): Health | undefined {
       areHomesKept: keysAtHome === true,
       isOld: fields.writeProtocol === undefined,
       ...(Number(fields.writeProtocol) >= 3 && { judgesRows: true }),
+      ...(Number(fields.writeProtocol) >= 4 && { judgesTopics: true }),
     };
   } catch {
     return undefined;

@@ -1,7 +1,7 @@
 import { BitacoraError, type ErrorCode, errorTable } from '../runtime/errors.ts';
 import type { Consistency } from '../table/consistency.ts';
 import type { HolderAnswer, HolderQuestion } from '../table/peers.ts';
-import { partitionsMax, type RawAnswer } from './peer-answer.ts';
+import { isFromOtherTopic, partitionsMax, type RawAnswer } from './peer-answer.ts';
 
 // Encodes and parses the messages of `POST /rpc/cluster/keys`, by which a node reads from partitions that only other
 // nodes keep. The request is JSON. The response is one line of JSON, followed by the bytes of all values.
@@ -138,6 +138,7 @@ export function encodeHeld({
  */
 export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswer | BitacoraError | undefined {
   const { status, body } = raw;
+  if (isFromOtherTopic(raw, question.topicId)) return undefined;
   const end = body.indexOf(lineEnd);
   try {
     const head = (JSON.parse(body.toString('utf8', 0, end < 0 ? undefined : end)) ?? {}) as Fields;

@@ -28,8 +28,11 @@ import { fromJson, toJson } from './plain-data.ts';
 // partition. Writes and their outcomes are JSON arrays, as in release 0.1.0. Other operations and their outcomes are
 // JSON objects.
 
-/** The value of `writeProtocol` in `/health/ready`. Release 0.1.0 reports none, and owners take row terms from 3 on. */
-export const writeProtocol = 3;
+/**
+ * The value of `writeProtocol` in `/health/ready`. Release 0.1.0 reports none, and owners take row terms from 3 on.
+ * From 4 on, they compare the timestamp and the topic id of a version.
+ */
+export const writeProtocol = 4;
 
 /** The bytes that a response may use for each outcome. The longest error fits. */
 const outcomeBytesMax = 2_048;
@@ -96,13 +99,12 @@ function parseRowTerms({ anchor, astray, foundAt, endedAt, readable, writable, i
 
 function encodeWrite(write: OwnedWrite): Fields {
   const { key, value, expiresAtMs, contentType, onlyIf, headers, keepsHeaders, beatsMs } = write;
-  const condition = typeof onlyIf === 'object' ? { partition: onlyIf.partition, offset: onlyIf.offset } : onlyIf;
   return {
     key: key.toString('base64'),
     value: value?.toString('base64'),
     expiresAtMs,
     contentType,
-    onlyIf: condition,
+    onlyIf: conditionOf(onlyIf),
     headers: headers && toJson(headers),
     keepsHeaders,
     beatsMs,
@@ -186,8 +188,14 @@ function isHeaderList(headers: unknown): headers is HeaderList {
 
 function conditionOf(onlyIf: unknown): Condition | undefined {
   if (onlyIf === 'absent' || onlyIf === 'present') return onlyIf;
-  const { partition, offset } = (onlyIf ?? {}) as Fields;
-  return isCount(partition) && isCount(offset) ? { partition, offset } : undefined;
+  const { partition, offset, recordTimestampMs, topicId } = (onlyIf ?? {}) as Fields;
+  if (!isCount(partition) || !isCount(offset)) return undefined;
+  return {
+    partition,
+    offset,
+    ...(typeof recordTimestampMs === 'number' && { recordTimestampMs }),
+    ...(typeof topicId === 'string' && { topicId }),
+  };
 }
 
 export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutcome[]): string {

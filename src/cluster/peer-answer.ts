@@ -9,6 +9,7 @@ import {
   shownType,
   topicIn,
 } from '../table/peers.ts';
+import { provesRecreation } from '../table/topic-id.ts';
 
 /**
  * The length limit of a row's note, in which a table with `keep: rows` records how queries compare the row's fields.
@@ -97,6 +98,7 @@ export function parseAnswer(raw: RawAnswer, asked: Omit<PeerQuestion, 'key'>): P
   if (positions === undefined || !/^(true|false)$/.test(caughtUp)) return 'malformed';
   const topic = field(headers, 'bitacora-topic');
   if (topic !== asked.topic) return topicIn(topic) === topicIn(asked.topic) ? 'unavailable' : 'foreign';
+  if (isFromOtherTopic(raw, asked.topicId)) return 'unavailable';
   const common = { positions, caughtUp: caughtUp === 'true' };
   if (status === 404) {
     return mediaType(headers) === 'application/problem+json' ? { ...common, value: undefined } : 'malformed';
@@ -104,6 +106,11 @@ export function parseAnswer(raw: RawAnswer, asked: Omit<PeerQuestion, 'key'>): P
   const value = parseValue(headers, body);
   if (value === undefined || value.offset >= (positions[value.partition] ?? 0)) return 'malformed';
   return { ...common, value };
+}
+
+/** Whether a response is from another topic of the same name, because one node has yet to notice the new topic. */
+export function isFromOtherTopic({ headers }: RawAnswer, topicId: string | undefined): boolean {
+  return provesRecreation(topicId, field(headers, 'bitacora-topic-id') || undefined);
 }
 
 function isUnknownTable({ status, headers, body }: RawAnswer): boolean {

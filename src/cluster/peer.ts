@@ -193,11 +193,15 @@ export class Peer implements AskedPeer, Holder {
     return this.health?.isOld ?? false;
   }
 
+  get judgesTopics(): boolean {
+    return this.health?.judgesTopics ?? false;
+  }
+
   get isFailing(): boolean {
     return this.#breaker.isOpen;
   }
 
-  async ask({ key, topic }: PeerQuestion): Promise<PeerAnswer | undefined> {
+  async ask({ key, topic, topicId }: PeerQuestion): Promise<PeerAnswer | undefined> {
     const { timeoutMs, valueBytesMax, secret, clock, onOutcome } = this.#options;
     const breaker = this.#breaker;
     const sentAtMs = clock.monotonicMs();
@@ -212,7 +216,7 @@ export class Peer implements AskedPeer, Holder {
     try {
       const accept = 'application/octet-stream';
       const raw = await this.#lanes.lookups.send({ path, accept, authorization, timeoutMs, bodyBytesMax });
-      const answer = parseAnswer(raw, { topic });
+      const answer = parseAnswer(raw, { topic, topicId });
       const isRefusal = typeof answer === 'string';
       onOutcome(isRefusal ? answer : 'answered');
       // A peer that answers "unavailable" still works, so the breaker counts no failure.

@@ -1,4 +1,5 @@
 import { BitacoraError } from '../runtime/errors.ts';
+import type { TableApi } from '../table/api/table-api.ts';
 import type { Condition, Table } from '../table/table.ts';
 
 // A swap gives a table another topic, in which the same offsets stand for other records. Therefore versions and
@@ -42,6 +43,30 @@ export const foreignPosition = Number.MAX_SAFE_INTEGER;
  * reports the key's real version.
  */
 export const foreignVersion: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
+
+/**
+ * Returns a write's condition, given the topic ids that its client has sent. A version carries the id to the owner,
+ * which may know of a new topic before this node does. Throws `condition_failed` for a write to another topic that has
+ * no condition which could fail.
+ */
+export function withinTopic(
+  onlyIf: Condition | undefined,
+  topicIds: string | undefined,
+  table: TableApi,
+): Condition | undefined {
+  if (!table.isOtherTopic(topicIds)) {
+    const isVersion = topicIds && typeof onlyIf === 'object' && onlyIf !== foreignVersion;
+    return isVersion ? { ...onlyIf, topicId: table.topicId } : onlyIf;
+  }
+  if (onlyIf === undefined) throw writeToOtherTopic();
+  return foreignVersion;
+}
+
+export function writeToOtherTopic(): BitacoraError {
+  const detail =
+    'The request names the id of another topic than the table has now, so nothing was written. Send the id in this response, or none.';
+  return new BitacoraError('condition_failed', detail);
+}
 
 /**
  * Rewrites a `condition_failed` error to say that the client's version is from another topic than the table's, as

@@ -9,7 +9,7 @@ import { Backoff, pause, systemClock } from '../runtime/clock.ts';
 import { BitacoraError, type FatalError } from '../runtime/errors.ts';
 import { Metrics } from '../runtime/metrics.ts';
 import type { StoredValue } from '../store/store.ts';
-import { TableApi, type Write } from '../table/api/table-api.ts';
+import { otherTopic, TableApi, type Write } from '../table/api/table-api.ts';
 import { openTable as makeTable } from '../table/open-table.ts';
 import { contentTypeOf } from '../table/protocol/records.ts';
 import type { ChangePage, QueryResult, Table, WatchPosition, Written as WrittenRecord } from '../table/table.ts';
@@ -321,10 +321,12 @@ export class TopicTable<V, K = string> extends Openable {
     const { prefix = noBytes } = options;
     const range = { prefix: Buffer.from(prefix as string), limit: pageEntries };
     let after: Buffer | undefined;
+    const checkTopic = this.#topicCheck();
     do {
       const page = await this.#whenReady(async () =>
         (await (await this.#api.scans.rows({ ...range, after }, local)).first())(),
       );
+      checkTopic();
       for (const [key, stored] of page.entries) {
         const name = this.#nameOf(key);
         const entry = name && this.#entryOf(key, stored);
@@ -343,8 +345,10 @@ export class TopicTable<V, K = string> extends Openable {
     const query = parseQuery({ ...texts, limit: undefined });
     let left = texts.limit;
     let after: Query['after'];
+    const checkTopic = this.#topicCheck();
     do {
       const page = await this.#query({ ...query, after, limit: Math.min(left, queryLimitMax) });
+      checkTopic();
       for (const [key, stored] of page.entries) {
         const name = this.#nameOf(key);
         const entry = name && this.#entryOf(key, stored);
@@ -372,8 +376,10 @@ export class TopicTable<V, K = string> extends Openable {
     const query = parseQuery({ ...texts, limit: undefined });
     let left = texts.limit;
     let after: Query['after'];
+    const checkTopic = this.#topicCheck();
     do {
       const page = await this.#query({ ...query, after, limit: Math.min(left, queryLimitMax) });
+      checkTopic();
       for (const json of page.groups!) yield parseGroup(json) as Group<By, Values>;
       left -= page.groups!.length;
       after = page.after;
@@ -473,6 +479,16 @@ export class TopicTable<V, K = string> extends Openable {
 
   delete(key: K): Promise<Written> {
     return this.#write(key, null, undefined);
+  }
+
+  /** Returns a check for each page of a loop. It throws if the page is from another topic than the first. */
+  #topicCheck(): () => void {
+    let first: string | undefined;
+    return () => {
+      const { topicId } = this.#api;
+      first ??= topicId;
+      if ((topicId ?? first) !== first) throw otherTopic('The loop', 'Begin it again.');
+    };
   }
 
   async #write(key: K, value: Write['value'], ttlMs: number | undefined): Promise<Written> {

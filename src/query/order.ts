@@ -62,6 +62,22 @@ export interface Place {
   readonly first: string;
 }
 
+/** A place as a client has sent it back. */
+export interface Cursor extends Place {
+  /** The id of the topic from which the previous page came. Cursors of releases before 0.6.0 have none. */
+  readonly topicId?: string;
+}
+
+/**
+ * A cursor has its topic id at the end of its place, after these bytes. Releases before 0.6.0 refuse any further field,
+ * but take this for a place just behind the real one. Only a key that continues the real one with a zero byte can lie
+ * between the two.
+ */
+const topicIdMark = '\0'.repeat(8);
+const topicIdLength = 22;
+/** A cursor with a topic id has this many digits in its length field, so that a key cannot pass for the mark. */
+const markedDigits = 4;
+
 /** The order of a result: by the sort fields, and then by the bytes of the key. */
 export class Order {
   readonly fields: readonly SortField[];
@@ -103,8 +119,10 @@ export class Order {
   }
 
   /** Encodes a position in the sort order as the cursor that clients pass in `after` to get the next page. */
-  format({ text, first }: Place): string {
-    return `1.${this.#mark}.${first.length}.${Buffer.from(text, 'latin1').toString('base64url')}`;
+  format({ text, first }: Place, topicId?: string): string {
+    const length = String(first.length).padStart(topicId === undefined ? 0 : markedDigits, '0');
+    const whole = topicId === undefined ? text : text + topicIdMark + topicId;
+    return `1.${this.#mark}.${length}.${Buffer.from(whole, 'latin1').toString('base64url')}`;
   }
 
   /** Decodes a text that `format` has made. Throws `parameter_invalid`. */
@@ -113,6 +131,15 @@ export class Order {
     if (mark !== this.#mark) throw invalid('"after" must be that of the previous page of the same query.');
     const text = Buffer.from(encoded, 'base64url').toString('latin1');
     return { text, first: this.fields[0]?.directed(text.slice(0, Number(length))) ?? '' };
+  }
+
+  /** Decodes a text that `format` has made for a client, perhaps with a topic id. Throws `parameter_invalid`. */
+  parseCursor(after: string): Cursor {
+    const place = this.parse(after);
+    const { text, first } = place;
+    const hasId = after.split('.')[2]!.length === markedDigits && text.slice(0, -topicIdLength).endsWith(topicIdMark);
+    if (!hasId) return place;
+    return { text: text.slice(0, -topicIdLength - topicIdMark.length), first, topicId: text.slice(-topicIdLength) };
   }
 
   get #mark(): string {

@@ -3,7 +3,7 @@ import { Projection } from '../formats/documents/projection.ts';
 import type { FieldTypes } from '../formats/documents/types/types.ts';
 import { Filter } from './filter.ts';
 import { Grouping } from './groups/grouping.ts';
-import { Order, type Place } from './order.ts';
+import { type Cursor, Order } from './order.ts';
 
 /** A query as a client gives it. */
 export interface QueryTexts {
@@ -30,7 +30,7 @@ export interface Query {
   /** The fields to return, or undefined to return whole values. */
   readonly fields: Projection | undefined;
   readonly limit: number;
-  readonly after: Place | undefined;
+  readonly after: Cursor | undefined;
   readonly isCount: boolean;
   /** The name of the only index that the query may use. By default, it may use any. */
   readonly index?: string | undefined;
@@ -59,7 +59,7 @@ export function parseQuery(texts: QueryTexts): Query {
     order,
     fields: fields && new Projection(fields),
     limit,
-    after: after === undefined ? undefined : order.parse(after),
+    after: after === undefined ? undefined : order.parseCursor(after),
     isCount: count,
   };
 }

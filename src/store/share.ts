@@ -9,14 +9,21 @@ import type { HashSeed } from './key-hash.ts';
 
 /**
  * The next four constants are indexes into `Share.control`, an array that all threads share. They locate the store's
- * change counter, the number of messages sent to readers, the flag that allows reads, and the number of sleeping
- * readers. Readers write only the last, so it has its own cache line.
+ * change counter, the number of messages sent to readers, the number of the present opening (0 forbids reads), and
+ * the number of sleeping readers. Readers write only the last, so it has its own cache line.
  */
 export const versionAt = 0;
 export const newsAt = 1;
 export const openAt = 2;
 export const waitingAt = 32;
 const controlWords = 64;
+/** The topic's id lies in these bytes of `Share.control`, followed by zeros. */
+const topicIdStart = 16;
+const topicIdBytesMax = 64;
+
+export function topicIdBytesOf({ buffer }: Int32Array): Buffer {
+  return Buffer.from(buffer, topicIdStart, topicIdBytesMax);
+}
 
 /**
  * A message that tells reader threads which memory the store uses. A thread is sent each piece of memory once, and then
@@ -71,6 +78,7 @@ export class Share {
   readonly staleAtMs = new Float64Array(new SharedArrayBuffer(8));
   readonly #readers = new Set<NewsPort>();
   #changes = 0;
+  #openings = 0;
 
   /** Begins a change. Readers see nothing of it before its `end`. Changes may be nested. */
   begin(): void {
@@ -91,9 +99,12 @@ export class Share {
   }
 
   /** Lets readers start to answer from the store. `positions` has the next offset to apply in each partition. */
-  open(positions: readonly number[]): void {
+  open(positions: readonly number[], topicId = ''): void {
     this.positions.fill(0).set(positions.slice(0, positionsMax));
-    Atomics.store(this.control, openAt, 1);
+    // An open store keeps its id, so readers never see these bytes change.
+    topicIdBytesOf(this.control).write(topicId.padEnd(topicIdBytesMax, '\0'), 'latin1');
+    this.#openings += 1;
+    Atomics.store(this.control, openAt, this.#openings);
   }
 
   close(): void {

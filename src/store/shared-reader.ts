@@ -2,7 +2,7 @@ import { receiveMessageOnPort } from 'node:worker_threads';
 import { Chunk, granuleBytes } from './chunk-arena.ts';
 import { EntryCursor } from './entry-layout.ts';
 import { type KeyHash, keyHash } from './key-hash.ts';
-import { type News, newsAt, openAt, type SharedStore, versionAt, waitingAt } from './share.ts';
+import { type News, newsAt, openAt, type SharedStore, topicIdBytesOf, versionAt, waitingAt } from './share.ts';
 
 /**
  * After this many attempts on a store that keeps changing, the reader gives up, and the thread that owns the store has
@@ -24,6 +24,10 @@ export class SharedReader {
    * moment.
    */
   position = 0;
+  /** Set by each `read` that finds a value: the id of the topic that the value is from. */
+  topicId = '';
+  /** The opening of the store from which `topicId` was read. */
+  #opening = 0;
   readonly #store: SharedStore;
   readonly #chunks: (Chunk | undefined)[] = [];
   readonly #entry: EntryCursor;
@@ -64,7 +68,12 @@ export class SharedReader {
     for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
       const version = this.#steadyVersion();
       if (version === undefined) continue;
-      if (Atomics.load(control, openAt) === 0) return undefined;
+      const opening = Atomics.load(control, openAt);
+      if (opening === 0) return undefined;
+      if (opening !== this.#opening) {
+        this.#opening = opening;
+        this.topicId = topicIdBytesOf(control).toString('latin1').replaceAll('\0', '');
+      }
       try {
         if (Atomics.load(control, newsAt) !== this.#receivedNewsCount) this.#receiveNews();
         const entry = this.#find(bytes, start, end);

@@ -82,6 +82,8 @@ export interface HolderQuestion {
    * first (see `Replica.memoryName`).
    */
   readonly topic: string;
+  /** The asking node's id of the topic. It is not sent: the node ignores an answer that names another. */
+  readonly topicId?: string | undefined;
   readonly partitions: readonly number[];
   readonly consistency: Consistency;
   readonly keys: readonly Buffer[];
@@ -227,6 +229,8 @@ export interface Peer {
    * condition. It cannot set or keep record headers, or run other operations such as `INCR`.
    */
   readonly isOld?: boolean;
+  /** Whether the peer, as an owner, compares the timestamp and the topic id of a version. */
+  readonly judgesTopics?: boolean;
   /**
    * Forwards calls to the peer as the owner of the partition. Returns an outcome for each call, or `unsent` if the peer
    * wrote nothing.
@@ -258,6 +262,8 @@ export interface PeerQuestion {
    * `Replica.memoryName`). An answer about another topic is ignored.
    */
   readonly topic: string;
+  /** The asking node's id of the topic. It ignores an answer that names another. */
+  readonly topicId?: string | undefined;
 }
 
 export interface PeerAnswer {

@@ -46,6 +46,8 @@ export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'hori
   readonly entries: readonly Match[];
   /** The cursor that the client sends to get the next page, or undefined on the last page. */
   readonly after: string | undefined;
+  /** The id of the topic that the page is from. */
+  readonly topicId?: string | undefined;
   /** Why the result may be empty, incomplete, or not what was meant. */
   readonly hints: readonly Hint[];
   /** Describes the included tables, if the query has `include`. */
@@ -93,7 +95,7 @@ export function* cutPage(
   options: PageOptions,
   inclusion?: Inclusion,
 ): Steps<QueryPage> {
-  const { format, kind } = table;
+  const { format, kind, topicId } = table;
   const { lengthMax, showsKeys, isLive, isKept = false, deadline, pinned, memory } = options;
   const pace = paced(table.clock, query.user);
   const entries: Match[] = [];
@@ -143,7 +145,8 @@ export function* cutPage(
   const hints = yield* hintsOf(table, query, result, options, inclusion);
   return {
     entries,
-    after: after && query.order.format(after),
+    after: after && query.order.format(after, hasZeroAfter(table, entries.at(-1)?.key) ? undefined : topicId),
+    topicId,
     count,
     groups,
     groupedRows,
@@ -155,6 +158,13 @@ export function* cutPage(
     hints,
     included: inclusion?.end(positions),
   };
+}
+
+/** Whether a stored key continues `key` with a zero byte. An older node skips it if the cursor has an id. */
+function hasZeroAfter({ store, clock }: Table, key: Buffer | undefined): boolean {
+  if (key === undefined || !store.isOrdered) return false;
+  const page = store.scan({ prefix: Buffer.concat([key, Buffer.of(0)]), limit: 1, keysOnly: true }, clock.nowMs());
+  return page.entries.length > 0 || page.after !== undefined;
 }
 
 /** Returns the hints that explain why a result may be empty, incomplete, or not what was meant. */

@@ -45,6 +45,7 @@ import { Samples } from './samples.ts';
 import type { Shard } from './shard.ts';
 import { errorAsAnswer, inSlices } from './slices.ts';
 import { SplitKeys } from './split-keys.ts';
+import { topicIdOf } from './topic-id.ts';
 import type { View, ViewedQuery } from './view.ts';
 import type { ChangePage } from './watch/change.ts';
 import { type KeyListener, listenToKeys } from './watch/key-listeners.ts';
@@ -367,6 +368,11 @@ export class Table implements Service {
   get hasCompactedRecords(): boolean {
     const { topic } = this.replica;
     return this.kind.hasRecords === true && topic !== undefined && isCompacted(topic);
+  }
+
+  /** The id of the topic in memory, or undefined until the node has opened the topic. */
+  get topicId(): string | undefined {
+    return topicIdOf(this.replica.topic);
   }
 
   get isCutByAge(): boolean {

@@ -47,13 +47,17 @@ const retryAfterMsMax = 2 ** 30;
  */
 export class Connection {
   readonly logins: Logins;
+  /** Whether the browser sends only those headers that the node allows. Nodes before 0.6.0 allow no topic id. */
+  readonly isCrossOrigin: boolean;
   readonly #url: string;
   /** Whether the last response had `Cache-Control: no-store`. Older nodes do not send that header with rows. */
   #isCachingForbidden: boolean | undefined;
 
   constructor(options: ConnectOptions) {
     const { url } = options;
-    const { href } = new URL(url, (globalThis as { location?: { href: string } }).location?.href);
+    const { location } = globalThis as { location?: { href: string; origin: string } };
+    const { href, origin } = new URL(url, location?.href);
+    this.isCrossOrigin = (location?.origin ?? origin) !== origin;
     if (!url || !/^https?:\/\/[^@?#]+$/.test(href)) throw new TypeError('url must be like http://localhost:8082.');
     this.#url = href.replace(/\/$/, '');
     this.logins = new Logins(options);

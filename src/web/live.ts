@@ -3,6 +3,7 @@ import { DatabaseError, type Problem } from './error.ts';
 import { parse } from './json.ts';
 import type { Login } from './logins.ts';
 import { type SocketResponse, socketOrStream } from './socket.ts';
+import { withTopicId } from './topic-ids.ts';
 
 /**
  * Receives the errors of a live query. If `willRetry` is true, the query continues, and its next result is delivered
@@ -26,6 +27,7 @@ interface Subscription {
 interface Line {
   readonly name: string;
   readonly result: Readonly<Record<string, unknown>>;
+  readonly topicId?: string;
   readonly error?: Problem;
   /** Whether the node has not added the query of a later message. */
   readonly refused?: boolean;
@@ -228,7 +230,7 @@ export class LiveQueries {
     }
   }
 
-  async #deliver({ name, result, error: problem, refused }: Line, signal: AbortSignal): Promise<void> {
+  async #deliver({ name, result, topicId, error: problem, refused }: Line, signal: AbortSignal): Promise<void> {
     const subscription = this.#named[+name];
     if (!subscription || signal.aborted) return;
     subscription.isPutOff = !!refused;
@@ -253,7 +255,8 @@ export class LiveQueries {
       return;
     }
     // Skip a result that equals the last one, because the node sends all results again after each reconnect.
-    const text = JSON.stringify([result.entries, result.groups, result.count, result.after]);
+    const text = JSON.stringify([result.entries, result.groups, result.count, result.after, topicId]);
+    for (const entry of (result.entries ?? []) as object[]) withTopicId(entry, topicId);
     if (text !== subscription.last) this.#notify(subscription, () => subscription.onResult(result as never));
     subscription.last = text;
   }

@@ -4,6 +4,7 @@ import { isObject, parse, stringify } from './json.ts';
 import type { LiveErrorListener, LiveQueries } from './live.ts';
 import type { Login } from './logins.ts';
 import { type OwnWrite, type OwnWrites, type Reached, WriteCheck } from './own-writes.ts';
+import { TopicSessions, withTopicId } from './topic-ids.ts';
 import type {
   AnyRelated,
   Checked,
@@ -80,7 +81,10 @@ interface Answer {
   readonly position: string;
   /** The topic of a write or behind a view, or a table's topic if that has another name than the table. */
   readonly topic: string | undefined;
+  readonly topicId: string | undefined;
 }
+
+const topicIdHeader = 'Bitacora-Topic-Id';
 
 /**
  * The rows of one table, which are JSON objects of the type `T`. `R` has the types of included rows. Nothing checks
@@ -93,10 +97,10 @@ export class Table<T, R = AnyRelated> {
    * For each partition, the position after this client's last write, such as `0:42`. Reads send these in the header
    * `Bitacora-Position`.
    */
-  readonly #positions = new Map<number, string>();
+  readonly #sessions = new TopicSessions(() => new Map<number, string>());
   /** The topic that the last response has named, as that of a view always does. */
   #topic: string | undefined;
-  /** The writes to `#topic` that `#positions` has taken over, each with its position at that time. */
+  /** The writes to `#topic` that the session has taken over, each with its position at that time. */
   readonly #taken = new WeakMap<OwnWrite, number>();
   readonly #check = new WriteCheck();
   /** The queue of writes: for each percent-encoded key, a promise that settles when all writes to the key are done. */
@@ -117,7 +121,7 @@ export class Table<T, R = AnyRelated> {
     checkOptions(options, ['consistency', 'signal', 'include']);
     const include = options.include === undefined ? undefined : stringify(options.include, 'query.include');
     const body = await this.#read('', { key: keyParameter(key), include }, options);
-    return body && entryOf(body);
+    return body && withTopicId(entryOf(body), (body as Version).topicId);
   }
 
   async put(key: Key, value: Writable<T>, options: WriteOptions = {}): Promise<Written> {
@@ -175,13 +179,15 @@ export class Table<T, R = AnyRelated> {
     const { connection, ownWrites, timeoutMs } = this.#parts;
     let { signal, consistency: wanted } = options;
     const onLogin = this.#oneUser();
-    const request = (): HttpRequest => {
-      const positions = [...this.#positions.values()].join();
+    const request = (omitsId: boolean): HttpRequest => {
+      const { current, topicId } = this.#sessions;
+      const positions = [...current.values()].join();
+      const session = { 'Bitacora-Position': positions, ...(topicId && !omitsId && { [topicIdHeader]: topicId }) };
       const consistency = wanted ?? (positions ? 'session' : undefined);
       return {
         method: body ? 'POST' : 'GET',
         path: path + this.#queryString({ ...parameters, consistency }),
-        headers: consistency === 'session' ? { 'Bitacora-Position': positions } : {},
+        headers: consistency === 'session' ? session : {},
         body,
         onLogin,
       };
@@ -222,7 +228,7 @@ export class Table<T, R = AnyRelated> {
     for (const [write, position] of this.#parts.ownWrites.now()) {
       if (!topic || write.topic !== topic || this.#taken.get(write) === position) continue;
       this.#taken.set(write, position);
-      this.#advance(`${write.partition}:${position}@${topic}`);
+      advance(this.#sessions.current, `${write.partition}:${position}@${topic}`);
     }
     return topic;
   }
@@ -253,7 +259,14 @@ export class Table<T, R = AnyRelated> {
     if (method === 'PATCH') headers['Content-Type'] = 'application/merge-patch+json';
     if (onlyIf === 'absent') headers['If-None-Match'] = '*';
     else if (onlyIf === 'present') headers['If-Match'] = '*';
-    else if (onlyIf !== undefined) headers['If-Match'] = `"${onlyIf.partition}-${onlyIf.offset}${topicSuffix(onlyIf)}"`;
+    else if (onlyIf !== undefined) {
+      const { partition, offset, timestamp, topicId } = onlyIf as Partial<Written>;
+      // A header that an older node does not allow would make the browser fail the write, so the ETag has the id then.
+      const isInTag = topicId && this.#parts.connection.isCrossOrigin;
+      const suffix = `${timestamp === undefined ? '' : `-${timestamp}`}${isInTag ? `-~${topicId}` : ''}`;
+      headers['If-Match'] = `"${partition}-${offset}${suffix}${topicSuffix(onlyIf)}"`;
+      if (topicId && !isInTag) headers[topicIdHeader] = topicId;
+    }
     return this.#send(text, { method, path: this.#queryString({ key: text, ttlMs }), headers, body }, signal);
   }
 
@@ -275,7 +288,7 @@ export class Table<T, R = AnyRelated> {
       const answer = await this.#call(() => request, limited);
       const written = answer.body as Written;
       ownWrites.add(answer.topic ?? written.topic ?? this.#name, written.partition, written.offset + 1, count);
-      this.#advance(`${written.partition}:${written.offset + 1}${topicSuffix(written)}`);
+      advance(this.#sessions.of(answer.topicId), `${written.partition}:${written.offset + 1}${topicSuffix(written)}`);
       return written;
     });
     const done = Promise.allSettled([earlier, writing]).then(() => {
@@ -289,23 +302,33 @@ export class Table<T, R = AnyRelated> {
    * Retries transient failures until the signal aborts, but no write that may have taken effect, unless it is an
    * insert.
    */
-  async #call(request: () => HttpRequest, signal: AbortSignal): Promise<Answer> {
+  async #call(request: (omitsId: boolean) => HttpRequest, signal: AbortSignal): Promise<Answer> {
     /** The error of an insert that may have taken effect. A later refusal does not prove that nothing was written. */
     let doubt: DatabaseError | undefined;
+    const { connection } = this.#parts;
+    const sessions = this.#sessions;
+    // A browser fails a request whose header an older node does not allow, so each second attempt leaves the id out.
+    let omitsId = false;
     for (let failures = 0; ; failures += 1) {
-      const attempt = request();
+      const attempt = request(omitsId);
+      const isSession = attempt.headers?.['Bitacora-Position'];
       try {
-        return await this.#parts.connection.send(attempt, signal, async (response) =>
-          answerOf(response, await bodyOf(response)),
-        );
+        const answer = await connection
+          .send(attempt, signal, async (response) => answerOf(response, await bodyOf(response)))
+          .catch((error: DatabaseError) => {
+            if (error.code !== 'key_not_found' || attempt.isWrite) throw error;
+            return answerOf(error.cause as Response, undefined);
+          });
+        sessions.topicId ??= answer.topicId;
+        if (!omitsId || !isSession || (answer.topicId ?? sessions.topicId) === sessions.topicId) return answer;
+        omitsId = false;
       } catch (error) {
         if (!(error instanceof DatabaseError)) throw error;
+        omitsId = !omitsId && connection.isCrossOrigin && error.code === 'unavailable';
         if (error.mayBeWritten) {
           if (!attempt.headers?.['Idempotency-Key']) throw error;
           doubt = error;
-        } else if (error.code === 'key_not_found' && !attempt.isWrite) {
-          return answerOf(error.cause as Response, undefined);
-        } else if (error.code === 'position_unknown') this.#resetPositions(error.cause as Response);
+        } else if (error.code === 'position_unknown' && isSession) this.#resetPositions(error.cause as Response);
         else if (!isTransient(error)) throw doubt ?? error;
         await backOff(failures, signal, error.retryAfterMs);
         if (signal.aborted) throw doubt ?? error;
@@ -313,16 +336,18 @@ export class Table<T, R = AnyRelated> {
     }
   }
 
-  #advance(position: string): void {
-    const partition = Number.parseInt(position, 10);
-    if (isAhead(position, this.#positions.get(partition))) this.#positions.set(partition, position);
-  }
-
   /** Takes the new ends of the partitions from the response, after the topic was swapped, recreated or truncated. */
   #resetPositions({ headers }: Response): void {
     const ends = headers.get('Bitacora-Position');
-    if (ends) for (const end of ends.split(',')) this.#positions.set(Number.parseInt(end, 10), end);
-    else this.#positions.clear();
+    const { topicId } = this.#sessions;
+    const session = this.#sessions.moveTo(headers.get(topicIdHeader) ?? undefined);
+    // The client may have written to a new topic since the node has asked for its ends.
+    const hasMoved = topicId && topicId !== this.#sessions.topicId;
+    if (!ends && !hasMoved) session.clear();
+    for (const end of ends?.split(',') ?? []) {
+      if (hasMoved) advance(session, end);
+      else session.set(Number.parseInt(end, 10), end);
+    }
   }
 
   /** Builds the query string. The parameter `key` is already percent-encoded. */
@@ -338,6 +363,11 @@ export function checkOptions(options: object, known: readonly string[]): void {
   if (unknown) throw new TypeError(`There is no option "${unknown}". Use ${known.join(', ')}.`);
 }
 
+function advance(session: Map<number, string>, position: string): void {
+  const partition = Number.parseInt(position, 10);
+  if (isAhead(position, session.get(partition))) session.set(partition, position);
+}
+
 /**
  * Whether one entry of `Bitacora-Position` is ahead of another for the same partition. An entry with a different topic
  * counts as ahead.
@@ -351,7 +381,10 @@ function isAhead(position: string, known = ''): boolean {
 function answerOf({ headers }: Response, body: unknown): Answer {
   // A test's stand-in for `fetch` may leave out the headers.
   const position = (body as { position?: string } | undefined)?.position ?? headers?.get('Bitacora-Position') ?? '';
-  return { body, position, topic: headers?.get('Bitacora-Topic') ?? topicIn(position) };
+  const topicId = headers?.get(topicIdHeader) ?? undefined;
+  const versions = (body as { entries?: object[] } | undefined)?.entries ?? (body ? [body] : []);
+  for (const version of versions) withTopicId(version, topicId);
+  return { body, position, topicId, topic: headers?.get('Bitacora-Topic') ?? topicIn(position) };
 }
 
 function topicIn(position: string): string | undefined {
@@ -408,7 +441,7 @@ async function bodyOf(response: Response): Promise<unknown> {
  * sends a row's JSON as text or in base64, so the value is decoded and parsed here. Throws `value_not_json` if it is no
  * JSON object.
  */
-function entryOf(body: unknown): unknown {
+function entryOf(body: unknown): object {
   const { encoding, decodeError, ...entry } = body as { value: unknown; encoding?: string; decodeError?: string };
   let { value } = entry;
   try {

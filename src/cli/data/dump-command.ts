@@ -5,7 +5,7 @@ import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { command } from '../command.ts';
 import { zoneFlag } from '../moments.ts';
-import { askNode, NodeError, nodeFlags, olderNode } from '../node-request.ts';
+import { askNode, NodeError, nodeFlags, olderNode, type SameTopic } from '../node-request.ts';
 import { escaped } from '../print/escapes.ts';
 import { nodeFilterOf } from './query/zoned.ts';
 import { csvDump, type DumpEntry } from './row-files/csv-dump.ts';
@@ -77,12 +77,13 @@ async function* entryPages(flags: DumpFlags, note: (line: string) => void): Asyn
   }
   let after: Buffer | undefined;
   let firstPosition = '';
+  const sameTopic = {};
   let expiring = 0;
   let isEmpty = true;
   let hasNotJson = false;
   let completeSince: string | undefined;
   do {
-    const page = new Map(membersOf(await scanPage(flags, { after, asWritten }, firstPosition)));
+    const page = new Map(membersOf(await scanPage(flags, { after, asWritten }, firstPosition, sameTopic)));
     const textOf = (name: string): string | undefined => JSON.parse(page.get(name) ?? 'null') ?? undefined;
     firstPosition ||= textOf('position') ?? '';
     const entries = itemsOf(page.get('entries') ?? '[]').map((entry) => new Map(membersOf(entry)));
@@ -113,6 +114,7 @@ async function scanPage(
   flags: DumpFlags,
   page: { readonly after: Buffer | undefined; readonly asWritten: string | undefined },
   position: string,
+  sameTopic: SameTopic,
 ): Promise<string> {
   const query = {
     ...page,
@@ -122,7 +124,7 @@ async function scanPage(
   };
   const headers = position === '' ? {} : { 'bitacora-position': position };
   try {
-    return await askNode(flags, { path: '/scan', query, headers });
+    return await askNode(flags, { path: '/scan', query, headers, sameTopic });
   } catch (error) {
     if (error instanceof NodeError && error.code === 'parameter_unknown') {
       throw olderNode(flags, 'dump with --where', error);

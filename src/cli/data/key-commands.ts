@@ -22,8 +22,12 @@ interface ScanPageJson {
 const pageEntries = '1000';
 const anyKey = text(/^.+$/s, 'a key', 'KEY');
 const ifVersion = {
-  type: text(/^\d+-\d+(@[\w.-]{1,249})?$/, 'PARTITION-OFFSET, such as 0-41', 'VERSION'),
-  help: 'Write only if the key still has this version: PARTITION-OFFSET, as "bitacora get --json" prints them. Add @TOPIC if it prints a topic.',
+  type: text(
+    /^\d+-\d+(--?\d{1,19})?(@[\w.-]{1,249})?$/,
+    'PARTITION-OFFSET, such as 0-41, or PARTITION-OFFSET-TIMESTAMP',
+    'VERSION',
+  ),
+  help: 'Write only if the key still has this version: PARTITION-OFFSET-TIMESTAMP, as "bitacora get --json" prints them. Add @TOPIC if it prints a topic. Without -TIMESTAMP, a version of a former topic may match.',
 };
 const exitNote = 'Exit code 1 means that the condition is false, so nothing was written; 3 means any other failure.';
 
@@ -134,9 +138,10 @@ const scanCommand = command({
     const { from, to, order } = flags;
     const query = { prefix, from, to, order, limit: pageEntries, keysOnly: String(!flags.values) };
     const destination = destinationOf(flags.raw, output.isTerminal);
+    const sameTopic = {};
     let after: Buffer | undefined;
     do {
-      const json = await askNode(flags, { path: '/scan', query: { ...query, after } });
+      const json = await askNode(flags, { path: '/scan', query: { ...query, after }, sameTopic });
       const page = JSON.parse(json) as ScanPageJson;
       const entries = itemsOf(memberOf(json, 'entries'));
       await output.write(

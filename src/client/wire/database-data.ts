@@ -47,6 +47,8 @@ export interface ConditionData {
   readonly partition: number;
   readonly offset: number;
   readonly topic: string | null;
+  readonly timestampMs?: number | null;
+  readonly topicId?: string | null;
 }
 
 export interface WriteData {

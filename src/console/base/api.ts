@@ -22,6 +22,8 @@ export interface Entry {
   offset: number;
   timestamp: number;
   topic?: string;
+  /** The header `Bitacora-Topic-Id` of the response that had the entry. */
+  topicId?: string | undefined;
   expiresAt?: number;
   contentType?: string;
 }
@@ -193,7 +195,23 @@ export async function json<Body>(path: string, options?: RequestOptions): Promis
 }
 
 export async function readEntries<Body>(path: string, options?: RequestOptions): Promise<Body> {
-  return parseEntries(await (await request(path, options)).text());
+  const response = await request(path, options);
+  return { ...parseEntries<Body>(await response.text()), topicId: topicIdOf(response) };
+}
+
+export function topicIdOf({ headers }: Response) {
+  return headers.get('Bitacora-Topic-Id') ?? undefined;
+}
+
+/** Returns the header with which the node refuses a request if the table has another topic by now. */
+export function sameTopic(topicId: string | undefined): Record<string, string> {
+  return topicId ? { 'Bitacora-Topic-Id': topicId } : {};
+}
+
+/** Returns the headers of a write that needs the key to have this version still. */
+export function ifVersion(version: Version & { timestamp: number }) {
+  const tag = versionOf(version).replace(/(?=@)|$/, `-${version.timestamp}`);
+  return { 'If-Match': `"${tag}"`, ...sameTopic(version.topicId) };
 }
 
 /** Formats a version as an ETag without quotes. */

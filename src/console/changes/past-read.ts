@@ -14,7 +14,18 @@ import {
 } from '../../query/past.ts';
 import { relativeTime } from '../../query/short-filter.ts';
 import type { Place } from '../base/address.ts';
-import { ApiError, base64, type Entry, keyText, lines, type Problem, parseEntries, request } from '../base/api.ts';
+import {
+  ApiError,
+  base64,
+  type Entry,
+  keyText,
+  lines,
+  type Problem,
+  parseEntries,
+  request,
+  sameTopic,
+  topicIdOf,
+} from '../base/api.ts';
 import { h } from '../base/dom.ts';
 import { membersOf } from '../base/fields.ts';
 import { type Context, isoText } from '../base/time.ts';
@@ -42,6 +53,12 @@ export class PastRead<Result extends DiffSummary> {
   rows: PastRow[] = [];
   result: Result | undefined;
   problem: Error | undefined;
+  /** The id of the topic that was read. If it is given, the node refuses to read another. */
+  topicId: string | undefined;
+
+  constructor(topicId?: string) {
+    this.topicId = topicId;
+  }
 
   get isRunning() {
     return this.result === undefined && this.problem === undefined;
@@ -57,11 +74,16 @@ export class PastRead<Result extends DiffSummary> {
   ) {
     const { signal } = options;
     try {
-      const init = { method: 'POST', headers: { 'Content-Type': 'application/json' }, signal };
+      const init = {
+        method: 'POST',
+        headers: { 'Content-Type': 'application/json', ...sameTopic(this.topicId) },
+        signal,
+      };
       const response = await request(`${path}?table=${place.table}`, {
         ...init,
         body: bodyOf(place, members, options),
       });
+      this.topicId = topicIdOf(response);
       for await (const part of lines(response)) {
         for (const line of part) this.take(line);
         onChange();

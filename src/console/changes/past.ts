@@ -150,7 +150,7 @@ function resultView(page: PastPage, result: DiffSummary): Child[] {
     page.load();
     host.render();
   };
-  const undo = () => openUndo(host, place, result, page.leave, reload);
+  const undo = () => openUndo(host, place, { ...result, topicId: read.topicId }, page.leave, reload);
   const rows = groups.flatMap(({ group }) => read.rows.filter((row) => groupOf(row, result) === group));
   return [
     h(

@@ -31,7 +31,13 @@ const rowsMax = 20;
  * Opens the plan for the positions of a diff, so that the undo covers what the user has seen.
  * @param onWritten is called when the dialog closes, if the undo may have written rows
  */
-export function openUndo(host: Host, shown: Place, diff: DiffSummary, leave: AbortSignal, onWritten: () => void) {
+export function openUndo(
+  host: Host,
+  shown: Place,
+  diff: DiffSummary & { topicId: string | undefined },
+  leave: AbortSignal,
+  onWritten: () => void,
+) {
   const cutText = ({ time, position }: DiffSummary['since']) =>
     time ? host.zone.text(Date.parse(time)) : `position ${position}`;
   const content = h('div', { id: 'undo-plan', tabindex: -1, 'data-keeps-focus': true });
@@ -59,14 +65,14 @@ export function openUndo(host: Host, shown: Place, diff: DiffSummary, leave: Abo
 
   const makePlan = (selection: Selection) => {
     place = { ...place, ...selection };
-    plan = new PastRead();
+    plan = new PastRead(diff.topicId);
     writing = undefined;
     deletesAdded = false;
     void plan.run('/rpc/undo', place, { ...range, limit: rowsMax }, options, draw);
     draw();
   };
   const write = ({ earlierRecords }: UndoSummary) => {
-    writing = new PastRead();
+    writing = new PastRead(diff.topicId);
     hasWritten = true;
     const consent = deletesAdded ? { deleteAdded: true, ifRecords: earlierRecords } : {};
     void writing.run('/rpc/undo', place, { ...range, ...consent, write: true, limit: rowsMax }, options, draw);

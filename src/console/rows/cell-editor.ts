@@ -2,7 +2,7 @@
 
 import { isJson, withoutSpace } from '../../formats/json/text.ts';
 import type { Entry } from '../base/api.ts';
-import { ApiError, keyParameter, keyText, readEntries, request, type Table, versionOf } from '../base/api.ts';
+import { ApiError, ifVersion, keyParameter, keyText, readEntries, request, type Table } from '../base/api.ts';
 import type { EventAt } from '../base/dom.ts';
 import { button, h, show } from '../base/dom.ts';
 import { fieldsOf, membersOf, type Row } from '../base/fields.ts';
@@ -200,8 +200,8 @@ async function patchCell(
   const seen = cellAt(row, path).json;
   let based = row;
   for (let attempt = 1; ; attempt += 1) {
-    const { topic } = based;
-    const headers = { 'Content-Type': 'application/merge-patch+json', 'If-Match': `"${versionOf(based)}"` };
+    const { topic, topicId } = based;
+    const headers = { 'Content-Type': 'application/merge-patch+json', ...ifVersion(based) };
     try {
       await request(url, { method: 'PATCH', headers, body });
       return undefined;
@@ -214,7 +214,7 @@ async function patchCell(
     const stored = cellAt(based, path).json;
     // An earlier attempt may have written the value although it got no response.
     if (stored === (json === 'null' ? undefined : json)) return undefined;
-    // A changed cell is a conflict. So is a swap, after which the key names another row.
-    if (stored !== seen || based.topic !== topic) return based;
+    // A changed cell is a conflict. So is a new topic, after which the key names another row.
+    if (stored !== seen || based.topic !== topic || based.topicId !== (topicId ?? based.topicId)) return based;
   }
 }

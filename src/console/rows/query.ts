@@ -4,7 +4,7 @@ import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
 import { isBuildingColumns } from '../../query/hints/building-columns.ts';
 import { relativeTime, withFixedTimes } from '../../query/short-filter.ts';
 import type { Place } from '../base/address.ts';
-import { ApiError, keyParameter, keyText, parseEntries, request } from '../base/api.ts';
+import { ApiError, keyParameter, keyText, parseEntries, request, topicIdOf } from '../base/api.ts';
 import { type Fields, fieldsOf, membersOf, type Row } from '../base/fields.ts';
 import { type Context, dayMs, hasZonedDates, isoText, isTimeField, utc } from '../base/time.ts';
 import { jsonOf } from './filter/conditions.ts';
@@ -162,7 +162,11 @@ export async function readPage(search: Place, limit: number, options: Options) {
   // `order=key` sorts by decoded keys. With a prefix, the default byte order is faster.
   const range = `${prefix ? `&prefix=${prefix}` : '&order=key'}${after && `&after=${after}`}`;
   const path = `/rpc/scan?table=${table}&limit=${limit}${range}`;
-  return pageOf({ text: await (await request(path, { signal })).text(), sent: { path } }, options.table?.format.value);
+  const response = await request(path, { signal });
+  return pageOf(
+    { text: await response.text(), sent: { path }, topicId: topicIdOf(response) },
+    options.table?.format.value,
+  );
 }
 
 export async function readCount(search: Place, options: Options): Promise<number> {
@@ -216,7 +220,7 @@ async function query(search: Place, members: object, options: Options, also?: st
   for (let attempt = 1; ; attempt += 1) {
     try {
       const response = await request(path, { method: 'POST', headers, body, signal });
-      return { text: await response.text(), sent: { path, body } };
+      return { text: await response.text(), sent: { path, body }, topicId: topicIdOf(response) };
     } catch (error) {
       if (!(error instanceof ApiError && isBuildingColumns(error)) || attempt === attemptsMax) throw error;
     }
@@ -225,9 +229,12 @@ async function query(search: Place, members: object, options: Options, also?: st
   }
 }
 
-function pageOf({ text, sent }: { text: string; sent: Sent }, format: string | undefined): Page {
+function pageOf(
+  { text, sent, topicId }: { text: string; sent: Sent; topicId?: string | undefined },
+  format: string | undefined,
+): Page {
   const { entries, after, afterEncoding, ...counts } = parseEntries<PageBody>(text);
-  for (const entry of entries) entry.fields = fieldsOf(entry, format);
+  for (const entry of entries) Object.assign(entry, { fields: fieldsOf(entry, format), topicId });
   const next = after === undefined ? undefined : keyParameter(after, afterEncoding);
   return { ...counts, rows: entries, next, characters: text.length, sent };
 }

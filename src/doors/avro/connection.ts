@@ -2,7 +2,8 @@ import { setMaxListeners } from 'node:events';
 import type { Socket } from 'node:net';
 import { type Frame, FrameError, FrameReader } from '../../client/wire/frames.ts';
 import { Outbox, type Slab } from '../../client/wire/outbox.ts';
-import { callMetadata, handshakeRequests, handshakeResponses, typeOf } from '../../client/wire/protocol.ts';
+import { handshakeRequests, handshakeResponses, typeOf } from '../../client/wire/protocol.ts';
+import { MetadataReader, metadataWith } from '../../client/wire/topic-id.ts';
 import { MalformedError, SchemaRefusedError, Walk } from '../../formats/avro/bounds.ts';
 import type { Access, Credentials } from '../../node/access.ts';
 import type { ClientTables, Need } from '../../node/tables.ts';
@@ -13,12 +14,13 @@ import { tokenOf } from '../../runtime/logins/logins.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { tracedCall } from '../../runtime/tracing.ts';
 import type { Activity, Holding, User, WorkingMemory } from '../../runtime/working-memory.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
 import { connectionHolding } from '../connection-holding.ts';
 import { RequestGate } from '../request-gate.ts';
 import { lingerMs } from '../socket-linger.ts';
 import { progressOf } from '../socket-progress.ts';
 import { certificateOf } from '../tls.ts';
-import { namedTopic } from '../topic-in-positions.ts';
+import { namedTopic, writeToOtherTopic } from '../topic-in-positions.ts';
 import { httpRefusal } from '../wrong-port.ts';
 import type { CallMemory } from './call-memory.ts';
 import type { CallMetrics, CloseReason } from './metrics.ts';
@@ -96,9 +98,31 @@ const responseBytesPerWorkUnit = 16 * 1024;
 const unknownProtocolsMax = 8;
 const systemErrors = onDemand(() => typeOf(['string']));
 const nothing = onDemand(() => typeOf('null'));
-/** The first bytes of a response: empty metadata, and a flag that says whether a result or an error follows. */
+/** The first bytes of a response: its metadata, and a flag that says whether a result or an error follows. */
 const succeeded = Buffer.from([0, 0]);
 const failed = Buffer.from([0, 1]);
+
+/** The first bytes of the responses from one topic. */
+interface Heads {
+  readonly topicId: string | undefined;
+  readonly succeeded: Buffer;
+  readonly failed: Buffer;
+}
+
+const withoutTopic: Heads = { topicId: undefined, succeeded, failed };
+/** Caches the heads by the names of tables, for all connections. */
+const headsByTable = new Map<string, Heads>();
+const headsMax = 1_000;
+
+function headsOf({ tableName, topicId }: TableApi): Heads {
+  const known = headsByTable.get(tableName);
+  if (known !== undefined && known.topicId === topicId) return known;
+  const endingIn = (flag: number): Buffer => Buffer.concat([metadataWith(topicId), Buffer.of(flag)]);
+  const heads = { topicId, succeeded: endingIn(0), failed: endingIn(1) };
+  if (headsByTable.size >= headsMax) headsByTable.clear();
+  headsByTable.set(tableName, heads);
+  return heads;
+}
 
 /**
  * The connection of one Avro client. It passes the client's frames to the handlers as calls, and sends the responses in
@@ -113,6 +137,11 @@ export class Connection {
   #methods: Methods | undefined;
   /** The last token that the client has sent, or else its certificate. */
   #credentials: Credentials | undefined;
+  readonly #metadata = new MetadataReader();
+  /** The topic id that the latest call has named. */
+  #topicId: string | undefined;
+  /** Whether a call has had the metadata `topicId`. Other clients get no metadata, which they may not expect. */
+  #wantsTopicIds = false;
   /** The user of the latest call. */
   #user: User;
   #openCalls = 0;
@@ -390,7 +419,9 @@ export class Connection {
     let method: Method | undefined;
     let tables: ClientTables;
     let value: unknown;
-    let topic: string | undefined;
+    let table: TableApi | undefined;
+    // The id is taken before the call runs, so that offsets of a former topic never get the id of a new one.
+    let heads = withoutTopic;
     try {
       const name = nameAt(walk);
       if (name === '') {
@@ -410,13 +441,20 @@ export class Connection {
       if (this.#drainingSinceMs !== undefined) {
         throw new BitacoraError('shutting_down', 'The node is shutting down; send the call to another one.');
       }
-      const table = tables.named(parameters.table, handler.needs);
-      table.checkHasBytes(handler.takesViews);
-      topic = namedTopic(table);
+      const named = tables.named(parameters.table, handler.needs);
+      named.checkHasBytes(handler.takesViews);
+      table = named;
+      if (this.#wantsTopicIds) heads = headsOf(named);
+      const isRefused = this.#topicId !== undefined && named.isOtherTopic(this.#topicId);
+      if (isRefused && handler.needs === 'write') throw writeToOtherTopic();
       const pendingOf = (result: unknown) => (result instanceof StartedCall ? result.response : result);
-      value = tracedCall(`avro ${name}`, () => handler.run(parameters, table), pendingOf);
+      value = tracedCall(
+        `avro ${name}`,
+        () => (isRefused ? named.refuseOtherTopic() : handler.run(parameters, named)),
+        pendingOf,
+      );
     } catch (error) {
-      this.#respondFailure(serial, handshake, method, asKnown(error), topic);
+      this.#respondFailure(serial, handshake, method, asKnown(error), table);
       return;
     }
     if (value instanceof StartedCall) {
@@ -428,7 +466,7 @@ export class Connection {
       value = value.response;
     }
     if (!(value instanceof Promise)) {
-      this.#respondSuccess(serial, handshake, method, value);
+      this.#respondSuccess(serial, handshake, method, value, heads);
       return;
     }
     const { mayWait, keepsPage } = method.handler;
@@ -441,9 +479,10 @@ export class Connection {
     const sent = handshake;
     const known = method;
     (value as Promise<unknown>).then(
-      (result) => this.#finishCall(user, requestBytes, () => this.#respondSuccess(serial, sent, known, result), result),
+      (result) =>
+        this.#finishCall(user, requestBytes, () => this.#respondSuccess(serial, sent, known, result, heads), result),
       (error: unknown) =>
-        this.#finishCall(user, requestBytes, () => this.#respondFailure(serial, sent, known, error, topic)),
+        this.#finishCall(user, requestBytes, () => this.#respondFailure(serial, sent, known, error, table, heads)),
     );
   }
 
@@ -452,12 +491,10 @@ export class Connection {
    * once or each time.
    */
   #readMetadata(walk: Walk): void {
-    if (this.#options.access === undefined) {
-      callMetadata().pass(walk);
-      return;
-    }
-    const { token } = callMetadata().read(walk);
-    if (token !== undefined) this.#credentials = tokenOf(token);
+    const { token, topicId } = this.#metadata.read(walk);
+    this.#topicId = topicId;
+    this.#wantsTopicIds ||= topicId !== undefined;
+    if (token !== undefined && this.#options.access !== undefined) this.#credentials = tokenOf(token);
   }
 
   #enter(need: Need): ClientTables {
@@ -550,9 +587,9 @@ export class Connection {
     });
   }
 
-  #respondSuccess(serial: number, handshake: Buffer | undefined, method: Method, value: unknown): void {
+  #respondSuccess(serial: number, handshake: Buffer | undefined, method: Method, value: unknown, heads: Heads): void {
     try {
-      const bytes = this.#outbox.put(serial, headOf(handshake, succeeded), method.responseType, value);
+      const bytes = this.#outbox.put(serial, headOf(handshake, heads.succeeded), method.responseType, value);
       this.#work += Math.floor(bytes / responseBytesPerWorkUnit);
     } catch (error) {
       this.#respondFailure(serial, handshake, method, error);
@@ -570,7 +607,8 @@ export class Connection {
     handshake: Buffer | undefined,
     method: Method | undefined,
     error: unknown,
-    topic?: string,
+    table?: TableApi,
+    heads?: Heads,
   ): void {
     const { logger, metrics } = this.#options;
     let known: BitacoraError;
@@ -582,8 +620,12 @@ export class Connection {
     }
     metrics.count(method?.name ?? '', known.code);
     this.#work += 1;
+    const topic = table && namedTopic(table);
+    // The positions in `position_unknown` are of the present topic, which may have replaced another during the call.
+    const isPresent = this.#wantsTopicIds && (heads === undefined || known.code === 'position_unknown');
+    const own = isPresent ? table && headsOf(table) : heads;
     const [type, value] = method ? [method.errorType, method.failureOf(known, topic)] : [systemErrors(), known.message];
-    this.#outbox.put(serial, headOf(handshake, failed), type, value);
+    this.#outbox.put(serial, headOf(handshake, own?.failed ?? failed), type, value);
   }
 
   /**

@@ -27,6 +27,7 @@ import {
   foreignVersion,
   isOtherTopic,
   namedTopic,
+  withinTopic,
 } from '../topic-in-positions.ts';
 import { changesEncoder, LazyPage, readingEncoder, readingsEncoder, scanEncoder, type WithTopic } from './encoders.ts';
 import { type Handler, type ServedProtocol, StartedCall } from './protocols.ts';
@@ -282,10 +283,12 @@ function writeOf({ key, value, ttlMs, contentType, onlyIf }: WriteData, table: T
 
 function conditionOf(onlyIf: ConditionData | null, table: TableApi): Condition | undefined {
   if (onlyIf === null) return undefined;
-  const { exists, partition, offset } = onlyIf;
+  const { exists, partition, offset, timestampMs, topicId } = onlyIf;
   if (!exists) return 'absent';
   if (offset < 0) return 'present';
-  return isForeign(onlyIf, table) ? foreignVersion : { partition, offset };
+  if (isForeign(onlyIf, table)) return foreignVersion;
+  const version = timestampMs == null ? { partition, offset } : { partition, offset, recordTimestampMs: timestampMs };
+  return withinTopic(version, topicId ?? undefined, table);
 }
 
 function checkCount({ length }: readonly unknown[]): void {

@@ -1,29 +1,35 @@
 import { BitacoraError } from '../../runtime/errors.ts';
+import type { TableApi } from '../../table/api/table-api.ts';
 import type { Condition } from '../../table/table.ts';
-import { foreignVersion, isOtherTopic, type TableNames } from '../topic-in-positions.ts';
-import type { RequestHead } from './request-head.ts';
+import { foreignVersion, isOtherTopic, type TableNames, withinTopic } from '../topic-in-positions.ts';
+import { type RequestHead, topicIdsOf } from './request-head.ts';
 import { topicSuffix } from './session-position.ts';
 
 /**
- * Matches an ETag, `"PARTITION-OFFSET-SUFFIX@TOPIC"`, and captures the partition, the offset and the topic. `-SUFFIX`
- * and `@TOPIC` are optional. The suffix is ignored, because it differs between forms of one value, such as JSON and
- * text.
+ * Matches the ETag `"PARTITION-OFFSET-TIMESTAMP-FORM~TOPIC_ID@TOPIC"`, whose parts after the offset are optional.
+ * It captures all but the form and its checksum, which differ between bodies of one value. No response has the topic
+ * id there. A web page puts it there, because older nodes do not allow it the header, and ignore the suffix.
  */
-const versions = /^ *"(\d{1,9})-(\d{1,16})(?:-[^"@]*)?(?:@([\w.-]{1,249}))?" *$/;
+const versions = /^ *"(\d{1,9})-(\d{1,16})(?:-(-?\d{1,19}))?(?:-[^"@]*?(?:~([\w.-]{22}))?)?(?:@([\w.-]{1,249}))?" *$/;
 
 /**
  * Returns the condition in the request's headers. Throws for an unsupported condition, because ignoring it could
  * overwrite a value.
  */
-export function conditionOf({ headers }: Pick<RequestHead, 'headers'>, table: TableNames): Condition | undefined {
+export function conditionOf({ headers }: Pick<RequestHead, 'headers'>, table: TableApi): Condition | undefined {
   if (headers['if-unmodified-since'] !== undefined) throw unsupported();
-  return conditionFrom(headers['if-match'], headers['if-none-match'], table);
+  const onlyIf = conditionFrom(headers['if-match'], headers['if-none-match'], table);
+  return withinTopic(onlyIf, topicIdsOf({ headers }), table);
 }
 
 /** Whether the request's If-Match is a version of another topic. */
-export function hasForeignVersion({ headers }: Pick<RequestHead, 'headers'>, table: TableNames): boolean {
+export function hasForeignVersion(
+  { headers }: Pick<RequestHead, 'headers'>,
+  table: TableNames & Pick<Partial<TableApi>, 'topicId'>,
+): boolean {
   const version = versions.exec(headers['if-match'] ?? '');
-  return version !== null && isOtherTopic(version[3], table);
+  const topicId = version?.[4] ?? topicIdsOf({ headers });
+  return version !== null && (isOtherTopic(version[5], table) || (!!topicId && topicId !== table.topicId));
 }
 
 /** Throws if the request's headers have a condition. A batch takes its conditions in the body. */
@@ -37,7 +43,7 @@ export function refuseCondition({ headers }: Pick<RequestHead, 'headers'>): void
 export function conditionFrom(
   match: string | undefined,
   noneMatch: string | undefined,
-  table: TableNames,
+  table: TableApi,
 ): Condition | undefined {
   if (match !== undefined && noneMatch !== undefined) throw unsupported();
   if (noneMatch !== undefined) {
@@ -46,10 +52,15 @@ export function conditionFrom(
   }
   if (match === undefined) return undefined;
   if (match.trim() === '*') return 'present';
-  const [, partition, offset, topic] = versions.exec(match) ?? [];
+  const [, partition, offset, timestamp, topicId, topic] = versions.exec(match) ?? [];
   if (partition !== undefined && Number.isSafeInteger(Number(offset))) {
     if (isOtherTopic(topic, table)) return foreignVersion;
-    return { partition: Number(partition), offset: Number(offset) };
+    const place = { partition: Number(partition), offset: Number(offset) };
+    return withinTopic(
+      timestamp === undefined ? place : { ...place, recordTimestampMs: Number(timestamp) },
+      topicId,
+      table,
+    );
   }
   const detail = 'If-Match must be * or one ETag from an earlier response, with its quotes. Nothing was written.';
   throw new BitacoraError('parameter_invalid', detail);

@@ -8,6 +8,7 @@ import type { RequestHead } from './request-head.ts';
 import { tableProblem } from './table-problem.ts';
 import { closeAfter } from './transport/malformed.ts';
 import { PlainResponse, type Reply } from './transport/plain-response.ts';
+import { nameTopics } from './transport/response-writer.ts';
 
 /** The error for a method that the route does not have. Its response lists the route's methods in `Allow`. */
 export class MethodNotAllowedError extends BitacoraError {
@@ -47,6 +48,8 @@ export class ErrorResponses {
       return;
     }
     if (error instanceof BodyTooLargeError && !(response instanceof PlainResponse)) closeAfter(response);
+    // The positions in this error are of the present topic, which may have replaced another during the request.
+    if (known?.code === 'position_unknown' && table !== undefined) nameTopics(response, table.topicId);
     const problem =
       known === undefined ? problemOf('internal', 'See the log of the node.') : tableProblem(known, request, table);
     if (webSocket !== undefined) {

@@ -336,6 +336,10 @@ export const schemas = {
   LiveEvent: object({
     name: string,
     'result?': { type: 'object', additionalProperties: true, description: 'A QueryPage.' },
+    'topicId?': {
+      ...string,
+      description: 'The topic of the entries, if there are any, as in the header Bitacora-Topic-Id.',
+    },
     'error?': object(problem),
     'refused?': { type: 'boolean', description: 'Only on a WebSocket: the query of a later message was not added.' },
   }),

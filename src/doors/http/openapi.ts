@@ -57,19 +57,29 @@ export function openApi(version: string, valueBytesMax: number): Json {
   };
   const describe = (operationId: string, operation: Operation): Json => {
     const { summary, query, body, returns, errors } = operation;
-    const { requestHeaders = [], responses } = typeof returns === 'string' ? results[returns] : pageResult(returns);
+    const { requestHeaders = [], responses: own } =
+      typeof returns === 'string' ? results[returns] : pageResult(returns);
+    const namesTopic = !operation.isForPeers && (operation.findTable !== undefined || body === 'sql');
+    const responses = namesTopic ? withTopicId(own) : own;
     const parameters = Object.entries(query.parameters).map(([name, parameter]) => {
       const { description, schema } = parameter;
       const shown = name === 'headers' ? headersAlias : name;
       return { name: shown, in: 'query', ...(parameter === requiredKey && { required: true }), description, schema };
     });
-    const headers = [...('consistency' in query.parameters ? [positionHeader] : []), ...requestHeaders];
+    const headers = [
+      ...('consistency' in query.parameters ? [positionHeader] : []),
+      ...requestHeaders,
+      ...(namesTopic ? [topicIdHeader] : []),
+    ];
     return {
       operationId,
       summary,
       ...(parameters.length > 0 && { parameters: [...parameters, ...headers] }),
       ...(body !== undefined && { requestBody: bodies[operationId === 'putBytes' ? 'bytes' : body] }),
-      responses: { ...responses, ...problems([...commonErrors(operation), ...errors]) },
+      responses: {
+        ...responses,
+        ...problems([...commonErrors(operation), ...errors, ...(namesTopic ? topicErrors(operation) : [])]),
+      },
     };
   };
   const paths = apiRoutes.map(([path, route]) => {
@@ -94,6 +104,20 @@ export function openApi(version: string, valueBytesMax: number): Json {
     paths: Object.fromEntries(paths),
     components: { schemas, securitySchemes },
   };
+}
+
+function withTopicId(responses: Result['responses']): Result['responses'] {
+  const all = Object.entries(responses as Readonly<Record<number, { headers?: Json }>>);
+  return Object.fromEntries(
+    all.map(([status, each]) => [status, { ...each, headers: { ...each.headers, ...topicIdHeaders } }]),
+  );
+}
+
+/** Returns the errors for a request that names the id of another topic. */
+function topicErrors({ needs }: Operation): ErrorCode[] {
+  return needs === 'write'
+    ? ['condition_failed', 'not_caught_up']
+    : ['position_unknown', 'log_unavailable', 'not_caught_up'];
 }
 
 /** Removes the bodies from the responses to HEAD, because a generated client would try to parse them. */
@@ -173,6 +197,13 @@ const positionHeader = {
   description: 'For session reads: the positions that earlier responses carried, merged.',
   schema: { type: 'string', examples: ['0:42,3:17'] },
 };
+const topicIdHeader = {
+  name: 'Bitacora-Topic-Id',
+  in: 'header',
+  description:
+    'The topic id that came with the version, the positions or the previous page. If the table has another topic now, a read gets 409 and a write 412.',
+  schema: { type: 'string' },
+};
 const acceptHeader = {
   name: 'Accept',
   in: 'header',
@@ -211,6 +242,9 @@ const valueHeaders = headers({
   'Bitacora-Position':
     'partition:position, and @TOPIC if that is not the name of the table. The response rests on all records below it; send it back in session reads.',
   ETag: 'Identifies this version in this representation.',
+});
+const topicIdHeaders = headers({
+  'Bitacora-Topic-Id': 'Tells the topic from others of the same name. Send it back with versions and positions.',
 });
 const peerHeaders = headers({
   'Bitacora-Caught-Up': 'Whether the node has read all of the partition that was there when it started.',

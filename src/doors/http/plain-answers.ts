@@ -28,6 +28,7 @@ export function plainAnswers(
         reading: found.reading,
         format: table.format,
         topic: namedTopic(table),
+        topicId: table.topicId,
         more: moreOf(found),
         fields: viewField(table),
       };
@@ -38,7 +39,8 @@ export function plainAnswers(
         readonly table: string | undefined;
       };
       const table = tableOf(values.table, credentials);
-      return table && responseAtOnce(table, values, body);
+      const response = table && responseAtOnce(table, values, body);
+      return response && { fields: response.fields, body: response.body, topicId: table!.topicId };
     },
     count: (credentials) => access?.count(credentials),
     onUnsent: (socket, credentials) => memory.countUnsent({ socket }, access?.userOf(credentials)),

@@ -14,6 +14,7 @@ export const keyFieldNames = [
   'if-none-match',
   'if-unmodified-since',
   'bitacora-position',
+  'bitacora-topic-id',
   'origin',
   'access-control-request-method',
   'sec-fetch-site',
@@ -31,4 +32,9 @@ export interface RequestHead {
   readonly url?: string | undefined;
   readonly headers: Readonly<KeyFields>;
   readonly socket: Socket;
+}
+
+/** Returns the ids of the topics for which the client means its request, or undefined if it names none. */
+export function topicIdsOf({ headers }: Pick<RequestHead, 'headers'>): string | undefined {
+  return headers['bitacora-topic-id'];
 }

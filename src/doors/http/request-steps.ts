@@ -12,15 +12,16 @@ import { ErrorResponses, MethodNotAllowedError } from './error-responses.ts';
 import { Exchange } from './exchange.ts';
 import { type ApiContext, type BodyKind, isAudited, type Operation, type Route } from './operation.ts';
 import { originOf } from './protected-resource.ts';
-import type { RequestHead } from './request-head.ts';
+import { type RequestHead, topicIdsOf } from './request-head.ts';
 import type { RequestMetrics } from './request-metrics.ts';
 import { excuseWait } from './transport/arrival-time.ts';
 import { countedBytesMin } from './transport/connection-memory.ts';
 import type { RequestHandler } from './transport/connections.ts';
 import { LiveSocket } from './transport/live-socket.ts';
 import { checkFraming, checkTarget, refuseBodyOnlyAfter } from './transport/malformed.ts';
-import type { PlainResponse } from './transport/plain-response.ts';
+import type { PlainResponse, Reply } from './transport/plain-response.ts';
 import type { PlainRequest } from './transport/recognizer.ts';
+import { nameTopics } from './transport/response-writer.ts';
 import type { WebGuard } from './web-guard.ts';
 
 /** The kinds of bodies that may hold writes. */
@@ -88,7 +89,8 @@ export class RequestSteps implements RequestHandler {
     return andThen(this.#readBody(exchange, operation), (body) => {
       if (body !== undefined && operation.body !== 'value') this.#holdBody(exchange, parsedBodyFactor * body.length);
       if (tables.auditLine !== undefined) tables.auditLine.question = body?.toString();
-      return operation.handle({ api, table, tables, values, body, request, response, webSocket: exchange.webSocket });
+      const call = { api, table, tables, values, body, request, response, webSocket: exchange.webSocket };
+      return checkTopicId(operation, table, request, response) ?? operation.handle(call);
     });
   }
 
@@ -135,7 +137,9 @@ export class RequestSteps implements RequestHandler {
       if (tables === 'client left') return;
       const values = operation.query.read(url, path.length);
       table = operation.findTable!(tables, values);
-      const handled = operation.handlePlain!({ api, table, values, body, request, response, refuse });
+      const handled =
+        checkTopicId(operation, table, request, response) ??
+        operation.handlePlain!({ api, table, values, body, request, response, refuse });
       return andThen(handled, () => api.memory.countUnsent(request, tables.client?.entry.name));
     };
     try {
@@ -274,6 +278,22 @@ export class RequestSteps implements RequestHandler {
     const label = route === undefined ? 'other' : path;
     requestMetrics.count(label, methodLabel, response.statusCode, api.clock.monotonicMs() - startedMs);
   }
+}
+
+/**
+ * Names the table's topic in the response, and refuses a read that is meant for another topic. For a write, the id is
+ * a part of its condition. A batch and live results check it for each of their writes and tables.
+ */
+function checkTopicId(
+  { needs }: Operation,
+  table: TableApi | undefined,
+  request: RequestHead,
+  response: Reply,
+): Promise<never> | undefined {
+  if (table === undefined) return undefined;
+  nameTopics(response, table.topicId);
+  const isRead = needs === 'read' || needs === 'history' || needs === 'admin';
+  return isRead && table.isOtherTopic(topicIdsOf(request)) ? table.refuseOtherTopic(needs) : undefined;
 }
 
 /** Calls `next` with the value, and at once unless it is a promise. Unlike `await`, it keeps a read synchronous. */

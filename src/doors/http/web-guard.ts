@@ -93,7 +93,7 @@ export class WebGuard {
 const corsFields = {
   'Access-Control-Allow-Methods': 'GET, HEAD, PUT, POST, PATCH, DELETE',
   'Access-Control-Allow-Headers':
-    'Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Bitacora-Position, MCP-Protocol-Version, Mcp-Method, Mcp-Name',
+    'Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Bitacora-Position, Bitacora-Topic-Id, MCP-Protocol-Version, Mcp-Method, Mcp-Name',
   'Access-Control-Expose-Headers': '*',
   'Access-Control-Max-Age': '600',
   Vary: 'Origin',

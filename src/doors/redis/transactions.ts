@@ -30,6 +30,11 @@ function discard({ session: { pending } }: Call): Reply {
   return pending.queue === undefined ? new ErrorReply('ERR DISCARD without MULTI') : pending.clear();
 }
 
+/** Identifies the table's topic, also among topics of the same name. */
+function topicOf({ topic, topicId }: Call['table']): string {
+  return `${topic} ${topicId}`;
+}
+
 async function watch({ args, table, session }: Call): Promise<Reply> {
   const { pending } = session;
   if (pending.queue !== undefined) return new ErrorReply('ERR WATCH inside MULTI is not allowed');
@@ -37,7 +42,8 @@ async function watch({ args, table, session }: Call): Promise<Reply> {
   // awaiting the replies. EXEC aborts if `pending.topic` is undefined, so that field is cleared below and restored only
   // on success. `wasSound` remembers whether all earlier WATCH commands are still valid. If not, the field stays
   // cleared.
-  const wasSound = !pending.isWatching || pending.topic === table.topic;
+  const topic = topicOf(table);
+  const wasSound = !pending.isWatching || pending.topic === topic;
   pending.isWatching = true;
   pending.topic = undefined;
   session.countRequest();
@@ -60,7 +66,7 @@ async function watch({ args, table, session }: Call): Promise<Reply> {
     pending.watched.set(key.toString('latin1'), { key, partition, position, offset: found?.offset });
   }
   pending.bytes += bytes;
-  if (wasSound) pending.topic = table.topic;
+  if (wasSound) pending.topic = topic;
   return ok;
 }
 
@@ -71,7 +77,7 @@ async function exec(call: Call): Promise<Reply> {
   const watched = [...session.pending.watched.values()];
   session.pending.clear();
   if (isSpoiled) return new ErrorReply('EXECABORT Transaction discarded because of previous errors.');
-  if (isWatching && topic !== table.topic) return aborted[session.version];
+  if (isWatching && topic !== topicOf(table)) return aborted[session.version];
   session.countRequest();
   const read = queue.flatMap(keysReadBy);
   // `view` throws for a key that the client may not read, so that such a key is never tracked.

@@ -91,7 +91,7 @@ function recall({ table: name, key, include, credentials }: PlainRead) {
   const found = table.reader.read(key, 0, key.length, nowMs, copy);
   if (found === undefined) return undefined;
   const reading = { partition: found.partition, position: table.reader.position, found, source: 'log' as const };
-  return { key, reading, format: plain, topic: namedTopic(table) };
+  return { key, reading, format: plain, topic: namedTopic(table), topicId: table.reader.topicId };
 }
 
 const plainReads = new PlainReads({

@@ -14,6 +14,7 @@ import { Inclusion } from '../include/inclusion.ts';
 import type { LiveResults } from '../live/live-results.ts';
 import type { LiveRequest, Subscription } from '../live/shared-query.ts';
 import { cutPage, hintsOf, type PageOptions, type QueryPage } from '../query-page.ts';
+import { otherTopic } from '../read/consistent-reads.ts';
 import { errorAsAnswer } from '../slices.ts';
 import { atOnce, inSteps } from '../steps.ts';
 import type { ViewedQuery } from '../view.ts';
@@ -203,6 +204,10 @@ export class QueryApi extends ApiGroup {
   /** Restricts the query to the client's view, and resolves its relative times against the current time. */
   #viewed(query: Query): ViewedQuery {
     const view = this.rights.readable;
+    const { topicId } = this.table;
+    if (topicId !== undefined && (query.after?.topicId ?? topicId) !== topicId) {
+      throw otherTopic('The cursor "after"', 'Begin again without it.');
+    }
     // A named view skips this check, because its error would list all kept fields, even hidden ones. `ask` refuses the
     // fields that the view lacks.
     if (!view.hidesFields) this.table.kind.checkQuery?.(query);

@@ -5,6 +5,7 @@ import { BitacoraError, orError } from '../../runtime/errors.ts';
 import type { OtherTables } from '../include/includes.ts';
 import type { LogLimits } from '../log/limits.ts';
 import type { NamedSource } from '../log/source.ts';
+import { notYet } from '../read/consistent-reads.ts';
 import { type Client, Rights, viewChanged } from '../rights.ts';
 import { formatOfViews } from '../shown-value.ts';
 import type { Table } from '../table.ts';
@@ -33,6 +34,7 @@ export { LiveResults } from '../live/live-results.ts';
 export type { LiveOutcome, Subscription } from '../live/shared-query.ts';
 export type { PageMemory } from '../memory/page-memory.ts';
 export type { QueryPage } from '../query-page.ts';
+export { otherTopic } from '../read/consistent-reads.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
 export type { FeedBatch, FeedFacts, FeedPoint, FeedState, FoundRows, RowFeed } from './feeds.ts';
@@ -110,6 +112,28 @@ export class TableApi {
       throw new BitacoraError('parameter_invalid', detail);
     }
     return { ...format, value: format.versions?.asWritten ?? format.value };
+  }
+
+  /** The id of the topic in memory, or undefined until the node has opened the topic. */
+  get topicId(): string | undefined {
+    return this.#rights.table.topicId;
+  }
+
+  /**
+   * Whether a client has named other topics than the table's. `topicIds` has the ids that it has sent, separated by
+   * commas. Throws `not_caught_up` if the node cannot tell yet.
+   */
+  isOtherTopic(topicIds: string | undefined): boolean {
+    if (!topicIds) return false;
+    const { topicId } = this;
+    if (topicId === undefined) throw notYet(this.#rights.table.replica, 'not_caught_up');
+    return topicIds !== topicId && !topicIds.split(',').some((each) => each.trim() === topicId);
+  }
+
+  /** Rejects a read for which `isOtherTopic` is true. The error has positions, so the client needs the right. */
+  async refuseOtherTopic(right: 'read' | 'history' | 'admin' = 'read'): Promise<never> {
+    this.rights.checkAny(right);
+    return this.#rights.table.reads.refuseOtherTopic();
   }
 
   get reads(): ReadApi {

@@ -287,7 +287,8 @@ export class SharedQuery implements Kept {
     const cut = { lengthMax, showsKeys, isLive: true, isKept: this.#kept?.isListening, deadline, pinned };
     const page = this.#evened(await inSteps(cutPage(table, query, result, cut, inclusion)));
     const content = Content.of(table, query, page, options);
-    if (!renews && content.equals(this.#outcome?.content)) return this.#outcome;
+    const isSameTopic = page.topicId === this.#outcome?.page?.topicId;
+    if (!renews && isSameTopic && content.equals(this.#outcome?.content)) return this.#outcome;
     // The result will be sent, so add the hints that need a sample of the table's rows, if the client wants them
     // (`explains`). This comes after the check for an unchanged result, because sampling takes longer than many
     // queries.

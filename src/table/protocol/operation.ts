@@ -57,6 +57,8 @@ export interface OperationKeys {
 export interface Transaction {
   /** The present time by the owner's clock. */
   readonly nowMs: number;
+  /** The id of the topic that the owner has read. */
+  readonly topicId?: string | undefined;
   /** For each partition, the offset below which `last` may miss a tombstone. */
   readonly droppedTo: readonly number[];
   /**
@@ -124,7 +126,13 @@ export interface KeyWrite {
  * The condition of a write. With `absent`, the key must have no value. With `present`, it must have one. With a
  * version, it must still have that version.
  */
-export type Condition = 'absent' | 'present' | Version;
+export type Condition = 'absent' | 'present' | ClientVersion;
+
+/** A version as a client has sent it. The optional members tell its record from another at the same offset. */
+export interface ClientVersion extends Version {
+  readonly recordTimestampMs?: number | undefined;
+  readonly topicId?: string | undefined;
+}
 
 /**
  * A condition that always fails, because no key has this version. It is used for a write that must be refused, so that

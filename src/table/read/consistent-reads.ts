@@ -1,8 +1,10 @@
-import { blameQuota } from '../../kafka/log.ts';
+import { FreshAnswer } from '../../kafka/fresh-answer.ts';
+import { blameQuota, type TopicDescription } from '../../kafka/log.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import { type Consistency, waitMsOf } from '../consistency.ts';
 import type { Replica } from '../replica/replica.ts';
+import { provesRecreation, topicIdOf } from '../topic-id.ts';
 import type { HolderParts } from './holders.ts';
 
 /** A partition, and the position that it has to reach. */
@@ -22,9 +24,13 @@ export class ConsistentReads {
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   /** The ends of the partitions, from the last time that a session read asked Kafka. */
   #ends: { readonly askedAtMs: number; readonly answer: Promise<readonly number[] | undefined> } | undefined;
+  /** Asks Kafka for the topic's present id and ends. Concurrent refusals share the requests. */
+  readonly #present: FreshAnswer<readonly [TopicDescription | undefined, readonly number[]]>;
 
   constructor(options: ConsistentReadsOptions) {
+    const { log } = options;
     this.#options = options;
+    this.#present = new FreshAnswer(() => Promise.all([log.describe(), log.highWatermarks()]));
   }
 
   /** Whether this node has already reached the session's positions, so that the read need not wait. */
@@ -45,7 +51,12 @@ export class ConsistentReads {
     const isSession = consistency.level === 'session';
     const targets = isSession ? this.#targetsOf(consistency) : await this.#latestEnds(only, timeoutMs);
     const patienceMs = isSession ? Math.min(checkPositionEveryMs, readTimeoutMs / 2) : readTimeoutMs;
+    const topicId = isSession ? topicIdOf(replica.topic) : undefined;
     for (;;) {
+      // The node may have found another topic during the wait. The session's offsets mean nothing there.
+      if (topicId !== undefined && topicId !== (topicIdOf(replica.topic) ?? topicId)) {
+        return this.refuseOtherTopic(leftMs());
+      }
       const missing = this.#missing(targets);
       if (missing.length === 0) return;
       const startedMs = clock.monotonicMs();
@@ -62,7 +73,7 @@ export class ConsistentReads {
         missing.map(([partition, position]) => replica.reaches(partition, position, waitMs)),
       );
       const late = missing.filter((_, i) => !reached[i]);
-      if (late.length === 0) return;
+      if (late.length === 0) continue;
       if (isSession && leftMs() > 0) await this.#checkPositions(consistency.positions, late, startedMs, leftMs());
       else {
         const [partition, position] = late[0]!;
@@ -71,6 +82,29 @@ export class ConsistentReads {
         throw new BitacoraError('position_not_reached', detail);
       }
     }
+  }
+
+  /**
+   * Refuses a read whose client has named another topic than the one in memory. Rejects with `position_unknown` and the
+   * ends of all partitions, from which the client can continue. The client may also be the one that is right, so Kafka
+   * decides: unless it confirms the node's topic, the error is `log_unavailable`, and the client keeps its session.
+   */
+  async refuseOtherTopic(timeoutMs = this.#options.readTimeoutMs): Promise<never> {
+    const { replica, clock } = this.#options;
+    checkTopic(replica);
+    const asked = this.#present.next().catch(() => undefined);
+    const [topic, ends] = (await withDeadline(asked, timeoutMs, clock)) ?? [];
+    checkTopic(replica);
+    if (topic === undefined || provesRecreation(topicIdOf(topic), topicIdOf(replica.topic))) {
+      const detail =
+        'The request is for another topic than the node has read, and Kafka has not confirmed that the node has the present one. Try again later, or ask another node.';
+      throw new BitacoraError('log_unavailable', detail);
+    }
+    throw otherTopic(
+      'The request',
+      'Start again, or continue with the topic id and the positions in this response.',
+      ends,
+    );
   }
 
   /**
@@ -168,6 +202,12 @@ export class ConsistentReads {
  */
 export function checkTopic(replica: Replica): void {
   if (replica.partitions === undefined || replica.isFromSnapshot) throw notYet(replica, 'log_unavailable');
+}
+
+/** Returns the error for a request or a cursor that carries the id of another topic. */
+export function otherTopic(subject: string, advice: string, ends?: readonly number[]): BitacoraError {
+  const detail = `${subject} is for another topic than the table has now: the topic was recreated or swapped, or is on another Kafka. ${advice}`;
+  return new BitacoraError('position_unknown', detail, ends && { ends: new Map(ends.entries()) });
 }
 
 export function notYet(replica: Replica, code: ErrorCode): BitacoraError {

@@ -7,6 +7,7 @@ import type { Holder, HolderAnswer, Peers, SentQuestion } from '../peers.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
 import type { Shard } from '../shard.ts';
 import { sliceEnd } from '../slices.ts';
+import { topicIdOf } from '../topic-id.ts';
 import { ValueRoom } from './value-room.ts';
 
 export interface HoldersOptions extends Pick<ReplicaParts, 'replica' | 'homes' | 'readTimeoutMs' | 'clock'> {
@@ -232,6 +233,7 @@ export class Holders {
     if (topic === undefined) {
       throw new BitacoraError('not_caught_up', 'The node is opening the topic. Try again later.');
     }
+    const topicId = topicIdOf(replica.topic);
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + timeoutMs;
     // A local read retries only briefly, instead of waiting until its deadline.
@@ -239,7 +241,7 @@ export class Holders {
     const leftMs = () => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
     const probeMs = Math.max(peers.timeoutMs, probeTimeoutMsMin);
     const askOne: AskHolder<T> = (holder, part) => {
-      const question = { topic, partitions: part, consistency: this.#narrowed(consistency, part) };
+      const question = { topic, topicId, partitions: part, consistency: this.#narrowed(consistency, part) };
       let isQuery = false;
       const send: Send = async (what) => {
         isQuery ||= what.query !== undefined;

@@ -6,6 +6,7 @@ import { hasExpired } from '../../store/expiry.ts';
 import type { Store, StoredValue } from '../../store/store.ts';
 import type { Peer, PeerAnswer, Peers, Reading } from '../peers.ts';
 import type { Replica, ReplicaParts } from '../replica/replica.ts';
+import { topicIdOf } from '../topic-id.ts';
 
 /** This node's knowledge of the topic at one moment. */
 export interface LocalView {
@@ -401,7 +402,7 @@ export class Lookups {
     const unwatch = this.#options.store.listeners.add(listener, [key.toString('latin1')]);
     for (const peer of asked) {
       void peer
-        .ask({ key, topic })
+        .ask({ key, topic, topicId: topicIdOf(replica.topic) })
         .then((answer) =>
           on((here) => (answer === undefined ? race.failed(peer.id, here) : race.answered(peer.id, answer, here))),
         );

@@ -23,6 +23,7 @@ import type { Basics } from '../parts.ts';
 import { memoryPrefix, topicName } from '../peers.ts';
 import type { Authorship } from '../protocol/records.ts';
 import type { RecordWindow } from '../records/record-window.ts';
+import { topicIdOf } from '../topic-id.ts';
 import { Changes, type ChangesOptions } from '../watch/changes.ts';
 import { type ApplyContext, ApplyCounters, applyRecords, storeFailure } from './apply.ts';
 import { applyAsRows } from './apply-records.ts';
@@ -367,7 +368,9 @@ export class Replica extends TopicCopy implements Service {
 
   #share(): void {
     this.#shareAge();
-    if (!this.#hasFailed && this.changes.positions.withdrawal === undefined) this.#upkeep.share?.open(this.positions);
+    if (!this.#hasFailed && this.changes.positions.withdrawal === undefined) {
+      this.#upkeep.share?.open(this.positions, topicIdOf(this.topic));
+    }
   }
 
   /** Tells other threads until when they may answer without stating an age. */

@@ -2,14 +2,17 @@ import { Backoff, pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { type CallOutcome, type Peer, topicName } from '../peers.ts';
+import type { ClientVersion } from '../protocol/operation.ts';
 import { isLaterEpoch, NewTicket, NoOutcome, type ShownTicket, type Ticket } from '../protocol/tickets.ts';
 import { sliceEnd } from '../slices.ts';
 import type { OwnerParts } from './agreement.ts';
 import type { Call } from './call.ts';
+import { argsForOlderOwner, type OldOwner } from './old-owners.ts';
 
 export interface ForwardingOptions extends OwnerParts {
   /** Whether the peer can still own the partition. */
   readonly isCandidate: (peer: Peer, partition: number) => boolean;
+  readonly read: OldOwner['read'];
 }
 
 /** The outcome of a forwarded call. `unsent` means that the peer has written nothing. */
@@ -17,6 +20,8 @@ type Forwarded = CallOutcome | 'unsent';
 
 interface Waiting {
   readonly call: Call;
+  /** The arguments to send, if they differ from the call's. */
+  args?: unknown;
   settle(outcome: Forwarded): void;
 }
 
@@ -67,9 +72,11 @@ export class Forwarding {
   async #sendAll(route: string, peer: Peer, partition: number): Promise<void> {
     const { clock } = this.#options;
     for (const waiting = this.#routes.get(route)!; waiting.length > 0; ) {
+      let taken = takeRequest(waiting);
+      if (!peer.judgesTopics && taken.some(({ call }) => hasVersions(call))) taken = await this.#forOlderOwner(taken);
       const nowMs = clock.monotonicMs();
       const sent: Waiting[] = [];
-      for (const each of takeRequest(waiting)) {
+      for (const each of taken) {
         if (each.call.deadlineMs > nowMs) sent.push(each);
         else each.settle(tooLate());
       }
@@ -92,6 +99,18 @@ export class Forwarding {
     this.#routes.delete(route);
   }
 
+  /** Checks the versions that an older owner cannot check. A call whose check fails is settled, and is left out. */
+  async #forOlderOwner(taken: readonly Waiting[]): Promise<Waiting[]> {
+    const parts = this.#options;
+    const all = await Promise.allSettled(taken.map(({ call }) => argsForOlderOwner(call, parts, parts.read)));
+    return taken.flatMap((each, i) => {
+      const checked = all[i]!;
+      if (checked.status === 'fulfilled') return { ...each, args: checked.value };
+      each.settle(checked.reason instanceof BitacoraError ? checked.reason : tooLate());
+      return [];
+    });
+  }
+
   /**
    * Sends the calls to the owner, and returns an outcome for each. If an outcome is unknown, it first makes sure that
    * the owner can no longer run the call. Otherwise the call could overwrite the client's next write.
@@ -102,9 +121,9 @@ export class Forwarding {
     const topic = replica.topic && topicName(replica.topic);
     if (topic === undefined || !isCandidate(peer, partition)) return sent.map(() => 'unsent');
     const deadlineMs = Math.max(...sent.map(({ call }) => call.deadlineMs));
-    const calls = sent.map(({ call }) => ({
+    const calls = sent.map(({ call, args = call.args }) => ({
       name: call.operation.name,
-      args: call.args,
+      args,
       author: call.author,
       rows: call.rows,
     }));
@@ -147,6 +166,13 @@ export class Forwarding {
       await pause(clock, Math.max(0, Math.min(backoff.nextMs(), leftMs())));
     }
   }
+}
+
+/** Whether a call has a condition with more than a partition and an offset. */
+function hasVersions({ args }: Call): boolean {
+  return ([args].flat() as ({ onlyIf?: Partial<ClientVersion> } | undefined)[]).some(
+    (write) => (write?.onlyIf?.recordTimestampMs ?? write?.onlyIf?.topicId) !== undefined,
+  );
 }
 
 function takeRequest(waiting: Waiting[]): Waiting[] {

@@ -1,14 +1,37 @@
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
-import type { Outcome, OwnedWrite, Transaction, WriteGroup } from '../protocol/operation.ts';
+import { impossible, type Outcome, type OwnedWrite, type Transaction, type WriteGroup } from '../protocol/operation.ts';
+import { topicIdOf } from '../topic-id.ts';
+import type { OwnerParts } from './agreement.ts';
 import { Call } from './call.ts';
-import { writeOperation } from './operations.ts';
+import { isOfOtherTopic, isVersion, writeOperation } from './operations.ts';
 
 /** Whether a node of release 0.1.0 understands the call. */
 export function suitsOldOwner({ operation, args }: Call): boolean {
   return (
     operation === writeOperation && (args as WriteGroup).every(({ headers, keepsHeaders }) => !headers && !keepsHeaders)
   );
+}
+
+/**
+ * Returns a call's arguments for an owner older than 0.6.0, which compares only the partition and the offset of
+ * a version. This node compares the rest, and replaces a version of another topic with one that no key has. The record
+ * at an offset never changes, so the result still holds when the owner runs the call.
+ */
+export async function argsForOlderOwner(
+  { operation, args }: Call,
+  { store, replica, clock }: Pick<OwnerParts, 'store' | 'replica' | 'clock'>,
+  read: OldOwner['read'],
+): Promise<unknown> {
+  const checked = async (write: Pick<OwnedWrite, 'key' | 'onlyIf'>): Promise<unknown> => {
+    const version = write?.onlyIf;
+    if (typeof version !== 'object') return write;
+    const here = store.copies(write.key, clock.nowMs()).find((copy) => isVersion(copy, version));
+    const isKnown = here !== undefined || version.recordTimestampMs === undefined;
+    const record = isKnown ? here : await read(write.key);
+    return isOfOtherTopic(version, topicIdOf(replica.topic), record) ? { ...write, onlyIf: impossible } : write;
+  };
+  return operation === writeOperation ? Promise.all((args as WriteGroup).map(checked)) : checked(args as OwnedWrite);
 }
 
 export interface OldOwner {
@@ -26,7 +49,7 @@ export interface OldOwner {
  * A changed value normally keeps the Kafka headers of its previous record. Here it loses them, because release 0.1.0
  * cannot keep headers.
  */
-export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outcome> {
+export async function runForOldOwner(call: Call, owner: OldOwner, topicId?: string): Promise<Outcome> {
   for (;;) {
     const values = await Promise.all(call.keys.map((key) => owner.read(key)));
     await call.prepare(values);
@@ -34,6 +57,7 @@ export async function runForOldOwner(call: Call, owner: OldOwner): Promise<Outco
     const writes: OwnedWrite[] = [];
     const transaction: Transaction = {
       nowMs: Date.now(),
+      topicId,
       droppedTo: [],
       get,
       last: (key) => {

@@ -2,6 +2,7 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { isCount } from '../protocol/old-records.ts';
 import type {
+  ClientVersion,
   Condition,
   KeyWrite,
   Operation,
@@ -11,7 +12,10 @@ import type {
   WriteGroup,
 } from '../protocol/operation.ts';
 import { writeName } from '../protocol/operation.ts';
+import { provesRecreation } from '../topic-id.ts';
 import { bytesOfHeaders } from './write-checks.ts';
+
+type Dated = Version & { readonly timestampMs: number };
 
 const none: readonly Buffer[] = [];
 
@@ -68,7 +72,7 @@ export const expireOperation: Operation<NewExpiry, undefined> = {
 export function presentValue(transaction: Transaction, key: Buffer, onlyIf: Condition | undefined): StoredValue {
   const found = transaction.get(key);
   if (found === undefined) throw new BitacoraError('key_not_found', 'No value is stored under this key.');
-  if (onlyIf !== undefined && !meets(found, onlyIf)) throw conditionFailed(found);
+  if (onlyIf !== undefined && !meets(found, onlyIf, transaction)) throw conditionFailed(found, onlyIf);
   return found;
 }
 
@@ -94,25 +98,44 @@ function requireCondition(transaction: Transaction, write: OwnedWrite): void {
   if (onlyIf === undefined) return;
   const last = transaction.last(key);
   const current = last?.isLive ? last : undefined;
-  const isTrue = isExpiry(write) ? last?.isLive === false && isVersion(last, onlyIf) : meets(current, onlyIf);
-  if (!isTrue) throw conditionFailed(current);
+  const isTrue = isExpiry(write)
+    ? last?.isLive === false && isVersion(last, onlyIf)
+    : meets(current, onlyIf, transaction);
+  if (!isTrue) throw conditionFailed(current, onlyIf);
 }
 
 /** Whether the key's current version meets the condition. `current` is undefined if the key has no value. */
-function meets(current: Version | undefined, onlyIf: Condition): boolean {
+function meets(current: Dated | undefined, onlyIf: Condition, { topicId }: Transaction): boolean {
   if (onlyIf === 'absent') return current === undefined;
-  return current !== undefined && (onlyIf === 'present' || isVersion(current, onlyIf));
+  if (current === undefined) return false;
+  return onlyIf === 'present' || (isVersion(current, onlyIf) && !isOfOtherTopic(onlyIf, topicId, current));
 }
 
-function isVersion({ partition, offset }: Version, onlyIf: Condition): boolean {
+/**
+ * Whether a client's version is known to be from another topic than the one with `topicId`, or from a part of the topic
+ * that Kafka has lost. `record` is any record of that topic.
+ */
+export function isOfOtherTopic(
+  version: ClientVersion,
+  topicId: string | undefined,
+  record: Dated | undefined,
+): boolean {
+  if (provesRecreation(version.topicId, topicId)) return true;
+  if (record === undefined || !isVersion(record, version)) return false;
+  return (version.recordTimestampMs ?? record.timestampMs) !== record.timestampMs;
+}
+
+export function isVersion({ partition, offset }: Version, onlyIf: Condition): boolean {
   return typeof onlyIf === 'object' && onlyIf.partition === partition && onlyIf.offset === offset;
 }
 
-function conditionFailed(found: Version | undefined): BitacoraError {
+function conditionFailed(found: Version | undefined, onlyIf: Condition): BitacoraError {
   const current = found && { partition: found.partition, offset: found.offset };
   const what =
     current === undefined
       ? 'The key has no value now'
-      : `The key has another version now: offset ${current.offset} of partition ${current.partition}`;
+      : isVersion(current, onlyIf)
+        ? 'The version is of another record at the same offset, as after the topic was replaced or has lost records'
+        : `The key has another version now: offset ${current.offset} of partition ${current.partition}`;
   return new BitacoraError('condition_failed', `${what}, so nothing was written.`, { current });
 }

@@ -12,6 +12,7 @@ import {
   keptHeaders,
   noCopies,
 } from '../protocol/records.ts';
+import { topicIdOf } from '../topic-id.ts';
 import { beginsWith } from '../view.ts';
 import type { Job } from './call.ts';
 import { type Latest, PendingRows } from './pending-rows.ts';
@@ -149,6 +150,10 @@ export class PendingState implements Transaction {
       return this.#options.store.view(key, this.#now)?.copy(withValue);
     }
     return this.#copies(at, true)[0]?.found;
+  }
+
+  get topicId(): string | undefined {
+    return topicIdOf(this.#options.replica.topic);
   }
 
   get droppedTo(): readonly number[] {

@@ -5,6 +5,7 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import type { OwnerCall, Peer } from '../peers.ts';
 import type { Outcome } from '../protocol/operation.ts';
 import { notCaughtUp } from '../read/lookup.ts';
+import { topicIdOf } from '../topic-id.ts';
 import type { OwnerParts } from './agreement.ts';
 import type { Call, Job, Reject, Resolve } from './call.ts';
 import { Forwarding, tooLate } from './forwarding.ts';
@@ -54,7 +55,7 @@ export class Router {
     this.#options = options;
     this.#read = read;
     const isCandidate = (peer: Peer, partition: number): boolean => this.candidates(partition).includes(peer);
-    this.#forwarding = new Forwarding({ ...options, isCandidate });
+    this.#forwarding = new Forwarding({ ...options, isCandidate, read });
   }
 
   /** Whether this node is the one to expire or restore the key, whose record is in this partition. */
@@ -178,7 +179,11 @@ export class Router {
     const { log, clock } = this.#options;
     if (error !== onlyOldOwners) throw blameQuota(log, error);
     const isLate = (): boolean => clock.monotonicMs() >= call.deadlineMs;
-    return runForOldOwner(call, { read: this.#read, write: async (each) => this.run(each), isLate });
+    return runForOldOwner(
+      call,
+      { read: this.#read, write: async (each) => this.run(each), isLate },
+      topicIdOf(this.#options.replica.topic),
+    );
   }
 
   async #agree(call: Call): Promise<void> {

@@ -146,12 +146,22 @@ const conditions = ['If-None-Match: *', 'If-Match: *', 'If-Match: its version', 
       const hasValue = world.model.get(row).value !== undefined;
       const key = world.random.pick(row.texts);
       const [name, wanted] = condition.split(': ') as [string, string];
-      const { etag = '"0-0"' } = (await world.anyNode().http('GET', '/rpc', { query: { key } })).headers;
-      const tag = wanted === '*' ? '*' : wanted === 'its version' ? etag : etag.replace(/-\d+/, '-999999');
+      const read = (await world.anyNode().http('GET', '/rpc', { query: { key } })).headers;
+      const { etag = '"0-0"' } = read;
+      // Another version differs in its offset, in its timestamp, or in the id of its topic.
+      const [, offset = '0'] = etag.split(/[-"]/).slice(1);
+      const differs = wanted === 'another version' ? Number.parseInt(offset, 10) % 3 : undefined;
+      const tags = [etag.replace(/-\d+/, '-999999'), etag.replace(/^("\d+-\d+)-+\d+/, '$1-7')];
+      const tag = wanted === '*' ? '*' : (tags[differs ?? -1] ?? etag);
+      const topicId = differs === 2 ? 'A'.repeat(22) : String(read['bitacora-topic-id']);
       const holds = name === 'If-None-Match' ? !hasValue : hasValue && wanted !== 'another version';
       const write = name === 'If-Match' ? anyWrite(world, row) : newPut(world, row);
       const { value, ttlMs } = write;
-      const request = { query: { key, ttlMs }, headers: { [name]: tag }, ...(value && { body: bodyOf(world, value) }) };
+      const request = {
+        query: { key, ttlMs },
+        headers: { [name]: tag, 'Bitacora-Topic-Id': topicId },
+        ...(value && { body: bodyOf(world, value) }),
+      };
       const answer = await world.anyNode().http(value ? 'PUT' : 'DELETE', '/rpc', request);
       if (answer.status === 200) await acknowledged(world, `HTTP ${key} ${condition}`, write);
       expectStatus(`${key} ${condition}`, answer, holds ? 200 : 412);

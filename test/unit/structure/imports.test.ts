@@ -84,6 +84,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'listeners.ts',
   ],
   kafka: [
+    'fresh-answer.ts',
     'admin.ts',
     'client.ts',
     'log.ts',
@@ -126,6 +127,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'homes.ts',
     'peers.ts',
     'consistency.ts',
+    'topic-id.ts',
     'slices.ts',
     'shard.ts',
     'api/log-state.ts',
@@ -158,7 +160,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
   ],
   sql: ['service.ts', 'limits.ts', 'notice.ts', 'sql-error.ts', 'statement.ts', 'encoded-rows.ts', 'binary-forms.ts'],
   embed: ['embed.ts', 'streams/saved-positions.ts'],
-  web: ['types.ts', 'error.ts', 'own-writes.ts'],
+  web: ['types.ts', 'error.ts', 'own-writes.ts', 'topic-ids.ts'],
   node: [''],
   doors: [''],
   server: [
@@ -197,6 +199,7 @@ const tableParts = [
   'steps.ts',
   'row-bytes.ts',
   'consistency.ts',
+  'topic-id.ts',
   'view.ts',
   'kind.ts',
   'shard.ts',

@@ -75,11 +75,14 @@ export class NodeTarget implements LoadTarget {
 
   async storedKeys(): Promise<Set<string>> {
     const ids = new Set<string>();
+    const sameTopic = {};
     let after: Buffer | undefined;
     do {
       const consistency = after === undefined ? 'linearizable' : 'local';
       const query = { limit: '10000', keysOnly: 'true', consistency, after };
-      const found = JSON.parse(await patiently(() => askNode(this.#flags, { path: '/scan', query }))) as ScanJson;
+      const found = JSON.parse(
+        await patiently(() => askNode(this.#flags, { path: '/scan', query, sameTopic })),
+      ) as ScanJson;
       for (const entry of found.entries) ids.add(idOf(entry));
       after = found.after === undefined ? undefined : Buffer.from(found.after, found.afterEncoding);
     } while (after !== undefined);

@@ -89,10 +89,14 @@ export async function askPast<Result extends DiffSummary>(
   path: '/diff' | '/undo',
   flags: RangeFlags,
   more: { readonly write?: boolean; readonly [member: string]: unknown },
-  { terminal, onRow }: Pick<CliContext, 'terminal'> & { onRow(json: string): Promise<void> | void },
+  {
+    terminal,
+    onRow,
+    sameTopic,
+  }: Pick<CliContext, 'terminal'> & Pick<NodeRequest, 'sameTopic'> & { onRow(json: string): Promise<void> | void },
 ): Promise<PastAnswer<Result>> {
   const body = Buffer.from(bodyOf(flags, more));
-  const response = await openPast(flags, { method: 'POST', isRead: !more.write, path, query: {}, body });
+  const response = await openPast(flags, { method: 'POST', isRead: !more.write, path, query: {}, body, sameTopic });
   const bar = new ProgressBar(terminal);
   let writes: WritesOverTime | undefined;
   const broken = (cause?: unknown): NodeError =>

@@ -20,7 +20,7 @@ import type { ValuesOf } from '../../../runtime/options/read-options.ts';
 import { printable } from '../../../runtime/terminal-text.ts';
 import { counted, withCommas } from '../../../runtime/with-commas.ts';
 import { type CliContext, command } from '../../command.ts';
-import { NodeError, nodeFlags } from '../../node-request.ts';
+import { NodeError, nodeFlags, type SameTopic } from '../../node-request.ts';
 import { printableJson } from '../../print/escapes.ts';
 import { nowNotes } from '../where.ts';
 import { groupLines, type Listed, listedOf, rangeLines, summaryLines, wholeRowsNotes } from './report.ts';
@@ -55,7 +55,9 @@ export const undoCommand = command({
     'bitacora undo --since 1h --author deploy',
     'bitacora undo --since 0:2000 --until 0:7100 --yes',
   ],
-  async run({ flags: given }, context) {
+  async run({ flags: given }, cli) {
+    // The positions of the plan hold only in the topic that it was made for.
+    const context = { ...cli, sameTopic: {} };
     const { note } = context;
     const flags = await inUtc(given, note);
     const { deleteAdded, ifRecords } = flags;
@@ -83,7 +85,9 @@ export const undoCommand = command({
     note(`If this is interrupted, finish it with: ${fixed}`);
     const guard = deleteAdded ? plan.earlierRecords : ifRecords;
     const done = await step(flags, { ...range, write: true, deleteAdded, ifRecords: guard }, context).catch((error) => {
-      if (!(error instanceof NodeError) || error.code === 'position_gone') throw error;
+      if (!(error instanceof NodeError) || error.code === 'position_gone' || error.code === 'position_unknown') {
+        throw error;
+      }
       throw new NodeError(
         `${error.message.replace(/\.$/, '')}. Some rows may have been written. To finish, run: ${fixed}`,
       );
@@ -109,7 +113,7 @@ export const undoCommand = command({
 async function step(
   flags: Flags,
   members: { readonly write?: boolean; readonly [member: string]: unknown },
-  { output, terminal }: CliContext,
+  { output, terminal, sameTopic }: CliContext & { readonly sameTopic: SameTopic },
 ): Promise<UndoSummary> {
   const listed: Listed[] = [];
   // With --yes, a program gets each row once, with its outcome.
@@ -119,7 +123,7 @@ async function step(
     '/undo',
     flags,
     { ...members, ...(isQuiet && { limit: 0 }) },
-    { terminal, onRow },
+    { terminal, onRow, sameTopic },
   );
   if (flags.json) {
     await output.line(printableJson(JSON.stringify({ [members.write ? 'result' : 'plan']: result })));

@@ -1,6 +1,6 @@
 // The tab "History" of a key: its versions in Kafka, what each has changed, and how to restore one.
 
-import { ApiError, type Entry, fromBase64, readEntries, request, versionOf } from '../../base/api.ts';
+import { ApiError, type Entry, fromBase64, ifVersion, readEntries, request, versionOf } from '../../base/api.ts';
 import { button, count, h } from '../../base/dom.ts';
 import { changedNames, fieldsOf } from '../../base/fields.ts';
 import type { Host } from '../../base/host.ts';
@@ -92,9 +92,7 @@ async function restore(own: KeyHistory, { bytes = '', contentType, schema, decod
   const { panel, page } = own;
   const current = page.versions.find((each) => each.current && !each.deleted);
   const isLive = current !== undefined && (current.expiresAt ?? Number.POSITIVE_INFINITY) > Date.now();
-  const headers: Record<string, string> = isLive
-    ? { 'If-Match': `"${versionOf({ ...page, ...current })}"` }
-    : { 'If-None-Match': '*' };
+  const headers: Record<string, string> = isLive ? ifVersion({ ...page, ...current }) : { 'If-None-Match': '*' };
   // Send an encoded value as octet-stream, which the node stores without encoding it again. Keep the content type's
   // parameters: they may name the schema.
   const isText = /^(auto|bytes|json)$/.test(format) && !schema && decodeError === undefined;

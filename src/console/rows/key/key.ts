@@ -1,7 +1,17 @@
 // One key: its state, and how to read, change and delete it. key-view.ts draws it.
 
 import type { Place } from '../../base/address.ts';
-import { ApiError, type Entry, encode, json, parseEntries, request, watch } from '../../base/api.ts';
+import {
+  ApiError,
+  type Entry,
+  encode,
+  json,
+  parseEntries,
+  request,
+  sameTopic,
+  topicIdOf,
+  watch,
+} from '../../base/api.ts';
 import { focus, pause } from '../../base/dom.ts';
 import type { Host } from '../../base/host.ts';
 import { may } from '../../base/rights.ts';
@@ -208,7 +218,7 @@ async function read(path: string, isView = false): Promise<Found | undefined> {
   try {
     for (let attempt = 1; ; attempt += 1) {
       const response = await request(path);
-      const entry = parseEntries<Entry>(await response.text());
+      const entry = { ...parseEntries<Entry>(await response.text()), topicId: topicIdOf(response) };
       if (isView) return { entry, etag: '', forms: formsOf(entry, new Uint8Array()) };
       const raw = await request(path, { headers: { Accept: 'application/octet-stream' } });
       const forms = formsOf(entry, new Uint8Array(await raw.arrayBuffer()));
@@ -255,7 +265,8 @@ export async function write(panel: KeyPanel, current: Task, over: Found | undefi
     if (key === panel.key) await load(panel);
     focus('#detail');
   };
-  const headers: Record<string, string> = over === undefined ? { 'If-None-Match': '*' } : { 'If-Match': over.etag };
+  const headers: Record<string, string> =
+    over === undefined ? { 'If-None-Match': '*' } : { 'If-Match': over.etag, ...sameTopic(over.entry.topicId) };
   try {
     if (mine === undefined) {
       await request(panel.path(key), { method: 'DELETE', headers });

@@ -1,8 +1,7 @@
 import { compact, itemsOf } from '../../../formats/json/text.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { scriptInUtf8, TextError } from '../../../runtime/text-file.ts';
-import type { Key, Write } from '../../../table/api/table-api.ts';
-import type { TableNames } from '../../topic-in-positions.ts';
+import type { Key, TableApi, Write } from '../../../table/api/table-api.ts';
 import type { BodyLimit } from '../body.ts';
 import { conditionFrom } from '../conditions.ts';
 import { parseObject } from '../json.ts';
@@ -46,7 +45,7 @@ const writeMembers = [
 ];
 
 /** Parses the body of `POST /rpc/batch`. Throws a `BitacoraError` that names what is wrong. */
-export function parseBatch(body: Buffer | undefined, table: TableNames): Batch {
+export function parseBatch(body: Buffer | undefined, table: TableApi): Batch {
   const utf8 = bodyInUtf8(body ?? Buffer.alloc(0), ' Send other bytes in base64.');
   const simple = simpleWrites(utf8, batchKeysMax);
   if (simple !== undefined) return { keys: [], writes: simple, dryRun: false };

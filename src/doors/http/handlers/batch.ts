@@ -4,11 +4,12 @@ import { raisePosition } from '../../../runtime/positions.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
 import type { EachFound, Failed, Key, PageMemory, TableApi, Write } from '../../../table/api/table-api.ts';
 import { type Consistency, type Reading, ValueRoom, type Wait, type Written } from '../../../table/table.ts';
-import { explainVersion, foreignVersion, namedTopic } from '../../topic-in-positions.ts';
+import { explainVersion, foreignVersion, namedTopic, withinTopic } from '../../topic-in-positions.ts';
 import { refuseCondition } from '../conditions.ts';
 import { inflates, isJson, jsonEntry, prepareEntries } from '../json.ts';
 import { LongResponse } from '../long-response.ts';
 import type { TableCall } from '../operation.ts';
+import { topicIdsOf } from '../request-head.ts';
 import { ageFields, formatPositions, positionField } from '../session-position.ts';
 import { explained } from '../table-problem.ts';
 import { parseBatch } from './batch-body.ts';
@@ -45,7 +46,12 @@ export async function runBatch(call: TableCall<BatchValues>): Promise<void> {
   const consistency = consistencyOf(values.consistency, request, table);
   checkType(request.headers['content-type']);
   refuseCondition(request);
-  const { keys, writes, dryRun } = parseBatch(body, table);
+  const { keys, writes: given, dryRun } = parseBatch(body, table);
+  const topicIds = topicIdsOf(request);
+  if (keys.length > 0 && table.isOtherTopic(topicIds)) return table.refuseOtherTopic();
+  const writes = topicIds
+    ? given.map((each) => ({ ...each, onlyIf: withinTopic(each.onlyIf, topicIds, table) }))
+    : given;
   if (dryRun) await table.writes.checkValues(writes);
   // Check the keys first, so that an invalid key fails the request before anything is written.
   else if (writes.length > 0 && keys.length > 0) await table.reads.checkKeys(keys);

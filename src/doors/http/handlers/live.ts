@@ -10,8 +10,10 @@ import type { Consistency } from '../../../table/table.ts';
 import { invalid, memberTexts, text } from '../json-members.ts';
 import type { Call } from '../operation.ts';
 import { type Problem, problemOf } from '../problem.ts';
+import { topicIdsOf } from '../request-head.ts';
 import { tableProblem } from '../table-problem.ts';
 import { frameOf, type LiveSocket } from '../transport/live-socket.ts';
+import { nameTopics } from '../transport/response-writer.ts';
 import {
   abortWhenClientLeaves,
   acceptsEvents,
@@ -141,6 +143,7 @@ class ResultStream {
       asked.push(askedOf(name, member, tables, values.table, true));
       await pace();
     }
+    nameTopics(this.#call.response, [...new Set(asked.flatMap(({ table }) => table.topicId ?? []))].join());
     const consistencies = asked.map(({ table }) => this.#consistencyFor(table));
     const attempts: Promise<unknown>[] = [];
     for (const [i, each] of asked.entries()) {
@@ -196,6 +199,7 @@ class ResultStream {
     const gathers = queryCount > 1 && queryCount <= gatheredQueriesMax;
     const request = { query, consistency, options: pageOptions, gathers, onNews: this.#notify.bind(this, feed) };
     try {
+      if (table.isOtherTopic(topicIdsOf(this.#call.request))) await table.refuseOtherTopic();
       feed.subscription = await table.queries.live(this.#call.api.liveResults, request);
     } catch (error) {
       this.#remove(name);
@@ -374,7 +378,9 @@ class ResultStream {
 
 function memberOf(table: TableApi, { page, error }: LiveOutcome): string {
   if (page === undefined) return `"error":${problemOf(error.code, error.detail).body.trimEnd()}`;
-  return `"result":${liveJson(table, page)}`;
+  // A line with versions names their topic's id, because a stream has several tables, and outlasts their topics.
+  const hasVersions = page.entries.length > 0 && page.topicId !== undefined;
+  return `"result":${liveJson(table, page)}${hasVersions ? `,"topicId":"${page.topicId}"` : ''}`;
 }
 
 /** Yields the name and the JSON of each member of the body's `queries`. Throws at a name that is long or repeated. */

@@ -12,16 +12,18 @@ import {
   statementBytesMax,
 } from '../../../sql/service.ts';
 import type { Statement } from '../../../sql/statement.ts';
+import { otherTopic } from '../../../table/api/table-api.ts';
 import type { Consistency } from '../../../table/consistency.ts';
 import type { TableNames } from '../../topic-in-positions.ts';
 import type { BodyLimit } from '../body.ts';
 import { invalid, memberTexts, text } from '../json-members.ts';
 import { drainedOrClosed } from '../long-response.ts';
 import type { Call } from '../operation.ts';
+import { topicIdsOf } from '../request-head.ts';
 import { parsePositions, positionField } from '../session-position.ts';
 import { positionsOf, resultCsv, resultJson, sqlProblem, tablesJson } from '../sql-results.ts';
 import { tableProblem } from '../table-problem.ts';
-import type { FieldText } from '../transport/response-writer.ts';
+import { type FieldText, nameTopics } from '../transport/response-writer.ts';
 import { abortWhenClientLeaves } from '../transport/streams.ts';
 import { bodyInUtf8 } from './batch-body.ts';
 import { objectInBody } from './query.ts';
@@ -74,9 +76,16 @@ export function runSql(call: Call<SqlValues>): Promise<void> {
     }
     const statement = await statementOf(call, asked);
     const consistencyFor = consistenciesOf(call);
+    const topicIds = new Set<string>();
     const consistency: RunOptions['consistency'] = (table, topics) => {
       if (topics.length === 1) asked.onlyTable = table;
-      return consistencyFor(table, topics);
+      if (table.topicId !== undefined) nameTopics(response, [...topicIds.add(table.topicId)].join());
+      const wanted = consistencyFor(table, topics);
+      // A session need not know the topic of a table in which it has no position.
+      if (wanted.level === values.consistency && table.isOtherTopic(topicIdsOf(request))) {
+        throw otherTopic('The request', 'Start a new session, or send the id of each table that the statement reads.');
+      }
+      return wanted;
     };
     const onLogProgress: RunOptions['onLogProgress'] = (table, progress) => {
       if (!values.progress || response.writableNeedDrain) return;

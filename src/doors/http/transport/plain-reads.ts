@@ -7,9 +7,10 @@ import type { QueryResponse } from '../handlers/query.ts';
 import { plainResponse, representationOf } from '../handlers/read.ts';
 import { prepareEntries } from '../json.ts';
 import { readQuery } from '../parameters.ts';
+import { topicIdsOf } from '../request-head.ts';
 import type { WebGuard } from '../web-guard.ts';
 import { type PlainRequest, Recognizer } from './recognizer.ts';
-import type { FieldText, ResponseWriter } from './response-writer.ts';
+import { type FieldText, type ResponseWriter, topicIdField } from './response-writer.ts';
 
 /** A parsed `GET /rpc?key=` request that may be answered from memory, without node:http. */
 export interface PlainRead {
@@ -37,6 +38,7 @@ export interface Recalled {
   readonly format: TableFormat;
   /** The topic to show with the version. It is undefined if the topic has the same name as the table. */
   readonly topic?: string | undefined;
+  readonly topicId?: string | undefined;
   /** The JSON members that `include` adds to the entry. */
   readonly more?: string | undefined;
   /** Further header fields of the response. */
@@ -52,7 +54,7 @@ export interface PlainReadsOptions {
    */
   recall(read: PlainRead): Recalled | undefined;
   /** Answers a query at once. If it returns undefined or throws, or is absent, the request goes to node:http. */
-  query?(query: PlainQuery): QueryResponse | undefined;
+  query?(query: PlainQuery): (QueryResponse & Pick<Recalled, 'topicId'>) | undefined;
   /** Counts the request toward its user's limit. It is called just before the response is sent. */
   count?(credentials: Credentials | undefined): void;
   /** Is called if the socket could not send a response at once. */
@@ -93,12 +95,13 @@ export class PlainReads {
     }
   }
 
-  #query({ url, credentials, socket }: PlainRequest, body: Buffer | undefined): boolean {
+  #query(request: PlainRequest, body: Buffer | undefined): boolean {
+    const { url, credentials, socket } = request;
     const response = this.#options.query?.({ url, body, credentials });
-    if (response === undefined) return false;
+    if (response === undefined || !isMeant(request, response.topicId)) return false;
     this.#options.count?.(credentials);
     if (!isTurnDue()) holdUntilTurnEnds(socket);
-    this.#options.responses.sendTo(socket, 200, response.fields, response.body);
+    this.#options.responses.sendTo(socket, 200, response.fields + topicIdField(response.topicId), response.body);
     if (socket.writableNeedDrain) this.#options.onUnsent?.(socket, credentials);
     return true;
   }
@@ -112,7 +115,7 @@ export class PlainReads {
       return false;
     }
     const recalled = recall({ key: text, table, include, credentials });
-    if (recalled?.reading?.found === undefined) return false;
+    if (recalled?.reading?.found === undefined || !isMeant(request, recalled.topicId)) return false;
     const { key, reading, format, topic, more } = recalled;
     const needsSchemas = !format.isPlain && representation === 'json';
     if (needsSchemas && prepareEntries(format, [[key, reading.found]]) !== undefined) return false;
@@ -125,10 +128,15 @@ export class PlainReads {
       more,
     );
     this.#options.count?.(credentials);
-    responses.sendTo(socket, 200, fields + (recalled.fields ?? ''), body);
+    responses.sendTo(socket, 200, fields + (recalled.fields ?? '') + topicIdField(recalled.topicId), body);
     if (socket.writableNeedDrain) this.#options.onUnsent?.(socket, credentials);
     return true;
   }
+}
+
+/** Whether the request names this topic id or none. Other requests take the steps. */
+function isMeant(request: PlainRequest, topicId: string | undefined): boolean {
+  return (topicIdsOf(request) ?? topicId) === topicId;
 }
 
 /**

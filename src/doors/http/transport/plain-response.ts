@@ -2,7 +2,7 @@ import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
 /** The response to a request on either way. `ResponseWriter.send` takes both. */
-export type Reply = ServerResponse | PlainResponse;
+export type Reply = (ServerResponse & { topicIds?: string | undefined }) | PlainResponse;
 
 type WithResponse = Socket & { _httpMessage?: Reply | null };
 
@@ -15,6 +15,8 @@ const wholeRequest = { complete: true } as const;
 export class PlainResponse {
   readonly closes: boolean;
   headersSent = false;
+  /** See `nameTopics`. */
+  topicIds: string | undefined = undefined;
   /** node:http and `refuseMalformed` read these two members. */
   readonly finished = false;
   readonly req = wholeRequest;

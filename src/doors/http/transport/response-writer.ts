@@ -43,6 +43,19 @@ const noStore: FieldText = 'Cache-Control: no-store\r\n';
  */
 const lengthMax = 16 * 1024;
 const statusLines = new Map<number, string>();
+const topicIdName = 'Bitacora-Topic-Id';
+
+/**
+ * Gives the response the header `Bitacora-Topic-Id`, however it is sent. Call this before reading the table. If the
+ * topic is replaced meanwhile, new offsets then get the old id, which is refused later. The opposite would be accepted.
+ */
+export function nameTopics(response: Reply, topicIds: string | undefined): void {
+  response.topicIds = topicIds;
+}
+
+export function topicIdField(topicIds: string | undefined): FieldText {
+  return topicIds ? `${topicIdName}: ${topicIds}\r\n` : '';
+}
 
 /**
  * Sends a response with a single write to the socket, bypassing node:http where that is safe.
@@ -80,9 +93,10 @@ export class ResponseWriter {
     request: RequestHead,
     response: Reply,
     status: number,
-    fields: FieldText,
+    given: FieldText,
     body: string | Buffer | undefined,
   ): void {
+    const fields = given + topicIdField(response.topicIds);
     if (response instanceof PlainResponse) {
       if (request.socket.writable) this.sendTo(request.socket, status, fields, body, response.closes);
       response.finish(status);
@@ -148,6 +162,9 @@ function write(socket: Socket, head: string, body: string | Buffer | undefined, 
  * such a response has finished, closing its connection resets it. Otherwise a part would pass for the whole.
  */
 export function beginStreaming(response: ServerResponse, status: number, fields: OutgoingHttpHeaders | string[]): void {
+  const { topicIds } = response as Reply;
+  if (topicIds && Array.isArray(fields)) fields.push(topicIdName, topicIds);
+  else if (topicIds) response.setHeader(topicIdName, topicIds);
   response.writeHead(status, fields);
   if (response.chunkedEncoding) return;
   const { socket } = response.req;

@@ -35,7 +35,7 @@ describe('/health, /cluster and /metrics', () => {
       state: 'serving',
       lagMs: 0,
       splitKeys: 0,
-      writeProtocol: 3,
+      writeProtocol: 4,
       tables: { test: {} },
       logAnswers: true,
       partitions: [

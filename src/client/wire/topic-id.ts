@@ -1,0 +1,44 @@
+import type { Walk } from '../../formats/avro/bounds.ts';
+import { callMetadata } from './protocol.ts';
+
+// Calls and responses name their topic in the metadata `topicId`, as HTTP does in the header `Bitacora-Topic-Id`.
+// Every Avro client and every older node skips metadata that it does not know.
+
+type Metadata = { readonly token?: Buffer | undefined; readonly topicId?: string | undefined };
+
+const none: Metadata = {};
+const cachedBytesMax = 64;
+
+/** Returns encoded metadata with a topic id, or without any member. */
+export function metadataWith(topicId: string | undefined): Buffer {
+  return callMetadata().bytesOf(topicId === undefined ? {} : { topicId: Buffer.from(topicId, 'latin1') });
+}
+
+/** Reads the metadata of one connection's messages. It decodes only those that differ from the last. */
+export class MetadataReader {
+  #bytes: Buffer = Buffer.alloc(0);
+  #last = none;
+
+  read(walk: Walk): Metadata {
+    const { bytes, at } = walk;
+    if (bytes[at] === 0) {
+      walk.at += 1;
+      return none;
+    }
+    const last = this.#bytes;
+    let same = 0;
+    while (same < last.length && bytes[at + same] === last[same]) same += 1;
+    if (same > 0 && same === last.length) {
+      walk.at += same;
+      return this.#last;
+    }
+    const { token, topicId } = callMetadata().read(walk);
+    const metadata = { token, topicId: topicId?.toString('latin1') };
+    // A token is not kept, because it may be long, and its bytes may belong to the message.
+    if (token === undefined && walk.at - at <= cachedBytesMax) {
+      this.#bytes = Buffer.from(bytes.subarray(at, walk.at));
+      this.#last = metadata;
+    }
+    return metadata;
+  }
+}
