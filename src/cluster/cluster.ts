@@ -11,7 +11,7 @@ import type { Holder, PeerCopy, Peers } from '../table/peers.ts';
 import type { Shard } from '../table/shard.ts';
 import { membersMax } from './membership/member-set.ts';
 import { type Membership, type Self, takenMessage } from './membership/membership.ts';
-import { askHealth, healthEveryMs, Peer, type Reach, type RequestOutcome } from './peer.ts';
+import { askHealth, healthEveryMs, type OwnTables, Peer, type Reach, type RequestOutcome } from './peer.ts';
 import { singleRequests, urlOf } from './peer-http.ts';
 
 export interface ClusterOptions {
@@ -26,6 +26,7 @@ export interface ClusterOptions {
   readonly secret?: string | undefined;
   /** The partitions that this node keeps, or undefined if it keeps whole tables. */
   readonly shard?: Shard | undefined;
+  readonly tables?: () => OwnTables;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -37,7 +38,7 @@ export interface Member {
   readonly url: string;
   /**
    * The state that the node last reported. If the node is not known to be reachable, this is `unreachable`,
-   * `misaddressed` or `unknown` instead.
+   * `misaddressed`, `foreign` or `unknown` instead.
    */
   readonly state: string;
   readonly ready: boolean;
@@ -154,7 +155,7 @@ export class Cluster implements Service, Peers {
    */
   async awaitNoticed(): Promise<void> {
     const isHeard = [...this.#peers.values()].some(
-      ({ reach, health }) => reach !== 'unreachable' && health?.state !== 'draining',
+      ({ reach, health }) => reach !== 'unreachable' && reach !== 'foreign' && health?.state !== 'draining',
     );
     if (isHeard) await pause(this.#options.clock, healthEveryMs + noticeMarginMs);
   }
@@ -249,7 +250,7 @@ export class Cluster implements Service, Peers {
       const own = this.#options.shard?.index ?? 0;
       const distance = ({ shard: { index, total } }: Peer): number => (index - own + total) % total;
       holders = [...this.#peers.values()]
-        .filter((peer) => this.#hasSameShardTotal(peer) && peer.health?.tables.has(topic) === true)
+        .filter((peer) => this.#hasSameShardTotal(peer) && peer.has(topic))
         .sort((a, b) => distance(a) - distance(b));
       this.#holders.set(topic, holders);
     }
@@ -319,9 +320,14 @@ export class Cluster implements Service, Peers {
    */
   get unheard(): readonly string[] {
     if (this.#options.membership.registry === 'list') return [];
-    return [...this.#peers.values()]
+    return this.#ownPeers
       .filter((peer) => peer.reach !== 'reachable' || !this.#hasSameShardTotal(peer))
       .map(({ id }) => id);
+  }
+
+  /** The other nodes, except those that are known to use another Kafka. */
+  get #ownPeers(): readonly Peer[] {
+    return [...this.#peers.values()].filter(({ reach }) => reach !== 'foreign');
   }
 
   recheck(): void {
@@ -338,7 +344,7 @@ export class Cluster implements Service, Peers {
     // With PEERS, reaching no peer is not a sign of a fault, because the listed nodes may not have been started yet.
     if (registry === 'list') return undefined;
     if (!isRegistered) return refusal ?? `it has not been able to announce itself through ${registries[registry]}`;
-    const peers = [...this.#peers.values()];
+    const peers = this.#ownPeers;
     if (peers.length === 0 || peers.some(({ health }) => health !== undefined)) return undefined;
     return `node ${peers[0]!.id} has announced itself, but cannot be reached; check its NODENAME and the network`;
   }
@@ -411,6 +417,7 @@ export class Cluster implements Service, Peers {
       valueBytesMax,
       tls,
       secret,
+      tables: this.#options.tables,
       clock,
       onOutcome: (outcome) => {
         this.#requests[outcome] += 1;
@@ -448,9 +455,9 @@ export class Cluster implements Service, Peers {
     const { metrics, membership } = this.#options;
     metrics.gauge(
       'bitacora_cluster_members',
-      'Other nodes, by state: reachable, unreachable, misaddressed (another node responds there) or unknown.',
+      'Other nodes, by state: reachable, unreachable, misaddressed (another node responds there), foreign (it uses another Kafka) or unknown.',
       () => {
-        const counts: Record<Reach, number> = { reachable: 0, unreachable: 0, misaddressed: 0, unknown: 0 };
+        const counts: Record<Reach, number> = { reachable: 0, unreachable: 0, misaddressed: 0, foreign: 0, unknown: 0 };
         for (const { reach } of this.#peers.values()) counts[reach] += 1;
         return Object.entries(counts).map(([state, value]) => ({ labels: { state }, value }));
       },

@@ -1,4 +1,5 @@
 import type { TopicDescription } from '../kafka/log.ts';
+import { areDifferent, type Origin } from '../kafka/origin.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { canonicalHostPort } from '../runtime/host-port.ts';
@@ -16,7 +17,7 @@ import type {
 } from '../table/peers.ts';
 import { Shard } from '../table/shard.ts';
 import { Breaker } from './breaker.ts';
-import { type Health, parseHealth } from './health.ts';
+import { type Health, type NamedTable, parseHealth } from './health.ts';
 import { encodeQuestion, parseHeld } from './holder-calls.ts';
 import { encodeCalls, noOutcomes, outcomesBytesMax, parseOutcomes, sha256 } from './owner-calls.ts';
 import { parseAnswer, type RawAnswer, type Refusal } from './peer-answer.ts';
@@ -30,13 +31,16 @@ import { signatureOf, signatureScheme } from './signature.ts';
 type TimedHealth = Health & { readonly dateMs: number };
 
 /**
- * Whether a peer responds. It is `misaddressed` if another node responds at its address, and `unknown` until the first
- * check has ended.
+ * Whether a peer responds. It is `misaddressed` if another node responds at its address, `foreign` if it uses another
+ * Kafka, and `unknown` until the first check has ended.
  */
-export type Reach = 'unknown' | 'reachable' | 'unreachable' | 'misaddressed';
+export type Reach = 'unknown' | 'reachable' | 'unreachable' | 'misaddressed' | 'foreign';
 
 /** The outcome of a request for a key. `breaker_open` means that the request was not sent. */
 export type RequestOutcome = 'answered' | Refusal | RequestFault | 'breaker_open';
+
+/** This node's tables by their topics. A table knows the ids of its topic once Kafka has answered. */
+export type OwnTables = ReadonlyMap<string, { readonly replica: { readonly topic: Origin | undefined } }>;
 
 export interface PeerOptions {
   /**
@@ -50,6 +54,7 @@ export interface PeerOptions {
   /** CLUSTER_SECRET, which signs the requests to the peer. Health checks are not signed. */
   readonly secret: string | undefined;
   readonly clock: Clock;
+  readonly tables?: (() => OwnTables) | undefined;
   readonly onOutcome: (outcome: RequestOutcome) => void;
   /** Called when the peer has reported its health. */
   readonly onHealth?: () => void;
@@ -119,7 +124,8 @@ export class Peer implements AskedPeer, Holder {
   #checkedAtMs: number | undefined;
   #checking: Promise<void> | undefined;
   #isClosed = false;
-  #readOnlyTopics: ReadonlySet<string> = new Set();
+  /** The tables of the last health report, by their topics. */
+  #byTopic: ReadonlyMap<string, NamedTable> = new Map();
 
   constructor(id: string, options: PeerOptions) {
     this.id = id;
@@ -134,7 +140,7 @@ export class Peer implements AskedPeer, Holder {
    * peers would add 200 ms to each read of a missing key.
    */
   get isLeftAlone(): boolean {
-    if (this.reach === 'unreachable' || this.reach === 'misaddressed') return true;
+    if (this.reach !== 'reachable' && this.reach !== 'unknown') return true;
     return !this.#breaker.allows(this.#options.clock.monotonicMs());
   }
 
@@ -153,10 +159,19 @@ export class Peer implements AskedPeer, Holder {
    */
   canWrite(topic: string, partition: number): boolean {
     const { health } = this;
-    const isServing = this.reach === 'reachable' && health?.state === 'serving' && health.tables.has(topic);
+    const isServing = this.reach === 'reachable' && health?.state === 'serving' && this.has(topic);
     return (
-      isServing && !health.readOnly && !this.#readOnlyTopics.has(topic) && (health.shard?.holds(partition) ?? true)
+      isServing &&
+      !health.readOnly &&
+      this.#byTopic.get(topic)?.refuses !== 'read_only' &&
+      (health.shard?.holds(partition) ?? true)
     );
+  }
+
+  /** Whether the peer reads the same topic of this name as this node. */
+  has(topic: string): boolean {
+    const own = this.#options.tables?.().get(topic)?.replica.topic;
+    return this.health?.tables.has(topic) === true && !areDifferent(this.#byTopic.get(topic), own);
   }
 
   get shard(): Shard {
@@ -179,7 +194,7 @@ export class Peer implements AskedPeer, Holder {
   /** Returns the peer's copies of the topic's partitions, if it is ready and reads that topic's Kafka. */
   copiesOf({ topic, topicId, clusterId }: TopicDescription): PeerCopy[] {
     const { id: node, health, askedAtMs: reportedAtMs } = this;
-    const table = [...(health?.named?.values() ?? [])].find((each) => each.topic === topic);
+    const table = this.#byTopic.get(topic);
     if (this.reach !== 'reachable' || !health?.ready || table === undefined || table.clusterId !== clusterId) return [];
     const isReplaced = topicId !== undefined && table.topicId !== undefined && table.topicId !== topicId;
     return (health.byTopic?.get(topic) ?? []).flatMap(({ partition, position, ageMs }) => {
@@ -358,19 +373,25 @@ export class Peer implements AskedPeer, Holder {
     const askedAtMs = clock.monotonicMs();
     try {
       const { dateMs, ...health } = await this.#askTwice();
-      if (canonicalHostPort(health.node) === this.id) {
+      if (canonicalHostPort(health.node) !== this.id) {
+        this.#setReach('misaddressed', `node ${health.node} answers there`);
+      } else if (usesOtherKafka(health, this.#options.tables?.())) {
+        this.health = undefined;
+        this.#setReach(
+          'foreign',
+          'it uses another Kafka; give the nodes of each Kafka their own PEERS or ZooKeeper path',
+        );
+        this.#options.onHealth?.();
+      } else {
         this.health = health;
         this.askedAtMs = askedAtMs;
-        const named = [...(health.named?.values() ?? [])];
-        this.#readOnlyTopics = new Set(
-          named.filter(({ refuses }) => refuses === 'read_only').map(({ topic }) => topic),
-        );
+        this.#byTopic = new Map([...(health.named?.values() ?? [])].map((table) => [table.topic, table]));
         this.seenAtMs = clock.nowMs();
         this.clockAheadMs = this.seenAtMs - dateMs;
         this.#breaker.revived(clock.monotonicMs());
         this.#setReach('reachable');
         this.#options.onHealth?.();
-      } else this.#setReach('misaddressed', `node ${health.node} answers there`);
+      }
     } catch (error) {
       this.#setReach('unreachable', (error as PeerRequestError).message);
     }
@@ -399,6 +420,15 @@ export class Peer implements AskedPeer, Holder {
     const isWellAtFirst = before === 'unknown' && reach === 'reachable';
     if (before !== reach && !isWellAtFirst) this.#options.onReachChange(trouble);
   }
+}
+
+/** Compares the ids of the Kafka clusters. Topic ids cannot decide, because a topic may just have been recreated. */
+function usesOtherKafka({ named }: Health, tables: OwnTables = new Map()): boolean {
+  const clusterOf = (topics: readonly (Origin | undefined)[]): Origin => ({
+    clusterId: topics.find((topic) => topic?.clusterId !== undefined)?.clusterId,
+  });
+  const own = [...tables.values()].map(({ replica }) => replica.topic);
+  return areDifferent(clusterOf(own), clusterOf([...(named?.values() ?? [])]));
 }
 
 function laneOf({ query, range, keys, meant }: HolderQuestion): Lane {

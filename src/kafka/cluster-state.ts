@@ -1,8 +1,11 @@
 import { clockAhead, unlessAborted } from '../runtime/clock.ts';
 import { apis } from './connection/apis.ts';
 import type { Brokers } from './connection/brokers.ts';
+import { isCopy } from './origin.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from './protocol/errors.ts';
 import { recordBytes, walkRecords } from './protocol/record-batch.ts';
+import { headersAt } from './protocol/record-headers.ts';
+import { WireReader } from './protocol/wire.ts';
 import { listOffsets, places } from './read/list-offsets.ts';
 import { nextBatches } from './read/single-fetch.ts';
 
@@ -152,7 +155,7 @@ async function minInSyncReplicas(brokers: Brokers, topics: readonly string[]): P
 
 /**
  * Reads a small compacted topic with one partition to its end, and returns the last value of each key. Calls
- * `onDeleted` for each tombstone.
+ * `onDeleted` for each tombstone. It skips the records that were copied from another topic.
  */
 export async function lastValues(
   brokers: Brokers,
@@ -160,8 +163,8 @@ export async function lastValues(
   onDeleted?: (key: string, timestampMs: number) => void,
 ): Promise<Map<string, LastValue>> {
   const values = new Map<string, LastValue>();
-  const { partitions } = await brokers.metadata(topic);
-  const [led] = partitions;
+  const here = await brokers.metadata(topic);
+  const [led] = here.partitions;
   if (led === undefined) return values;
   for (let offset = 0, end = 1; offset < end; ) {
     const fetched = await nextBatches(brokers, { topic, partition: led.partition, offset });
@@ -180,9 +183,11 @@ export async function lastValues(
       walkRecords(
         bytes,
         header.count,
-        ({ keyStart, keyLength, valueStart, valueLength, offsetDelta, timestampDelta }) => {
+        ({ keyStart, keyLength, valueStart, valueLength, headersStart, offsetDelta, timestampDelta }) => {
           const key = bytes.toString('utf8', keyStart, keyStart + Math.max(0, keyLength));
           const value = bytes.toString('utf8', valueStart, valueStart + Math.max(0, valueLength));
+          const headers = valueLength < 0 ? headersAt(new WireReader(bytes.subarray(headersStart))) : undefined;
+          if (isCopy(here, valueLength < 0 ? undefined : value, headers)) return;
           const timestampMs = header.baseTimestampMs + timestampDelta;
           if (valueLength >= 0) values.set(key, { value, offset: header.baseOffset + offsetDelta, timestampMs });
           else {

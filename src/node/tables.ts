@@ -107,6 +107,11 @@ export class Tables implements ClientTables {
     return first;
   }
 
+  /** The open tables by their topics, with those that are open only during a swap. */
+  get byTopic(): ReadonlyMap<string, Table> {
+    return this.#byTopic;
+  }
+
   replace(tables: readonly Table[], beside: readonly Table[]): void {
     const former = this.all[0];
     const first = tables[0];

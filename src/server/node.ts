@@ -4,6 +4,7 @@ import { embeddedBroker } from '../broker/config.ts';
 import { HostedBroker } from '../broker/hosted-broker.ts';
 import { LocalBroker } from '../broker/local-broker.ts';
 import { Cluster } from '../cluster/cluster.ts';
+import type { OwnTables } from '../cluster/peer.ts';
 import { AvroServer } from '../doors/avro/avro-server.ts';
 import { HttpServer } from '../doors/http/http-server.ts';
 import { PostgresServer } from '../doors/postgres/postgres-server.ts';
@@ -122,6 +123,7 @@ export function createNode(
     tls: config.tls !== undefined,
     secret: clusterSecret,
     shard: config.shard,
+    tables: (): OwnTables => tables.byTopic,
     clock,
     logger,
     metrics,

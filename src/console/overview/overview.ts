@@ -18,6 +18,7 @@ const states: Record<string, [string, string]> = {
   refused: ['Topic unusable', 'bad'],
   unreachable: ['Not reachable', 'bad'],
   misaddressed: ['Another node has its address', 'bad'],
+  foreign: ['Uses another Kafka', 'bad'],
   unknown: ['Not asked yet', 'warn'],
   outdated: ['Unknown', 'warn'],
 };

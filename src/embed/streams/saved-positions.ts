@@ -1,6 +1,7 @@
 import type { KafkaClient } from '../../kafka/client.ts';
 import { unfit } from '../../kafka/follow/topic-guard.ts';
 import type { Log, RecordSlices, TopicDescription } from '../../kafka/log.ts';
+import { isCopy, type Origin } from '../../kafka/origin.ts';
 import type { EncodableRecord } from '../../kafka/protocol/batch-encoder.ts';
 import { readAllKeys } from '../../kafka/read/all-keys.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
@@ -15,9 +16,11 @@ interface Saved extends Position {
   /** The ids of the stream's two topics. They are absent if Kafka has no topic ids. */
   readonly sourceId: string | undefined;
   readonly targetId: string | undefined;
+  /** The cluster's id, which tells a copy on another Kafka even without topic ids. Older releases omit it. */
+  readonly origin: Origin;
 }
 
-type TopicIds = Pick<Saved, 'sourceId' | 'targetId'>;
+type TopicIds = Pick<Saved, 'sourceId' | 'targetId' | 'origin'>;
 
 const version = 1;
 const topicSuffix = '-positions';
@@ -52,7 +55,7 @@ export class SavedPositions {
     source: TopicDescription,
     target: TopicDescription,
   ): Promise<SavedPositions | undefined> {
-    const ids = { sourceId: source.topicId, targetId: target.topicId };
+    const ids = { sourceId: source.topicId, targetId: target.topicId, origin: { clusterId: source.clusterId } };
     const positions = new SavedPositions(kafka, streamName + topicSuffix, ids);
     return positions.#prepare().then(
       () => positions,
@@ -121,7 +124,8 @@ export class SavedPositions {
     const onRecords = (slices: RecordSlices): void => {
       for (let i = 0; i < slices.count; i += 1) {
         const record = recordAt(slices, i);
-        last.set(String(record.key), record.value?.toString());
+        const text = record.value?.toString();
+        if (!isCopy(this.#ids.origin, text)) last.set(String(record.key), text);
       }
     };
     await readAllKeys(this.#log, onRecords);

@@ -1,4 +1,4 @@
-import type { Appended } from '../../kafka/log.ts';
+import type { Appended, RecordSlices } from '../../kafka/log.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { hasPrefixAt } from '../view.ts';
 
@@ -41,11 +41,17 @@ export interface AgreedHomes {
 /** A record with a reserved key. The value of a tombstone is undefined. */
 type ReservedRecord = Appended & { readonly key: Buffer; readonly value: Buffer | undefined };
 
-type Saved = { fences: [number, Fence][]; homes?: AgreedHomes; homesOffset?: number };
+/**
+ * An owner's record. It is a copy if another producer has written it, such as MirrorMaker. It then names no owner of
+ * this topic, and is kept only so that `bitacora rehome` can remove it.
+ */
+type ReadFence = Fence & { readonly isCopy?: true };
+
+type Saved = { fences: [number, ReadFence][]; homes?: AgreedHomes; homesOffset?: number };
 
 /** The records that nodes have written for each other into a table's topic. */
 export class OldRecords {
-  #fences = new Map<number, Fence>();
+  #fences = new Map<number, ReadFence>();
   homes: AgreedHomes | undefined;
   /**
    * The offset of the record from which the agreement in `homes` was read. It is undefined after resuming from an older
@@ -54,7 +60,8 @@ export class OldRecords {
   #homesOffset: number | undefined;
 
   fence(partition: number): Fence | undefined {
-    return this.#fences.get(partition);
+    const fence = this.#fences.get(partition);
+    return fence?.isCopy ? undefined : fence;
   }
 
   /** Returns the partition and key of each old record, the agreement first. */
@@ -65,14 +72,16 @@ export class OldRecords {
 
   /**
    * Applies a record. `partitions` is the topic's partition count. It ignores records that no node would write, because
-   * any producer may write to the topic.
+   * any producer may write to the topic. `batch` has the record.
    */
-  applied(record: ReservedRecord, partitions: number): void {
+  applied(record: ReservedRecord, partitions: number, batch: Producer = {}): void {
     const { partition, offset, key, value } = record;
-    if (key.equals(fenceKey(partition)) && offset >= (this.fence(partition)?.offset ?? 0)) {
+    if (key.equals(fenceKey(partition)) && offset >= (this.#fences.get(partition)?.offset ?? 0)) {
       const fence = value && parseFence(parseObject(value), record);
       if (value === undefined) this.#fences.delete(partition);
-      else if (fence !== undefined) this.#fences.set(partition, fence);
+      else if (fence !== undefined) {
+        this.#fences.set(partition, isBy(batch, fence) ? fence : { ...fence, isCopy: true });
+      }
     } else if (partition === 0 && key.equals(homesKey)) {
       const homes = value && parseHomes(parseObject(value));
       if (value !== undefined && (homes === undefined || homes.partitions > partitions)) return;
@@ -113,6 +122,14 @@ export class OldRecords {
     this.#fences.clear();
     this.homes = undefined;
   }
+}
+
+type Producer = Pick<RecordSlices, 'producerId' | 'producerEpoch'>;
+
+/** Whether the owner that a record names has written the record's batch. */
+function isBy(batch: Producer, owner: Fence): boolean {
+  const { producerId = owner.producerId, producerEpoch = owner.producerEpoch } = batch;
+  return producerId === owner.producerId && (producerEpoch === owner.producerEpoch || owner.node === undefined);
 }
 
 export function fenceKey(partition: number): Buffer {

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { type Origin, originOf } from '../../kafka/origin.ts';
 import { loadKey, sideKeyPrefix } from '../../kafka/side-topic.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import {
@@ -245,6 +246,11 @@ export function tableRecord(table: string, { topic, from, node, nodes, entry }: 
 
 export function idRecord(id: string, { instance, isTaken }: IdCheck): SideRecord {
   return recordOf(`id/${id}`, { instance, taken: isTaken });
+}
+
+/** Returns the value of a record that is written to the side topic `topic`. */
+export function withOrigin(value: Buffer, topic: Origin | undefined): Buffer {
+  return Buffer.from(JSON.stringify({ ...parseObject(value), origin: topic && originOf(topic) }));
 }
 
 function recordOf(key: string, fields: object): SideRecord {

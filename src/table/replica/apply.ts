@@ -120,6 +120,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
       homes.records.applied(
         { partition, offset, timestampMs: timestampsMs[i]!, key, value: value ?? undefined },
         partitions,
+        slices,
       );
       counters.applied += 1;
       continue;

@@ -1,13 +1,15 @@
 import { Follower } from '../../kafka/follow/follower.ts';
+import type { Lineage } from '../../kafka/follow/lineage.ts';
 import { unfit } from '../../kafka/follow/topic-guard.ts';
-import type { Log, RecordSlices } from '../../kafka/log.ts';
+import type { Appended, Log, RecordSlices } from '../../kafka/log.ts';
+import { isCopy, type Origin } from '../../kafka/origin.ts';
 import { sideSettings } from '../../kafka/side-topic.ts';
 import { pause, unlessAborted, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { SharedWork } from '../../runtime/promises.ts';
 import type { Basics } from '../parts.ts';
 import { recordAt } from '../protocol/records.ts';
-import { type SideRecord, SideRecords } from '../protocol/side-records.ts';
+import { type SideRecord, SideRecords, withOrigin } from '../protocol/side-records.ts';
 import { OffsetWaits } from '../replica/offset-waits.ts';
 
 export interface SideTopicOptions extends Pick<Basics, 'clock' | 'logger'> {
@@ -42,6 +44,8 @@ export class SideTopic {
   readonly #waits: OffsetWaits;
   readonly #stopping = new AbortController();
   #follower: Follower | undefined;
+  /** The side topic as it was first found, before the follower has opened it. */
+  #found: Origin | undefined;
   #refusal: { readonly why: string; readonly atMs: number } | undefined;
   readonly #finding = new SharedWork();
   #watching: Promise<void> | undefined;
@@ -104,14 +108,14 @@ export class SideTopic {
    * Appends the record, after creating the topic if necessary, and waits until the node has read it. If Kafka refuses,
    * the promise still resolves, and `refusal` says why.
    */
-  async append({ key, value }: SideRecord): Promise<void> {
-    const { log, clock } = this.#options;
+  async append(record: SideRecord): Promise<void> {
+    const { log } = this.#options;
     try {
       if (this.#follower === undefined) {
         await log.create(sideSettings);
         await this.refresh();
       }
-      if (this.refusal === undefined) await log.append({ partition: 0, key, value, timestampMs: clock.nowMs() });
+      if (this.refusal === undefined) await this.#send(record);
     } catch (error) {
       // Do not pass `write_outcome_unknown` on. It concerns only this side record; the client's own write has not
       // begun, so the client can be told that nothing was written.
@@ -128,11 +132,14 @@ export class SideTopic {
    * Writes a record without waiting, if the topic exists. Failures are ignored, because the record only saves other
    * nodes time.
    */
-  hint({ key, value }: SideRecord): void {
+  hint(record: SideRecord): void {
+    if (this.#follower !== undefined) this.#send(record).catch(() => {});
+  }
+
+  #send({ key, value }: SideRecord): Promise<Appended> {
     const { log, clock } = this.#options;
-    if (this.#follower !== undefined) {
-      log.append({ partition: 0, key, value, timestampMs: clock.nowMs() }).catch(() => {});
-    }
+    const topic = this.#follower?.lineage?.topic ?? this.#found;
+    return log.append({ partition: 0, key, value: withOrigin(value, topic), timestampMs: clock.nowMs() });
   }
 
   async #watch(): Promise<void> {
@@ -165,6 +172,7 @@ export class SideTopic {
         this.#refusal = { why, atMs: clock.monotonicMs() };
         return;
       }
+      this.#found = topic;
       // Make a test read, to find out whether this user may read the topic. Without that right, the `Follower` below
       // would wait forever.
       await log.headersAt(0, await log.highWatermark(0));
@@ -173,11 +181,12 @@ export class SideTopic {
     }
     if (this.#stopping.signal.aborted) return;
     const memory = {
-      apply: (records: RecordSlices) => this.#apply(records),
+      apply: (records: RecordSlices, { topic }: Lineage) => this.#apply(records, topic),
       advanced: (partition: number, _position: number, settled: number) => this.#waits.advance(partition, settled),
       clear: () => {
         if (!this.records.isEmpty) this.former = this.records;
         this.records = new SideRecords();
+        this.#found = undefined;
         this.#waits.abandon();
       },
     };
@@ -193,10 +202,10 @@ export class SideTopic {
     this.#refusal = { why, atMs: clock.monotonicMs() };
   }
 
-  #apply(records: RecordSlices): void {
+  #apply(records: RecordSlices, topic: Origin): void {
     for (let i = 0; i < records.count && records.partition === 0; i += 1) {
       const { key, value, offset } = recordAt(records, i);
-      if (value !== null) {
+      if (value !== null && !isCopy(topic, value.toString())) {
         this.records.applied(key.toString('latin1'), value, { offset, timestampMs: records.timestampsMs[i]! });
       }
     }

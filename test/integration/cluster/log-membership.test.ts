@@ -36,8 +36,10 @@ describe(`log membership on ${kafkaName}`, () => {
     const records = await rawRecords(kafka, topic);
     expect(new Set(records.map(({ key }) => key?.toString()))).to.deep.equal(new Set(['a.test:8082']));
     const values = records.map(({ value }) => value && JSON.parse(value.toString()));
-    expect(values[0]).to.deep.equal({ instance: 'i' });
-    expect(values[1]).to.deep.equal({ instance: 'i', since: 0 });
+    const { origin } = values[0];
+    expect(origin).to.include.keys('clusterId', 'topicId');
+    expect(values[0]).to.deep.equal({ instance: 'i', origin });
+    expect(values[1]).to.deep.equal({ instance: 'i', since: 0, origin });
     expect(values.at(-1)).to.equal(null);
     await cluster.stop();
   });

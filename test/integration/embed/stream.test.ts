@@ -216,6 +216,17 @@ describe(`stream on ${kafkaName}`, function () {
       expect(await outputAfter('second')).to.deep.equal(['first', 'second']);
     });
 
+    it('takes no position from another Kafka that has no topic ids', async () => {
+      const positions = `${copying().name}-positions`;
+      const own = (await rawRecords(kafka, positions)).findLast(({ key }) => String(key) === '0')!;
+      const { version, origin } = JSON.parse(String(own.value));
+      const copied = { version, position: 2, origin: { clusterId: `not ${origin.clusterId}` } };
+      await produceRaw(kafka, positions, [{ key: '0', value: JSON.stringify(copied) }]);
+      await forgetOffsets();
+      await produce('second');
+      expect(await outputAfter('third')).to.deep.equal(['first', 'second', 'third']);
+    });
+
     it('reads a recreated source from its beginning', async () => {
       await forgetOffsets();
       await dropTopic(orders);

@@ -3,6 +3,7 @@ import { Cluster } from '../../../src/cluster/cluster.ts';
 import { membersMax } from '../../../src/cluster/membership/member-set.ts';
 import type { Membership } from '../../../src/cluster/membership/membership.ts';
 import { StaticMembership } from '../../../src/cluster/membership/static-membership.ts';
+import type { OwnTables } from '../../../src/cluster/peer.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { FatalError } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
@@ -33,6 +34,7 @@ describe('a node among others', () => {
   let lines: string[];
   let cluster: Cluster;
   let peers: ScriptedPeer[];
+  let tables: OwnTables;
   const self = { id: 'self.test:8082', instance: 'own' };
 
   beforeEach(() => {
@@ -40,6 +42,7 @@ describe('a node among others', () => {
     metrics = new Metrics({ process: false });
     lines = [];
     peers = [];
+    tables = new Map();
   });
 
   afterEach(async () => {
@@ -49,7 +52,7 @@ describe('a node among others', () => {
 
   async function start(list: readonly string[], traits: Partial<Membership> = {}): Promise<void> {
     const membership = Object.assign(new StaticMembership(list), traits);
-    const limits = { timeoutMs: 250, valueBytesMax: 1_000 };
+    const limits = { timeoutMs: 250, valueBytesMax: 1_000, tables: () => tables };
     cluster = new Cluster({ membership, self, ...limits, clock, logger: keepingLogger(lines), metrics });
     await cluster.run();
   }
@@ -80,6 +83,34 @@ describe('a node among others', () => {
     await start([self.id, peer.id], { registry: 'topic' });
     expect(cluster.whyIsolated).to.include(`node ${peer.id} has announced itself, but cannot be reached`);
     await until(() => cluster.whyIsolated === undefined);
+  });
+
+  describe('whose peer has another topic of the same name', () => {
+    const own = (topic: string): OwnTables =>
+      new Map([[topic, { replica: { topic: { clusterId: 'a', topicId: '1' } } }]]);
+    const meet = async (origin: object): Promise<void> => {
+      const [peer] = (await peersOf(1)) as [ScriptedPeer];
+      const partitions = [{ table: 'prices', partition: 0, position: 0, end: 0, lag: 0 }];
+      answering(peer, vitals(peer.id, { partitions, tables: { prices: origin } }));
+      await start([self.id, peer.id], { registry: 'zookeeper' });
+      await until(() => cluster.members()[0]!.state !== 'unknown');
+    };
+
+    for (const topic of ['prices', 'prices-2']) {
+      it(`does not wait for that node in a swap, while it serves ${topic}`, async () => {
+        tables = own(topic);
+        await meet({ clusterId: 'b', topicId: '2' });
+        expect(cluster.members()[0]!.state).to.equal('foreign');
+        expect([cluster.standings('prices'), cluster.unheard, cluster.whyIsolated]).to.deep.equal([[], [], undefined]);
+      });
+    }
+
+    it('stops using that node as soon as it has opened its own topic', async () => {
+      await meet({ clusterId: 'a', topicId: '2' });
+      expect(cluster.ranked('prices', 0)).to.have.length(2);
+      tables = own('prices');
+      expect([cluster.ranked('prices', 0), cluster.holders('prices')]).to.deep.equal([['self'], []]);
+    });
   });
 
   it('excuses the silence of a node that says that its heartbeats are throttled', async () => {

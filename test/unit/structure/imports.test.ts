@@ -110,6 +110,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'write/produce-lanes.ts',
     'write/transactional-writer.ts',
     'side-topic.ts',
+    'origin.ts',
     'login/settings.ts',
     'rights.ts',
     'topic-changes.ts',

@@ -1,3 +1,4 @@
+import { type Origin, originOf } from '../../../kafka/origin.ts';
 import { canonicalHostPort } from '../../../runtime/host-port.ts';
 import { entrySignature, isSame } from '../../signature.ts';
 import type { Self } from '../membership.ts';
@@ -23,14 +24,15 @@ const valueLengthMax = 4_096;
 
 /**
  * Serializes a heartbeat. A signed one includes `read`, the position up to which the node has read the topic. Readers
- * use that position to detect a replayed heartbeat without relying on clocks.
+ * use that position to detect a replayed heartbeat without relying on clocks. The heartbeat is written to `topic`.
  */
 export function formatHeartbeat(
   { id, instance, socket }: Self,
   since: number | undefined,
   signed?: Signing & { readonly read: number },
+  topic?: Origin,
 ): Buffer {
-  const fields = { instance, since, socket, read: signed?.read };
+  const fields = { instance, since, socket, read: signed?.read, origin: topic && originOf(topic) };
   const signature = signed && signatureOf(id, fields, signed);
   return Buffer.from(JSON.stringify({ ...fields, signature }));
 }

@@ -1,6 +1,7 @@
 import { Follower } from '../../../kafka/follow/follower.ts';
 import type { Lineage } from '../../../kafka/follow/lineage.ts';
 import type { Log, RecordSlices } from '../../../kafka/log.ts';
+import { isCopy, originHeaders } from '../../../kafka/origin.ts';
 import { sideKeyPrefix, sideSettings } from '../../../kafka/side-topic.ts';
 import { type Clock, pause } from '../../../runtime/clock.ts';
 import { BitacoraError, FatalError, rootMessage } from '../../../runtime/errors.ts';
@@ -187,13 +188,17 @@ export class LogMembership implements Membership {
       if (offset < lineage.positions[0]! || keyLengths[i]! <= 0) continue;
       const key = buffer.toString('latin1', keyStarts[i], keyStarts[i]! + Math.min(keyLengths[i]!, keyLengthMax));
       if (key.startsWith(sideKeyPrefix)) continue;
+      const value =
+        valueLengths[i]! < 0
+          ? undefined
+          : buffer.toString('latin1', valueStarts[i], valueStarts[i]! + valueLengths[i]!);
+      if (isCopy(lineage.topic, value, records.headers?.get(i))) continue;
       this.#ignored.delete(key);
-      if (valueLengths[i]! < 0) {
+      if (value === undefined) {
         if (key === this.#self?.id) this.#own = undefined;
         this.#roster.gone(key);
         continue;
       }
-      const value = buffer.toString('latin1', valueStarts[i], valueStarts[i]! + valueLengths[i]!);
       const heartbeat = parseHeartbeat(key, value, offset, signing && { ...signing, freshFrom: this.#freshFrom });
       if (heartbeat === undefined && this.#ignored.size < ignoredMax) this.#ignored.add(key);
       if (typeof heartbeat === 'object') this.#heard(heartbeat);
@@ -283,7 +288,7 @@ export class LogMembership implements Membership {
   #heartbeat(self: Self, { since }: Claim): Buffer {
     const { lineage } = this.#follower;
     const signing = lineage && this.#signing(lineage);
-    return formatHeartbeat(self, since, signing && { ...signing, read: lineage.positions[0]! });
+    return formatHeartbeat(self, since, signing && { ...signing, read: lineage.positions[0]! }, lineage?.topic);
   }
 
   /**
@@ -300,7 +305,9 @@ export class LogMembership implements Membership {
   }
 
   async #append(id: string, value: Buffer | null): Promise<number> {
-    const record = { partition: 0, key: Buffer.from(id), value, timestampMs: this.#options.clock.nowMs() };
+    const topic = this.#follower.lineage?.topic;
+    const headers = value === null && topic !== undefined ? originHeaders(topic) : undefined;
+    const record = { partition: 0, key: Buffer.from(id), value, headers, timestampMs: this.#options.clock.nowMs() };
     return (await this.#options.log.append(record)).offset;
   }
 

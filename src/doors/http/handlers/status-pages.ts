@@ -219,7 +219,9 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Server
   );
   const { version, settings, maxMessageBytes, memory } = facts;
   const members = cluster.members();
-  const reachable = members.filter(({ state }) => !['unreachable', 'misaddressed', 'unknown'].includes(state));
+  const reachable = members.filter(
+    ({ state }) => !['unreachable', 'misaddressed', 'foreign', 'unknown'].includes(state),
+  );
   const better = tables.all.flatMap(({ topic, samples: { betterFormats } }) =>
     betterFormats === undefined ? [] : [[topic, betterFormats]],
   );

@@ -1,9 +1,10 @@
 import { expect } from 'chai';
 import { addOperation as add } from '../../../../src/doors/redis/operations.ts';
 import { partitioners } from '../../../../src/kafka/partitioner.ts';
+import { sideSettings } from '../../../../src/kafka/side-topic.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { fenceKey, homesKey } from '../../../../src/table/protocol/old-records.ts';
-import { agreementRecord } from '../../../../src/table/protocol/side-records.ts';
+import { agreementRecord, withOrigin } from '../../../../src/table/protocol/side-records.ts';
 import { MemoryLog } from '../../../support/fakes/memory-log.ts';
 import { type OwnerNode, ownerNodes } from '../../../support/rigs/owner-rig.ts';
 import { putIn } from '../../../support/rigs/table-writes.ts';
@@ -53,6 +54,30 @@ describe('the agreement of owners', () => {
     inSide(agreementRecord('other-id', 'active', { generation: 9, partitioner: 'crc32', partitions: 2 }));
     expect(await incr(nodes[1])).to.deep.equal({ count: 2, partition });
     expect(nodes[1]!.homes.agreed).to.include({ partitioner: 'murmur2', partitions: 3 });
+  });
+
+  it('does not wait for the markers of another Kafka that has no topic ids', async () => {
+    await start(1);
+    await side.create(sideSettings);
+    node.log.side.describedAs = { clusterId: 'here' };
+    const moved = { generation: 2, partitioner: 'murmur2', partitions: 3, markers: [900, 900, 900] } as const;
+    const { key, value } = agreementRecord(undefined, 'active', moved);
+    inSide({ key, value: withOrigin(value, { clusterId: 'there' }) });
+    expect((await incr()).count).to.equal(1);
+  });
+
+  it('takes no owner from an old record that another producer has copied', async () => {
+    await start(1);
+    const owner = { producerId: 1_000, producerEpoch: 500, node: 'there:1' };
+    const record = { partition: 1, offset: 0, timestampMs: 0, key: fenceKey(1), value: jsonOf(owner) };
+    const { records } = node.homes;
+    for (const producerId of [-1, 1_000]) {
+      records.applied(record, 3, { producerId, producerEpoch: 0 });
+      records.resumed(records.toText());
+      expect([records.fence(1), records.all.length]).to.deep.equal([undefined, 1]);
+    }
+    records.applied(record, 3, owner);
+    expect(records.fence(1)).to.include(owner);
   });
 
   it('stays when partitions are added, and follows them after a rehome without losing a count', async () => {

@@ -266,6 +266,31 @@ describe('log membership', () => {
       expect(await tombstones()).to.deep.equal([a]);
     });
 
+    for (const id of ['topicId', 'clusterId']) {
+      it(`ignores heartbeats and goodbyes that were copied from a topic with another ${id}`, async () => {
+        const [here, there] = [shared, new MemoryLog('members')];
+        const logOf = (log: MemoryLog) =>
+          Object.assign(new SteeredLog(log), { describedAs: { [id]: log === here ? 'here' : 'there' } });
+        const first = await join(a, '1', logOf(here));
+        await join(b, '2', logOf(here));
+        // The other region has nodes of the same names, and one more.
+        await join(a, '3', logOf(there));
+        await join('c.test:8082', '4', logOf(there));
+        const leaving = await join(b, '5', logOf(there));
+        await clock.pass(5_000);
+        await leaving.withdraw();
+        const events: string[] = [];
+        first.members.subscribe(({ kind, id }) => void events.push(`${id} ${kind}`));
+        shared = there;
+        for (const { key, value, headers } of await records()) {
+          const copied = Object.entries(headers ?? {}).map(([name, text]) => [name, Buffer.from(text)] as const);
+          here.appendForeign(0, key, value, 0, new Map(copied));
+          await clock.pass(250);
+        }
+        expect([events, fatal, [...first.members.ids]]).to.deep.equal([[], [], [b]]);
+      });
+    }
+
     it('is registered no longer once its own heartbeats are not received', async () => {
       const log = new SteeredLog(shared);
       const first = await join(a, '1', log);
