@@ -50,7 +50,7 @@ describe('the runner of the suites', () => {
     if (process.platform === 'linux') expect(output).to.include('(sleep)');
   });
 
-  it('keeps the settings that README.md exports away from the suites', () => {
+  it('keeps the settings that the manual exports away from the suites', () => {
     const kept = { PATH: '/bin', TEST_SEED: '1' };
     expect(inherited({ ...kept, BITACORA_DEFAULTS: '0.5', TEST_BROKER: 'embedded' })).to.deep.equal(kept);
   });
