@@ -51,6 +51,12 @@ export interface ClusterState {
   readonly partitions: readonly PartitionState[];
 }
 
+export interface TopicEnds {
+  readonly topicId: string | undefined;
+  /** The offset after the last committed record of each partition. */
+  readonly ends: readonly number[];
+}
+
 /** The last record of a key in a topic that `lastValues` has read. */
 export interface LastValue {
   readonly value: string;
@@ -142,6 +148,14 @@ export async function controllerStates(brokers: Brokers): Promise<readonly Contr
       ...(id === leader.replicaId && { clockAheadMs }),
     }))
     .sort((a, b) => a.id - b.id);
+}
+
+/** Returns where the topic's partitions end, or undefined if Kafka does not describe the topic. */
+export async function topicEnds(brokers: Brokers, topic: string): Promise<TopicEnds | undefined> {
+  const { topicId, partitions } = await brokers.metadata(topic);
+  if (partitions.length === 0) return undefined;
+  const ends = await listOffsets(brokers, { topic, partitions, timestamp: places.latest });
+  return { topicId, ends: partitions.map(({ partition }) => ends.get(partition)!) };
 }
 
 async function minInSyncReplicas(brokers: Brokers, topics: readonly string[]): Promise<Map<string, number>> {

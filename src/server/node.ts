@@ -221,6 +221,7 @@ export function createNode(
       troubles,
       demo,
       isReadinessStrict: config.strictReadiness,
+      readyLagMaxMs: config.readyLagMaxMs,
     },
     clock,
     logger,

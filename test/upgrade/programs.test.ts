@@ -144,8 +144,10 @@ for (const commit of releases) {
       const node = await start(old, { ACCESS_FILE: access.path }).finally(() => access.remove());
       const address = `127.0.0.1:${node.port}`;
       const { stdout } = await runCli(kafka, ['status', '--json', address]);
-      const { problems, nodes: found } = JSON.parse(stdout.toString());
+      const { problems, nodes: found, allIsWell, notes } = JSON.parse(stdout.toString());
       expect(found.find(({ id }: { id: string }) => id.endsWith(`:${node.port}`))).to.include({ ready: true });
+      expect(allIsWell).to.equal(false);
+      expect(notes.find((note: string) => note.includes('were not checked'))).to.include(`:${node.port}`);
       // It may complain about nodes of other tests.
       expect(JSON.stringify(problems)).not.to.include(`:${node.port}`);
     });

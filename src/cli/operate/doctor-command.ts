@@ -13,7 +13,7 @@ import { clusterRightsFaults, rightsFaults } from './doctor-rights.ts';
 import type { Findings, Problem } from './findings.ts';
 import { nodeWarnings } from './status-nodes.ts';
 import { clusterProblems, failWith, nodeNotes, noteText, problemsOf, problemsText } from './status-report.ts';
-import { fromNode, patienceMs, survey } from './survey.ts';
+import { fromNode, patienceMs, registryFlags, survey } from './survey.ts';
 
 const { env, type } = options.kafkaTopic;
 
@@ -28,6 +28,7 @@ export const doctorCommand = kafkaCommand({
       help: 'Report only the nodes of this cluster, if it has any, and check the rights to the topic NAME-members.',
       defaultNote: 'all clusters',
     },
+    ...registryFlags,
     readOnly: {
       ...options.readOnly,
       help: 'Check only the rights and topic settings that a node with READ_ONLY=true needs.',
@@ -39,7 +40,7 @@ export const doctorCommand = kafkaCommand({
     'Exit code 0 means that all is well, 1 that there are problems. Finds the nodes like "bitacora status".',
   ],
   async run({ flags, positionals, connection, sources }, { output }) {
-    const findings = await survey(connection, positionals, flags.clusterName);
+    const findings = await survey(connection, positionals, flags);
     const examination = await examine(connection, findings, flags);
     const { topics } = examination;
     const clusters = flags.readOnly ? [] : clusterNames(findings, topics, flags.clusterName);

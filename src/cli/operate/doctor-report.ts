@@ -8,7 +8,7 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import { inMiB } from '../../runtime/size-text.ts';
 import { type Owners, oldRecordFaults, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
 import type { Findings, Problem } from './findings.ts';
-import { hasAllHeartbeats } from './status-report.ts';
+import { hasAllHeartbeats } from './status-proof.ts';
 import { type Swap, swapsOf } from './status-swaps.ts';
 import { count, duration } from './status-words.ts';
 
@@ -204,7 +204,8 @@ function isOnlyRead(topic: string, { nodes }: Findings): boolean {
 
 function absence(findings: Findings): Problem[] {
   if (findings.nodes.length > 0 || !hasAllHeartbeats(findings)) return [];
-  const advice = 'Start one with "bitacora start". If nodes use PEERS or ZOOKEEPER_HOST, name them: HOST:PORT.';
+  const advice =
+    'Start one with "bitacora start". If nodes use PEERS or ZOOKEEPER_HOST, give this command the same setting.';
   return [{ problem: 'No node announces itself in this Kafka.', advice }];
 }
 

@@ -1,5 +1,6 @@
 import type { Health } from '../../cluster/health.ts';
-import type { ClusterState, ControllerState } from '../../kafka/cluster-state.ts';
+import type { ClusterState, ControllerState, TopicEnds } from '../../kafka/cluster-state.ts';
+import type { Copies } from '../../node/copies.ts';
 import type { Trouble } from '../../runtime/troubles.ts';
 
 export interface NodeState {
@@ -21,6 +22,13 @@ export interface NodeState {
   readonly served?: readonly NodeTable[];
   /** The node's troubles, or the reason why it has not listed them. They are absent for a node of 0.3.0 or older. */
   readonly troubles?: readonly NodeTrouble[] | string;
+  /** The node's copies, or the reason why it has not reported them. They are absent for a node of 0.5.0 or older. */
+  readonly copies?: NodeCopies | string;
+}
+
+export interface NodeCopies extends Copies {
+  /** How long after Kafka had told the ends the node was asked. */
+  readonly afterEndsMs: number;
 }
 
 /** A trouble as a node has reported it. A newer node may have codes that this version does not know. */
@@ -48,14 +56,19 @@ export interface Findings {
    * of all clusters.
    */
   readonly unknownCluster?: string;
+  /** Why ZooKeeper has not listed the nodes, if it was asked. */
+  readonly registryFault?: string;
   readonly nodes: readonly NodeState[];
+  /** The ends of each topic that a node reads, or the reason why Kafka has not told them. */
+  readonly ends?: ReadonlyMap<string, TopicEnds | string>;
 }
 
 export interface Problem {
   readonly problem: string;
   readonly advice: string;
-  /** The code of the trouble, if a node has reported the problem. `node` and `table` then say where it is. */
+  /** The code of the trouble, if a node has reported the problem. */
   readonly code?: string;
+  /** The node that has the problem, if it is that of one node. */
   readonly node?: string;
   readonly table?: string;
 }

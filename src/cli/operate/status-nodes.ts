@@ -1,7 +1,8 @@
 import type { Health } from '../../cluster/health.ts';
 import { type PeerHttp, PeerRequestError } from '../../cluster/peer-http.ts';
 import { troubleTable } from '../../runtime/troubles.ts';
-import type { NodeState, NodeTrouble, Problem } from './findings.ts';
+import type { Findings, NodeState, NodeTrouble, Problem } from './findings.ts';
+import { copyProblems } from './status-proof.ts';
 import { duration } from './status-words.ts';
 
 const bodyBytesMax = 4 * 1024 * 1024;
@@ -46,19 +47,27 @@ function textOf(value: unknown): string {
 }
 
 /** Returns the problems of the nodes: their own troubles, and what only an observer can see, such as silence. */
-export function nodeProblems(nodes: readonly NodeState[]): Problem[] {
-  return nodes.flatMap((node) => {
-    const { id, health, troubles } = node;
-    if (typeof health === 'string') return [silence(node, nodes)];
-    if (health.node !== id) {
-      const advice = `Set NODENAME and API_PORT of node ${id} so that they lead to it.`;
-      return [{ problem: `At the address of node ${id}, node ${health.node} responds.`, advice }];
-    }
-    if (typeof troubles === 'object') return problemsWith('error', node);
-    const known = problemsByHealth(node, health);
-    if (troubles === undefined || known.length > 0) return known;
-    return [{ problem: `Node ${id} does not list its troubles: it ${troubles}.`, advice: 'Run this command again.' }];
-  });
+export function nodeProblems({ nodes, ends }: Findings): Problem[] {
+  return nodes.flatMap((node) => problemsOf(node, nodes, ends).map((problem) => ({ ...problem, node: node.id })));
+}
+
+function problemsOf(node: NodeState, nodes: readonly NodeState[], ends: Findings['ends']): Problem[] {
+  const { id, health, troubles, copies } = node;
+  if (typeof health === 'string') return [silence(node, nodes)];
+  if (health.node !== id) {
+    const advice = `Set NODENAME and API_PORT of node ${id} so that they lead to it.`;
+    return [{ problem: `At the address of node ${id}, node ${health.node} responds.`, advice }];
+  }
+  const own = typeof troubles === 'object' ? problemsWith('error', node) : problemsByHealth(node, health);
+  // A trouble names the cause, and so says more than the evidence of its effect.
+  const isExplained = ({ table }: Problem): boolean =>
+    own.some((each) => each.table === table || each.code === 'kafka_unreachable');
+  const all = [...own, ...copyProblems(node, ends).filter((each) => !isExplained(each))];
+  const [untold] = Object.entries({ troubles, copies }).filter(([, told]) => typeof told === 'string');
+  if (all.length > 0 || untold === undefined) return all;
+  return [
+    { problem: `Node ${id} does not list its ${untold[0]}: it ${untold[1]}.`, advice: 'Run this command again.' },
+  ];
 }
 
 /** Returns the troubles that are only risks. */

@@ -5,32 +5,33 @@ import { FatalError } from '../../runtime/errors.ts';
 import { printable } from '../../runtime/terminal-text.ts';
 import { plural } from '../../runtime/with-commas.ts';
 import { wrap } from '../help.ts';
-import { isInternal } from '../kafka/topics.ts';
 import { textTable } from '../print/output.ts';
 import type { Findings, NodeState, Problem } from './findings.ts';
 import { nodeProblems, nodeWarnings } from './status-nodes.ts';
+import { type CountedTable, countCopies, countProblems, gapsOf, hasAllHeartbeats } from './status-proof.ts';
 import { skippedIn } from './status-skipped.ts';
 import { swapProblems, swapsOf, swapText } from './status-swaps.ts';
-import { count } from './status-words.ts';
+import { count, duration, nameAll } from './status-words.ts';
 
 const columns = 80;
-const namedMax = 6;
 
 /** Returns the problems in the findings. Those that hurt clients most come first. */
-export function problemsOf({ kafka, isLoginRefused, loginAdvice, controllers, nodes }: Findings): Problem[] {
+export function problemsOf(findings: Findings): Problem[] {
+  const { kafka, isLoginRefused, loginAdvice, controllers, nodes } = findings;
   if (isLoginRefused) {
     const cure = loginAdvice ?? 'correct KAFKA_CONFIG_FILE, or the KAFKA_SSL and KAFKA_SASL options';
     const advice = `${cure[0]!.toUpperCase()}${cure.slice(1)}: see docs/YOUR-KAFKA.md.`;
-    return [{ problem: `The login to Kafka fails: ${kafka}`, advice }, ...nodeProblems(nodes)];
+    return [{ problem: `The login to Kafka fails: ${kafka}`, advice }, ...nodeProblems(findings)];
   }
   if (typeof kafka === 'string') {
     const advice = 'Start the brokers, or correct --broker-list (BROKER_LIST).';
-    return [{ problem: `Kafka does not respond: ${kafka}`, advice }, ...nodeProblems(nodes)];
+    return [{ problem: `Kafka does not respond: ${kafka}`, advice }, ...nodeProblems(findings)];
   }
   return [
     ...partitionProblems(kafka),
     ...kafka.brokers.flatMap((broker) => brokerProblem(broker, kafka.partitions)),
-    ...nodeProblems(nodes),
+    ...countProblems(countCopies(findings)),
+    ...nodeProblems(findings),
     ...skippedIn(nodes).problems,
     ...swapProblems(swapsOf(nodes.filter(({ troubles }) => typeof troubles !== 'object'))),
     ...controllerProblems(controllers),
@@ -49,7 +50,7 @@ export function clusterProblems(findings: Findings, source: string | undefined):
   const hasExisted = kafka.partitions.some(({ topic }) => topic === unknownCluster + membersSuffix);
   if (source === 'CLUSTER_NAME' && !hasExisted && nodes.length > 0) return [];
   const advice =
-    'Start one with "bitacora start", or correct the name. If the nodes use PEERS or ZOOKEEPER_HOST, name them: HOST:PORT.';
+    'Start one with "bitacora start", or correct the name. If the nodes use PEERS or ZOOKEEPER_HOST, give this command the same setting.';
   return [{ problem: `The cluster "${unknownCluster}" has no running node.`, advice }];
 }
 
@@ -147,7 +148,7 @@ export function reportText(findings: Findings, problems: readonly Problem[]): st
   return [
     problemsText(findings, problems),
     ...statusNotes(findings).map(noteText),
-    ...(typeof kafka === 'string' ? [] : kafkaTables(kafka, controllers, nodes)),
+    ...(typeof kafka === 'string' ? [] : kafkaTables(kafka, controllers, nodes, countCopies(findings))),
     ...(nodes.length === 0 ? [] : [nodeTable(nodes)]),
     ...swapsOf(nodes).map(swapText),
   ].join('\n\n');
@@ -162,22 +163,14 @@ export function statusNotes(findings: Findings): readonly string[] {
 /** Returns the remarks on the nodes that are not problems. `status` and `doctor` both print them. */
 export function nodeNotes(findings: Findings): readonly string[] {
   const { unknownCluster, nodes } = findings;
-  const { notes } = skippedIn(nodes);
+  const notes = [...gapsOf(findings), ...skippedIn(nodes).notes];
   const isSure = hasAllHeartbeats(findings);
   if (unknownCluster === undefined || (!isSure && nodes.every(({ heardMs }) => heardMs === undefined))) return notes;
   const absence = `No node of the cluster "${unknownCluster}" ${isSure ? 'announces itself' : 'was found'}`;
   return [`${absence}, so this report covers all clusters.`, ...notes];
 }
 
-/**
- * Returns whether all brokers respond. Otherwise nodes may only seem to be missing, because a silent broker stores
- * their heartbeats.
- */
-export function hasAllHeartbeats({ kafka }: Findings): boolean {
-  return typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
-}
-
-/** Returns the text of the problems, or a sentence that says that all is well. */
+/** Returns the text of the problems, or a sentence that says that there are none. */
 export function problemsText(findings: Findings, problems: readonly Problem[]): string {
   return problems.length === 0 ? wellText(findings) : problems.map(problemText).join('\n\n');
 }
@@ -197,17 +190,34 @@ export function noteText(note: string): string {
   return wrap(`Note: ${printable(note)}`, '', columns).join('\n');
 }
 
-function wellText({ kafka, nodes }: Findings): string {
+function wellText(findings: Findings): string {
+  const { kafka, nodes } = findings;
   const { brokers, partitions } = kafka as ClusterState;
   const who = [count(brokers.length, 'broker'), ...(nodes.length === 0 ? [] : [count(nodes.length, 'node')])];
   const copies = `All copies of ${count(partitions.length, 'partition')} are in sync`;
-  return wrap(`All is well: ${who.join(' and ')}. ${copies}.`, '', columns).join('\n');
+  const text =
+    gapsOf(findings).length > 0
+      ? `No problem was found in ${who.join(' and ')}, but not everything could be checked. ${copies}.`
+      : `All is well: ${who.join(' and ')}. ${copies}. ${answeringText(countCopies(findings))}`;
+  return wrap(text, '', columns).join('\n');
+}
+
+function answeringText(tables: readonly CountedTable[]): string {
+  if (tables.length === 0) return 'The nodes have no tables.';
+  const least = count(leastAnswering(tables), 'node');
+  return `Each partition of ${count(tables.length, 'table')} has at least ${least} answering with current data.`;
+}
+
+function leastAnswering(tables: readonly CountedTable[]): number {
+  const counts = tables.flatMap(({ partitions }) => partitions.map(({ answering }) => answering.length));
+  return counts.reduce((least, each) => Math.min(least, each));
 }
 
 function kafkaTables(
   { brokers, partitions }: ClusterState,
   controllers: readonly ControllerState[],
   nodes: readonly NodeState[],
+  counted: readonly CountedTable[],
 ): string[] {
   const states = { responding: 'up', silent: 'SILENT', away: 'DOWN' };
   const brokerRows = brokers.map(({ id, address, state }) => [
@@ -225,16 +235,22 @@ function kafkaTables(
   ]);
   const tableRows = [...topicsByLabel(nodes)].sort().map(([table, name]) => {
     const own = partitions.filter(({ topic }) => topic === name);
-    if (own.length === 0) return [table, undefined, undefined, undefined];
+    if (own.length === 0) return [table, undefined, undefined, undefined, undefined];
     const copies = (pick: (partition: PartitionState) => readonly number[]) =>
       Math.min(...own.map((partition) => pick(partition).length));
     const inSync = `${copies((each) => each.inSync)} of ${copies(({ replicas }) => replicas)}`;
-    return [table, own.length, inSync, shorten(own.map(({ leader }) => leader ?? 'none').join())];
+    const tables = counted.filter(({ topic }) => topic === name);
+    const isCounted =
+      tables.length > 0 && tables.every((each) => each.partitions.every(({ unchecked }) => unchecked.length === 0));
+    const leaders = shorten(own.map(({ leader }) => leader ?? 'none').join());
+    return [table, own.length, inSync, leaders, isCounted ? leastAnswering(tables) : undefined];
   });
   return [
     textTable(['BROKER', 'ADDRESS', 'STATE', 'LEADS', 'IN SYNC', 'BEHIND'], brokerRows),
     ...(controllerRows.length === 0 ? [] : [textTable(['CONTROLLER', 'STATE', 'BEHIND'], controllerRows)]),
-    ...(tableRows.length === 0 ? [] : [textTable(['TABLE', 'PARTITIONS', 'COPIES IN SYNC', 'LEADERS'], tableRows)]),
+    ...(tableRows.length === 0
+      ? []
+      : [textTable(['TABLE', 'PARTITIONS', 'COPIES IN SYNC', 'LEADERS', 'ANSWERING'], tableRows)]),
   ];
 }
 
@@ -254,12 +270,17 @@ function topicsByLabel(nodes: readonly NodeState[]): Map<string, string> {
 }
 
 function nodeTable(nodes: readonly NodeState[]): string {
-  const rows = nodes.map(({ id, health }) =>
+  const rows = nodes.map(({ id, health, copies }) =>
     typeof health === 'string'
-      ? [id, 'SILENT', undefined]
-      : [id, stateText(health), health.partitions.reduce((sum, { lag }) => sum + lag, 0)],
+      ? [id, 'SILENT', undefined, undefined]
+      : [id, stateText(health), health.partitions.reduce((sum, { lag }) => sum + lag, 0), ageText(copies)],
   );
-  return textTable(['NODE', 'STATE', 'BEHIND'], rows);
+  return textTable(['NODE', 'STATE', 'BEHIND', 'AGE'], rows);
+}
+
+function ageText(copies: NodeState['copies']): string | undefined {
+  const ages = typeof copies === 'object' ? copies.topics.flatMap(({ ageMs }) => ageMs ?? []) : [];
+  return ages.length === 0 ? undefined : duration(Math.max(...ages));
 }
 
 function stateText({ ready, state, logAnswers }: Health): string {
@@ -269,25 +290,6 @@ function stateText({ ready, state, logAnswers }: Health): string {
 
 function missingReplicas({ replicas, inSync }: PartitionState): number[] {
   return replicas.filter((id) => !inSync.includes(id));
-}
-
-/** Lists partitions by topic, as in `orders 0-2, 5; prices 1`. Kafka's own topics come last. */
-function nameAll(partitions: readonly PartitionState[]): string {
-  const topics = [...new Set(partitions.map(({ topic }) => topic))];
-  const inOrder = [...topics.filter((topic) => !isInternal(topic)), ...topics.filter(isInternal)];
-  const names = inOrder.slice(0, namedMax).map((topic) => {
-    const own = partitions.filter((each) => each.topic === topic);
-    return `${topic} ${ranges(own.map(({ partition }) => partition))}`;
-  });
-  const more = inOrder.length - namedMax;
-  return more > 0 ? `${names.join('; ')}; and ${count(more, 'more topic')}` : names.join('; ');
-}
-
-/** Writes sorted numbers as ranges, such as `0-2, 5`. */
-function ranges(numbers: readonly number[]): string {
-  const starts = numbers.filter((number) => !numbers.includes(number - 1));
-  const ends = numbers.filter((number) => !numbers.includes(number + 1));
-  return starts.map((start, i) => (ends[i] === start ? start : `${start}-${ends[i]}`)).join(', ');
 }
 
 function unique(ids: readonly number[]): number[] {

@@ -1,4 +1,5 @@
 import { parseHeartbeat } from '../../cluster/membership/log-topic/heartbeat.ts';
+import { registeredIds } from '../../cluster/membership/zookeeper/registered-ids.ts';
 import { askHealth } from '../../cluster/peer.ts';
 import { PeerHttp, type PeerRequestError, urlOf } from '../../cluster/peer-http.ts';
 import { clusterState, controllerStates, lastValues } from '../../kafka/cluster-state.ts';
@@ -6,29 +7,46 @@ import type { Brokers } from '../../kafka/connection/brokers.ts';
 import { WireClientError } from '../../kafka/connection/client-error.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { membersSuffix } from '../../runtime/access.ts';
-import { systemClock, unlessAborted } from '../../runtime/clock.ts';
+import { pause, systemClock, unlessAborted } from '../../runtime/clock.ts';
 import { canonicalHostPort } from '../../runtime/host-port.ts';
-import { UsageError } from '../../runtime/options/read-options.ts';
+import { UsageError, type ValuesOf } from '../../runtime/options/read-options.ts';
+import { options } from '../../server/config/options.ts';
 import { diagnosisOf } from '../kafka/login-fault.ts';
 import { withBrokers } from '../kafka/with-brokers.ts';
 import type { Findings, NodeState } from './findings.ts';
+import { askCopies, askEnds } from './status-copies.ts';
 import { askTroubles } from './status-nodes.ts';
+import { isBehind } from './status-proof.ts';
 import { askTables } from './status-swaps.ts';
 
 /** The timeout for an answer from a broker or a node. It is longer than a healthy server needs under load. */
 export const patienceMs = 3_000;
+const askAgainMs = 250;
+
+/** The flags by which `status` and `doctor` find nodes that write no heartbeats. */
+export const registryFlags = {
+  peers: {
+    ...options.peers,
+    help: 'Addresses of all nodes, if they use PEERS. It is a problem if one does not respond.',
+  },
+  zookeeperHost: {
+    ...options.zookeeperHost,
+    help: 'ZooKeeper servers that list the nodes, if they use ZOOKEEPER_HOST.',
+  },
+} as const;
 
 /**
- * Returns the state of Kafka and the nodes. It asks the nodes that `names` lists as HOST:PORT, and those that announce
- * themselves in Kafka. With `clusterName`, only the announcements of that cluster count. If it has no node, the nodes
- * of all clusters count, because other programs set the variable CLUSTER_NAME too.
+ * Returns the state of Kafka and the nodes. It asks the nodes that `names` lists as HOST:PORT, those of `peers` or
+ * ZooKeeper, and those that announce themselves in Kafka. With `clusterName`, only the announcements of that cluster
+ * count. If it has no node, the nodes of all clusters count, because other programs set the variable CLUSTER_NAME too.
  */
 export async function survey(
   connection: KafkaConnection,
   names: readonly string[],
-  clusterName?: string,
+  { clusterName, peers, zookeeperHost }: ValuesOf<typeof registryFlags> & { readonly clusterName: string | undefined },
 ): Promise<Findings> {
   const named = names.map(addressOf);
+  const registered = peers?.map(addressOf) ?? (zookeeperHost ? registeredIds(zookeeperHost, patienceMs) : []);
   const controllers = withBrokers(connection, 'ask the controllers', (brokers) =>
     unlessAborted(
       controllerStates(brokers).then((states) => ({ states })),
@@ -46,16 +64,20 @@ export async function survey(
     const topics = typeof kafka === 'string' ? [] : kafka.partitions.map(({ topic }) => topic);
     const heard = await announced(brokers, [...new Set(topics)]);
     const members = [...heard].filter(([, { firstTopic }]) => firstTopic === clusterName).map(([id]) => id);
-    const ids = [...new Set([...named, ...(members.length > 0 ? members : heard.keys())])].sort();
+    const listed = await registered;
+    const isFound =
+      clusterName !== undefined && (members.length > 0 || typeof listed === 'string' || listed.length > 0);
+    const others = [...(typeof listed === 'string' ? [] : listed), ...(isFound ? members : heard.keys())];
+    const ids = [...new Set([...named, ...others])].sort();
     const nodes = ids.map(async (id): Promise<NodeState> => {
       const health = await fromNode(id, (http) => askHealth(http, patienceMs));
       const node = { id, health, heardMs: undefined, ...heard.get(id) };
       if (typeof health === 'string') return node;
-      const [served, listed] = await Promise.all([
+      const [served, told] = await Promise.all([
         fromNode(id, (http) => askTables(http, patienceMs)),
         fromNode(id, (http) => askTroubles(http, patienceMs)),
       ]);
-      const troubles = typeof listed === 'string' ? { troubles: listed } : listed;
+      const troubles = typeof told === 'string' ? { troubles: told } : told;
       return { ...node, ...(typeof served === 'object' && { served }), ...troubles };
     });
     return {
@@ -63,10 +85,37 @@ export async function survey(
       ...(isLoginRefused && { isLoginRefused }),
       ...(found && { loginAdvice: found.advice }),
       controllers: await controllers,
-      ...(clusterName !== undefined && members.length === 0 && { unknownCluster: clusterName }),
-      nodes: byOwnIds(await Promise.all(nodes)),
+      ...(clusterName !== undefined && !isFound && { unknownCluster: clusterName }),
+      ...(typeof listed === 'string' && { registryFault: listed }),
+      ...(await withCopies(byOwnIds(await Promise.all(nodes)), typeof kafka === 'string' ? undefined : brokers)),
     };
   });
+}
+
+/**
+ * Asks Kafka for the ends of the nodes' topics, and then each node for its copies. A node that is behind is asked again
+ * for a while, because under load every node is behind for a moment.
+ */
+async function withCopies(
+  nodes: readonly NodeState[],
+  brokers: Brokers | undefined,
+): Promise<Pick<Findings, 'nodes' | 'ends'>> {
+  const topics = new Set(nodes.flatMap(({ served = [] }) => served.map(({ topic }) => topic)));
+  const asked =
+    brokers && [...topics].map(async (topic) => [topic, await askEnds(brokers, topic, patienceMs)] as const);
+  const ends = new Map(await Promise.all(asked ?? []));
+  const endsAtMs = performance.now();
+  const askNode = async (node: NodeState): Promise<NodeState> => {
+    if (typeof node.health === 'string') return node;
+    for (;;) {
+      const isLast = performance.now() - endsAtMs >= patienceMs;
+      const told = await fromNode(node.address ?? node.id, (http) => askCopies(http, patienceMs, endsAtMs));
+      const found = { ...node, ...(typeof told === 'string' ? { copies: told } : told) };
+      if (isLast || !isBehind(found, ends)) return found;
+      await pause(systemClock, askAgainMs);
+    }
+  };
+  return { nodes: await Promise.all(nodes.map(askNode)), ends };
 }
 
 /** Returns a node's address as HOST:PORT. It also accepts a URL, as `--node` does. */

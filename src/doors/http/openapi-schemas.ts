@@ -517,6 +517,19 @@ export const schemas = {
     peers: object({ known: integer, reachable: integer }),
   }),
   Troubles: object({ troubles }),
+  Copies: open({
+    'ageMaxMs?': long,
+    peers: integer,
+    topics: listOf(
+      open({
+        topic: string,
+        ready: boolean,
+        lookUp: string,
+        ...optional({ topicId: string, ageMs: long, lookUpInAllParts: string }),
+        partitions: listOf(open({ partition: integer, position: long, 'ageMs?': long })),
+      }),
+    ),
+  }),
   Tables: open({ tables: listOf(tableStatus), 'viewsLackingClaims?': listOf(string), 'troubles?': troubles }),
   Cluster: object({
     members: listOf(

@@ -37,6 +37,7 @@ export interface OwnFacts extends Pick<NodeFacts, 'version' | 'settings' | 'maxM
   readonly demo?: object | undefined;
   /** The default of the parameter `strict` of `/health/ready`. */
   readonly isReadinessStrict?: boolean;
+  readonly readyLagMaxMs?: number;
 }
 
 /** The parts of the node that handlers need besides the request. */

@@ -6,6 +6,7 @@ import { withoutAge } from '../../support/clients/ages.ts';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
+import { runCli } from '../../support/nodes/cli-process.ts';
 import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 import { NodeProcess } from '../../support/nodes/node-process.ts';
 import type { NodeKind, RunningNode } from '../../support/nodes/running-node.ts';
@@ -166,6 +167,21 @@ describe('nodes on one machine', function () {
     silent.close();
     expect(node.output).to.not.include('connected to Kafka at');
     expect(node.output).to.not.include('/rpc, topic');
+  });
+
+  it('are found in ZooKeeper by "bitacora status", which notes if it cannot ask there', async () => {
+    const topic = freshTopicName('cluster-status');
+    const own = { ...ways.ZooKeeper!(), CLUSTER_NAME: topic };
+    const status = async (variables: Record<string, string>) => {
+      const { stdout } = await runCli(kafka, ['status', '--json'], '', variables);
+      return JSON.parse(stdout.toString()) as { allIsWell: boolean; problems: { problem: string }[]; notes: string[] };
+    };
+    expect((await status(own)).problems[0]!.problem).to.include('has no running node');
+    const node = await (await start(topic, own)).ready();
+    await node.until(async () => (await status(own)).allIsWell);
+    const unchecked = await status({ ...own, ZOOKEEPER_HOST: `127.0.0.1:${await freePort()}` });
+    expect(unchecked).to.deep.include({ allIsWell: false, problems: [] });
+    expect(unchecked.notes[0]).to.include('ZooKeeper does not list the nodes');
   });
 
   it('have their Avro sockets in ZooKeeper, where clients of the original bitacora look for them', async () => {

@@ -163,7 +163,8 @@ export class TroubleStage {
       : runCli(this.broker, words, '', this.login));
     expect(stdout.length, stderr).to.be.greaterThan(0);
     const { problems, notes = [] } = JSON.parse(stdout.toString());
-    return { code, problems, notes: notes.filter((note: string) => !note.includes('has skipped')) };
+    // The command is given only one node of the story.
+    return { code, problems, notes: notes.filter((note: string) => !/has skipped|To check all nodes/.test(note)) };
   }
 }
 

@@ -1,8 +1,10 @@
 import type { ServerResponse } from 'node:http';
+import type { Member } from '../../../cluster/cluster.ts';
 import { writeProtocol } from '../../../cluster/owner-calls.ts';
 import { typeListOf } from '../../../formats/documents/types/types.ts';
 import { envelopeRatio } from '../../../formats/formats.ts';
 import { retentionEffect } from '../../../kafka/follow/retention.ts';
+import { type Copies, topicCopies } from '../../../node/copies.ts';
 import type { ClientTables, Need } from '../../../node/tables.ts';
 import { knowsOf, prefixesOf, seesStatus } from '../../../runtime/access.ts';
 import { unlessAborted } from '../../../runtime/clock.ts';
@@ -94,6 +96,15 @@ export const pages = {
       sendJson(response, { troubles: troublesIn(api) });
     },
     { schema: 'Troubles' },
+  ),
+  // This page needs no login either. The node does the look-ups itself, and reports only whether they have worked.
+  ...page(
+    '/health/copies',
+    'copies',
+    'nothing',
+    'The age of the node’s copies, and the outcome of a look-up in each, for “bitacora status”.',
+    showCopies,
+    { schema: 'Copies' },
   ),
   ...page('/metrics', 'metrics', 'status', 'Metrics in Prometheus’ text format.', showMetrics, {
     mediaType: 'text/plain',
@@ -210,6 +221,16 @@ function readinessOf(table: Table, { changes }: ApiContext['tables']) {
   };
 }
 
+async function showCopies({ tables, cluster, facts }: ApiContext, response: ServerResponse): Promise<void> {
+  const topics = await topicCopies(tables);
+  const peers = cluster.members().filter((member) => responds(member) && member.state !== 'draining').length;
+  sendJson(response, { ageMaxMs: facts.readyLagMaxMs, peers, topics } satisfies Copies);
+}
+
+function responds({ state }: Member): boolean {
+  return !['unreachable', 'misaddressed', 'foreign', 'unknown'].includes(state);
+}
+
 async function showNode({ tables, cluster, facts }: ApiContext, response: ServerResponse): Promise<void> {
   // Wait at most a second for split keys. In a very large table, the search continues, and a later request gets its
   // result.
@@ -219,9 +240,7 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Server
   );
   const { version, settings, maxMessageBytes, memory } = facts;
   const members = cluster.members();
-  const reachable = members.filter(
-    ({ state }) => !['unreachable', 'misaddressed', 'foreign', 'unknown'].includes(state),
-  );
+  const reachable = members.filter(responds);
   const better = tables.all.flatMap(({ topic, samples: { betterFormats } }) =>
     betterFormats === undefined ? [] : [[topic, betterFormats]],
   );

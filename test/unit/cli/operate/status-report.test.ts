@@ -1,11 +1,14 @@
 import { expect } from 'chai';
-import type { Findings, NodeState } from '../../../../src/cli/operate/findings.ts';
+import type { Findings, NodeCopies, NodeState } from '../../../../src/cli/operate/findings.ts';
+import { parseCopies } from '../../../../src/cli/operate/status-copies.ts';
 import { parseTroubles } from '../../../../src/cli/operate/status-nodes.ts';
 import { clusterProblems, problemsOf, reportText } from '../../../../src/cli/operate/status-report.ts';
 import { parseTables } from '../../../../src/cli/operate/status-swaps.ts';
 import type { Health } from '../../../../src/cluster/health.ts';
 import type { BrokerState, PartitionState } from '../../../../src/kafka/cluster-state.ts';
+import type { TopicCopy } from '../../../../src/node/copies.ts';
 import { troubleTable } from '../../../../src/runtime/troubles.ts';
+import { Shard } from '../../../../src/table/shard.ts';
 
 const brokers = [1, 2, 3].map((id): BrokerState => ({ id, address: `kafka${id}:19092`, state: 'responding' }));
 const controllers = [101, 102, 103].map((id) => ({ id, isLeader: id === 102, behind: 0, isSilent: false }));
@@ -35,10 +38,28 @@ function node(id: string, health: Partial<Health> | string = {}): NodeState {
   return { id, health: typeof health === 'string' ? health : { ...whole, ...health }, heardMs: 12_000 };
 }
 
+/** A node of the cluster "prices" that reports its copy. Unless `copy` says otherwise, that has reached the ends. */
+function proving(id: string, copy: Partial<TopicCopy> = {}, health: Partial<Health> = {}, peers = 0): NodeState {
+  const current = { topic: 'prices', ready: true, ageMs: 900, lookUp: 'ok', partitions: at(7, 900) };
+  const copies = { ageMaxMs: 5_000, peers, afterEndsMs: 3_000, topics: [{ ...current, ...copy }] };
+  return { ...older(id, health), copies };
+}
+
+/** A node of 0.5.0. */
+function older(id: string, health: Partial<Health> = {}): NodeState {
+  return { ...node(id, health), firstTopic: 'prices', served: [{ table: 'prices', topic: 'prices' }], troubles: [] };
+}
+
+/** The partitions of a copy, of which the last has this position and age. */
+function at(position: number, ageMs: number | undefined): TopicCopy['partitions'] {
+  return [...[0, 1].map((partition) => ({ partition, position: 7, ageMs: 900 })), { partition: 2, position, ageMs }];
+}
+
 const well: Findings = {
   kafka: { brokers, partitions },
   controllers,
-  nodes: [node('node1:8082'), node('node2:8082')],
+  nodes: [proving('node1:8082'), proving('node2:8082')],
+  ends: new Map([['prices', { topicId: undefined, ends: [7, 7, 7] }]]),
 };
 
 const report = (findings: Findings): string => reportText(findings, problemsOf(findings));
@@ -51,7 +72,8 @@ const withPartitions = (change: Partial<PartitionState>, state: BrokerState['sta
 
 describe('the report of bitacora status', () => {
   it('says in one line that all is well, and shows who does what', () => {
-    expect(report(well)).to.equal(`All is well: 3 brokers and 2 nodes. All copies of 3 partitions are in sync.
+    expect(report(well)).to.equal(`All is well: 3 brokers and 2 nodes. All copies of 3 partitions are in sync. Each
+partition of 1 table has at least 2 nodes answering with current data.
 
 BROKER  ADDRESS       STATE  LEADS  IN SYNC  BEHIND
      1  kafka1:19092  up         1        3       0
@@ -63,19 +85,67 @@ CONTROLLER  STATE     BEHIND
        102  leader         0
        103  follower       0
 
-TABLE   PARTITIONS  COPIES IN SYNC  LEADERS
-prices           3  3 of 3          1,2,3
+TABLE   PARTITIONS  COPIES IN SYNC  LEADERS  ANSWERING
+prices           3  3 of 3          1,2,3            2
 
-NODE        STATE  BEHIND
-node1:8082  ready       0
-node2:8082  ready       0`);
+NODE        STATE  BEHIND  AGE
+node1:8082  ready       0  1 s
+node2:8082  ready       0  1 s`);
+  });
+
+  it('counts a copy only if it is ready, answers, is young enough, and has what its age promises', () => {
+    const faultOf = (copy: Partial<TopicCopy>) =>
+      problemsOf({ ...well, nodes: [proving('a:1'), proving('b:1', copy)] })
+        .map(({ problem }) => problem.replace('Node b:1, table "prices": ', ''))
+        .join();
+    expect(faultOf({ ready: false })).to.equal('The table is not ready.');
+    expect(faultOf({ lookUp: 'timeout' })).to.equal('A look-up fails (timeout).');
+    expect(faultOf({ partitions: at(7, 6_000) })).to.match(/^Its copy of partition 2 is 6 s old/);
+    expect(faultOf({ partitions: at(7, undefined) })).to.match(/^Its copy of partition 2 is of unknown age/);
+    expect(faultOf({ partitions: at(6, 900) })).to.match(/^Its copy of partition 2 passes for current, but lacks/);
+    expect(faultOf({ partitions: at(7, 900).slice(0, 2) })).to.match(/^Its copy of partition 2 passes for current/);
+    expect(faultOf({ partitions: at(6, 4_000) })).to.equal('');
+    expect(problems({ nodes: [proving('a:1', { partitions: at(7, 6_000) })] })[0]).to.match(
+      /^No node answers with current data for 1 partition: prices 2\./,
+    );
+  });
+
+  it('accepts no copy that is older than 10 s, whatever the node allows', () => {
+    const patient = proving('a:1', { partitions: at(7, 11_000) });
+    const nodes = [{ ...patient, copies: { ...(patient.copies as NodeCopies), ageMaxMs: 30_000 } }];
+    expect(problems({ nodes })[1]).to.include('is 11 s old');
+  });
+
+  it('has a note in place of "All is well" for what it could not check', () => {
+    const shard = (index: number) => ({ shard: new Shard(index, 2, 1) });
+    const gaps: [Partial<Findings>, string][] = [
+      [{ nodes: [] }, 'No node was found'],
+      [{ nodes: [proving('a:1', {}, shard(0), 1), older('b:1', shard(1))] }, 'of node b:1 were not checked'],
+      [{ nodes: [{ ...proving('a:1', {}, shard(0), 1), firstTopic: undefined }] }, 'Node a:1 works with 1 more node'],
+      [{ ends: new Map([['prices', 'it is forbidden']]) }, 'topic "prices" were not counted: it is forbidden'],
+    ];
+    for (const [changed, note] of gaps) {
+      expect(report({ ...well, ...changed }).replace(/\s+/g, ' '))
+        .to.match(/^No problem was found in 3 brokers.*, but not everything could be checked/)
+        .and.include(note);
+    }
+    expect(problems({ nodes: [older('b:1', shard(1))] })[0]).to.match(/prices 0, 2\. → .* SHARD=0\/2\.$/);
+  });
+
+  it('takes only well-formed copies from a node', () => {
+    const { afterEndsMs: _, ...copies } = proving('a:1').copies as NodeCopies;
+    const text = JSON.stringify(copies);
+    expect(JSON.stringify(parseCopies(text))).to.equal(text);
+    for (const bad of ['<html>', 'null', text.replace('"ok"', '"\\u001b[2J"'), text.replace(':7', ':"7"')]) {
+      expect(parseCopies(bad), bad).to.equal(undefined);
+    }
   });
 
   it('begins with the problems, within 80 columns', () => {
     const text = report({
       kafka: withPartitions({ leader: 1, inSync: [1, 2] }),
       controllers,
-      nodes: [node('node1:8082'), node('node2:8082', 'does not respond')],
+      nodes: [proving('node1:8082'), node('node2:8082', 'does not respond')],
     });
     expect(
       text.slice(0, text.indexOf('BROKER')),

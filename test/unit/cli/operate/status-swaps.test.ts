@@ -24,7 +24,7 @@ describe('swaps in bitacora status', () => {
       node('b:1', 'old', { state: 'reading' }),
       node('c:1', 'old', { state: 'waiting', reason: 'its file has the old topic' }),
     );
-    expect(text).to.match(/^All is well/);
+    expect(text).to.match(/^No problem was found/);
     expect(text.split('\n').slice(-5)).to.deep.equal([
       'Table "prices" is switching to topic "new". Nodes that have switched: 1 of 3. It takes no writes meanwhile.',
       'NODE SERVES TOPIC SWAP',

@@ -256,6 +256,7 @@ describe('/openapi.json', () => {
       Readiness: '/health/ready',
       NodeFacts: '/health/node',
       Troubles: '/health/troubles',
+      Copies: '/health/copies',
       Tables: '/tables',
     };
     for (const [name, path] of Object.entries({ ...pages, Cluster: '/cluster', SlowQueries: '/queries/slow' })) {
