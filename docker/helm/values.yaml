@@ -123,6 +123,7 @@ cpu: 500m
 # Disk of each node for two snapshots, which make a restart quick.
 storage: 4Gi
 # How long a pod may take to stop. It needs up to 20 s, and the time for its last snapshots (bitacora_snapshot_duration_seconds).
+# The chart adds options.BITACORA_DRAIN_MS. If that variable comes from `envFrom`, add it here yourself.
 stopSeconds: 60
 # Storage class of all disks, by default that of the cluster.
 storageClass: ""

@@ -18,8 +18,8 @@ export interface Service {
 }
 
 /**
- * The time limits of `Services.stop`, all counted from its call. When a limit has passed, it stops waiting for that
- * service, and moves on to the next.
+ * The time limits of `Services.stop`, all counted from the end of its notice, or else from its call. When a limit has
+ * passed, it stops waiting for that service, and moves on to the next.
  */
 export interface StopLimits {
   readonly clock: Clock;
@@ -54,9 +54,12 @@ export class Services {
     return this.#running;
   }
 
-  /** Drains and stops the services. If one fails to stop, that is logged and the next one follows. */
-  stop(): Promise<void> {
-    this.#stopped ??= this.#end();
+  /**
+   * Drains and stops the services. If one fails to stop, that is logged and the next one follows. With `notice`, the
+   * services retire at once, but go on working until that promise resolves.
+   */
+  stop(notice?: Promise<void>): Promise<void> {
+    this.#stopped ??= this.#end(notice);
     return this.#stopped;
   }
 
@@ -68,7 +71,9 @@ export class Services {
     }
   }
 
-  async #end(): Promise<void> {
+  async #end(notice: Promise<void> | undefined): Promise<void> {
+    for (const service of this.#started) service.retire?.();
+    if (notice !== undefined) await notice;
     const limits = this.#limits;
     const sinceMs = limits?.clock.monotonicMs() ?? 0;
     const isInTime = async (work: Promise<unknown>, limitMs = 0): Promise<boolean> => {
@@ -77,7 +82,6 @@ export class Services {
       const leftMs = Math.max(0, sinceMs + limitMs - limits.clock.monotonicMs());
       return (await withDeadline(ended, leftMs, limits.clock)) ?? false;
     };
-    for (const service of this.#started) service.retire?.();
     // Wait for a start that is still in progress. Ignore its error here, because the caller of `run` handles it.
     await isInTime(
       this.#running.catch(() => {}),

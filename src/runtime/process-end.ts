@@ -5,7 +5,7 @@ import { standardOutput } from './log-output.ts';
  * The time limit for stopping. Even with the final flush of the log, a process ends within 15 s of a signal, unless
  * `delayExit` holds it.
  */
-const endWithinMs = 14_000;
+export const endWithinMs = 14_000;
 const lookEveryMs = 20;
 
 /**

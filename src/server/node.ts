@@ -28,7 +28,7 @@ import { type Service, Services, type StopLimits, together } from '../runtime/li
 import { standardOutput } from '../runtime/log-output.ts';
 import { createLogger, type Logger } from '../runtime/logger.ts';
 import { Metrics } from '../runtime/metrics.ts';
-import { exitWhenIdle, limitStopping, stopSignals } from '../runtime/process-end.ts';
+import { endWithinMs, exitWhenIdle, limitStopping, stopSignals } from '../runtime/process-end.ts';
 import { printableLines } from '../runtime/terminal-text.ts';
 import { logThreads } from '../runtime/thread-pool.ts';
 import { traceSettings } from '../runtime/trace-settings.ts';
@@ -70,8 +70,11 @@ export interface Node {
    * if the start fails.
    */
   run(): Promise<void>;
-  /** Responds to the requests in progress, then stops all parts of the node. */
-  stop(): Promise<void>;
+  /**
+   * Reports that the node is not ready, and goes on serving for `drainMs`, so that load balancers can notice. Then
+   * responds to the requests in progress, and stops all parts of the node. A call without `drainMs` ends that wait.
+   */
+  stop(drainMs?: number): Promise<void>;
 }
 
 export interface NodeOptions {
@@ -312,9 +315,17 @@ export function createNode(
     { ...stopLimits, clock },
   );
   const kafkaPlace = (): string => broker?.place ?? `Kafka at ${config.kafka.brokers.join(',')}`;
-  const stop = (): Promise<void> => {
+  const hurry = new AbortController();
+  const stop = (drainMs = 0): Promise<void> => {
     isStopping = true;
-    return services.stop();
+    if (drainMs === 0) {
+      hurry.abort();
+      return services.stop();
+    }
+    // A balancer of TCP connections, such as a Service of Kubernetes, can move a client only when it connects again.
+    http.endKeepAlive();
+    threads?.endKeepAlive();
+    return services.stop(pause(clock, drainMs, hurry.signal));
   };
   return { tables, http, avro, kafkaPlace, run: () => services.run(), stop };
 }
@@ -390,7 +401,7 @@ function schemaRegistry(
 /** Runs a node until a signal ends the process, or the node cannot go on. */
 export async function runNode(config: Config): Promise<void> {
   const logger = createLogger(config.logLevel, { terminal: process.stdout.isTTY });
-  const { nodeId, avroSocket, redisPort, sqlPort, tls } = config;
+  const { nodeId, avroSocket, redisPort, sqlPort, tls, drainMs } = config;
   const url = `${tls === undefined ? 'http' : 'https'}://${nodeId}`;
   const redis = redisPort === undefined ? '' : `, Redis at port ${redisPort}`;
   const sql = sqlPort === undefined ? '' : `, SQL at port ${sqlPort}`;
@@ -403,11 +414,12 @@ export async function runNode(config: Config): Promise<void> {
   const stop = (signal: NodeJS.Signals): void => {
     if (stopping || failed) process.exit(1);
     stopping = true;
-    logger.info(`${signal}: finishing current requests, then stopping; a second signal stops at once`);
+    const first = drainMs === 0 ? '' : `serving for another ${drainMs} ms without being ready, then `;
+    logger.info(`${signal}: ${first}finishing current requests, then stopping; a second signal stops at once`);
     // Let this timer keep the process alive until the shutdown has finished. The clock's timers would not prevent an
     // early exit.
-    limitStopping().ref();
-    node.stop().then(() => exitWhenIdle(failed ? 1 : 0), endWith);
+    limitStopping(drainMs + endWithinMs).ref();
+    node.stop(drainMs).then(() => exitWhenIdle(failed ? 1 : 0), endWith);
   };
   for (const signal of stopSignals) process.on(signal, stop);
 

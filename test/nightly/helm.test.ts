@@ -113,10 +113,16 @@ describe('the Helm chart', function () {
     }
   });
 
-  it('gives a pod stopSeconds to stop', async () => {
-    const { objects } = await render({ brokers: 'kafka:9092', stopSeconds: 300 });
-    const set = objects.find(({ kind }) => kind === 'StatefulSet');
-    expect(set).to.nested.include({ 'spec.template.spec.terminationGracePeriodSeconds': 300 });
+  it('gives a pod stopSeconds to stop, on top of BITACORA_DRAIN_MS', async () => {
+    for (const [values, seconds] of [
+      [{ stopSeconds: 300 }, 300],
+      [{ options: { BITACORA_DRAIN_MS: 90_500 } }, 151],
+      [{ stopSeconds: 20, options: { BITACORA_DRAIN_MS: '10000' } }, 30],
+    ] as const) {
+      const { objects } = await render({ brokers: 'kafka:9092', ...values });
+      const set = objects.find(({ kind }) => kind === 'StatefulSet');
+      expect(set).to.nested.include({ 'spec.template.spec.terminationGracePeriodSeconds': seconds });
+    }
   });
 
   it('gives the pods their account, place, Redis port and SQL port', async () => {

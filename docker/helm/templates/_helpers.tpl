@@ -28,6 +28,11 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{ dig "BITACORA_SQL_PROCESSES_MAX" 1 .Values.options | int }}
 {{- end }}
 
+{{/* BITACORA_DRAIN_MS in seconds, rounded up. A pod gets this time on top of stopSeconds. */}}
+{{- define "drainSeconds" -}}
+{{ div (add (dig "BITACORA_DRAIN_MS" 0 .Values.options | int) 999) 1000 }}
+{{- end }}
+
 {{- define "containerMemory" -}}
 {{- if .Values.sqlMemory -}}
 {{ add (include "mebibytes" .Values.memory) (mul (include "mebibytes" .Values.sqlMemory) (include "sqlProcesses" .)) }}Mi

@@ -106,7 +106,7 @@ spec:
             matchLabels: {{- include "selector" $ | nindent 14 }}
         {{- end }}
         {{- end }}
-      terminationGracePeriodSeconds: {{ .Values.stopSeconds | default 60 }}
+      terminationGracePeriodSeconds: {{ add (.Values.stopSeconds | default 60) (include "drainSeconds" .) }}
       containers:
         - name: node
           image: {{ .Values.image | quote }}

@@ -127,6 +127,11 @@ export class HttpServer implements Service {
     this.#retiring = true;
   }
 
+  /** Closes each connection after its next response. The server still accepts connections. */
+  endKeepAlive(): void {
+    this.#connections.endKeepAlive();
+  }
+
   /** Takes no new connections, responds to the current requests, and closes each connection after that. */
   async drain(): Promise<void> {
     this.#retiring = true;

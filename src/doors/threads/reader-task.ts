@@ -38,7 +38,7 @@ export type ThreadTables = readonly {
   readonly store?: SharedStore;
 }[];
 
-export type ToReaderThread = TunnelNews | 'drain' | 'stop' | { readonly tables: ThreadTables };
+export type ToReaderThread = TunnelNews | 'end keep-alive' | 'drain' | 'stop' | { readonly tables: ThreadTables };
 /** A thread's report after its start: undefined if it listens, and otherwise an error message for the user. */
 export type FromReaderThread = string | undefined;
 

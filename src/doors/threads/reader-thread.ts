@@ -52,6 +52,7 @@ const clients = new Map<number, Client>();
 let accepted = 0;
 let unsentBytes = 0;
 let isDraining = false;
+let keepsAlive = true;
 
 function takeTables(list: ThreadTables): void {
   const before = tables;
@@ -152,7 +153,7 @@ const httpServer = serve('http', task.httpIdleTimeoutMs, (socket) => {
   const respond = plainReads.responder(socket);
   return (bytes, mayRespond) => {
     const startedMs = clock.monotonicMs();
-    if (!mayRespond || !respond(bytes)) return bytes;
+    if (!mayRespond || !keepsAlive || !respond(bytes)) return bytes;
     addDuration(counts, (clock.monotonicMs() - startedMs) / 1_000);
     return undefined;
   };
@@ -188,6 +189,10 @@ port.on('message', (message: ToReaderThread) => {
   if (message === 'stop') {
     for (const client of clients.values()) client.cut();
     process.exit();
+  }
+  if (message === 'end keep-alive') {
+    keepsAlive = false;
+    return;
   }
   if (message !== 'drain' && 'tables' in message) return takeTables(message.tables);
   if (message !== 'drain') return void clients.get(message.client)?.hear(message);

@@ -110,6 +110,11 @@ export class ReaderThreads implements Service {
     await Promise.all(this.#counts.map((_, thread) => this.#start(thread)));
   }
 
+  /** Tells the threads to pass all HTTP requests to the main thread, whose responses close the connections. */
+  endKeepAlive(): void {
+    for (const worker of this.#workers.values()) worker.postMessage('end keep-alive' satisfies ToReaderThread);
+  }
+
   /** Tells the threads to accept no more connections, and to pass all requests to the main thread. */
   async drain(): Promise<void> {
     this.#stopping.abort();

@@ -235,6 +235,12 @@ export const options = {
     default: '65000',
     help: 'How long an idle HTTP connection stays open. Keep it above the time for which a load balancer reuses connections, or some requests get 502.',
   },
+  drainMs: {
+    env: 'BITACORA_DRAIN_MS',
+    type: milliseconds(0, 600_000),
+    default: '0',
+    help: 'How long a node goes on serving after SIGTERM while it reports that it is not ready. Set it above the time that your load balancer needs to notice.',
+  },
   allowedOrigins: {
     env: 'ALLOWED_ORIGINS',
     type: originList,

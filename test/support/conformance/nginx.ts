@@ -5,7 +5,16 @@ import { findPeer, PeerServer } from '../judges/peer-program.ts';
 import { Unavailable } from '../kafka/unavailable.ts';
 
 /** Starts nginx in front of a node. `settings` follow its `proxy_pass`. */
-export async function startNginx(node: { readonly port: number }, settings: string): Promise<PeerServer> {
+export function startNginx(node: { readonly port: number }, settings: string): Promise<PeerServer> {
+  return startNginxWith((port) => {
+    const server = `listen 127.0.0.1:${port}; location / { proxy_pass http://node; ${settings} }`;
+    // nginx keeps a connection only if `settings` also remove its `Connection: close`.
+    return `upstream node { server 127.0.0.1:${node.port}; keepalive 4; } server { ${server} }`;
+  });
+}
+
+/** Starts nginx. `httpBlockFor` returns the content of its `http` block, which must listen on the given port. */
+export async function startNginxWith(httpBlockFor: (port: number) => string): Promise<PeerServer> {
   const program = await findPeer({
     name: 'nginx',
     file: 'nginx',
@@ -17,10 +26,7 @@ export async function startNginx(node: { readonly port: number }, settings: stri
     program,
     async ({ port, folder }) => {
       const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
-      const server = `listen 127.0.0.1:${port}; location / { proxy_pass http://node; ${settings} }`;
-      // nginx keeps a connection only if `settings` also remove its `Connection: close`.
-      const upstream = `upstream node { server 127.0.0.1:${node.port}; keepalive 4; }`;
-      const http = `access_log off; ${paths.join(' ')} ${upstream} server { ${server} }`;
+      const http = `access_log off; ${paths.join(' ')} ${httpBlockFor(port)}`;
       const file = join(folder, 'nginx.conf');
       await writeFile(file, `daemon off; master_process off; pid pid; error_log stderr; events {} http { ${http} }`);
       return ['-p', folder, '-c', file];

@@ -28,7 +28,19 @@ function blocksOf(page: string, section?: string): CodeBlock[] {
 
 export function codeBlocks(
   page: string,
-  language: 'ts' | 'tsx' | 'js' | 'python' | 'java' | 'go' | 'sql' | 'text' | 'properties' | 'yaml',
+  language:
+    | 'ts'
+    | 'tsx'
+    | 'js'
+    | 'python'
+    | 'java'
+    | 'go'
+    | 'sql'
+    | 'text'
+    | 'properties'
+    | 'yaml'
+    | 'haproxy'
+    | 'nginx',
   section?: string,
 ): string[] {
   return blocksOf(page, section).flatMap((block) => (block.language === language ? [block.text] : []));

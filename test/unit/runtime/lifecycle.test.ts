@@ -1,5 +1,7 @@
 import { expect } from 'chai';
 import { type Service, Services, together } from '../../../src/runtime/lifecycle.ts';
+import { deferred } from '../../../src/runtime/promises.ts';
+import { nextTurn } from '../../../src/runtime/turns.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { keepingLogger } from '../../support/rigs/replica-rig.ts';
 
@@ -39,6 +41,19 @@ describe('services', () => {
     ]);
     expect(events.filter((event) => event.endsWith('done'))).to.have.length(4);
     expect(lines).to.deep.equal([]);
+  });
+
+  it('retire at once, but go on working until the notice has ended', async () => {
+    const one = services({ ...service('http'), retire: () => void events.push('retire http') });
+    await one.run();
+    events.splice(0);
+    const notice = deferred();
+    const stopped = one.stop(notice.promise);
+    await nextTurn();
+    expect(events).to.deep.equal(['retire http']);
+    notice.resolve();
+    await stopped;
+    expect(events).to.include.members(['drain http', 'stop http']);
   });
 
   it('need not know how to drain', async () => {

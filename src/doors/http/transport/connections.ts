@@ -106,16 +106,21 @@ export class Connections {
     this.#server.emit(this.#connectionEvent, socket);
   }
 
+  /** Closes each connection after its next response, which says so. */
+  endKeepAlive(): void {
+    this.#draining = true;
+    for (const socket of this.#sockets) this.#inputs.get(socket)!.closeShortWay();
+  }
+
   /** Takes no new connections, responds to the current requests, and closes each connection after that. */
   async drain(): Promise<void> {
-    this.#draining = true;
+    this.endKeepAlive();
     // Use `close` of node:net. That of node:http would end idle connections at once, even if their client has not read
     // its response yet.
     NetServer.prototype.close.call(this.#server);
     // Close connections that have sent nothing. `closeIdleConnections` would miss them, because node:http does not
     // count them as idle.
     for (const socket of this.#sockets) if (socket.bytesRead === 0) socket.destroy();
-    for (const socket of this.#sockets) this.#inputs.get(socket)!.closeShortWay();
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + drainWithinMs;
     while (this.#sockets.size > 0 && clock.monotonicMs() < deadlineMs) {

@@ -90,6 +90,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   accessFile: { text: 'access.txt', value: 'access.txt', bad: [] },
   recordAuthor: { text: 'true', value: true, bad: ['all', 'null'] },
   allowAnonymous: { text: 'true', value: true, bad: ['all', 'null'] },
+  drainMs: { text: '10000', value: 10_000, bad: ['-1', '600001'] },
   apiIdleTimeoutMs: { text: '620000', value: 620_000, bad: ['0'] },
   allowedOrigins: {
     text: 'https://app.example.com,http://localhost:3000',
