@@ -73,7 +73,7 @@ issuers: {}
 # names of the zones. Pods get the label topology.kubernetes.io/zone from Kubernetes 1.35 on; without it, nodes read from the leaders.
 rackFromZone: false
 
-# Let a new pod count as ready only when every table is usable, has sorted its keys and has built its indexes. An upgrade then stops at
+# Let a new pod count as ready only when a first look-up, scan or indexed query works on every table. An upgrade then stops at
 # the first pod that cannot serve some table (docs/PRODUCTION.md#health). It needs an image of 0.4.0 or newer.
 # With false, the nodes decide: options.BITACORA_DEFAULTS makes them strict, unless options.BITACORA_STRICT_READINESS is false.
 strictReadiness: false

@@ -54,6 +54,8 @@ export interface Format {
    * but may be able to later.
    */
   lacksSchema?(latin1: string, contentType?: string): boolean;
+  /** Returns the registry's URL path of the schema for which `lacksSchema` is true, or else undefined. */
+  lackedSchema?(latin1: string, contentType?: string): string | undefined;
   /** Says why a value that `lacksSchema` does so, if it only lacks what the setting `newestSchema` needs. */
   newestProblem?(latin1: string, contentType?: string): string | undefined;
   /** Returns the columns that hold JSON as text, according to the value's schema. */

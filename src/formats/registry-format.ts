@@ -157,11 +157,19 @@ export class RegistryFormat implements Format {
   }
 
   lacksSchema(latin1: string, contentType?: string): boolean {
-    const candidates = this.#candidates(latin1, contentType);
-    const answers = candidates.map(({ path }) => this.#options.registry.known(path));
-    const deciding = answers.find((answer) => !isAbsent(answer));
-    if (deciding === undefined || 'problem' in deciding) return deciding?.isFinal === false;
-    return isUnknown(this.#fillOf(candidates[answers.indexOf(deciding)]!, deciding));
+    return this.lackedSchema(latin1, contentType) !== undefined;
+  }
+
+  lackedSchema(latin1: string, contentType?: string): string | undefined {
+    if (this.#isPlain(latin1, contentType)) return undefined;
+    for (const candidate of this.#candidates(latin1, contentType)) {
+      const answer = this.#options.registry.known(candidate.path);
+      if (isAbsent(answer)) continue;
+      if ('problem' in answer) return answer.isFinal ? undefined : candidate.path;
+      const fill = this.#fillOf(candidate, answer);
+      return isUnknown(fill) ? fill.path : undefined;
+    }
+    return undefined;
   }
 
   newestProblem(latin1: string, contentType?: string): string | undefined {

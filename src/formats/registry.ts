@@ -6,7 +6,7 @@ import type { Codec } from './codec.ts';
 import type { ApicurioId } from './id-headers.ts';
 import { type Bundle, codecOf } from './registry/bundle.ts';
 import { glueRegionOf, isApicurio, type RegistryConnection, urlsOf } from './registry/connection.ts';
-import { AbsentError, BadResponseError, ForbiddenError, NoSchemaError } from './registry/fetch.ts';
+import { AbsentError, BadResponseError, ForbiddenError, NoSchemaError, RefusedError } from './registry/fetch.ts';
 import { GlueSource } from './registry/glue-source.ts';
 import { pathOf, subjectOfLatest } from './registry/paths.ts';
 import { SchemaFolder } from './registry/schema-folder.ts';
@@ -14,6 +14,7 @@ import { StatusError } from './registry/servers.ts';
 import { confluentSource, type SchemaSource } from './registry/source.ts';
 
 export { faultOf, type RegistryConnection, urlsOf } from './registry/connection.ts';
+export { latestOf } from './registry/paths.ts';
 
 export interface RegistryOptions {
   /** The folder that keeps schemas for when the registry is down. Without it, schemas are kept only in memory. */
@@ -54,6 +55,8 @@ export interface NoSchema {
   readonly isFinal: boolean;
   /** Whether the registry has answered that it has nothing at this path. */
   readonly isAbsent?: boolean;
+  /** Whether the registry works, but rejects the request for this schema. */
+  readonly isRefused?: boolean;
   /** Whether the login has no right to read the schema. */
   readonly isForbidden?: boolean;
 }
@@ -223,7 +226,11 @@ export class SchemaRegistry {
           // alone. Without access to the subject, the node cannot tell to which context (namespace of ids) the id
           // belongs, so such a copy could be a different schema.
           const last = await this.#lastKnown(path, { byIdAlone: !isForbidden });
-          return this.#remember(path, last ?? { ...failure(error), ...(isForbidden && { isForbidden }) }, latestMs);
+          const kind = {
+            ...(error instanceof RefusedError && { isRefused: true }),
+            ...(isForbidden && { isForbidden }),
+          };
+          return this.#remember(path, last ?? { ...failure(error), ...kind }, latestMs);
         }
         if (isOptional && error instanceof StatusError) return failure(error);
         outage = this.#goDown(error);

@@ -71,6 +71,16 @@ export class UsedSchemas {
     await Promise.all(paths.map((path) => this.#registry.refresh(path)));
   }
 
+  /** Asks the registry for the schema at this URL path, unless its answer is cached. Never rejects. */
+  async fetch(path: string): Promise<void> {
+    await this.#registry.find(path);
+  }
+
+  /** Returns the cached answer for a URL path of the registry. It does not record that the table uses the schema. */
+  peek(path: string): Answer {
+    return this.#registry.known(path);
+  }
+
   /**
    * Returns the cached answer for a URL path of the registry, without sending a request, and records that the table
    * uses this schema.

@@ -9,6 +9,7 @@ import type { RecordsMode } from '../sql/statement.ts';
 import { type Client, TableApi, type TableSample } from '../table/api/table-api.ts';
 import type { LogLimits, LogSource } from '../table/log/log-query.ts';
 import type { Table } from '../table/table.ts';
+import { Preparation } from './preparation.ts';
 
 /** The permission that a request needs: a right to the keys that it names, any valid token (`login`), or nothing. */
 export type Need = Right | 'login' | 'nothing';
@@ -83,6 +84,8 @@ export class Tables implements ClientTables {
   audit: AuditLog | undefined;
   /** The account in which the doors count what they hold for clients. Set it before a door is created. */
   memory = new WorkingMemory();
+  /** Returns why the node cannot check some logins yet, or undefined if it can. */
+  whyNoLogins: (() => string | undefined) | undefined;
   /** The additional tables that are open during a swap, besides those in `all`. Only a look-up by topic finds them. */
   #beside: readonly Table[] = [];
   #byName: ReadonlyMap<string, Table> = new Map();
@@ -195,8 +198,8 @@ export class Tables implements ClientTables {
 
   /**
    * Returns why a ready node cannot serve every kind of request yet, or undefined if it can. Once all tables have been
-   * complete, only the sorting of their keys still counts. A topic that becomes unusable, a new table or a new index
-   * concerns all nodes at once, and must not take them all out of service.
+   * complete, only the sorting of their keys still counts. A topic that becomes unusable, a new table, a new index or
+   * a registry that fails concerns all nodes at once, and must not take them all out of service.
    */
   whyNotComplete(): string | undefined {
     const counted = this.all.filter((table) => this.#completed?.has(table) ?? !this.changes.isLate(table));
@@ -204,14 +207,16 @@ export class Tables implements ClientTables {
       const { ready, reason = 'the table is not ready' } = table.status();
       const { keepsOrder, isOrdered } = table.store;
       if (ready && keepsOrder && !isOrdered) return `${table.name}: the node is sorting the keys`;
-      if (this.#completed !== undefined) continue;
-      if (!ready) return `${table.name}: ${reason}`;
-      if (table.indexes?.status.some(({ state }) => state === 'building')) {
-        return `${table.name}: the node is building the indexes`;
-      }
+      if (!ready && this.#completed === undefined) return `${table.name}: ${reason}`;
     }
-    this.#completed ??= new WeakSet(counted);
-    return undefined;
+    if (this.#completed !== undefined) return undefined;
+    // Every table is asked, because a question may begin work, and the tables can do theirs at the same time.
+    const [why = this.whyNoLogins?.()] = counted.flatMap((table) => {
+      const lack = Preparation.of(table).whyIncomplete();
+      return lack === undefined ? [] : [`${table.name}: ${lack}`];
+    });
+    if (why === undefined) this.#completed = new WeakSet(counted);
+    return why;
   }
 
   /**

@@ -15,6 +15,7 @@ import { SchemaRegistry } from '../formats/registry.ts';
 import { KafkaClient, type KafkaClientOptions } from '../kafka/client.ts';
 import { Access } from '../node/access.ts';
 import { TableKeeper } from '../node/keeper.ts';
+import { Preparation } from '../node/preparation.ts';
 import { Register } from '../node/swaps/register.ts';
 import { namesIn } from '../node/table-settings.ts';
 import type { Tables } from '../node/tables.ts';
@@ -135,10 +136,15 @@ export function createNode(
   const registry = schemaRegistry(config, clock, logger);
   memory.register(metrics);
   if (isProgram) memory.working.account.onLoad = fitHeapTo;
+  const open = tableOpener({ config, kafka, broker, registry, cluster, memory, clock, logger, metrics });
   const keeper = new TableKeeper({
     list: config.tables,
     source: config.tableSource,
-    open: tableOpener({ config, kafka, broker, registry, cluster, memory, clock, logger, metrics }),
+    open: (request) => {
+      const opened = open(request);
+      Preparation.of(opened.table);
+      return opened;
+    },
     register: config.hasTablesFromFile
       ? new Register({
           kafka,
@@ -173,6 +179,7 @@ export function createNode(
     path === undefined
       ? undefined
       : new Access({ path, clusterSecret, nodeId: self.id, tables, issuers, names, warningsAbout, clock, logger });
+  tables.whyNoLogins = () => access?.logins.whyNotReady;
   if (tableSource !== undefined && access !== undefined) {
     tableSource.onIssuers = (changed, changeTables) => {
       access.logins.changeIssuers(changed, changeTables);
@@ -200,7 +207,16 @@ export function createNode(
   const troubles = (): Trouble[] =>
     isStopping
       ? [trouble('shutting_down', 'the node is shutting down')]
-      : troublesOf([keeper, memory, cluster, access?.logins, audit, tls, ...(config.renewed ?? [])]);
+      : troublesOf([
+          keeper,
+          ...tables.all.map(Preparation.of),
+          memory,
+          cluster,
+          access?.logins,
+          audit,
+          tls,
+          ...(config.renewed ?? []),
+        ]);
   registerTroubles(metrics, troubles);
   const http = new HttpServer({
     tables,

@@ -57,7 +57,7 @@ export const headersAlias = 'record';
 export const keepHeaders = flag('Keep the headers of the present value, except ids and those that `headers` replaces.');
 export const strict: Parameter<boolean | undefined> = {
   ...flag(
-    'Also wait until every table is usable, has sorted its keys and has built its indexes. The default is the setting BITACORA_STRICT_READINESS.',
+    'Also wait until a first look-up, scan or indexed query works on every table. The default is the setting BITACORA_STRICT_READINESS.',
   ),
   schema: { type: 'boolean' },
   absent: undefined,

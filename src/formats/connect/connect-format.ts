@@ -103,6 +103,10 @@ export class ConnectFormat implements Format {
     return this.#options.framed?.lacksSchema(latin1, contentType) ?? false;
   }
 
+  lackedSchema(latin1: string, contentType?: string): string | undefined {
+    return this.#options.framed?.lackedSchema(latin1, contentType);
+  }
+
   newestProblem(latin1: string, contentType?: string): string | undefined {
     return this.#options.framed?.newestProblem(latin1, contentType);
   }

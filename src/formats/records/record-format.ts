@@ -126,6 +126,11 @@ class RecordFormat implements Format {
     return Boolean(this.#keys.value.lacksSchema?.(key) || this.#values.value.lacksSchema?.(value, contentType));
   }
 
+  lackedSchema(latin1: string, contentType?: string): string | undefined {
+    const [key, value] = textsOf(latin1);
+    return this.#values.value.lackedSchema?.(value, contentType) ?? this.#keys.value.lackedSchema?.(key);
+  }
+
   newestProblem(latin1: string, contentType?: string): string | undefined {
     return this.#values.value.newestProblem?.(textsOf(latin1)[1], contentType);
   }

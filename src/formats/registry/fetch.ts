@@ -16,8 +16,10 @@ export class AbsentError extends NoSchemaError {}
  * available.
  */
 export class BadResponseError extends Error {}
+/** The registry works, but rejects this request, as with a status from 400 to 499. */
+export class RefusedError extends BadResponseError {}
 /** The login has no right to read the schema. */
-export class ForbiddenError extends BadResponseError {}
+export class ForbiddenError extends RefusedError {}
 
 /** The registry's response for a schema. */
 interface Found {
@@ -123,7 +125,10 @@ export function bodyOf(response: Response, path: string): string {
       `it returned status 403 for /${shownPath(path)}; give the login the right to read that subject`,
     );
   }
-  if (status !== 200) throw new BadResponseError(`it returned status ${status} for /${shownPath(path)}`);
+  if (status !== 200) {
+    const problem = `it returned status ${status} for /${shownPath(path)}`;
+    throw status >= 400 && status < 500 ? new RefusedError(problem) : new BadResponseError(problem);
+  }
   if (body === undefined) throw new NoSchemaError(`The schema has more than ${responseBytesMax} bytes.`);
   return body;
 }

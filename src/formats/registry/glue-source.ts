@@ -2,7 +2,7 @@ import { type Clock, withDeadline } from '../../runtime/clock.ts';
 import { installCommand } from '../../runtime/package-file.ts';
 import type { Bundle } from './bundle.ts';
 import { glueRegionOf, type RegistryConnection, urlsOf } from './connection.ts';
-import { AbsentError, BadResponseError, ForbiddenError, NoSchemaError } from './fetch.ts';
+import { AbsentError, BadResponseError, ForbiddenError, NoSchemaError, RefusedError } from './fetch.ts';
 import { glueVersions, subjectOfLatest } from './paths.ts';
 import { responseBytesMax } from './servers.ts';
 import type { SchemaSource } from './source.ts';
@@ -145,7 +145,8 @@ function errorOf(error: Error & { readonly $metadata?: { readonly httpStatusCode
     return new ForbiddenError(`it denied access to the ${label}; allow the login glue:GetSchemaVersion`);
   }
   const returned = `it returned status ${status}${/^[A-Za-z]{1,60}Exception$/.test(name) ? ` (${name})` : ''}`;
-  if (name === 'InvalidInputException' || status === 500) return new BadResponseError(`${returned} for the ${label}`);
+  if (name === 'InvalidInputException') return new RefusedError(`${returned} for the ${label}`);
+  if (status === 500) return new BadResponseError(`${returned} for the ${label}`);
   return new Error(
     status > 500 || name === 'ThrottlingException' ? returned : `${returned}; check the login and region`,
   );

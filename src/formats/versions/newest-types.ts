@@ -9,6 +9,8 @@ import type { RowType } from './shape.ts';
 /** Says why the newest schema of a type is not known yet, and how to ask for it. */
 export interface Unknown {
   readonly problem: string;
+  /** The URL path of the latest schema that is needed. */
+  readonly path: string;
   ask(): Promise<unknown>;
 }
 
@@ -109,7 +111,7 @@ export class NewestTypes {
       if ('problem' in latest) {
         if (latest.isAbsent || latest.isForbidden) continue;
         const problem = registry.stateOf(path) === 'unasked' ? unasked : needed(latest.problem);
-        return { problem, ask: async () => registry.find(path) };
+        return { problem, path, ask: async () => registry.find(path) };
       }
       const newest = latest.type === schema.type ? versionAmong(this.typesOf(latest), type!) : undefined;
       if (newest?.name === type!.name) return { newest, latest, path };
@@ -127,7 +129,7 @@ export class NewestTypes {
     if (this.#confirmed.has(fingerprint)) return undefined;
     const confirm = (): undefined => void this.#confirmed.add(fingerprint);
     if (id !== undefined && id < latest.id! && registry.stateOf(path) === 'fresh') return confirm();
-    return { problem: unasked, ask: () => registry.refresh(path).then(confirm) };
+    return { problem: unasked, path, ask: () => registry.refresh(path).then(confirm) };
   }
 
   #ownType(version: Version): OwnType {

@@ -30,6 +30,8 @@ export class IssuerKeys {
    * reloaded.
    */
   all: ReadonlyMap<string, PublicKey> = new Map();
+  /** Whether the keys have been read at least once. */
+  wereRead = false;
   /** Whether the last fetch has failed. The issuer may then have keys that `all` lacks. */
   hasFailed = false;
   /**
@@ -44,6 +46,7 @@ export class IssuerKeys {
   readonly #file: WatchedFiles | undefined;
   readonly #fetching = new SharedWork();
   readonly #cooling = new SharedWork();
+  readonly #stopping = new AbortController();
   #cancelRefresh: (() => void) | undefined;
 
   /** Throws a `FatalError` if the file of keys cannot be used. */
@@ -56,6 +59,7 @@ export class IssuerKeys {
     this.#file = new WatchedFiles({ [option]: settings.keysFile });
     try {
       this.all = keysIn(this.#file.texts[0]!);
+      this.wereRead = true;
     } catch (error) {
       throw new FatalError(`${option} cannot be used: ${rootMessage(error)}`);
     }
@@ -65,7 +69,7 @@ export class IssuerKeys {
     const file = this.#file;
     if (file === undefined) {
       this.#cancelRefresh = this.#clock.after(refreshEveryMs, () => this.run());
-      void this.#fetch();
+      void (this.hasFailed ? this.#fetch() : this.#fetchUntilRead());
       return;
     }
     const failed = (error: unknown): void => this.#complain(error);
@@ -83,6 +87,7 @@ export class IssuerKeys {
   stop(): void {
     this.#file?.stop();
     this.#cancelRefresh?.();
+    this.#stopping.abort();
   }
 
   /** Resolves when the fetch that is under way has ended. */
@@ -105,10 +110,20 @@ export class IssuerKeys {
     void this.#cooling.join(() => pause(this.#clock, cooldownMs));
   }
 
+  /** Repeats a first fetch that fails, because a node that is not ready gets no JWTs that would cause another. */
+  async #fetchUntilRead(): Promise<void> {
+    const { signal } = this.#stopping;
+    for (await this.#fetch(); !this.wereRead; await this.#fetch()) {
+      await pause(this.#clock, cooldownMs, signal);
+      if (signal.aborted) return;
+    }
+  }
+
   #fetch(): Promise<void> {
     return this.#fetching.join(async () => {
       try {
         this.all = keysOfSet(await this.#get(await this.#discover()));
+        this.wereRead = true;
         if (this.hasFailed) this.#logger.info(`the keys of issuer "${this.#settings.name}" can be read again`);
         this.hasFailed = false;
         this.troubles = [];

@@ -99,6 +99,12 @@ export class Logins {
     return this.#issuers;
   }
 
+  /** Names an issuer whose keys the node has not read yet, so that its JWTs cannot log in. */
+  get whyNotReady(): string | undefined {
+    const issuer = this.#issuers.find(({ keys }) => !keys.wereRead);
+    return issuer && `the node has not read the keys of issuer "${issuer.name}" yet`;
+  }
+
   get troubles(): Trouble[] {
     return troublesOf([this.#options.list, ...this.#issuers.map(({ keys }) => keys)]);
   }

@@ -386,7 +386,7 @@ export const options = {
     env: 'BITACORA_STRICT_READINESS',
     type: boolean,
     default: 'false',
-    help: 'Make strict=true the default of /health/ready, which then waits until every table is usable, has sorted its keys and has built its indexes.',
+    help: 'Make strict=true the default of /health/ready, which then waits until a first look-up, scan or indexed query works on every table.',
   },
   readyFromSnapshot: {
     env: 'READY_FROM_SNAPSHOT',

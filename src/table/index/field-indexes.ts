@@ -151,7 +151,15 @@ export class FieldIndexes implements Listener, Indexes {
 
   /** Indexes the rows that came before their schema. Call it after a query, which has fetched what it needed. */
   replacePlaceholders(): void {
-    this.#placeholders.replaceSoon(this.all);
+    void this.#placeholders.replaceSoon(this.all);
+  }
+
+  /** Indexes the rows that came before their schema, and resolves when that is done. */
+  async withoutPlaceholders(): Promise<void> {
+    // A replacement that is under way may have begun before the schemas had arrived.
+    await this.#placeholders.replaceSoon(this.all);
+    this.#placeholders.mayExist = true;
+    await this.#placeholders.replaceSoon(this.all);
   }
 
   giveUpLargest(): void {

@@ -19,20 +19,24 @@ export class Placeholders {
   /** Set this when an index may have got a placeholder. */
   mayExist = false;
   readonly #options: PlaceholdersOptions;
-  #isReplacing = false;
+  #replacing: Promise<void> | undefined;
 
   constructor(options: PlaceholdersOptions) {
     this.#options = options;
   }
 
-  /** Replaces placeholders in later turns. It fetches no schema. */
-  replaceSoon(indexes: readonly FieldIndex[]): void {
-    if (this.mayExist && !this.#isReplacing) void this.#replace(indexes);
+  /** Replaces placeholders in later turns. It fetches no schema. Returns the work that is under way, if any. */
+  replaceSoon(indexes: readonly FieldIndex[]): Promise<void> | undefined {
+    if (this.mayExist) {
+      this.#replacing ??= this.#replace(indexes).finally(() => {
+        this.#replacing = undefined;
+      });
+    }
+    return this.#replacing;
   }
 
   async #replace(indexes: readonly FieldIndex[]): Promise<void> {
     this.mayExist = false;
-    this.#isReplacing = true;
     for (const index of indexes) {
       if (!index.texts.mayBeginWith(sections.unindexed.charCodeAt(0))) continue;
       for (let id: number | undefined = 0; id !== undefined; ) {
@@ -41,7 +45,6 @@ export class Placeholders {
         this.#options.memory?.takeBack();
       }
     }
-    this.#isReplacing = false;
   }
 
   /** Works for one turn. Returns the id from which to go on, or undefined at the end or at a missing schema. */

@@ -1,0 +1,104 @@
+import { latestOf } from '../formats/registry.ts';
+import { pause } from '../runtime/clock.ts';
+import { getOrAdd } from '../runtime/maps.ts';
+import { type Trouble, trouble } from '../runtime/troubles.ts';
+import type { Table } from '../table/table.ts';
+import { RowSchemas } from './row-schemas.ts';
+
+const lookEveryMs = 50;
+/** An estimate of the memory that the index of decoded keys takes for a key that is a number. */
+const keyIndexBytesPerKey = 32;
+
+/** One attempt to fetch a table's schemas. A new attempt begins whenever the table has read its topic anew. */
+interface Attempt {
+  readonly schemas: RowSchemas;
+  readonly abort: AbortController;
+  isDone: boolean;
+}
+
+/**
+ * Does the work that a ready table would put off until a request needs it, if that request could then fail or get raw
+ * bytes. The strict check of readiness waits for this work. docs/reference/RUNTIME.md lists all work that is put off.
+ */
+export class Preparation {
+  static readonly #all = new WeakMap<Table, Preparation>();
+  readonly #table: Table;
+  #attempt: Attempt | undefined;
+
+  /** Returns the table's preparation. After the first call, it fetches schemas as soon as the table has caught up. */
+  static of(table: Table): Preparation {
+    return getOrAdd(Preparation.#all, table, () => new Preparation(table));
+  }
+
+  private constructor(table: Table) {
+    this.#table = table;
+    const giveUp = (): void => {
+      this.#attempt?.abort.abort();
+      this.#attempt = undefined;
+    };
+    table.store.listeners.add({ emptied: giveUp });
+    table.replica.stopping.addEventListener('abort', giveUp);
+    void table.replica.caughtUp.then(() => {
+      // An earlier attempt has seen only the rows of a snapshot.
+      giveUp();
+      this.#begin();
+    });
+  }
+
+  /** Returns what the table still lacks, or undefined. The table must be ready. Work that has not begun begins now. */
+  whyIncomplete(): string | undefined {
+    const { keys, store, memory, orphan } = this.#table;
+    if (orphan !== undefined) return `the node knows no other one that serves partition ${orphan}`;
+    if (this.#isBuildingIndexes) return 'the node is building the indexes';
+    const index = keys.finder?.index;
+    if (index !== undefined && !index.isBuilt) {
+      // Keys that are numbers need this index only for scans in their order, so a ready table may not have begun it.
+      const bytes = keyIndexBytesPerKey * (store.size.values + store.size.tombstones);
+      if (store.keepsOrder && memory?.hasRoom(bytes) !== false) index.build();
+      if (index.problem !== undefined) return `the node cannot read its keys yet: ${index.problem}`;
+      if (index.working !== undefined) return 'the node is indexing its keys';
+    }
+    if (this.#attempt === undefined) this.#begin();
+    return this.#attempt?.isDone === false ? (this.#problem ?? 'the node is fetching the schemas') : undefined;
+  }
+
+  get troubles(): Trouble[] {
+    const problem = this.#problem;
+    return problem === undefined ? [] : [{ ...trouble('schema_unavailable', problem), table: this.#table.name }];
+  }
+
+  get #problem(): string | undefined {
+    const problem = this.#attempt?.schemas.problem;
+    return problem && `the node lacks a schema, so reads may fail or show bytes. ${problem}`;
+  }
+
+  get #isBuildingIndexes(): boolean {
+    return this.#table.indexes?.status.some(({ state }) => state === 'building') ?? false;
+  }
+
+  #begin(): void {
+    const { store, format, clock, replica } = this.#table;
+    const used = format.value.schemas ?? format.key.schemas;
+    if (used === undefined || replica.stopping.aborted) return;
+    const abort = new AbortController();
+    const schemas = new RowSchemas({ store, format: format.value, schemas: used, clock, signal: abort.signal });
+    const attempt = { schemas, abort, isDone: false };
+    this.#attempt = attempt;
+    void this.#fetch(schemas, abort.signal).then(() => {
+      attempt.isDone = true;
+    });
+  }
+
+  async #fetch(schemas: RowSchemas, signal: AbortSignal): Promise<void> {
+    const { format, topic, keys, indexes, clock } = this.#table;
+    if (format.value.lackedSchema !== undefined && format.value.schemas !== undefined) await schemas.fetchForValues();
+    // The index of decoded keys fetches the schemas of stored keys, and finds an example of them.
+    await keys.finder?.index.working;
+    // Without an example, a look-up of a missing key needs the latest schema for keys, or must know that there is none.
+    const encodesKeys = ['auto', 'registry'].includes(format.names.key) && format.key.schemas !== undefined;
+    if (encodesKeys && keys.finder?.index.example === undefined) await schemas.fetch(latestOf(`${topic}-key`));
+    // A query must decode every row that was indexed without its schema, so such rows are indexed again.
+    while (this.#isBuildingIndexes && !signal.aborted) await pause(clock, lookEveryMs, signal);
+    await indexes?.withoutPlaceholders();
+  }
+}
