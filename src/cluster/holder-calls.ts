@@ -1,5 +1,5 @@
 import { BitacoraError, type ErrorCode, errorTable } from '../runtime/errors.ts';
-import type { Consistency } from '../table/consistency.ts';
+import { bounded, type Consistency } from '../table/consistency.ts';
 import type { HolderAnswer, HolderQuestion } from '../table/peers.ts';
 import { isFromOtherTopic, partitionsMax, type RawAnswer } from './peer-answer.ts';
 
@@ -22,13 +22,15 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
   const { topic, partitions, consistency, keys, withValues, range, meant, query, orders, example, timeoutMs } =
     question;
   const { level } = consistency;
-  const positions = level === 'session' ? [...consistency.positions] : undefined;
+  const bound = level === 'linearizable' ? consistency.bound : undefined;
+  const seen = level === 'session' ? consistency.positions : bound?.positions;
   const bounds = range && Object.fromEntries(rangeBounds.map((name) => [name, range[name]?.toString('base64')]));
   const text = JSON.stringify({
     topic,
     partitions,
     level,
-    positions,
+    positions: seen && [...seen],
+    maxStaleMs: bound?.maxStaleMs,
     withValues,
     timeoutMs: timeoutMs && Math.ceil(timeoutMs),
     keys: keys.map(base64Of),
@@ -48,9 +50,11 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
   if (typeof topic !== 'string' || !isList(partitions, isCount) || partitions.length > partitionsMax) return undefined;
   if (!isList(keys, isText) || typeof withValues !== 'boolean' || !isList(positions, isPair)) return undefined;
   if (level !== 'local' && level !== 'session' && level !== 'linearizable') return undefined;
-  const { timeoutMs } = body;
-  if (!isOptional(timeoutMs, isCount)) return undefined;
-  const consistency: Consistency = level === 'session' ? { level, positions: new Map(positions) } : { level };
+  const { timeoutMs, maxStaleMs } = body;
+  if (!isOptional(timeoutMs, isCount) || !isOptional(maxStaleMs, isCount)) return undefined;
+  const session = { level: 'session', positions: new Map(positions) } as const;
+  const isBounded = level === 'linearizable' && maxStaleMs !== undefined;
+  const consistency: Consistency = isBounded ? bounded(session, maxStaleMs) : level === 'session' ? session : { level };
   const first = keys.slice(0, answeredKeysMax);
   const question = { topic, partitions, consistency, keys: first.map(bytesOf), withValues, timeoutMs };
   if (query !== undefined) {
@@ -102,6 +106,7 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
 export function encodeHeld({
   partitions,
   positions,
+  ageMs,
   owners,
   copies,
   keys,
@@ -122,6 +127,7 @@ export function encodeHeld({
   const head = {
     partitions,
     positions,
+    ageMs,
     owners,
     copies: rows,
     keys: keys.map(base64Of),
@@ -193,6 +199,7 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
   return {
     partitions,
     positions,
+    ...(isCount(head.ageMs) && { ageMs: head.ageMs }),
     owners: owners.map((owner) => owner ?? undefined),
     copies: parsed,
     keys: keys.map(bytesOf),

@@ -355,6 +355,11 @@ export const errorTable = {
     title: 'No node that keeps the partition responds',
     cure: 'The detail names the partition and its nodes. Start one of them, or try again later.',
   },
+  too_stale: {
+    status: 503,
+    title: 'The node’s data is older than `maxStaleMs`, and Kafka did not help in time',
+    cure: 'Ask another node, or allow older data. If it persists, run `bitacora status`.',
+  },
   position_not_reached: {
     status: 503,
     title: 'This node did not reach the requested position in time',

@@ -36,12 +36,24 @@ export function waitMsOf(deadline: Deadline | undefined, readTimeoutMs: number):
   return Math.max(0, deadline?.leftMs ?? readTimeoutMs);
 }
 
+/** Takes the age of each copy that a read uses. */
+export interface AgeNotes {
+  note(ageMs: number): void;
+}
+
+/** Lets a read do without Kafka if memory is young enough, and has reached the positions of the client's session. */
+export interface AgeBound {
+  readonly maxStaleMs: number;
+  readonly positions?: ReadonlyMap<number, number> | undefined;
+}
+
 /**
  * Says how recent the data of a read must be:
  *
  * - `local`: the read uses this node's memory as it is.
  * - `session`: the read is at least as new as the positions that the client has seen.
- * - `linearizable`: the read includes everything that was in the topic when the request came.
+ * - `linearizable`: the read includes everything that was in the topic when the request came. With a `bound`, it may
+ *   lack the records of the last `maxStaleMs`. Code that knows no bounds, as in older nodes, so errs on the safe side.
  *
  * Every wait of the read ends at `deadline`. `signal` stops a running query when the client has left. If `deadline` is
  * given, its own signal is used instead.
@@ -49,8 +61,8 @@ export function waitMsOf(deadline: Deadline | undefined, readTimeoutMs: number):
 export type Consistency = (
   | { readonly level: 'local' }
   | { readonly level: 'session'; readonly positions: ReadonlyMap<number, number> }
-  | { readonly level: 'linearizable' }
-) & { readonly deadline?: Deadline | undefined; readonly signal?: AbortSignal };
+  | { readonly level: 'linearizable'; readonly bound?: AgeBound | undefined }
+) & { readonly deadline?: Deadline | undefined; readonly signal?: AbortSignal; readonly age?: AgeNotes | undefined };
 
 export type Timed = Consistency & { readonly deadline: Deadline };
 
@@ -61,8 +73,21 @@ export type Timed = Consistency & { readonly deadline: Deadline };
 export function timed(asked: Consistency, limit: { readonly clock: Clock; readonly readTimeoutMs: number }): Timed {
   if (asked.deadline !== undefined) return asked as Timed;
   const deadline = new Deadline(limit.clock, limit.readTimeoutMs, asked.signal);
-  const { level } = asked;
-  return level === 'session' ? { level, positions: asked.positions, deadline } : { level, deadline };
+  const { level, age } = asked;
+  if (level === 'session') return { level, positions: asked.positions, deadline, age };
+  return level === 'local' ? { level, deadline, age } : { level, bound: asked.bound, deadline, age };
+}
+
+/** The highest `maxStaleMs`, which is about 24 days. */
+export const maxStaleMsMax = 2 ** 31 - 1;
+
+/** Returns a consistency that also limits the age of the data. Without `maxStaleMs`, it returns `asked`. */
+export function bounded(asked: Consistency, maxStaleMs: number | undefined): Consistency {
+  if (maxStaleMs === undefined || asked.level === 'linearizable') return asked;
+  return {
+    level: 'linearizable',
+    bound: { maxStaleMs, positions: asked.level === 'session' ? asked.positions : undefined },
+  };
 }
 
 export const local = { level: 'local' } as const;

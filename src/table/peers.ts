@@ -66,6 +66,8 @@ export interface Holder {
   readonly shard: Shard;
   /** Whether every record that the node has read is in its key's home partition. */
   readonly areHomesKept: boolean;
+  /** Returns the age of the node's copy of the topic, as the node last reported it. */
+  ageMsOf(topic: string): number;
   /** Whether requests skip this holder because it does not respond. */
   readonly isLeftAlone: boolean;
   /**
@@ -192,6 +194,8 @@ export interface HolderAnswer {
   readonly partitions: number;
   /** The holder's applied position in each requested partition, in the order of the request. */
   readonly positions: readonly number[];
+  /** The age of the data in this answer (see `AnswerAge`). Nodes before 0.6.0 do not send it. */
+  readonly ageMs?: number | undefined;
   /**
    * The `host:port` of the owner of each requested partition, in the order of the request. An item is undefined if
    * there is no owner, or none is known.

@@ -380,7 +380,7 @@ export const options = {
     env: 'READY_LAG_MAX_MS',
     type: milliseconds(1_000, 3_600_000),
     default: '30000',
-    help: 'How far the node may lag behind Kafka before it reports that it is not ready.',
+    help: 'How far the node may lag behind Kafka, or without Kafka behind a ready peer, before it reports that it is not ready. Older answers get the header Bitacora-Stale-Ms.',
   },
   strictReadiness: {
     env: 'BITACORA_STRICT_READINESS',

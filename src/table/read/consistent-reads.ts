@@ -1,8 +1,9 @@
+import { momentNow } from '../../kafka/follow/age.ts';
 import { FreshAnswer } from '../../kafka/fresh-answer.ts';
 import { blameQuota, type TopicDescription } from '../../kafka/log.ts';
 import { withDeadline } from '../../runtime/clock.ts';
-import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
-import { type Consistency, waitMsOf } from '../consistency.ts';
+import { BitacoraError, type ErrorCode, hasCode } from '../../runtime/errors.ts';
+import { type AgeBound, type Consistency, timed, waitMsOf } from '../consistency.ts';
 import type { Replica } from '../replica/replica.ts';
 import { provesRecreation, topicIdOf } from '../topic-id.ts';
 import type { HolderParts } from './holders.ts';
@@ -40,10 +41,56 @@ export class ConsistentReads {
 
   /**
    * Waits until memory meets the consistency level. Rejects with `position_not_reached`, `log_unavailable` or
-   * `quota_exceeded` if that takes too long. If `only` is set, a linearizable read waits for that partition alone.
+   * `quota_exceeded` if that takes too long, or with `too_stale` for a bound. If `only` is set, a linearizable read waits for that partition alone.
    */
   async reach(consistency: Consistency, only?: number): Promise<void> {
     if (consistency.level === 'local') return;
+    if (consistency.level === 'session') return void (await this.#waitFor(consistency));
+    return consistency.bound === undefined
+      ? this.#askKafka(consistency, only)
+      : this.#reachBound(consistency, consistency.bound, only);
+  }
+
+  /** Asks Kafka only if memory is older than the bound. Rejects with `too_stale` if that does not make it younger. */
+  async #reachBound(asked: Consistency, { maxStaleMs, positions }: AgeBound, only?: number): Promise<void> {
+    const { replica, holders } = this.#options;
+    const isHeld = (partition: number): boolean => holders?.holds(partition) ?? true;
+    const { deadline, age } = timed(asked, this.#options);
+    if (positions !== undefined) {
+      const held = new Map([...positions].filter(([partition]) => isHeld(partition)));
+      await this.#waitFor({ level: 'session', positions: held, deadline });
+    }
+    const partitions = only === undefined ? [...replica.positions.keys()].filter(isHeld) : [only];
+    const unknownMs = replica.partitions === undefined ? Number.POSITIVE_INFINITY : 0;
+    const ageMs = partitions.reduce((oldest, each) => Math.max(oldest, replica.ageMs(each)), unknownMs);
+    if (ageMs <= maxStaleMs) return age?.note(ageMs);
+    try {
+      await this.#askKafka({ level: 'linearizable', deadline }, only);
+    } catch (error) {
+      if (!hasCode(error, 'log_unavailable') && !hasCode(error, 'position_not_reached')) throw error;
+      const what = Number.isFinite(ageMs) ? `is ${Math.ceil(ageMs)} ms old` : 'has no known age yet';
+      const detail = `The node's data ${what}, and maxStaleMs is ${maxStaleMs}. ${(error as BitacoraError).detail}`;
+      throw new BitacoraError('too_stale', detail, { cause: error });
+    }
+  }
+
+  /** Waits until memory has reached the ends that Kafka names now, which also makes the copy younger. */
+  async #askKafka(consistency: Consistency, only?: number): Promise<void> {
+    const { replica, clock } = this.#options;
+    const { lineage } = replica;
+    const askedAt = momentNow(clock);
+    const targets = await this.#waitFor(consistency, only);
+    // A node that may have missed deletions reaches the ends too, but holds keys that the topic has lost.
+    if (lineage === undefined || lineage !== replica.lineage || lineage.mayBeWrong) {
+      replica.follower.look();
+      const detail = 'The node may have missed deletions, so it is checking the topic. Try again later.';
+      throw new BitacoraError('log_unavailable', detail);
+    }
+    for (const [partition] of targets) lineage.reached(partition, askedAt);
+  }
+
+  /** Waits for the positions of a session, or else for the ends of the partitions. Returns what it has waited for. */
+  async #waitFor(consistency: Consistency, only?: number): Promise<readonly Target[]> {
     const { log, replica, clock, readTimeoutMs } = this.#options;
     const timeoutMs = waitMsOf(consistency.deadline, readTimeoutMs);
     const deadlineMs = clock.monotonicMs() + timeoutMs;
@@ -58,7 +105,7 @@ export class ConsistentReads {
         return this.refuseOtherTopic(leftMs());
       }
       const missing = this.#missing(targets);
-      if (missing.length === 0) return;
+      if (missing.length === 0) return targets;
       const startedMs = clock.monotonicMs();
       const isAhead = missing.some(([partition]) => partition >= replica.positions.length);
       // If the read names a partition that this node does not know, check Kafka for new partitions. For session reads,

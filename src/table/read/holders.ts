@@ -2,7 +2,7 @@ import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyCopy } from '../../store/store.ts';
-import { type Consistency, local } from '../consistency.ts';
+import { bounded, type Consistency, local } from '../consistency.ts';
 import type { Holder, HolderAnswer, Peers, SentQuestion } from '../peers.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
 import type { Shard } from '../shard.ts';
@@ -247,6 +247,7 @@ export class Holders {
         isQuery ||= what.query !== undefined;
         const answer = await holder.hold({ ...question, keys: [], withValues: false, timeoutMs: leftMs(), ...what });
         if (answer !== undefined && !(answer instanceof BitacoraError)) {
+          consistency.age?.note(answer.ageMs ?? 0);
           for (const [i, owner] of answer.owners.entries()) this.#owners.set(part[i]!, owner);
         }
         return answer;
@@ -293,15 +294,16 @@ export class Holders {
    * holder answers.
    */
   #narrowed(consistency: Consistency, partitions: readonly number[]): Consistency {
-    if (consistency.level === 'linearizable') return consistency;
-    const seen = consistency.level === 'session' ? consistency.positions : new Map<number, number>();
+    const bound = consistency.level === 'linearizable' ? consistency.bound : undefined;
+    if (consistency.level === 'linearizable' && bound === undefined) return consistency;
+    const seen = consistency.level === 'session' ? consistency.positions : bound?.positions;
     const written = this.#writtenTo === this.#options.replica.topic ? this.#written : new Map<number, number>();
     const positions = new Map<number, number>();
     for (const partition of partitions) {
-      const position = Math.max(seen.get(partition) ?? 0, written.get(partition) ?? 0);
+      const position = Math.max(seen?.get(partition) ?? 0, written.get(partition) ?? 0);
       if (position > 0) positions.set(partition, position);
     }
-    return positions.size === 0 ? { level: 'local' } : { level: 'session', positions };
+    return bounded(positions.size === 0 ? local : { level: 'session', positions }, bound?.maxStaleMs);
   }
 
   /**
@@ -348,21 +350,29 @@ export class Holders {
   }
 
   /**
-   * Assigns each partition to a node that keeps it, choosing greedily to use few nodes. `lacking` lists the partitions
-   * that are left over.
+   * Assigns each partition to a node that keeps it, choosing greedily to use few nodes. A node whose copy is stale gets
+   * only the partitions that no other keeps. `lacking` lists the partitions that are left over.
    */
   #divide(partitions: readonly number[], tried: readonly Holder[]) {
     const own = this.self !== undefined && this.#options.replica.hasCaughtUp ? [this.self] : [];
     const holders = [...own, ...this.#others].filter((holder) => !holder.isLeftAlone && !tried.includes(holder));
     const shares: (readonly [Holder, readonly number[]])[] = [];
     let lacking = partitions;
+    const { replica } = this.#options;
+    let candidates = holders.filter(
+      (each) => replica.staleMsOf(each.ageMsOf(replica.topic?.topic ?? '')) === undefined,
+    );
     while (lacking.length > 0) {
       let best: readonly [Holder, readonly number[]] | undefined;
-      for (const holder of holders) {
+      for (const holder of candidates) {
         const part = lacking.filter((partition) => holder.shard.holds(partition));
         if (part.length > (best?.[1].length ?? 0)) best = [holder, part];
       }
-      if (best === undefined) break;
+      if (best === undefined && candidates === holders) break;
+      if (best === undefined) {
+        candidates = holders;
+        continue;
+      }
       shares.push(best);
       const [, part] = best;
       lacking = lacking.filter((partition) => !part.includes(partition));

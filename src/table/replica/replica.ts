@@ -392,22 +392,19 @@ export class Replica extends TopicCopy implements Service {
     return this.#hasFailed || this.#stopping.signal.aborted;
   }
 
-  /**
-   * The age of the data if a response has to state it, and otherwise undefined. It has to while the node serves only
-   * its snapshot, and once the age exceeds `readyLagMaxMs`.
-   */
+  /** The age of the data in memory if a response has to state it, and otherwise undefined. */
   get staleMs(): number | undefined {
-    const ageMs = this.lineage?.ageMs() ?? 0;
-    return this.isFromSnapshot ? Math.ceil(ageMs) : this.staleMsOf(ageMs);
+    return this.staleMsOf(this.lineage?.ageMs() ?? 0, this.isFromSnapshot);
   }
 
   /**
-   * Returns the age that a response states for data of the age `ageMs`, or undefined if that is within the limit. An
-   * unknown age is stated as the time since 1970, because clients compare it with their own limits.
+   * Returns the age that a response states for data of the age `ageMs`. It states one if the data is only a snapshot,
+   * or older than `readyLagMaxMs`. An unknown age is stated as the time since 1970, which exceeds any client's limit.
    */
-  staleMsOf(ageMs: number): number | undefined {
+  staleMsOf(ageMs: number, isFromSnapshot = false): number | undefined {
     const { readyLagMaxMs, clock } = this.#options;
-    return ageMs > readyLagMaxMs ? Math.ceil(Number.isFinite(ageMs) ? ageMs : clock.nowMs()) : undefined;
+    if (ageMs <= readyLagMaxMs && !isFromSnapshot) return undefined;
+    return Math.ceil(Math.min(ageMs, clock.nowMs()));
   }
 
   /** How long tombstones stay. The store learns this only with its first record or sweep. */
@@ -636,11 +633,8 @@ export class Replica extends TopicCopy implements Service {
 
   #snapshotSource(): Lineage | undefined {
     const { lineage, refusal } = this.follower;
-    // While the topic is unusable or has lost records, memory may be wrong and must not be saved.
-    if (!lineage?.hasCaughtUp || lineage.loss !== undefined || refusal !== undefined) return undefined;
-    // Memory must not be saved if the node may have missed tombstones. The topic's reader also detects that, but only
-    // at its next periodic check.
-    return !lineage.hasOutlastedTombstones && lineage.cutOff(lineage.positions) === undefined ? lineage : undefined;
+    // Memory that may be wrong must not be saved, and that includes the time in which the topic is unusable.
+    return lineage?.hasCaughtUp && !lineage.mayBeWrong && refusal === undefined ? lineage : undefined;
   }
 
   /**

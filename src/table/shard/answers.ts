@@ -7,6 +7,7 @@ import type { KeyCopy } from '../../store/store.ts';
 import { Deadline } from '../consistency.ts';
 import type { GroupsEnd } from '../execute/sinks/groups.ts';
 import { comparingText, fillsMark, type HolderAnswer, type HolderQuestion, topicIn } from '../peers.ts';
+import { AnswerAge } from '../read/answer-age.ts';
 import { firstPartitions } from '../read/holders.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
@@ -44,8 +45,12 @@ export async function answerFromMemory(table: Table, question: HolderQuestion): 
   if (example !== undefined && finder?.values.hasAny === false) await finder.valueOf(example, true);
   finder?.index.learn(orders);
   const scan = range?.byValue ? table.keys.scan() : new Scan(table);
+  const age = new AnswerAge(replica, consistency);
   const only = partitions.length === 1 ? partitions[0] : undefined;
-  await Promise.all([range && scan.sorted(undefined, deadline), table.reads.reach({ ...consistency, deadline }, only)]);
+  await Promise.all([
+    range && scan.sorted(undefined, deadline),
+    table.reads.reach({ ...consistency, deadline, age }, only),
+  ]);
   const indexed = (): Promise<unknown> =>
     question.needsAllKeys ? finder!.whole(deadline) : finder!.ready(true, false, deadline);
   const spellings = meant && (await finder?.meant(meant.texts, meant.keys, indexed));
@@ -67,6 +72,7 @@ export async function answerFromMemory(table: Table, question: HolderQuestion): 
   return {
     partitions: replica.partitions!,
     positions: partitions.map((partition) => replica.position(partition)),
+    ageMs: Math.ceil(Math.min(age.ms, nowMs)),
     owners: partitions.map((partition) => table.writes.agreement.ownerOf(partition)?.node),
     copies,
     keys: spellings ?? page?.entries.map(([key]) => key) ?? [],

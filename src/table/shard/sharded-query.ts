@@ -62,7 +62,7 @@ export class ShardedQuery {
     this.#finder = finder;
     this.#query = query;
     this.#deadline = first.deadline;
-    this.#session = new ShardSession(parts, first.deadline);
+    this.#session = new ShardSession(parts, first);
     this.#areDisjoint = finder === undefined && parts.holders.areHomesKept(parts.replica.partitions ?? 0);
     this.#consistency = first;
   }

@@ -2,7 +2,7 @@ import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
-import type { Consistency, Deadline } from '../consistency.ts';
+import type { AgeNotes, Consistency, Deadline } from '../consistency.ts';
 import type { HolderAnswer, Reading } from '../peers.ts';
 import { firstPartitions, type Holders, type HoldersOptions, type Send } from '../read/holders.ts';
 
@@ -41,9 +41,11 @@ export async function readShards(
 export class ShardSession {
   deadline: Deadline | undefined;
   readonly #parts: ShardParts;
+  readonly #age: AgeNotes | undefined;
   readonly #positions = new Map<number, number>();
 
-  constructor(parts: ShardParts, deadline?: Deadline) {
+  constructor(parts: ShardParts, { deadline, age }: Consistency) {
+    this.#age = age;
     this.#parts = parts;
     this.deadline = deadline;
   }
@@ -53,7 +55,7 @@ export class ShardSession {
   }
 
   get consistency(): Consistency {
-    return { level: 'session', positions: this.#positions, deadline: this.deadline };
+    return { level: 'session', positions: this.#positions, deadline: this.deadline, age: this.#age };
   }
 
   /** Asks nodes that together keep all partitions. Rejects unless each partition has an answer. */

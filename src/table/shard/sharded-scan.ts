@@ -22,7 +22,7 @@ export class ShardedScan extends Scan {
 
   constructor(parts: ScanOptions & ShardParts, consistency: Consistency, finder: KeyFinder | undefined) {
     super(parts);
-    this.#session = new ShardSession(parts);
+    this.#session = new ShardSession(parts, consistency);
     this.#begin = () => timed({ ...consistency, deadline: undefined }, parts);
     this.#finder = finder;
   }

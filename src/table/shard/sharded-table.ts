@@ -38,10 +38,10 @@ export class ShardedTable extends Table {
     // partitions instead.
     super({ ...parts, missLookup: 'never' });
     this.#own = parts;
-    const { shard, holders, clock } = parts;
+    const { shard, holders, replica, clock } = parts;
     this.#startedMs = clock.monotonicMs();
     const hold = (question: HolderQuestion) => this.hold(question).catch(knownError);
-    holders.self = { shard, areHomesKept: true, isLeftAlone: false, hold };
+    holders.self = { shard, areHomesKept: true, isLeftAlone: false, ageMsOf: () => replica.ageMs(), hold };
     const { finder } = this.keys;
     if (finder !== undefined) finder.gather = (...asked) => gatherKeys(holders, finder, ...asked);
   }
