@@ -91,6 +91,7 @@ const defaultTimeoutMs = 15_000;
 const pageEntries = 1_000;
 /** Without an index, each page of a sorted query reads the whole table, so pages are as large as a node allows. */
 const queryPageEntries = 5_000;
+const readOptions = ['consistency', 'maxStaleMs'];
 const noBytes = Buffer.alloc(0);
 const waits: Readonly<Record<'applied' | 'logged', WaitSymbol>> = { applied: 'APPLIED', logged: 'LOGGED' };
 const consistencies: Readonly<Record<Consistency, ConsistencySymbol>> = {
@@ -167,9 +168,11 @@ export class Client<Row = unknown, Related = unknown> {
   async get(key: Bytes, options: ReadOptions = {}): Promise<Entry | undefined> {
     const bytes = bytesOf('key', key);
     const level = levelOf('get', options);
+    const maxStaleMs = boundOf(options);
+    const consistency = sentLevel(level, maxStaleMs);
     // The objects here and in `#entryOf` list every member, because object spread would take half of a call's time.
     const table = this.#table;
-    const parameters = () => ({ table, key: bytes, consistency: level, positions: this.#positionsFor(level) });
+    const parameters = () => ({ table, key: bytes, consistency, positions: this.#positionsFor(level), maxStaleMs });
     const reading = (await this.#calls.call({
       message: 'get',
       bytes: bytes.length,
@@ -186,8 +189,10 @@ export class Client<Row = unknown, Related = unknown> {
   async getMany(keys: readonly Bytes[], options: ReadOptions = {}): Promise<PromiseSettledResult<Entry | undefined>[]> {
     const list = listOf('keys', keys).map((key) => bytesOf('key', key));
     const level = levelOf('getMany', options);
+    const maxStaleMs = boundOf(options);
+    const consistency = sentLevel(level, maxStaleMs);
     const table = this.#table;
-    const parameters = () => ({ table, keys: list, consistency: level, positions: this.#positionsFor(level) });
+    const parameters = () => ({ table, keys: list, consistency, positions: this.#positionsFor(level), maxStaleMs });
     const call = { message: 'multiGet', bytes: sizeOf(list), parameters, topicId: this.#topicIdFor(level) } as const;
     const results = (await this.#calls.call(call)) as Identified<EachReading[]>;
     checkCount(results, list.length, 'internal', 500);
@@ -208,14 +213,16 @@ export class Client<Row = unknown, Related = unknown> {
   async *scan(
     range: ScanRange & { readonly keysOnly?: boolean } = {},
   ): AsyncGenerator<ScannedKey | ScannedEntry, void> {
-    warnOfInclude('scan', range);
+    const level = levelOf('scan', range);
+    const maxStaleMs = boundOf(range);
     const bounds = {
       table: this.#table,
       prefix: bytesOf('prefix', range.prefix ?? noBytes),
       fromKey: optionalBytesOf('from', range.from),
       toKey: optionalBytesOf('to', range.to),
       keysOnly: flagOf('keysOnly', range.keysOnly ?? false),
-      consistency: choiceOf('consistency', consistencies, range.consistency ?? 'session'),
+      consistency: sentLevel(level, maxStaleMs),
+      maxStaleMs,
     };
     let after = optionalBytesOf('after', range.after);
     let cursorTopicId: string | undefined;
@@ -223,12 +230,12 @@ export class Client<Row = unknown, Related = unknown> {
     do {
       const page = { ...bounds, after, limit: Math.min(left, pageEntries) };
       const bytes = sizeOf([page.prefix, page.fromKey, page.toKey, after].flatMap((bound) => bound ?? []));
-      const parameters = () => ({ ...page, positions: this.#positionsFor(bounds.consistency) });
+      const parameters = () => ({ ...page, positions: this.#positionsFor(level) });
       const found = (await this.#calls.call({
         message: 'scan',
         bytes,
         parameters,
-        topicId: this.#topicIdFor(bounds.consistency),
+        topicId: this.#topicIdFor(level),
         cursorTopicId,
       })) as Identified<ScanPageData>;
       cursorTopicId ??= found.topicId;
@@ -257,7 +264,7 @@ export class Client<Row = unknown, Related = unknown> {
   ): AsyncGenerator<Match<T> & Including<Declared<Related>, I>, void>;
   query<T = Row>(options?: QueryOptions): AsyncGenerator<Match<T>, void>;
   async *query(options: QueryOptions & { readonly include?: unknown } = {}): AsyncGenerator<Match, void> {
-    checkOptions('query', options, ['where', 'sort', 'fields', 'include', 'limit', 'prefix', 'consistency']);
+    checkOptions('query', options, ['where', 'sort', 'fields', 'include', 'limit', 'prefix', ...readOptions]);
     const include = options.include === undefined ? undefined : includeText(options.include);
     const message = include === undefined ? 'query' : 'queryIncluding';
     const query = {
@@ -300,7 +307,7 @@ export class Client<Row = unknown, Related = unknown> {
 
   /** Returns the number of entries that `query` would return. */
   async count(options: CountOptions = {}): Promise<number> {
-    checkOptions('count', options, ['where', 'prefix', 'consistency']);
+    checkOptions('count', options, ['where', 'prefix', ...readOptions]);
     return (await this.#ask<CountedData>('count', this.#filterOf(options))).count;
   }
 
@@ -308,7 +315,7 @@ export class Client<Row = unknown, Related = unknown> {
   async *groups<By extends string = never, Values extends Aggregates = Record<never, never>>(
     options: GroupOptions<By, Values> & CheckedBy<By>,
   ): AsyncGenerator<Group<By, Values>, void> {
-    checkOptions('groups', options, ['by', 'values', 'where', 'sort', 'limit', 'prefix', 'consistency']);
+    checkOptions('groups', options, ['by', 'values', 'where', 'sort', 'limit', 'prefix', ...readOptions]);
     const request = {
       ...this.#filterOf(options),
       group: groupJson(options),
@@ -341,12 +348,14 @@ export class Client<Row = unknown, Related = unknown> {
     } while (after !== null && left > 0);
   }
 
-  #filterOf({ where, prefix = noBytes, consistency = 'session' }: CountOptions): FilterRequest {
+  #filterOf(options: CountOptions): FilterRequest {
+    const { where, prefix = noBytes, consistency = 'session' } = options;
     return {
       table: this.#table,
       where: whereJson(where),
       prefix: bytesOf('prefix', prefix),
       consistency: choiceOf('consistency', consistencies, consistency),
+      maxStaleMs: boundOf(options),
     };
   }
 
@@ -357,7 +366,9 @@ export class Client<Row = unknown, Related = unknown> {
   ): Promise<Identified<T>> {
     const bytes = request.where.length + request.prefix.length + (request.include?.length ?? 0);
     const ask = async (consistency: ConsistencySymbol): Promise<T> => {
-      const parameters = () => ({ ...request, consistency, positions: this.#positionsFor(consistency) });
+      const maxStaleMs = consistency === 'LINEARIZABLE' ? null : request.maxStaleMs;
+      const sent = { ...request, consistency: sentLevel(consistency, maxStaleMs), maxStaleMs };
+      const parameters = () => ({ ...sent, positions: this.#positionsFor(consistency) });
       const found = (await this.#calls.call({
         message,
         bytes,
@@ -514,6 +525,20 @@ function levelOf(method: string, options: ReadOptions): ConsistencySymbol {
   return choiceOf('consistency', consistencies, consistency);
 }
 
+/** Returns the `maxStaleMs` to send. A linearizable read needs none. */
+function boundOf({ maxStaleMs, consistency }: ReadOptions): number | null {
+  if (maxStaleMs === undefined) return null;
+  if (!Number.isInteger(maxStaleMs) || maxStaleMs < 1 || maxStaleMs >= 2 ** 31) {
+    throw new TypeError(`maxStaleMs must be a whole number from 1 to ${2 ** 31 - 1}.`);
+  }
+  return consistency === 'linearizable' ? null : maxStaleMs;
+}
+
+/** Returns the level to send. A bounded read is sent as linearizable, because an older node ignores the bound. */
+function sentLevel(level: ConsistencySymbol, maxStaleMs: number | null): ConsistencySymbol {
+  return maxStaleMs === null ? level : 'LINEARIZABLE';
+}
+
 function dataOf(write: Write, isStrict: boolean): WriteData {
   const { key, value, ttlMs, contentType } = write;
   return {
@@ -535,6 +560,7 @@ type FilterRequest = {
   readonly include?: string | undefined;
   readonly prefix: Buffer;
   readonly consistency: ConsistencySymbol;
+  readonly maxStaleMs: number | null;
 };
 
 interface PageRequest {

@@ -56,6 +56,11 @@ export type Consistency = 'session' | 'local' | 'linearizable';
 
 export interface ReadOptions {
   readonly consistency?: Consistency;
+  /**
+   * The highest age of the data, in milliseconds. A node whose data is older asks Kafka. If it cannot, the client tries
+   * the other nodes, and then rejects with `too_stale`.
+   */
+  readonly maxStaleMs?: number | undefined;
 }
 
 /** A scan returns the keys that are within all of these bounds, in byte order. */

@@ -32,6 +32,8 @@ export interface ReadOptions {
    * everybody's.
    */
   readonly consistency?: 'local' | 'linearizable' | undefined;
+  /** The highest age of the data, in milliseconds. A refused read is repeated, so a proxy may choose another node. */
+  readonly maxStaleMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -118,7 +120,7 @@ export class Table<T, R = AnyRelated> {
   ): Promise<(Entry<T> & Including<R, I> & Positions) | undefined>;
   get(key: Key, options?: ReadOptions): Promise<Entry<T> | undefined>;
   async get(key: Key, options: ReadOptions & { readonly include?: unknown } = {}): Promise<unknown> {
-    checkOptions(options, ['consistency', 'signal', 'include']);
+    checkOptions(options, ['consistency', 'maxStaleMs', 'signal', 'include']);
     const include = options.include === undefined ? undefined : stringify(options.include, 'query.include');
     const body = await this.#read('', { key: keyParameter(key), include }, options);
     return body && withTopicId(entryOf(body), (body as Version).topicId);
@@ -160,7 +162,7 @@ export class Table<T, R = AnyRelated> {
     query: Q & Checked<T, Q, R>,
     options: ReadOptions = {},
   ): Promise<Result<T, Q, R>> {
-    checkOptions(options, ['consistency', 'signal']);
+    checkOptions(options, ['consistency', 'maxStaleMs', 'signal']);
     return (await this.#read('/query', {}, options, stringify(query, 'query'))) as Result<T, Q, R>;
   }
 
@@ -186,7 +188,7 @@ export class Table<T, R = AnyRelated> {
       const consistency = wanted ?? (positions ? 'session' : undefined);
       return {
         method: body ? 'POST' : 'GET',
-        path: path + this.#queryString({ ...parameters, consistency }),
+        path: path + this.#queryString({ ...parameters, consistency, maxStaleMs: options.maxStaleMs }),
         headers: consistency === 'session' ? session : {},
         body,
         onLogin,

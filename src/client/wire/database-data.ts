@@ -130,6 +130,7 @@ export interface EachFailure {
 export interface ReadParameters {
   readonly consistency: ConsistencySymbol;
   readonly positions: readonly PositionData[];
+  readonly maxStaleMs: number | null;
 }
 
 export interface ScanParameters extends ReadParameters {

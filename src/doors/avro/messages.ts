@@ -18,6 +18,7 @@ import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { TableApi, Write } from '../../table/api/table-api.ts';
+import { bounded } from '../../table/consistency.ts';
 import { beginInSlices, errorAsAnswer } from '../../table/slices.ts';
 import type { Condition, Consistency, Reading, Written } from '../../table/table.ts';
 import {
@@ -250,7 +251,11 @@ function explained<T>(write: Promise<T>, onlyIf: Condition | undefined, table: T
   return write.catch((error: unknown) => Promise.reject(explainVersion(error, table)));
 }
 
-function consistencyOf({ consistency, positions }: ReadParameters, table: TableApi): Consistency {
+function consistencyOf({ consistency, positions, maxStaleMs }: ReadParameters, table: TableApi): Consistency {
+  if (maxStaleMs !== null) {
+    if (maxStaleMs < 1) throw invalid('"maxStaleMs" must be at least 1.');
+    return bounded({ level: 'session', positions: positionsOf(positions, table) }, maxStaleMs);
+  }
   switch (consistency) {
     case 'LOCAL':
       return local;

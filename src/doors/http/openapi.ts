@@ -146,6 +146,7 @@ function commonErrors({ needs, query: { parameters }, body, returns }: Operation
     ...('consistency' in parameters
       ? (['position_unknown', 'position_not_reached', 'log_unavailable', 'quota_exceeded'] as const)
       : []),
+    ...('maxStaleMs' in parameters ? (['too_stale'] as const) : []),
     ...(returns === 'written' || returns === 'inserted' ? writeErrors : []),
     ...(body === undefined ? (['body_unexpected'] as const) : (['content_encoding_unsupported'] as const)),
     ...(makesValue ? (['value_too_large', 'value_mismatch', 'memory_full'] as const) : []),
@@ -241,6 +242,7 @@ const valueHeaders = headers({
   'Bitacora-Source': 'log: from this node’s memory. peer: from another node’s.',
   'Bitacora-Position':
     'partition:position, and @TOPIC if that is not the name of the table. The response rests on all records below it; send it back in session reads.',
+  'Bitacora-Stale-Ms': 'The age of the data, if it exceeds READY_LAG_MAX_MS or the node serves only its snapshot.',
   ETag: 'Identifies this version in this representation.',
 });
 const topicIdHeaders = headers({

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { maxStaleMsMax } from '../../table/consistency.ts';
 import { type HeaderList, scanLimitMax } from '../../table/table.ts';
 import { ttlMsMax } from '../../table/write/write-checks.ts';
 import { parseHeaders } from './record-headers.ts';
@@ -66,6 +67,10 @@ const withHeaders = flag('Return the headers of the record too. Only for JSON.')
 export const consistency = choice(
   ['local', 'session', 'linearizable'],
   'session waits for the positions in Bitacora-Position; linearizable for everything written before the request.',
+);
+export const maxStaleMs = integer(
+  'The highest age of the data, in milliseconds. If the node’s is older, it asks Kafka once before it refuses.',
+  maxStaleMsMax,
 );
 export const prefix = bytes('Only keys that begin with this.');
 export const from = bytes('Only keys from this one on.');
@@ -246,7 +251,7 @@ export class Query<P extends Parameters = Parameters> {
 }
 
 /** The query of `GET /rpc`. */
-export const readQuery = new Query({ table, key, consistency, headers: withHeaders, include, asWritten });
+export const readQuery = new Query({ table, key, consistency, maxStaleMs, headers: withHeaders, include, asWritten });
 
 function unknownParameter(name: string, parameters: Parameters): BitacoraError {
   const known = Object.keys(parameters).join(', ') || 'none';

@@ -52,11 +52,12 @@ export function viewField(table: TableNames): FieldText {
 }
 
 /**
- * Returns the header fields on how current and complete the data is. `Bitacora-Stale-Ms` is the age of data that is
- * served from a snapshot. `Bitacora-Complete-Since` is the time since which a table of records has all records. Usually
- * neither applies, and the result is empty.
+ * Returns the header fields on how current and complete the data is. `Bitacora-Stale-Ms` is the highest of `ages`, which
+ * are those that the response has to state. `Bitacora-Complete-Since` is the time since which a table of records has
+ * all records. Usually neither applies, and the result is empty.
  */
-export function ageFields(table: Pick<Table, 'staleMs' | 'completeSince'>, staleMs = table.staleMs): FieldText {
+export function ageFields(table: Pick<Table, 'completeSince'>, ...ages: readonly (number | undefined)[]): FieldText {
+  const staleMs = ages.reduce((a, b) => (a === undefined || (b !== undefined && b > a) ? b : a), undefined);
   const since = table.completeSince === undefined ? '' : `Bitacora-Complete-Since: ${table.completeSince}\r\n`;
   return staleMs === undefined ? since : `${since}Bitacora-Stale-Ms: ${staleMs}\r\n`;
 }

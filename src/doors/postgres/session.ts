@@ -14,6 +14,7 @@ import {
 } from '../../sql/service.ts';
 import { SqlError, unsupported } from '../../sql/sql-error.ts';
 import type { Cell, Description, ResultColumn, Settings, Statement } from '../../sql/statement.ts';
+import { bounded } from '../../table/consistency.ts';
 import { Descriptions } from './descriptions.ts';
 import { failure, isBinaryAt } from './messages.ts';
 import { Rows, shifted, sizeOf } from './rows.ts';
@@ -369,7 +370,8 @@ export class Session {
 
   #runOptions(pins: Pins | undefined, signal: AbortSignal): RunOptions {
     const level = this.transaction.own('bitacora.consistency') as 'local' | 'linearizable';
-    return { consistency: () => ({ level }), pins, signal };
+    const maxStaleMs = Number(this.transaction.own('bitacora.max_stale_ms')) || undefined;
+    return { consistency: () => bounded({ level }, maxStaleMs), pins, signal };
   }
 
   async #run(

@@ -2,6 +2,7 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import { changeableSettings, checkSetting } from '../../sql/service.ts';
 import { unsupported } from '../../sql/sql-error.ts';
 import { type RecordsMode, recordsSetting, type Settings } from '../../sql/statement.ts';
+import { maxStaleMsMax } from '../../table/consistency.ts';
 import { failure } from './messages.ts';
 
 interface OwnSetting {
@@ -61,6 +62,16 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
     },
   ],
   [
+    'bitacora.max_stale_ms',
+    {
+      initial: '0',
+      read(value) {
+        if (/^\d{1,10}$/.test(value) && Number(value) <= maxStaleMsMax) return String(Number(value));
+        throw unsupported(`The age "${value}"`, `Use milliseconds up to ${maxStaleMsMax}, or 0 for no limit.`);
+      },
+    },
+  ],
+  [
     recordsSetting,
     {
       initial: 'memory',
@@ -112,6 +123,7 @@ export const ownSettings: ReadonlyMap<string, OwnSetting> = new Map<string, OwnS
 const reported: Settings = {
   application_name: '',
   'bitacora.consistency': 'local',
+  'bitacora.max_stale_ms': '0',
   [recordsSetting]: 'memory',
   client_encoding: 'UTF8',
   DateStyle: 'ISO, MDY',

@@ -2,9 +2,11 @@ import type { TableFormat } from '../../formats/format.ts';
 import type { NamedView } from '../../query/named-view.ts';
 import type { AuditLine } from '../../runtime/audit/audit-line.ts';
 import { BitacoraError, orError } from '../../runtime/errors.ts';
+import { bounded, type Consistency } from '../consistency.ts';
 import type { OtherTables } from '../include/includes.ts';
 import type { LogLimits } from '../log/limits.ts';
 import type { NamedSource } from '../log/source.ts';
+import { AnswerAge, type Measured } from '../read/answer-age.ts';
 import { notYet } from '../read/consistent-reads.ts';
 import { type Client, Rights, viewChanged } from '../rights.ts';
 import { formatOfViews } from '../shown-value.ts';
@@ -34,6 +36,7 @@ export { LiveResults } from '../live/live-results.ts';
 export type { LiveOutcome, Subscription } from '../live/shared-query.ts';
 export type { PageMemory } from '../memory/page-memory.ts';
 export type { QueryPage } from '../query-page.ts';
+export type { Measured } from '../read/answer-age.ts';
 export { otherTopic } from '../read/consistent-reads.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
@@ -134,6 +137,12 @@ export class TableApi {
   async refuseOtherTopic(right: 'read' | 'history' | 'admin' = 'read'): Promise<never> {
     this.rights.checkAny(right);
     return this.#rights.table.reads.refuseOtherTopic();
+  }
+
+  /** Returns the consistency for a read whose response states its age. `maxStaleMs` limits that age. */
+  measured(asked: Consistency, maxStaleMs: number | undefined): Measured {
+    const consistency = bounded(asked, maxStaleMs);
+    return { ...consistency, age: new AnswerAge(this.#rights.table.replica, consistency) };
   }
 
   get reads(): ReadApi {

@@ -101,6 +101,7 @@ export class Includes {
    */
   async reach(consistency: Consistency): Promise<void> {
     if (consistency.level === 'linearizable') await Promise.all(this.sources.map((each) => each.reach(consistency)));
+    else for (const { table } of this.sources) consistency.age?.note(table.replica.lineage?.ageMs() ?? 0);
   }
 }
 

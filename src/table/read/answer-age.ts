@@ -1,6 +1,9 @@
 import type { AgeNotes, Consistency } from '../consistency.ts';
 import type { Replica } from '../replica/replica.ts';
 
+/** The consistency of a read that collects the age of its answer. */
+export type Measured = Consistency & { readonly age: AnswerAge };
+
 /**
  * Collects the age of the data that one answer is made of. The answer has every write that Kafka acknowledged more than
  * this age before the request came. The age is noted when the data is read, because a node may catch up before it

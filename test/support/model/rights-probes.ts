@@ -94,6 +94,8 @@ export function keyReads(keys: KeySpace): Probe[] {
     ...foreignItems.slice(0, 3).map((item) => get(keys.foreign(item)[0]!.text, 403)),
     ...['no key', '{"id":42}', '7', '{"shop":"north"}'].map((text) => get(text)),
     http('GET', '/rpc', { query: { key: own.text, headers: true, consistency: 'linearizable' } }, 200),
+    http('GET', '/rpc', { query: { key: own.text, maxStaleMs: 1 } }, 200),
+    http('GET', '/rpc', { query: { key: foreign.text, maxStaleMs: 60_000 } }, 403),
     http('GET', '/rpc/history', { query: { key: foreign.text } }, 403),
     ...[own, taken].map(({ text }, i) =>
       expecting(

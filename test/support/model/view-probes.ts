@@ -90,6 +90,7 @@ export function lookUps(random: Random, table: string, rows: readonly ShownRow[]
     get(key, { 'If-None-Match': '*' }, {}, status === 200 ? 304 : status),
     get(key, { Accept: random.pick(['application/octet-stream', 'text/plain']) }),
     get(key, {}, { consistency: 'linearizable', include }, status),
+    get(key, {}, { maxStaleMs: 60_000, include }, status),
   ];
   const entryOf = ({ body }: Response) => contentOfEntry(body);
   return [

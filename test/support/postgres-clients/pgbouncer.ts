@@ -17,7 +17,7 @@ const transactionPool = [
   'pool_mode = transaction',
   'default_pool_size = 1',
   'max_prepared_statements = 200',
-  'track_extra_parameters = IntervalStyle, bitacora.records, bitacora.consistency',
+  'track_extra_parameters = IntervalStyle, bitacora.records, bitacora.consistency, bitacora.max_stale_ms',
 ];
 
 /** Starts PgBouncer in front of a port. */

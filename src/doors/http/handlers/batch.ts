@@ -2,7 +2,7 @@ import { bytesMember, type TableFormat } from '../../../formats/format.ts';
 import { BitacoraError, errorTable } from '../../../runtime/errors.ts';
 import { raisePosition } from '../../../runtime/positions.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
-import type { EachFound, Failed, Key, PageMemory, TableApi, Write } from '../../../table/api/table-api.ts';
+import type { EachFound, Failed, Key, Measured, PageMemory, TableApi, Write } from '../../../table/api/table-api.ts';
 import { type Consistency, type Reading, ValueRoom, type Wait, type Written } from '../../../table/table.ts';
 import { explainVersion, foreignVersion, namedTopic, withinTopic } from '../../topic-in-positions.ts';
 import { refuseCondition } from '../conditions.ts';
@@ -13,7 +13,7 @@ import { topicIdsOf } from '../request-head.ts';
 import { ageFields, formatPositions, positionField } from '../session-position.ts';
 import { explained } from '../table-problem.ts';
 import { parseBatch } from './batch-body.ts';
-import { consistencyOf } from './read.ts';
+import { measuredOf } from './read.ts';
 import { writtenJson } from './write.ts';
 
 /** The most keys that are converted to JSON in one turn of the event loop. */
@@ -25,6 +25,7 @@ const notFound = new BitacoraError('key_not_found', 'No value is stored under th
 
 interface BatchValues {
   readonly consistency: Consistency['level'];
+  readonly maxStaleMs: number | undefined;
   readonly wait: Wait;
   readonly atomic: boolean;
 }
@@ -34,7 +35,7 @@ interface WrittenBatch {
   readonly keys: readonly Key[];
   readonly writes: readonly Write[];
   readonly written: readonly (Written | Failed)[];
-  readonly consistency: Consistency;
+  readonly consistency: Measured;
 }
 
 /**
@@ -43,7 +44,7 @@ interface WrittenBatch {
  */
 export async function runBatch(call: TableCall<BatchValues>): Promise<void> {
   const { table, values, body, request } = call;
-  const consistency = consistencyOf(values.consistency, request, table);
+  const consistency = measuredOf(values, request, table);
   checkType(request.headers['content-type']);
   refuseCondition(request);
   const { keys, writes: given, dryRun } = parseBatch(body, table);
@@ -102,7 +103,12 @@ async function readAndRespond(
   });
   const position = formatPositions(positions, topic);
   const opening = `{${written.length === 0 ? '' : `"written":[${outcomes.join()}],`}"values":[`;
-  const json = new LongResponse(call, positionField(position) + ageFields(table.facts), opening, memory);
+  const json = new LongResponse(
+    call,
+    positionField(position) + ageFields(table.facts, consistency.age.staleMs),
+    opening,
+    memory,
+  );
   const room = new ValueRoom(inflates(format) ? batchValueBytesMax : 0);
   let noRoom: BitacoraError | undefined;
   const resultJson = ({ key, reading }: EachFound, given: Key): string => {

@@ -13,7 +13,7 @@ import type { TableCall } from '../operation.ts';
 import { ageFields, formatAllPositions, positionField, sinceMember, viewField } from '../session-position.ts';
 import type { FieldText } from '../transport/response-writer.ts';
 import { bodyInUtf8 } from './batch-body.ts';
-import { consistencyOf } from './read.ts';
+import { measuredOf } from './read.ts';
 
 type Match = QueryPage['entries'][number];
 
@@ -30,6 +30,7 @@ export const queryBodyLimit: BodyLimit = {
 
 export interface QueryValues extends QueryTexts {
   readonly consistency: Consistency['level'];
+  readonly maxStaleMs: number | undefined;
   readonly types?: boolean;
 }
 
@@ -120,8 +121,10 @@ async function respond(
   texts: QueryTexts,
 ): Promise<void> {
   const query = parseQuery(texts);
-  const page = await table.queries.page(query, consistencyOf(values.consistency, request, table), pageOptions);
-  const { fields, body } = responseOf(table, page, values.types ? await typesMember(table, page) : '');
+  const consistency = measuredOf(values, request, table);
+  const page = await table.queries.page(query, consistency, pageOptions);
+  const types = values.types ? await typesMember(table, page) : '';
+  const { fields, body } = responseOf(table, page, consistency.age.staleMs, types);
   api.responses.send(request, response, 200, fields, body);
 }
 
@@ -150,19 +153,19 @@ export function responseAtOnce(
   values: QueryValues,
   body: Buffer | undefined,
 ): QueryResponse | undefined {
-  if (values.consistency !== 'local' || values.types) return undefined;
+  if (values.consistency !== 'local' || values.maxStaleMs !== undefined || values.types) return undefined;
   const page = table.queries.pageAtOnce(
     parseQuery(body === undefined ? values : textsInBody(body, values.prefix)),
     pageOptions,
   );
-  return page && responseOf(table, page);
+  return page && responseOf(table, page, table.facts.staleMs);
 }
 
-export function responseOf(table: TableApi, page: QueryPage, moreMembers = ''): QueryResponse {
+export function responseOf(table: TableApi, page: QueryPage, staleMs?: number, moreMembers = ''): QueryResponse {
   const topic = namedTopic(table);
   const position = formatAllPositions(page.positions, topic);
   return {
-    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${viewField(table)}${ageFields(table.facts, page.included?.staleMs)}`,
+    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${viewField(table)}${ageFields(table.facts, staleMs, page.included?.staleMs)}`,
     body: `${pageJson(table, page, position, (match) => matchJson(table, match, topic), moreMembers)}\n`,
   };
 }

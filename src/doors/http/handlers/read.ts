@@ -5,7 +5,7 @@ import { plain, type TableFormat } from '../../../formats/format.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { getOrAdd } from '../../../runtime/maps.ts';
 import { packageOnDemand } from '../../../runtime/on-demand.ts';
-import type { FoundIncluding } from '../../../table/api/table-api.ts';
+import type { FoundIncluding, Measured, TableApi } from '../../../table/api/table-api.ts';
 import type { Consistency, HeaderList, Reading, StoredValue } from '../../../table/table.ts';
 import { namedTopic, type TableNames } from '../../topic-in-positions.ts';
 import { includedMembers, positionsMember } from '../included.ts';
@@ -21,6 +21,7 @@ export type Representation = 'json' | 'bytes' | 'text';
 interface ReadValues {
   readonly key: Buffer;
   readonly consistency: Consistency['level'];
+  readonly maxStaleMs: number | undefined;
   readonly headers: boolean;
   readonly include: string | undefined;
   readonly asWritten: boolean;
@@ -45,7 +46,7 @@ interface Showing {
 export function readKey(call: KeyCall<ReadValues>): void | Promise<void> {
   const { table, request, values } = call;
   const { key, headers, include } = values;
-  const consistency = consistencyOf(values.consistency, request, table);
+  const consistency = measuredOf(values, request, table);
   if ((headers || include !== undefined) && representationOf(request) !== 'json') {
     const [what, name] = headers ? ['headers', 'headers'] : ['included rows', 'include'];
     const detail = `Only JSON has room for ${what}. Send Accept: application/json, or leave out "${name}".`;
@@ -55,13 +56,15 @@ export function readKey(call: KeyCall<ReadValues>): void | Promise<void> {
     include === undefined ? table.reads.get(key, wanted) : table.reads.getIncluding(key, include, wanted);
   if (headers) return readWithHeaders(call, read, consistency);
   const found = read(consistency);
-  return found instanceof Promise ? found.then((each) => showReading(call, each)) : showReading(call, found);
+  return found instanceof Promise
+    ? found.then((each) => showReading(call, each, consistency))
+    : showReading(call, found, consistency);
 }
 
 async function readWithHeaders(
   call: KeyCall<ReadValues>,
   read: (wanted: Consistency) => FoundIncluding | Promise<FoundIncluding>,
-  consistency: Consistency,
+  consistency: Measured,
 ): Promise<void> {
   const { table } = call;
   // Headers are read from Kafka. If compaction has removed the value's record, the key has a newer record, which a
@@ -69,20 +72,26 @@ async function readWithHeaders(
   for (const wanted of [consistency, { level: 'linearizable' } as const]) {
     const found = await read(wanted);
     const headers = await table.reads.headersOf(found);
-    if (headers !== undefined) return showReading(call, found, headers);
+    if (headers !== undefined) return showReading(call, found, consistency, headers);
   }
   const detail =
     'The value is in memory, but Kafka has deleted its record. Read it without "headers", or write it again.';
   throw new BitacoraError('headers_gone', detail);
 }
 
-function showReading(call: KeyCall<ReadValues>, found: FoundIncluding, headers?: HeaderList): void | Promise<void> {
+function showReading(
+  call: KeyCall<ReadValues>,
+  found: FoundIncluding,
+  { age }: Measured,
+  headers?: HeaderList,
+): void | Promise<void> {
   const { key, reading } = found;
   const { table, request } = call;
   const format = call.values.asWritten ? table.formatAsWritten : table.format;
   const representation = representationOf(request);
   const topic = namedTopic(table);
-  const fields = fieldsOf(reading, topic) + viewField(table) + ageFields(table.facts, found.tables?.staleMs);
+  const fields =
+    fieldsOf(reading, topic) + viewField(table) + ageFields(table.facts, age.staleMs, found.tables?.staleMs);
   const more = moreOf(found);
   const send = () => sendReading(call, key, reading, { fields, representation, format, topic, headers, more });
   const pending = representation === 'json' ? prepareEntries(format, [[key, reading.found]]) : undefined;
@@ -106,6 +115,15 @@ export function peekKey(call: KeyCall<{ key: Buffer }>): void {
 
 function fieldsOf(reading: Reading, topic: string | undefined): FieldText {
   return readingFields(reading, formatPosition(reading.partition, reading.position, topic));
+}
+
+/** Returns the consistency that a request asks for, with its limit on the age. */
+export function measuredOf(
+  values: Pick<ReadValues, 'consistency' | 'maxStaleMs'>,
+  request: RequestHead,
+  table: TableApi,
+): Measured {
+  return table.measured(consistencyOf(values.consistency, request, table), values.maxStaleMs);
 }
 
 export function consistencyOf(level: Consistency['level'], { headers }: RequestHead, table: TableNames): Consistency {

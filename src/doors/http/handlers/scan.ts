@@ -7,7 +7,7 @@ import { hintsMember, inflates, jsonEntry, prepareEntries } from '../json.ts';
 import { LongResponse } from '../long-response.ts';
 import type { TableCall } from '../operation.ts';
 import { ageFields, formatAllPositions, positionField, sinceMember } from '../session-position.ts';
-import { consistencyOf } from './read.ts';
+import { measuredOf } from './read.ts';
 
 /**
  * The size limit of a scan's response, in characters of JSON. Once it is reached, no further page is read from the
@@ -26,6 +26,7 @@ interface ScanValues {
   readonly keysOnly: boolean;
   readonly asWritten: boolean;
   readonly consistency: Consistency['level'];
+  readonly maxStaleMs: number | undefined;
 }
 
 /**
@@ -41,7 +42,7 @@ async function scanAndRespond(call: TableCall<ScanValues>, memory: PageMemory): 
   const { table, values, request } = call;
   const format = values.asWritten ? table.formatAsWritten : table.format;
   const topic = namedTopic(table);
-  const consistency = consistencyOf(values.consistency, request, table);
+  const consistency = measuredOf(values, request, table);
   const scan = await (values.where === undefined
     ? table.scans.rows(values, consistency)
     : table.scans.matches(values, values.where, consistency));
@@ -53,7 +54,12 @@ async function scanAndRespond(call: TableCall<ScanValues>, memory: PageMemory): 
     if (table.facts.shard !== undefined) memory.stepAside();
   }
   const position = formatAllPositions(scan.positions, topic);
-  const json = new LongResponse(call, positionField(position) + ageFields(table.facts), '{"entries":[', memory);
+  const json = new LongResponse(
+    call,
+    positionField(position) + ageFields(table.facts, consistency.age.staleMs),
+    '{"entries":[',
+    memory,
+  );
   const { keysOnly } = values;
   const lengthMax = inflates(format) ? responseLengthMax : undefined;
   let after: Buffer | undefined;

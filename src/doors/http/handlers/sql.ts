@@ -13,7 +13,7 @@ import {
 } from '../../../sql/service.ts';
 import type { Statement } from '../../../sql/statement.ts';
 import { otherTopic } from '../../../table/api/table-api.ts';
-import type { Consistency } from '../../../table/consistency.ts';
+import { bounded, type Consistency } from '../../../table/consistency.ts';
 import type { TableNames } from '../../topic-in-positions.ts';
 import type { BodyLimit } from '../body.ts';
 import { invalid, memberTexts, text } from '../json-members.ts';
@@ -31,6 +31,7 @@ import { consistencyOf } from './read.ts';
 
 interface SqlValues {
   readonly consistency: Consistency['level'];
+  readonly maxStaleMs: number | undefined;
   readonly format: 'json' | 'csv' | undefined;
   readonly progress: boolean;
 }
@@ -85,7 +86,7 @@ export function runSql(call: Call<SqlValues>): Promise<void> {
       if (wanted.level === values.consistency && table.isOtherTopic(topicIdsOf(request))) {
         throw otherTopic('The request', 'Start a new session, or send the id of each table that the statement reads.');
       }
-      return wanted;
+      return bounded(wanted, values.maxStaleMs);
     };
     const onLogProgress: RunOptions['onLogProgress'] = (table, progress) => {
       if (!values.progress || response.writableNeedDrain) return;

@@ -110,8 +110,9 @@ export class PlainReads {
     const { url, path, credentials, socket } = request;
     const representation = representationOf(request);
     const { recall, responses } = this.#options;
-    const { key: text, table, consistency, headers, include, asWritten } = readQuery.read(url, path.length);
-    if (consistency !== 'local' || headers || asWritten || (include !== undefined && representation !== 'json')) {
+    const { key: text, table, consistency, maxStaleMs, headers, include, asWritten } = readQuery.read(url, path.length);
+    const isLocal = consistency === 'local' && maxStaleMs === undefined;
+    if (!isLocal || headers || asWritten || (include !== undefined && representation !== 'json')) {
       return false;
     }
     const recalled = recall({ key: text, table, include, credentials });

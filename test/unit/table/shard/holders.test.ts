@@ -22,6 +22,7 @@ describe('a query for a partition that two other nodes keep', () => {
         shard: new Shard(i, 2, 2),
         areHomesKept: true,
         isLeftAlone: false,
+        ageMsOf: () => 0,
         hold: async ({ query }) => {
           if (query !== undefined) asked.push(i);
           if (i === 1) return empty;
