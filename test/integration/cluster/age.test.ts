@@ -4,9 +4,9 @@ import pg from 'pg';
 import { connect } from '../../../src/client/client.ts';
 import { connect as connectWeb } from '../../../src/web/web.ts';
 import { FarLink } from '../../support/kafka/far-link.ts';
-import { sharedKafka } from '../../support/kafka/kafka.ts';
+import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
-import { freshTopicName } from '../../support/kafka/topics.ts';
+import { freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 import { patientWithPeers } from '../../support/nodes/running-node.ts';
 
@@ -15,6 +15,7 @@ const keys = Array.from({ length: 12 }, (_, i) => `key-${i}`);
 
 describe('a node that alone has lost Kafka', function () {
   this.timeout(60_000);
+  let kafka: Kafka;
   let link: FarLink;
   let nodes: InProcessNode[];
   let cutAtMs: number;
@@ -22,7 +23,7 @@ describe('a node that alone has lost Kafka', function () {
 
   /** Starts a node for each of the settings. The first one reaches Kafka through the link. */
   async function start(context: Mocha.Context, ...settings: Record<string, string>[]): Promise<void> {
-    const kafka = await sharedKafka(context);
+    kafka = await sharedKafka(context);
     link = await FarLink.start(kafka, 0);
     mend();
     const common = { KAFKA_TOPIC: freshTopicName('age'), KAFKA_PARTITIONS: '3', READY_LAG_MAX_MS: String(limitMs) };
@@ -48,13 +49,16 @@ describe('a node that alone has lost Kafka', function () {
     cutAtMs = Date.now();
   }
 
-  async function write(node: InProcessNode, value: number): Promise<void> {
-    const writes = keys.map((key) => ({ key, value: JSON.stringify({ value }) }));
-    const response = await node.fetch('/rpc/batch', json({ writes }));
-    expect(await response.text()).not.to.include('"code"');
+  function write(value: number): Promise<void> {
+    const records = keys.map((key) => ({ key, value: JSON.stringify({ value }) }));
+    return produceRaw(kafka, nodes[0]!.openTables.first.topic, records);
   }
 
-  const json = (body: object) => ({ method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) });
+  const json = (body: object) => ({
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json' },
+    body: JSON.stringify(body),
+  });
   const reads: Record<string, (node: InProcessNode, more: string) => Promise<Response>> = {
     'look-up': (node, more) => node.fetch(`/rpc?key=key-0${more}`),
     batch: (node, more) => node.fetch(`/rpc/batch?${more}`, json({ keys })),
@@ -81,8 +85,9 @@ describe('a node that alone has lost Kafka', function () {
 
     before(async function () {
       sqlPort = await freePort();
-      await start(this, { READ_THREADS: '1', READ_TIMEOUT_MS: '300', SQL_PORT: String(sqlPort) }, {});
-      await write(nodes[0]!, 1);
+      await start(this, { READ_THREADS: '1', READ_TIMEOUT_MS: '300', BITACORA_SQL_PORT: String(sqlPort) }, {});
+      await write(1);
+      await nodes[0]!.until(async () => (await nodes[0]!.fetch('/rpc/scan?consistency=linearizable')).ok);
     });
 
     after(end);
@@ -99,7 +104,7 @@ describe('a node that alone has lost Kafka', function () {
     it('becomes unready, and states the age of each answer', async () => {
       const [alone, good] = nodes as [InProcessNode, InProcessNode];
       cut();
-      await write(good, 2);
+      await write(2);
       await alone.until(async () => (await alone.status()).status === 'not ready');
       expect((await alone.status()).reason).to.include(`${good.port} has records of partition`);
       expect((await good.status()).status).to.equal('ready');
@@ -118,9 +123,14 @@ describe('a node that alone has lost Kafka', function () {
         expect((await answerOf(read(alone, '&maxStaleMs=600000'))).staleMs, name).to.be.above(limitMs);
       }
       const table = connectWeb({ url: alone.url, timeoutMs: 1_500 }).table(alone.openTables.first.name);
-      expect(await table.get('key-0', { maxStaleMs: 500 }).catch(({ code }) => code)).to.be.oneOf(['too_stale', 'unavailable']);
+      expect(await table.get('key-0', { maxStaleMs: 500 }).catch(({ code }) => code)).to.be.oneOf([
+        'too_stale',
+        'unavailable',
+      ]);
       const sql = `SELECT value FROM "${alone.openTables.first.name}" WHERE _key = 'key-0'`;
-      expect((await answerOf(alone.fetch('/rpc/sql?maxStaleMs=500', json({ sql })))).text).to.include('maxStaleMs is 500');
+      expect((await answerOf(alone.fetch('/rpc/sql?maxStaleMs=500', json({ sql })))).text).to.include(
+        'maxStaleMs is 500',
+      );
       const client = new pg.Client({ host: '127.0.0.1', port: sqlPort, user: 'any' });
       await client.connect();
       try {
@@ -155,19 +165,15 @@ describe('a node that alone has lost Kafka', function () {
 
   describe('with a part of a table', () => {
     before(async function () {
-      const parts = [0, 1, 2].map((i) => ({ SHARD: `${i}/3`, PARTITIONER: 'murmur2', READ_TIMEOUT_MS: '2000' }));
-      await start(this, ...parts);
-      await write(nodes[1]!, 1);
+      // With heartbeats, the others would soon forget a node that has lost Kafka.
+      const ports = [await freePort(), await freePort(), await freePort()];
+      const PEERS = ports.map((port) => `127.0.0.1:${port}`).join();
+      const common = { PEERS, NODENAME: '127.0.0.1', PARTITIONER: 'murmur2', READ_TIMEOUT_MS: '2000' };
+      await start(this, ...ports.map((port, i) => ({ ...common, API_PORT: String(port), SHARD: `${i}/3` })));
+      await write(1);
       await nodes[0]!.until(async () => (await nodes[0]!.fetch('/rpc/scan?consistency=linearizable')).ok);
       cut();
-      const { length } = keys;
-      const writer = await connect({ nodes: [`127.0.0.1:${nodes[1]!.avroPort}`] });
-      // The node that was cut off may own partitions, whose writes fail until another node takes over.
-      await nodes[1]!.until(async () => {
-        const written = await Promise.all(keys.map((key) => writer.put(key, '{"value":2}')));
-        return written.length === length;
-      });
-      await writer.close();
+      await write(2);
       await nodes[0]!.until(async () => (await nodes[0]!.status()).status === 'not ready');
     });
 
@@ -188,7 +194,9 @@ describe('a node that alone has lost Kafka', function () {
         const { values, staleMs } = await answerOf(reads[name]!(nodes[2]!, ''));
         expect(values, name).to.deep.equal([1, 2]);
         expect(staleMs, name).to.be.above(limitMs);
-        expect((await answerOf(reads[name]!(nodes[2]!, '&maxStaleMs=500'))).text, name).to.match(/too_stale|partition_unavailable/);
+        expect((await answerOf(reads[name]!(nodes[2]!, '&maxStaleMs=500'))).text, name).to.match(
+          /too_stale|partition_unavailable/,
+        );
       }
     });
   });
