@@ -182,7 +182,9 @@ export class Peer implements AskedPeer, Holder {
     return this.health?.areHomesKept ?? true;
   }
 
-  /** Returns the age that the peer has reported for its copy of the topic. A ready peer that reports none counts as 0. */
+  /**
+   * Returns the age that the peer has reported for its copy of the topic. A ready peer that reports none counts as 0.
+   */
   ageMsOf(topic: string): number {
     const unknownMs = this.health?.ready ? 0 : Number.POSITIVE_INFINITY;
     return (this.health?.byTopic?.get(topic) ?? []).reduce(

@@ -433,8 +433,8 @@ export class Follower implements Service {
   }
 
   /**
-   * Checks the topic every two seconds, or more often for a low age limit. Returns the reason once the topic has to be read again, or undefined once the
-   * follower has stopped.
+   * Checks the topic every two seconds, or more often for a low age limit. Returns the reason once the topic has to be
+   * read again, or undefined once the follower has stopped.
    */
   async #watch(lineage: Lineage): Promise<string | undefined> {
     const { clock, logger } = this.#options;

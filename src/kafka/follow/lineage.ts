@@ -303,8 +303,8 @@ export class Lineage {
   }
 
   /**
-   * Whether memory may differ from the topic although it has reached the ends, because the topic has lost records or the
-   * node may have missed deletions. The follower notices the latter too, but only at its next periodic check.
+   * Whether memory may differ from the topic although it has reached the ends, because the topic has lost records or
+   * the node may have missed deletions. The follower notices the latter too, but only at its next periodic check.
    */
   get mayBeWrong(): boolean {
     return this.#loss !== undefined || this.#hasOutlastedTombstones || this.cutOff(this.#positions) !== undefined;

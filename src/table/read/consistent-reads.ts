@@ -41,7 +41,8 @@ export class ConsistentReads {
 
   /**
    * Waits until memory meets the consistency level. Rejects with `position_not_reached`, `log_unavailable` or
-   * `quota_exceeded` if that takes too long, or with `too_stale` for a bound. If `only` is set, a linearizable read waits for that partition alone.
+   * `quota_exceeded` if that takes too long, or with `too_stale` for a bound. If `only` is set, a linearizable read
+   * waits for that partition alone.
    */
   async reach(consistency: Consistency, only?: number): Promise<void> {
     if (consistency.level === 'local') return;

@@ -86,7 +86,7 @@ class TestNode {
       status: () => ({ state: 'serving', ready: true }),
       stop: nothing,
       store: { listeners: { all: [] } },
-      replica: { withdraw: nothing, checkMemory: nothing, keepPast: nothing },
+      replica: { withdraw: nothing, checkMemory: nothing, follower: { keepPast: nothing } },
       reads: { reach: nothing },
       writes: { lastLoad: nothing, retire: nothing },
       sizeLimit: {},

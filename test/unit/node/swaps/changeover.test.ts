@@ -60,7 +60,7 @@ describe('a change of relations', () => {
       run: nothing,
       stop: nothing,
       store: { listeners: { all: [] } },
-      replica: { withdraw: nothing, checkMemory: nothing, keepPast: nothing },
+      replica: { withdraw: nothing, checkMemory: nothing, follower: { keepPast: nothing } },
       reads: { reach: nothing },
       writes: { lastLoad: nothing, retire: nothing },
       sizeLimit: {},
