@@ -21,7 +21,7 @@ import type { PageMemory } from './memory/page-memory.ts';
 import { ShownValue } from './shown-value.ts';
 import type { Steps } from './steps.ts';
 import type { Table } from './table.ts';
-import type { ViewedQuery } from './view.ts';
+import type { View, ViewedQuery } from './view.ts';
 
 export interface Match {
   readonly key: Buffer;
@@ -145,7 +145,8 @@ export function* cutPage(
   const hints = yield* hintsOf(table, query, result, options, inclusion);
   return {
     entries,
-    after: after && query.order.format(after, hasZeroAfter(table, entries.at(-1)?.key) ? undefined : topicId),
+    after:
+      after && query.order.format(after, hasZeroAfter(table, query.view, entries.at(-1)?.key) ? undefined : topicId),
     topicId,
     count,
     groups,
@@ -161,8 +162,9 @@ export function* cutPage(
 }
 
 /** Whether a stored key continues `key` with a zero byte. An older node skips it if the cursor has an id. */
-function hasZeroAfter({ store, clock }: Table, key: Buffer | undefined): boolean {
-  if (key === undefined || !store.isOrdered) return false;
+function hasZeroAfter({ store, clock }: Table, view: View, key: Buffer | undefined): boolean {
+  // The client of a named view may not learn of such a key. A prefix that covers `key` covers it too.
+  if (key === undefined || view.hidesFields || !store.isOrdered) return false;
   const page = store.scan({ prefix: Buffer.concat([key, Buffer.of(0)]), limit: 1, keysOnly: true }, clock.nowMs());
   return page.entries.length > 0 || page.after !== undefined;
 }

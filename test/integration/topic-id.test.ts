@@ -2,9 +2,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { Redis } from 'ioredis';
 import { connect } from '../../src/client/client.ts';
+import { openTable } from '../../src/embed/embed.ts';
 import { connect as connectWeb } from '../../src/web/web.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
+import { freePort } from '../support/kafka/ports.ts';
 import { Twins } from '../support/kafka/twins.ts';
 import { NodeProcess } from '../support/nodes/node-process.ts';
 import { current } from '../support/nodes/release.ts';
@@ -26,6 +29,7 @@ describe('a node whose topic was replaced by another of the same name', function
   let node: NodeProcess;
   let old: Awaited<ReturnType<typeof remember>>;
   let newId: string;
+  let redisPort: number;
 
   const send = (path: string, topicId: string, init: RequestInit = {}) =>
     node.fetch(path, { ...init, headers: { [idHeader]: topicId, ...init.headers } });
@@ -35,6 +39,11 @@ describe('a node whose topic was replaced by another of the same name', function
     body: JSON.stringify(body),
   });
   const json = async (path: string, init?: RequestInit) => JSON.parse(await (await node.fetch(path, init)).text());
+
+  const sortedLog = async (after?: string) => {
+    const response = await node.fetch('/rpc/log', post({ sort: ['n'], limit: 1, after }));
+    return JSON.parse((await response.text()).trim().split('\n').at(-1)!);
+  };
 
   /** Collects all that clients keep of the first topic. */
   async function remember() {
@@ -53,11 +62,30 @@ describe('a node whose topic was replaced by another of the same name', function
       });
     });
     const entries = { client: (await client.get('a'))!, web: (await web.get('a'))!, live };
+    const redis = new Redis(redisPort);
+    await redis.watch('b');
+    const library = await openTable({ brokers: kafka.brokerList.split(','), topic: twins.topic });
+    const loop = library.entries();
+    await loop.next();
     // These writes give the sessions positions that the new topic lacks.
     await client.put('z', '{}');
     await web.put('z', { n: 0 });
     const { after } = await json('/rpc/query?limit=1');
-    return { id: headers.get(idHeader)!, etag: headers.get('etag')!, after, watchId, client, web, scan, entries };
+    const sortedAfter: string = (await sortedLog()).result.after;
+    return {
+      sortedAfter,
+      id: headers.get(idHeader)!,
+      etag: headers.get('etag')!,
+      after,
+      watchId,
+      client,
+      web,
+      scan,
+      entries,
+      redis,
+      library,
+      loop,
+    };
   }
 
   before(async function () {
@@ -67,7 +95,14 @@ describe('a node whose topic was replaced by another of the same name', function
     const CONFIG_FILE = join(folder, 'config.json');
     const views = { shown: { table: twins.topic, fields: ['n'], update: { fields: ['n'] } } };
     writeFileSync(CONFIG_FILE, JSON.stringify({ tables: { [twins.topic]: { valueFormat: 'json' } }, views }));
-    node = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, CONFIG_FILE, DATA_DIR: folder, READ_THREADS: '1' });
+    redisPort = await freePort();
+    node = await NodeProcess.start({
+      BROKER_LIST: kafka.brokerList,
+      REDIS_PORT: String(redisPort),
+      CONFIG_FILE,
+      DATA_DIR: folder,
+      READ_THREADS: '1',
+    });
     await node.ready();
     old = await remember();
     await twins.replace();
@@ -77,7 +112,8 @@ describe('a node whose topic was replaced by another of the same name', function
   });
 
   after(async () => {
-    await old?.client.close();
+    old?.redis.disconnect();
+    await Promise.all([old?.client.close(), old?.library.close()]);
     await node?.end();
     rmSync(folder, { recursive: true, force: true });
   });
@@ -106,6 +142,15 @@ describe('a node whose topic was replaced by another of the same name', function
       expect(refused.headers.get('bitacora-position')).to.match(/^0:100\d$/);
     });
   }
+
+  it('refuses a statement of SQL with the old id', async () => {
+    const statement = post({ sql: `select n from "${twins.topic}" where _key = 'a'` });
+    const responses = [await send('/rpc/sql', newId, statement), await send('/rpc/sql', old.id, statement)];
+    expect(responses.map(({ status, headers }) => `${status} ${headers.get(idHeader)}`)).to.deep.equal([
+      `200 ${newId}`,
+      `409 ${newId}`,
+    ]);
+  });
 
   it('names the new id in a reader thread', async () => {
     const plain = await NodeProcess.start({
@@ -166,11 +211,26 @@ describe('a node whose topic was replaced by another of the same name', function
   it('refuses the cursor of a query and the id of a watch', async () => {
     expect(await json(`/rpc/query?limit=1&after=${old.after}`)).to.include({ code: 'position_unknown' });
     expect((await node.fetch('/rpc/watch', { headers: { 'last-event-id': old.watchId } })).status).to.equal(410);
+    const refused = await sortedLog(old.sortedAfter);
+    expect(refused.error ?? refused).to.include({ code: 'position_gone' });
+    expect(await sortedLog((await sortedLog()).result.after)).to.have.property('result');
     const { after } = await json('/rpc/query?limit=1');
     // The second cursor is the one that release 0.5.0 makes.
     for (const cursor of [after, '1..0.YQ']) {
       expect(await json(`/rpc/query?limit=1&after=${cursor}`)).to.have.nested.property('entries[0].key', 'b');
     }
+  });
+
+  it('aborts a transaction of Redis that has watched a key', async () => {
+    expect(await old.redis.multi().set('b', '{}').exec()).to.equal(null);
+  });
+
+  it('ends a loop of the library', async () => {
+    await until(() => old.library.has('a') && !old.library.has('z'));
+    const finish = async () => {
+      for await (const _ of old.loop);
+    };
+    expect(await rejection(finish())).to.include({ code: 'position_unknown' });
   });
 
   it('lets the TypeScript client go on, but without its versions and its scan', async () => {

@@ -27,7 +27,7 @@ describe('topic ids beside a node of release 0.5.0, which owns the partition', (
   after(() => Promise.all([older?.end(), newer?.end()]));
 
   it('let each release continue the cursors of the other', async () => {
-    for (const query of ['', '&sort=-n', `&group=${encodeURIComponent('{"by":["$key"]}')}`]) {
+    for (const query of ['', '&sort=-n', `&group=${encodeURIComponent('{"by":["$record.key"]}')}`]) {
       const pages = async (nodes: readonly RunningNode[]) => {
         const all: unknown[] = [];
         for (let i = 0, after: string | undefined; i === 0 || after !== undefined; i += 1) {

@@ -562,6 +562,11 @@ class LogRun {
 
   async #result(cut: 'bytes_limit' | 'cancelled' | undefined): Promise<LogResult> {
     const { query, isStream, isOldestFirst, sinceMs, untilMs, cursor } = this.#request;
+    // The cursor of a sorted page or of groups has room for the id of one topic.
+    const topicId = this.#topics.length === 1 ? this.#topics[0]!.topicId : undefined;
+    if (topicId !== undefined && (query.after?.topicId ?? topicId) !== topicId) {
+      throw new BitacoraError('position_gone', 'The topic was replaced since the previous page. Begin again.');
+    }
     const { count, groups, sorted = [], after, idleFields = [], passedOver } = await this.#collector.result();
     const { cancel } = this.#listener;
     // A large page may hold the turn, for which other queries must not wait as long as a slow client reads.
@@ -582,7 +587,7 @@ class LogRun {
     const givenUp = [...(cursor?.givenUp ?? []), ...tables.flatMap(({ table, error }) => (error ? table : []))];
     const complete = gaps.length === 0 && tables.every(({ offsetsLeft }) => offsetsLeft === 0);
     // A sorted page or a page of groups that was cut has no next one, which would skip what this one has missed.
-    const next = after && cut === undefined ? query.order.format(after) : undefined;
+    const next = after && cut === undefined ? query.order.format(after, topicId) : undefined;
     // A query that was cancelled before it had opened all topics cannot say what is left of them.
     const mayGoOn = rest.length > 0 && this.#topics.every(({ matcher, error }) => matcher ?? error);
     return {

@@ -4,6 +4,7 @@ import { PartitionReader } from '../../kafka/read/partition-reader.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import type { User } from '../../runtime/working-memory.ts';
+import { topicIdOf } from '../topic-id.ts';
 import type { BlockReader } from './blocks/block-reader.ts';
 import type { TopicPlan } from './cursor.ts';
 import { ExcerptReader, type ScanPiece } from './excerpts/excerpt-reader.ts';
@@ -46,6 +47,8 @@ export class TopicScan {
   error: BitacoraError | undefined;
   /** Estimates the planned offsets that excerpts had when the query began. */
   offsetsKept = 0;
+  /** It is undefined until Kafka has described the topic. */
+  topicId: string | undefined;
   readonly #named: NamedSource;
   readonly #excerpts: Excerpts | undefined;
   #topic: string | undefined;
@@ -104,6 +107,7 @@ export class TopicScan {
     const sinceMs = this.#ownSinceMs ?? request.sinceMs;
     const checked = continued && (await checkTopic(source, continued));
     const topic = checked?.topic ?? (await describeTopic(source.log));
+    this.topicId = topicIdOf(topic);
     this.#isCompacted = isCompacted(topic);
     const hidesNoEarlier = request.readsOn && !request.ends && (await awaitTransactions(source.log, clock, signal));
     this.#pinnedEnds = request.readsOn ? undefined : request.ends;

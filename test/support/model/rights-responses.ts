@@ -11,6 +11,7 @@ const outsideTheLaw = new Set([
   'expiresAt',
   'expiresAtMs',
   'lagMs',
+  'ageMs',
   'lastSeen',
 ]);
 const pagesMax = 30;
@@ -33,12 +34,21 @@ export function comparable(result: unknown, topic: string): string {
     if (value?.type === 'Buffer') return Buffer.from(value.data).toString('latin1');
     if (value instanceof Error) return `${(value as { code?: string }).code ?? ''} ${value.message}`;
     if (name === 'positions') return Object.keys(value ?? {});
+    if (name === 'topicId') return 'TOPIC';
+    if (name === 'after' && typeof value === 'string') return withoutTopicId(value);
     return outsideTheLaw.has(name) ? '*' : value;
   });
   return json
     .replaceAll(topic, 'TABLE')
     .replace(/127\.0\.0\.1:\d+/g, 'NODE')
     .replace(/offset \d+ of partition \d+/g, 'POSITION');
+}
+
+/** Masks the topic id in a query's cursor, since the two tables have different topics. */
+export function withoutTopicId(cursor: string): string {
+  return cursor.replace(/^(1\.[ad]*\.\d{4}\.)([\w-]{40,})$/, (_, head: string, place: string) => {
+    return `${head}${Buffer.from(place, 'base64url').subarray(0, -22).toString('base64url')}.TOPIC`;
+  });
 }
 
 export async function respond(doors: Doors, method: string, path: string, request: Request = {}): Promise<Response> {

@@ -6,7 +6,7 @@ import { McpClient } from '../clients/mcp.ts';
 import { Random } from '../protocol/mutations.ts';
 import { Cluster } from './cluster.ts';
 import type { Doors } from './doors.ts';
-import { difference } from './rights-responses.ts';
+import { difference, withoutTopicId } from './rights-responses.ts';
 import { shuffled } from './seeds.ts';
 import type { Stage } from './stage.ts';
 import { Topic } from './topic.ts';
@@ -242,7 +242,7 @@ function byPartition(sent: readonly unknown[], oldestFirst: boolean): unknown[] 
   return (oldestFirst ? sent : sent.toReversed()).toSorted((a, b) => partitionOf(a) - partitionOf(b));
 }
 
-/** Returns all pages. A stream's cursor is unpacked, and lacks the id of its topic. */
+/** Returns all pages. Cursors lack the id of their topic, and a stream's is unpacked. */
 async function pagesOf(doors: Doors, body: object): Promise<LogAnswer[]> {
   const pages: LogAnswer[] = [];
   let after: string | undefined;
@@ -251,8 +251,8 @@ async function pagesOf(doors: Doors, body: object): Promise<LogAnswer[]> {
     const page = logAnswerOf(status, text);
     ({ after } = page);
     const cursor = after?.startsWith('log1') && parseLogCursor(after, after.startsWith('log1a'));
-    const unpacked = cursor && { after: JSON.stringify(cursor).replace(/"topicId":"[^"]*"/, '') };
-    pages.push({ ...page, ...unpacked, ...(page.code && { text }) });
+    const shown = cursor ? JSON.stringify(cursor).replace(/"topicId":"[^"]*"/, '') : after && withoutTopicId(after);
+    pages.push({ ...page, ...(shown && { after: shown }), ...(page.code && { text }) });
   } while (after !== undefined);
   return pages;
 }

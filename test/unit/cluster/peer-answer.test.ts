@@ -223,6 +223,14 @@ describe('a peer’s answer', () => {
       }
     });
 
+    it('of a topic that was recreated, if both nodes know its id', () => {
+      const [own, other] = ['A'.repeat(22), 'B'.repeat(22)];
+      const withId = (topicId: string | undefined) =>
+        parseAnswer(hit({ 'bitacora-topic-id': topicId }), { ...expected, topicId: own });
+      expect(withId(other)).to.equal('unavailable');
+      for (const topicId of [own, undefined, `c.${'B'.repeat(20)}`]) expect(withId(topicId)).to.have.property('value');
+    });
+
     it('with anything but true or false for caught up', () => {
       for (const text of ['True', 'TRUE', '1', 'yes', 'truefalse', 'true ', 'false,true']) {
         for (const raw of [hit, miss]) expect(parse(raw({ 'bitacora-caught-up': text })), text).to.equal('malformed');
