@@ -1,12 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { isWrite, longestPauses, sinceNoticed, withoutGuarantees } from '../support/faults/history.ts';
+import { type Cut, KafkaLink } from '../support/faults/kafka-link.ts';
+import { ProbeStage, type ProbeStageOptions } from '../support/faults/probe-stage.ts';
 import { Stage, type StageOptions } from '../support/faults/stage.ts';
 import type { Workload } from '../support/faults/workload.ts';
 import { testSeed as seed } from '../support/generators/seeds.ts';
 import { KafkaCluster } from '../support/kafka/cluster.ts';
+import { onTeardown } from '../support/kafka/kafka.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
-import { changedProgram } from '../support/nodes/node-process.ts';
+import { changedProgram, NodeProcess } from '../support/nodes/node-process.ts';
 import { type Build, released } from '../support/nodes/release.ts';
 import { Random } from '../support/protocol/mutations.ts';
 
@@ -420,6 +423,115 @@ describe(`three nodes over three brokers, TEST_SEED=${seed} (${variant.name})`, 
   finds('replies-before-acknowledgement', goOn, /-counter-\S+ is not linearizable/);
   finds('keeps-pending-state', goOn, /a counter is higher than its increments/);
   finds('repeats-unknown-writes', freezeNodes, /a write that failed is in the log/, impatient);
+
+  keepsPromises('a node whose link to Kafka is cut under load', async (stage) => {
+    const link = await KafkaLink.to(cluster);
+    onTeardown(async () => link.stop());
+    const node = await stage.startNode({ ...stage.nextShard(), BROKER_LIST: link.brokerList });
+    const workload = stage.startWorkload({ nodes: [node, ...stage.nodes.slice(1, 3)] });
+    for (const cut of ['closed', 'silent'] as const) {
+      await workload.isServed();
+      link.cut(cut);
+      await sleep(12_000);
+      link.mend();
+    }
+    return finish(workload);
+  });
+
+  describe('with a client that probes each node, and status', () => {
+    const limitMs = 4_000;
+    /** The place of the node that gets the fault. */
+    const victim = seed % 3;
+    const tables = {
+      'a whole table': {},
+      'a divided table': { replicas: 2, environment: onlyHomes },
+      'a divided table without second copies': { replicas: 1 },
+    };
+    type Probed = ProbeStage<NodeProcess>;
+    let probed: Probed | undefined;
+
+    afterEach(async () => {
+      for (const node of probed?.nodes ?? []) await node.kill();
+      await probed?.close();
+      probed = undefined;
+    });
+
+    async function begin(options: Partial<ProbeStageOptions<NodeProcess>>, program?: string[]): Promise<Probed> {
+      const start = (environment: Record<string, string>) => NodeProcess.start(environment, [], { program });
+      probed = new ProbeStage({ kafka: cluster, start, limitMs, ...options });
+      await probed.begin();
+      return probed;
+    }
+
+    /** Keeps the victim from Kafka until `status` must have noticed. */
+    async function cutOff(stage: Probed, cut: Cut): Promise<void> {
+      stage.links[victim]!.cut(cut);
+      await stage.answersOld(victim);
+      await stage.statusIsDue();
+      stage.links[victim]!.mend();
+    }
+
+    for (const [table, options] of Object.entries(tables)) {
+      it(`one node loses Kafka, with ${table}`, async () => {
+        const stage = await begin(options);
+        for (const cut of ['closed', 'silent'] as const) {
+          await cutOff(stage, cut);
+          await stage.recovers();
+        }
+        expect(stage.brokenPromises(victim)).to.deep.equal([]);
+      });
+
+      it(`nothing fails, and the topic is idle, with ${table}`, async () => {
+        const stage = await begin(options);
+        const busy = await stage.complaintsIn(5);
+        stage.isIdle = true;
+        expect([...busy, ...(await stage.complaintsIn(15)), ...stage.brokenPromises()]).to.deep.equal([]);
+      });
+    }
+
+    it('one node loses Kafka silently, long before READY_LAG_MAX_MS has passed', async () => {
+      const stage = await begin({ limitMs: 600_000 });
+      stage.isIdle = true;
+      stage.links[victim]!.cut('silent');
+      await stage.statusIsDue();
+      expect(stage.brokenPromises()).to.deep.equal([]);
+    });
+
+    it('a part of a divided table freezes, and then leaves', async () => {
+      const stage = await begin(tables['a divided table without second copies']);
+      stage.nodes[victim]!.pause();
+      await stage.statusIsDue();
+      stage.nodes[victim]!.resume();
+      await stage.recovers();
+      expect(stage.brokenPromises(victim)).to.deep.equal([]);
+      await stage.depart(victim);
+      await stage.statusIsDue();
+      expect(stage.brokenPromises(victim)).to.deep.equal([]);
+    });
+
+    /** Returns the promises that nodes with a planted bug break while the victim's link is silent. */
+    async function brokenBy(bug: string, options = {}): Promise<string> {
+      const stage = await begin(options, changedProgram(`planted/${bug}`));
+      await cutOff(stage, 'silent');
+      return stage.brokenPromises(victim).join('\n');
+    }
+
+    it('finds that a node takes silence for a quiet topic, which does not mislead status', async () => {
+      expect(await brokenBy('takes-silence-for-a-quiet-topic'))
+        .to.include('an old answer has no Bitacora-Stale-Ms')
+        .and.include('an answer is older than its request allows')
+        .and.not.include('status did not');
+    });
+
+    it('finds that a node hides the age of other parts', async () => {
+      const broken = await brokenBy('hides-the-age-of-other-parts', tables['a divided table without second copies']);
+      expect(broken).to.include('an old answer has no Bitacora-Stale-Ms');
+    });
+
+    it('finds that a node gives false evidence', async () => {
+      expect(await brokenBy('gives-false-evidence')).to.include('status did not name a node that fails');
+    });
+  });
 
   survives('a rolling restart', async ({ stage }) => {
     for (const id of brokerIds) {

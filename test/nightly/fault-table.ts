@@ -37,6 +37,14 @@ export const faultTable: readonly FaultRow[] = [
     fault: 'Two of three brokers are down, or all',
     shownBy: { [cluster]: ['two of three brokers down', 'all brokers down', 'a partition without a leader'] },
   },
+  {
+    fault: 'One node loses Kafka, and the others do not',
+    shownBy: {
+      [cluster]: ['a node whose link to Kafka is cut', 'one node loses Kafka'],
+      'test/integration/cluster/cut-off.test.ts': ['says how old its answers are'],
+    },
+  },
+  { fault: 'Nothing fails, and nobody writes', shownBy: { [cluster]: ['nothing fails, and the topic is idle'] } },
   { fault: 'An unclean election loses records', shownBy: { [cluster]: ['an unclean election'] } },
   {
     fault: 'Partitions and leaders move again and again',
@@ -150,6 +158,7 @@ export const faultTable: readonly FaultRow[] = [
   {
     fault: 'A node that keeps a part of each table is killed, or freezes',
     shownBy: {
+      [cluster]: ['a part of a divided table freezes'],
       'test/nightly/shards.test.ts': ['keep their promises while'],
       'test/integration/shards.test.ts': ['serve everything without one of them'],
     },

@@ -104,7 +104,7 @@ export class FarLink {
 }
 
 /** Passes each frame on in the parts in which it has arrived, so that large ones are not copied. */
-function eachFrame(socket: Socket, onFrame: (parts: Buffer[]) => void): void {
+export function eachFrame(socket: Socket, onFrame: (parts: Buffer[]) => void): void {
   let parts: Buffer[] = [];
   let head: Buffer = Buffer.alloc(0);
   let missing = 0;
@@ -123,7 +123,7 @@ function eachFrame(socket: Socket, onFrame: (parts: Buffer[]) => void): void {
   });
 }
 
-function withPort(frame: Buffer, old: number, port: number): Buffer {
+export function withPort(frame: Buffer, old: number, port: number): Buffer {
   for (const { index, 0: host } of frame.toString('latin1').matchAll(/127\.0\.0\.1|localhost/g)) {
     if (frame.readInt32BE(index + host.length) === old) frame.writeInt32BE(port, index + host.length);
   }
