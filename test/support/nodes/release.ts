@@ -1,7 +1,8 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { cp, readFile, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -93,8 +94,8 @@ export function released(context: Context, commit: string = releases[0]): Promis
 }
 
 /**
- * Builds the commit from git on first use. The build runs below this checkout's node_modules, so it finds the compiler
- * and the packages there. `npm ci` removes that folder, so the user's cache keeps an archive of it for all checkouts
+ * Builds the commit from git on first use. The build is kept below this checkout's node_modules, so it finds the
+ * packages there. `npm ci` removes that folder, so the user's cache keeps an archive of it for all checkouts
  * with the same packages.
  */
 export async function buildOf(commit: string): Promise<Build> {
@@ -102,8 +103,16 @@ export async function buildOf(commit: string): Promise<Build> {
     const packages = String(await packagesOf(root));
     const hash = createHash('sha256').update(packages).digest('hex').slice(0, 12);
     const kept = await keptFolder(`release-${commit}-${hash}`, async (folder) => {
-      await build(commit, cwd);
-      await run('tar', ['-cf', join(folder, 'built.tar'), '--exclude=release.tar', '.'], { cwd });
+      // The compiler writes wrong paths into declarations if their sources lie below a folder node_modules.
+      const outside = await mkdtemp(join(tmpdir(), 'bitacora-release-'));
+      const sources = join(outside, 'release');
+      try {
+        await Promise.all([symlink(join(root, 'node_modules'), join(outside, 'node_modules'), 'junction'), mkdir(sources)]);
+        await build(commit, sources);
+        await run('tar', ['-cf', join(folder, 'built.tar'), '--exclude=release.tar', '.'], { cwd: sources });
+      } finally {
+        await rm(outside, { recursive: true, force: true });
+      }
     });
     await run('tar', ['-xf', join(kept, 'built.tar')], { cwd });
   };
