@@ -357,7 +357,7 @@ export const errorTable = {
   },
   too_stale: {
     status: 503,
-    title: 'The node’s data is older than `maxStaleMs`, and Kafka did not help in time',
+    title: 'The node’s data is older than the request allows, and Kafka did not help in time',
     cure: 'Ask another node, or allow older data. If it persists, run `bitacora status`.',
   },
   position_not_reached: {

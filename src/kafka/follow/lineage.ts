@@ -220,8 +220,9 @@ export class Lineage {
 
   /** Lets ends count for the age. Call it only if they are known to belong to the topic that is being read. */
   confirm(ends: readonly PartitionEnds[], askedAt: ClockReading): void {
-    for (const { partition, end } of ends)
+    for (const { partition, end } of ends) {
       this.#age.named(partition, { end, askedAt }, this.settledPosition(partition));
+    }
     this.#confirmedAt = askedAt;
   }
 

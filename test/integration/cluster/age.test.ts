@@ -1,6 +1,6 @@
+import { createRequire } from 'node:module';
 import type { Socket } from 'node:net';
 import { expect } from 'chai';
-import pg from 'pg';
 import { connect } from '../../../src/client/client.ts';
 import { connect as connectWeb } from '../../../src/web/web.ts';
 import { FarLink } from '../../support/kafka/far-link.ts';
@@ -10,6 +10,7 @@ import { freshTopicName, produceRaw } from '../../support/kafka/topics.ts';
 import { InProcessNode } from '../../support/nodes/in-process-node.ts';
 import { patientWithPeers } from '../../support/nodes/running-node.ts';
 
+const pg = createRequire(import.meta.url)('pg');
 const limitMs = 1_000;
 const keys = Array.from({ length: 12 }, (_, i) => `key-${i}`);
 
@@ -135,7 +136,7 @@ describe('a node that alone has lost Kafka', function () {
       await client.connect();
       try {
         await client.query('SET bitacora.max_stale_ms = 500');
-        expect(await client.query(sql).catch(({ message }) => message)).to.include('maxStaleMs is 500');
+        expect(await client.query(sql).catch(({ message }: Error) => message)).to.include('maxStaleMs is 500');
       } finally {
         await client.end();
       }

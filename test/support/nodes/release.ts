@@ -107,7 +107,10 @@ export async function buildOf(commit: string): Promise<Build> {
       const outside = await mkdtemp(join(tmpdir(), 'bitacora-release-'));
       const sources = join(outside, 'release');
       try {
-        await Promise.all([symlink(join(root, 'node_modules'), join(outside, 'node_modules'), 'junction'), mkdir(sources)]);
+        await Promise.all([
+          symlink(join(root, 'node_modules'), join(outside, 'node_modules'), 'junction'),
+          mkdir(sources),
+        ]);
         await build(commit, sources);
         await run('tar', ['-cf', join(folder, 'built.tar'), '--exclude=release.tar', '.'], { cwd: sources });
       } finally {

@@ -105,6 +105,7 @@ export class ShardNode {
   readonly #holder: Holder = Object.defineProperties({} as Holder, {
     shard: { get: () => this.shard },
     areHomesKept: { get: () => this.table.areHomesKept },
+    ageMsOf: { value: () => 0 },
     isLeftAlone: { get: () => this.#seemsAway },
     hold: { value: (question: HolderQuestion) => this.#hold(question) },
   });

@@ -244,7 +244,9 @@ describe('/openapi.json', () => {
       const answer = await ask(node, 'GET', `/rpc?key=${key}`);
       matches('Value', answer.json());
       const described = Object.keys(document.paths['/rpc']!.get!.responses['200']!.headers ?? {});
-      for (const name of described) expect(answer.headers).to.have.property(name.toLowerCase());
+      // Only an old answer states its age.
+      const usual = described.filter((name) => name !== 'Bitacora-Stale-Ms');
+      for (const name of usual) expect(answer.headers).to.have.property(name.toLowerCase());
     }
     node.log.holdAfter(0);
     matches('Written', (await ask(node, 'DELETE', '/rpc?key=k&wait=logged')).json());

@@ -36,7 +36,7 @@ describe('a query for a partition that two other nodes keep', () => {
       readTimeoutMs: 5_000,
       clock,
       peers: { timeoutMs: 250, holders: () => nodes },
-      replica: { topic: { topic: 't' }, memoryName: 't' },
+      replica: { topic: { topic: 't' }, memoryName: 't', staleMsOf: () => undefined },
     } as unknown as HoldersOptions);
     const query = { where: '{}', prefixes: [] };
     const shares = holders.ask([0], { consistency: { level: 'linearizable' } }, (send) => send({ query }));
