@@ -64,7 +64,10 @@ export class Preparation {
 
   get troubles(): Trouble[] {
     const problem = this.#problem;
-    return problem === undefined ? [] : [{ ...trouble('schema_unavailable', problem), table: this.#table.name }];
+    const { name, replica } = this.#table;
+    // A table that waits for a schema reports the registry's fault itself.
+    if (problem === undefined || replica.troubles.some(({ code }) => code === 'schema_unavailable')) return [];
+    return [{ ...trouble('schema_unavailable', problem), table: name }];
   }
 
   get #problem(): string | undefined {
