@@ -217,6 +217,9 @@ export function gapsOf(findings: Findings): string[] {
     const names = `${plural(older.length, 'node')} ${older.join(', ')}`;
     gaps.push(`The age and the look-ups of ${names} were not checked, because 0.5.0 and older do not report them.`);
   }
+  for (const { id, served } of responding) {
+    if (served === undefined) gaps.push(`The tables of node ${id} were not checked, because it has not listed them.`);
+  }
   const knowing = responding.find((node) => unaskedPeers(node, nodes) > 0);
   if (knowing !== undefined) {
     const others = count(unaskedPeers(knowing, nodes), 'more node');

@@ -118,8 +118,10 @@ node2:8082  ready       0  1 s`);
 
   it('has a note in place of "All is well" for what it could not check', () => {
     const shard = (index: number) => ({ shard: new Shard(index, 2, 1) });
+    const { served: _, ...unlisted } = proving('a:1', { lookUp: 'timeout' });
     const gaps: [Partial<Findings>, string][] = [
       [{ nodes: [] }, 'No node was found'],
+      [{ nodes: [unlisted], ends: new Map() }, 'The tables of node a:1 were not checked'],
       [{ nodes: [proving('a:1', {}, shard(0), 1), older('b:1', shard(1))] }, 'of node b:1 were not checked'],
       [{ nodes: [{ ...proving('a:1', {}, shard(0), 1), firstTopic: undefined }] }, 'Node a:1 works with 1 more node'],
       [{ ends: new Map([['prices', 'it is forbidden']]) }, 'topic "prices" were not counted: it is forbidden'],
