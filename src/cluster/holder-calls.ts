@@ -1,5 +1,5 @@
 import { BitacoraError, type ErrorCode, errorTable } from '../runtime/errors.ts';
-import { bounded, type Consistency } from '../table/consistency.ts';
+import { bounded, type Consistency, sessionOf } from '../table/consistency.ts';
 import type { HolderAnswer, HolderQuestion } from '../table/peers.ts';
 import { isFromOtherTopic, partitionsMax, type RawAnswer } from './peer-answer.ts';
 
@@ -23,7 +23,7 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
     question;
   const { level } = consistency;
   const bound = level === 'linearizable' ? consistency.bound : undefined;
-  const seen = level === 'session' ? consistency.positions : bound?.positions;
+  const seen = sessionOf(consistency);
   const bounds = range && Object.fromEntries(rangeBounds.map((name) => [name, range[name]?.toString('base64')]));
   const text = JSON.stringify({
     topic,

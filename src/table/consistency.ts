@@ -90,6 +90,12 @@ export function bounded(asked: Consistency, maxStaleMs: number | undefined): Con
   };
 }
 
+/** Returns the positions of the client's session, which a read with a bound may have too. */
+export function sessionOf(consistency: Consistency): ReadonlyMap<number, number> | undefined {
+  if (consistency.level === 'session') return consistency.positions;
+  return consistency.level === 'linearizable' ? consistency.bound?.positions : undefined;
+}
+
 export const local = { level: 'local' } as const;
 export const linearizable = { level: 'linearizable' } as const;
 

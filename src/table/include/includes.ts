@@ -96,12 +96,14 @@ export class Includes {
   }
 
   /**
-   * For a linearizable read, waits until each table that the request joins has applied all acknowledged writes. At the
-   * other levels it does not wait, because a session's positions say nothing about the joined tables.
+   * For a linearizable read, waits until each table that the request joins has applied all acknowledged writes, or
+   * meets the read's bound. It never waits for a session's positions, because they say nothing about the joined tables.
    */
   async reach(consistency: Consistency): Promise<void> {
-    if (consistency.level === 'linearizable') await Promise.all(this.sources.map((each) => each.reach(consistency)));
-    else for (const { table } of this.sources) consistency.age?.note(table.replica.lineage?.ageMs() ?? 0);
+    if (consistency.level === 'linearizable') {
+      const bound = consistency.bound && { maxStaleMs: consistency.bound.maxStaleMs };
+      await Promise.all(this.sources.map((each) => each.reach({ ...consistency, bound })));
+    } else for (const { table } of this.sources) consistency.age?.note(table.replica.lineage?.ageMs() ?? 0);
   }
 }
 

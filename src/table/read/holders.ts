@@ -2,7 +2,7 @@ import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyCopy } from '../../store/store.ts';
-import { bounded, type Consistency, local } from '../consistency.ts';
+import { bounded, type Consistency, local, sessionOf } from '../consistency.ts';
 import type { Holder, HolderAnswer, Peers, SentQuestion } from '../peers.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
 import type { Shard } from '../shard.ts';
@@ -265,7 +265,7 @@ export class Holders {
       answered.push(...shares.filter((share) => !failed.includes(share)));
       const lost = failed.find(({ answer }) => hasCode(answer, 'position_unknown'));
       if (lost !== undefined) this.#written.clear();
-      if (lost !== undefined && consistency.level === 'session') throw lost.answer;
+      if (lost !== undefined && sessionOf(consistency) !== undefined) throw lost.answer;
       if (failed.length === 0 || clock.monotonicMs() + retryEveryMs >= retryUntilMs) return [...answered, ...failed];
       left = failed.flatMap((share) => share.partitions);
       peers.recheck?.();
@@ -296,7 +296,7 @@ export class Holders {
   #narrowed(consistency: Consistency, partitions: readonly number[]): Consistency {
     const bound = consistency.level === 'linearizable' ? consistency.bound : undefined;
     if (consistency.level === 'linearizable' && bound === undefined) return consistency;
-    const seen = consistency.level === 'session' ? consistency.positions : bound?.positions;
+    const seen = sessionOf(consistency);
     const written = this.#writtenTo === this.#options.replica.topic ? this.#written : new Map<number, number>();
     const positions = new Map<number, number>();
     for (const partition of partitions) {

@@ -2,7 +2,7 @@ import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
-import type { AgeNotes, Consistency, Deadline } from '../consistency.ts';
+import { type AgeNotes, type Consistency, type Deadline, sessionOf } from '../consistency.ts';
 import type { HolderAnswer, Reading } from '../peers.ts';
 import { firstPartitions, type Holders, type HoldersOptions, type Send } from '../read/holders.ts';
 
@@ -20,7 +20,7 @@ export async function readShards(
   const all = keys.map((key) => homes.of(key, count));
   const only = holders.areHomesKept(count) ? all : undefined;
   // A client may have seen partitions that this node does not know yet.
-  const seen = consistency.level === 'session' ? [...consistency.positions.keys()] : [];
+  const seen = sessionOf(consistency)?.keys() ?? [];
   const partitions = [...new Set(only ?? [...firstPartitions(count), ...seen])];
   const held = await holders.copies(keys, { partitions, homes: only, consistency, valueBytesMax });
   if (held.partitions > count) return readShards(parts, keys, consistency, valueBytesMax, held.partitions);

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
+import { bounded, type Consistency, linearizable } from '../../../../src/table/consistency.ts';
 import type { Holder, HolderAnswer } from '../../../../src/table/peers.ts';
 import { Holders, type HoldersOptions } from '../../../../src/table/read/holders.ts';
 import { Shard } from '../../../../src/table/shard.ts';
@@ -7,13 +8,19 @@ import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 const empty: HolderAnswer = { partitions: 1, positions: [0], owners: [], copies: [], keys: [], after: undefined };
 const tooSlow = new BitacoraError('query_too_slow', 'Add an index.');
+const lost = new BitacoraError('position_unknown', 'Start a new session.');
 const never = new Promise<never>(() => {});
 
 describe('a query for a partition that two other nodes keep', () => {
   /**
    * The first node ends the query with `outcome` after `afterMs`. Returns the result, and the nodes that got the query.
    */
-  async function run(outcome: HolderAnswer | BitacoraError, afterMs: number, wellForMs = Number.POSITIVE_INFINITY) {
+  async function run(
+    outcome: HolderAnswer | BitacoraError,
+    afterMs: number,
+    wellForMs = Number.POSITIVE_INFINITY,
+    consistency: Consistency = linearizable,
+  ) {
     const clock = new FakeClock();
     const wellUntilMs = clock.monotonicMs() + wellForMs;
     const asked: number[] = [];
@@ -25,7 +32,7 @@ describe('a query for a partition that two other nodes keep', () => {
         ageMsOf: () => 0,
         hold: async ({ query }) => {
           if (query !== undefined) asked.push(i);
-          if (i === 1) return empty;
+          if (i === 1) return outcome === lost ? lost : empty;
           if (query === undefined) return clock.monotonicMs() < wellUntilMs ? empty : never;
           return new Promise((resolve) => clock.after(afterMs, () => resolve(outcome)));
         },
@@ -39,8 +46,8 @@ describe('a query for a partition that two other nodes keep', () => {
       replica: { topic: { topic: 't' }, memoryName: 't', staleMsOf: () => undefined },
     } as unknown as HoldersOptions);
     const query = { where: '{}', prefixes: [] };
-    const shares = holders.ask([0], { consistency: { level: 'linearizable' } }, (send) => send({ query }));
-    for (let ms = 0; ms < 5_000; ms += 250) await clock.pass(250);
+    const shares = holders.ask([0], { consistency }, (send) => send({ query })).catch((answer) => [{ answer }]);
+    for (let ms = 0; ms < 6_000; ms += 250) await clock.pass(250);
     return { answer: (await shares)[0]!.answer, asked };
   }
 
@@ -54,6 +61,11 @@ describe('a query for a partition that two other nodes keep', () => {
 
   it('goes to the second node if the first cannot answer', async () => {
     expect(await run(new BitacoraError('not_caught_up', 'Wait.'), 100)).to.deep.equal({ answer: empty, asked: [0, 1] });
+  });
+
+  it('is not repeated if the topic has lost the positions of a session with a bound', async () => {
+    const consistency = bounded({ level: 'session', positions: new Map([[0, 9]]) }, 60_000);
+    expect(await run(lost, 100, undefined, consistency)).to.deep.equal({ answer: lost, asked: [0, 1] });
   });
 
   for (const wellForMs of [0, 2_000]) {

@@ -156,6 +156,13 @@ describe('includes over HTTP', () => {
     expect(positions).to.include({ orders: offset === 2 ? '0:3@test' : '0:2@test' });
   });
 
+  it('does not wait for the positions of a session with a bound in the included tables', async () => {
+    await start();
+    const path = `/rpc?key=o1&include=${encodeURIComponent(J(include))}&consistency=session&maxStaleMs=60000`;
+    const answer = await ask(orders, 'GET', path, { headers: { 'Bitacora-Position': '0:2@test' } });
+    expect(answer.json()).to.deep.include({ included: first });
+  });
+
   it('ends a page early once half of the time is used', async () => {
     await start();
     const { entries, after } = await pausing(query, () => skip(orders, 16_000));
