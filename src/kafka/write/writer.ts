@@ -26,6 +26,7 @@ export interface PartitionWriterOptions {
   readonly producer?: ProducerEpoch & { readonly transactionalId?: string };
   /**
    * Gets each batch that Kafka acknowledges, uncompressed, before `send` resolves. The bytes are valid during the call.
+   * A repeated batch is left out if the times of its records are unclear.
    */
   readonly onAppended?: (bytes: Buffer, appended: AppendedBatch) => void;
 }
@@ -93,6 +94,8 @@ export class PartitionWriter implements PlainSender {
   #preparing: Promise<readonly [ProduceLanes, Identity]> | undefined;
   #hasSoughtLeader = false;
   #isStuck = false;
+  /** Whether an earlier attempt may have appended the batch that is sent next. */
+  #mayRepeat = false;
 
   constructor(options: PartitionWriterOptions) {
     this.#options = options;
@@ -112,6 +115,7 @@ export class PartitionWriter implements PlainSender {
    */
   forget(): void {
     this.#identity = undefined;
+    this.#mayRepeat = false;
   }
 
   /** Rejects unless the partition has a leader that accepts connections. */
@@ -192,15 +196,21 @@ export class PartitionWriter implements PlainSender {
         bytesMax: packed?.compressed.length ?? recordsBytesMax(batch),
         encode: (encoder) => packed?.compressed ?? encoder.add(batch, producer),
         answered: (answer, bytes) => {
-          const outcome = this.#judge(answer);
+          // Kafka answers a repetition with the batch's latest timestamp, even if the records have kept their own. Only
+          // a read can then tell their times, which are a part of their versions and must be equal at all nodes.
+          const isTimeUnclear = this.#mayRepeat && answer.logAppendTimeMs === latestTimestampMs(batch);
+          const outcome = this.#judge(isTimeUnclear ? { ...answer, logAppendTimeMs: -1 } : answer);
+          if (outcome.kind === 'unknown') this.#mayRepeat = true;
           if (outcome.kind === 'appended') {
+            this.#mayRepeat = false;
             identity.nextSequence = sequenceAfter(producer.baseSequence, batch.length);
-            this.#options.onAppended?.(packed?.plain ?? bytes, outcome);
+            if (!isTimeUnclear) this.#options.onAppended?.(packed?.plain ?? bytes, outcome);
           }
           resolve(outcome);
         },
         failed: (error, wasSent) => {
           if (!(error instanceof Throttled)) this.#lanes = undefined;
+          this.#mayRepeat ||= wasSent;
           resolve({ kind: wasSent ? 'unknown' : 'not-sent', error });
         },
       });
@@ -281,4 +291,8 @@ function rejected(cause: KafkaError): BitacoraError {
   return new BitacoraError('log_rejected', `Kafka refused the write: ${name}${message === '' ? '' : `: ${message}`}`, {
     cause,
   });
+}
+
+function latestTimestampMs(batch: readonly EncodableRecord[]): number {
+  return batch.reduce((latest, { timestampMs }) => Math.max(latest, timestampMs), Number.NEGATIVE_INFINITY);
 }

@@ -130,6 +130,22 @@ describe('the partition writer', () => {
     expect(first.asked(apis.metadata)).to.have.length(1);
   });
 
+  it('does not take the latest timestamp of a repeated batch for the time of all its records', async () => {
+    const delivered: Buffer[] = [];
+    const onAppended = (bytes: Buffer) => delivered.push(bytes);
+    writer = new PartitionWriter({ brokers, topic, partition: 3, requestTimeoutMs: 10_000, onAppended });
+    const batch = [1, 3, 2].map((timestampMs) => ({ ...record('a'), timestampMs }));
+    const repeat = async (logAppendTimeMs: number) => {
+      answer(first, { error: 'REQUEST_TIMED_OUT' });
+      expect(kindOf(await writer.send(batch))).to.equal('unknown');
+      answer(first, { baseOffset: 40, logAppendTimeMs });
+      return { ...(await writer.send(batch)), deliveries: delivered.length };
+    };
+    expect(await repeat(3)).to.include({ kind: 'appended', logAppendTimeMs: undefined, deliveries: 0 });
+    expect(await writer.send(batch)).to.include({ logAppendTimeMs: 3 });
+    expect(await repeat(4)).to.include({ logAppendTimeMs: 4, deliveries: 2 });
+  });
+
   for (const compression of ['gzip', 'snappy', 'lz4'] as const) {
     it(`compresses with ${compression} what gets smaller by it, and tells of the plain batch`, async () => {
       const plain: Buffer[] = [];
