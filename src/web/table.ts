@@ -86,6 +86,9 @@ interface Answer {
   readonly topicId: string | undefined;
 }
 
+/** A request. `hasCursor` says that it continues a query. */
+type Attempt = HttpRequest & { readonly hasCursor?: boolean };
+
 const topicIdHeader = 'Bitacora-Topic-Id';
 
 /**
@@ -163,7 +166,8 @@ export class Table<T, R = AnyRelated> {
     options: ReadOptions = {},
   ): Promise<Result<T, Q, R>> {
     checkOptions(options, ['consistency', 'maxStaleMs', 'signal']);
-    return (await this.#read('/query', {}, options, stringify(query, 'query'))) as Result<T, Q, R>;
+    const hasCursor = (query as { readonly after?: unknown }).after !== undefined;
+    return (await this.#read('/query', {}, options, stringify(query, 'query'), hasCursor)) as Result<T, Q, R>;
   }
 
   /** Calls `onResult` with the query's result, and again whenever it differs. Returns a function that stops this. */
@@ -177,11 +181,17 @@ export class Table<T, R = AnyRelated> {
   }
 
   /** Returns the body of the response, or undefined if the key has no value. */
-  async #read(path: string, parameters: object, options: ReadOptions, body?: string): Promise<unknown> {
+  async #read(
+    path: string,
+    parameters: object,
+    options: ReadOptions,
+    body?: string,
+    hasCursor = false,
+  ): Promise<unknown> {
     const { connection, ownWrites, timeoutMs } = this.#parts;
     let { signal, consistency: wanted } = options;
     const onLogin = this.#oneUser();
-    const request = (omitsId: boolean): HttpRequest => {
+    const request = (omitsId: boolean): Attempt => {
       const { current, topicId } = this.#sessions;
       const positions = [...current.values()].join();
       const session = { 'Bitacora-Position': positions, ...(topicId && !omitsId && { [topicIdHeader]: topicId }) };
@@ -192,6 +202,7 @@ export class Table<T, R = AnyRelated> {
         headers: consistency === 'session' ? session : {},
         body,
         onLogin,
+        hasCursor,
       };
     };
     const read = async (limited: AbortSignal): Promise<Answer> => {
@@ -265,7 +276,7 @@ export class Table<T, R = AnyRelated> {
       const { partition, offset, timestamp, topicId } = onlyIf as Partial<Written>;
       // A header that an older node does not allow would make the browser fail the write, so the ETag has the id then.
       const isInTag = topicId && this.#parts.connection.isCrossOrigin;
-      const suffix = `${timestamp === undefined ? '' : `-${timestamp}`}${isInTag ? `-~${topicId}` : ''}`;
+      const suffix = `${Number.isSafeInteger(timestamp) ? `-${timestamp}` : ''}${isInTag ? `-~${topicId}` : ''}`;
       headers['If-Match'] = `"${partition}-${offset}${suffix}${topicSuffix(onlyIf)}"`;
       if (topicId && !isInTag) headers[topicIdHeader] = topicId;
     }
@@ -304,7 +315,7 @@ export class Table<T, R = AnyRelated> {
    * Retries transient failures until the signal aborts, but no write that may have taken effect, unless it is an
    * insert.
    */
-  async #call(request: (omitsId: boolean) => HttpRequest, signal: AbortSignal): Promise<Answer> {
+  async #call(request: (omitsId: boolean) => Attempt, signal: AbortSignal): Promise<Answer> {
     /** The error of an insert that may have taken effect. A later refusal does not prove that nothing was written. */
     let doubt: DatabaseError | undefined;
     const { connection } = this.#parts;
@@ -330,8 +341,12 @@ export class Table<T, R = AnyRelated> {
         if (error.mayBeWritten) {
           if (!attempt.headers?.['Idempotency-Key']) throw error;
           doubt = error;
-        } else if (error.code === 'position_unknown' && isSession) this.#resetPositions(error.cause as Response);
-        else if (!isTransient(error)) throw doubt ?? error;
+        } else if (error.code === 'position_unknown' && isSession) {
+          const refusal = error.cause as Response;
+          // The refusal of a cursor has no positions, and says nothing against the session.
+          if (attempt.hasCursor && !refusal.headers.has('Bitacora-Position')) throw error;
+          this.#resetPositions(refusal);
+        } else if (!isTransient(error)) throw doubt ?? error;
         await backOff(failures, signal, error.retryAfterMs);
         if (signal.aborted) throw doubt ?? error;
       }

@@ -82,6 +82,25 @@ describe('the web client with a scripted server', () => {
     expect(sessions().at(-1)).to.equal('0:3 new');
   });
 
+  it('keeps its session when a node refuses the cursor of a former topic', async () => {
+    const table = connect({ url }).table('lines');
+    const refusal = inTopic('new', problem('position_unknown'));
+    replies = [inTopic('new', written(0, 2)), refusal, refusal];
+    await table.put('a', {});
+    expect(await failureOf(table.query({ after: '1..0.YQ' }))).to.include({ code: 'position_unknown' });
+    replies = [json({ entries: [] })];
+    await table.query({});
+    expect(sessions().at(-1)).to.equal('0:3 new');
+  });
+
+  it('sends no timestamp that a program has turned into a text', async () => {
+    const table = connect({ url }).table('lines');
+    const row = { partition: 0, offset: 4, timestamp: '2026-03-01' };
+    replies = [written(0, 5)];
+    await table.put('a', {}, { onlyIf: row });
+    expect(seen[0]!.request.headers['if-match']).to.equal('"0-4"');
+  });
+
   it('works from another origin with a node that does not allow the header of the topic id', async () => {
     Object.assign(globalThis, { location: new URL('http://page.example') });
     stops.push(() => Reflect.deleteProperty(globalThis, 'location'));
