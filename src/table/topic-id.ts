@@ -34,3 +34,22 @@ function hashOf(text: string): string {
 export function provesRecreation(a: string | undefined, b: string | undefined): boolean {
   return a !== b && [a, b].every((id) => id !== undefined && !id.startsWith(standIn));
 }
+
+/** An id for several topics begins with a dot and a hash of their tables' names, which have this length together. */
+const namesLength = 8;
+
+/** Returns one id for the topics of all these tables, or undefined if the id of one is unknown. */
+export function jointTopicId(tables: readonly { name: string; topicId: string | undefined }[]): string | undefined {
+  if (tables.some(({ topicId }) => topicId === undefined)) return undefined;
+  if (tables.length < 2) return tables[0]?.topicId;
+  const [names, topicIds] = (['name', 'topicId'] as const).map((member) =>
+    hashOf(String(tables.map((table) => table[member]).sort())),
+  );
+  return `.${names}`.slice(0, namesLength) + topicIds!.slice(namesLength);
+}
+
+/** Whether two results of `jointTopicId` are for the same tables, and differ. */
+export function isReplaced(before: string | undefined, now: string | undefined): boolean {
+  const namesOf = (id: string): string => (id.startsWith('.') ? id.slice(0, namesLength) : '');
+  return before !== undefined && now !== undefined && before !== now && namesOf(before) === namesOf(now);
+}

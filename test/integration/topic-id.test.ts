@@ -3,11 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
+import { askNode } from '../../src/cli/node-request.ts';
 import { connect } from '../../src/client/client.ts';
 import { openTable } from '../../src/embed/embed.ts';
 import { connect as connectWeb } from '../../src/web/web.ts';
 import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
+import { createTopic, freshTopicName } from '../support/kafka/topics.ts';
 import { Twins } from '../support/kafka/twins.ts';
 import { NodeProcess } from '../support/nodes/node-process.ts';
 import { current } from '../support/nodes/release.ts';
@@ -30,6 +32,7 @@ describe('a node whose topic was replaced by another of the same name', function
   let old: Awaited<ReturnType<typeof remember>>;
   let newId: string;
   let redisPort: number;
+  const other = freshTopicName('other');
 
   const send = (path: string, topicId: string, init: RequestInit = {}) =>
     node.fetch(path, { ...init, headers: { [idHeader]: topicId, ...init.headers } });
@@ -40,10 +43,16 @@ describe('a node whose topic was replaced by another of the same name', function
   });
   const json = async (path: string, init?: RequestInit) => JSON.parse(await (await node.fetch(path, init)).text());
 
-  const sortedLog = async (after?: string) => {
-    const response = await node.fetch('/rpc/log', post({ sort: ['n'], limit: 1, after }));
+  const sortedLog = async (after?: string, tables = [twins.topic]) => {
+    const response = await node.fetch('/rpc/log', post({ tables, sort: ['n'], limit: 1, after }));
     return JSON.parse((await response.text()).trim().split('\n').at(-1)!);
   };
+
+  const commandPage = (sameTopic: object) =>
+    askNode(
+      { node: node.url, table: undefined, token: undefined, json: false },
+      { path: '/scan', query: {}, sameTopic },
+    );
 
   /** Collects all that clients keep of the first topic. */
   async function remember() {
@@ -72,8 +81,13 @@ describe('a node whose topic was replaced by another of the same name', function
     await web.put('z', { n: 0 });
     const { after } = await json('/rpc/query?limit=1');
     const sortedAfter: string = (await sortedLog()).result.after;
+    const afterBoth: string = (await sortedLog(undefined, [twins.topic, other])).result.after;
+    const command = {};
+    await commandPage(command);
     return {
       sortedAfter,
+      afterBoth,
+      command,
       id: headers.get(idHeader)!,
       etag: headers.get('etag')!,
       after,
@@ -94,7 +108,9 @@ describe('a node whose topic was replaced by another of the same name', function
     folder = mkdtempSync(join(tmpdir(), 'bitacora-topic-id-'));
     const CONFIG_FILE = join(folder, 'config.json');
     const views = { shown: { table: twins.topic, fields: ['n'], update: { fields: ['n'] } } };
-    writeFileSync(CONFIG_FILE, JSON.stringify({ tables: { [twins.topic]: { valueFormat: 'json' } }, views }));
+    await createTopic(kafka, other, { config: { 'cleanup.policy': 'compact' } });
+    const tables = { [twins.topic]: { valueFormat: 'json' }, [other]: { valueFormat: 'json' } };
+    writeFileSync(CONFIG_FILE, JSON.stringify({ tables, views }));
     redisPort = await freePort();
     node = await NodeProcess.start({
       BROKER_LIST: kafka.brokerList,
@@ -152,11 +168,12 @@ describe('a node whose topic was replaced by another of the same name', function
     ]);
   });
 
-  it('names the new id in a reader thread', async () => {
+  it('names the new id in a reader thread, and when it takes no writes', async () => {
     const plain = await NodeProcess.start({
       BROKER_LIST: kafka.brokerList,
       KAFKA_TOPIC: twins.topic,
       READ_THREADS: '1',
+      READ_ONLY: 'true',
     });
     try {
       await plain.ready();
@@ -165,6 +182,8 @@ describe('a node whose topic was replaced by another of the same name', function
         return (await plain.metric('bitacora_reader_thread_reads_total', 'protocol="http"')) > 0;
       });
       expect((await plain.fetch('/rpc?key=a', { headers: { [idHeader]: old.id } })).status).to.equal(409);
+      const { status, headers } = await plain.fetch('/rpc?key=a', { method: 'PUT', body: '{}' });
+      expect([status, headers.get(idHeader)]).to.deep.equal([403, newId]);
     } finally {
       await plain.end();
     }
@@ -219,6 +238,18 @@ describe('a node whose topic was replaced by another of the same name', function
     for (const cursor of [after, '1..0.YQ']) {
       expect(await json(`/rpc/query?limit=1&after=${cursor}`)).to.have.nested.property('entries[0].key', 'b');
     }
+  });
+
+  it('refuses the cursor of a sorted query over the logs of several tables', async () => {
+    const both = [twins.topic, other];
+    const refused = await sortedLog(old.afterBoth, both);
+    expect(refused.error ?? refused).to.include({ code: 'position_gone' });
+    const { after } = (await sortedLog(undefined, both)).result;
+    for (const tables of [both, [twins.topic]]) expect(await sortedLog(after, tables)).to.have.property('result');
+  });
+
+  it('refuses the next page of a command', async () => {
+    expect(await rejection(commandPage(old.command))).to.include({ code: 'position_unknown' });
   });
 
   it('aborts a transaction of Redis that has watched a key', async () => {

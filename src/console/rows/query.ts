@@ -4,7 +4,7 @@ import { itemsOf, withoutSpace } from '../../formats/json/text.ts';
 import { isBuildingColumns } from '../../query/hints/building-columns.ts';
 import { relativeTime, withFixedTimes } from '../../query/short-filter.ts';
 import type { Place } from '../base/address.ts';
-import { ApiError, keyParameter, keyText, parseEntries, request, topicIdOf } from '../base/api.ts';
+import { ApiError, keyParameter, keyText, parseEntries, request, sameTopic, topicIdOf } from '../base/api.ts';
 import { type Fields, fieldsOf, membersOf, type Row } from '../base/fields.ts';
 import { type Context, dayMs, hasZonedDates, isoText, isTimeField, utc } from '../base/time.ts';
 import { jsonOf } from './filter/conditions.ts';
@@ -151,7 +151,8 @@ export function liveBody({ table, prefix }: Place, { sent: { body = '' } }: Page
   return `{"queries":{"page":${source.slice(0, -1)},${body.slice(1)}}}`;
 }
 
-export async function readPage(search: Place, limit: number, options: Options) {
+/** @param topicId the id of the topic from which the previous page came */
+export async function readPage(search: Place, limit: number, options: Options, topicId?: string) {
   const { signal } = options;
   const { table, prefix, sort, after } = search;
   // Views do not support `/rpc/scan`, so query them.
@@ -162,7 +163,7 @@ export async function readPage(search: Place, limit: number, options: Options) {
   // `order=key` sorts by decoded keys. With a prefix, the default byte order is faster.
   const range = `${prefix ? `&prefix=${prefix}` : '&order=key'}${after && `&after=${after}`}`;
   const path = `/rpc/scan?table=${table}&limit=${limit}${range}`;
-  const response = await request(path, { signal });
+  const response = await request(path, { signal, headers: sameTopic(topicId) });
   return pageOf(
     { text: await response.text(), sent: { path }, topicId: topicIdOf(response) },
     options.table?.format.value,
@@ -178,7 +179,8 @@ export async function readAll(search: Place, limits: { rows: number; characters:
   const rows: Row[] = [];
   let after: string | undefined = '';
   for (let characters = 0; after !== undefined && rows.length < limits.rows && characters < limits.characters; ) {
-    const page = await readPage({ ...search, after }, Math.min(10_000, limits.rows - rows.length), options);
+    const limit = Math.min(10_000, limits.rows - rows.length);
+    const page = await readPage({ ...search, after }, limit, options, rows[0]?.topicId);
     rows.push(...page.rows);
     characters += page.characters;
     after = page.next;

@@ -4,6 +4,7 @@ import { passedOverHints } from '../../query/hints/passed-over.ts';
 import { type Clock, pause, unlessAborted, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode, hasCode } from '../../runtime/errors.ts';
 import type { Reservation } from '../memory/allowance.ts';
+import { isReplaced, jointTopicId } from '../topic-id.ts';
 import { BatchMatches } from './batch-matches.ts';
 import { sharesOf } from './block-sinks.ts';
 import { rangeWithin, runsOf } from './blocks/batch-run.ts';
@@ -562,10 +563,10 @@ class LogRun {
 
   async #result(cut: 'bytes_limit' | 'cancelled' | undefined): Promise<LogResult> {
     const { query, isStream, isOldestFirst, sinceMs, untilMs, cursor } = this.#request;
-    // The cursor of a sorted page or of groups has room for the id of one topic.
-    const topicId = this.#topics.length === 1 ? this.#topics[0]!.topicId : undefined;
-    if (topicId !== undefined && (query.after?.topicId ?? topicId) !== topicId) {
-      throw new BitacoraError('position_gone', 'The topic was replaced since the previous page. Begin again.');
+    // The cursor of a sorted page or of groups has room for only one id.
+    const topicId = jointTopicId(this.#topics);
+    if (isReplaced(query.after?.topicId, topicId)) {
+      throw new BitacoraError('position_gone', 'A topic was replaced since the previous page. Begin again.');
     }
     const { count, groups, sorted = [], after, idleFields = [], passedOver } = await this.#collector.result();
     const { cancel } = this.#listener;

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { encodeHeld, parseHeld } from '../../../src/cluster/holder-calls.ts';
 import { encodeCalls, parseCalls } from '../../../src/cluster/owner-calls.ts';
 import type { Transaction, WriteGroup } from '../../../src/table/protocol/operation.ts';
 import type { Table } from '../../../src/table/table.ts';
@@ -67,5 +68,31 @@ describe('an owner', () => {
     expect(run({ topicId: 'new', recordTimestampMs: 9 })).not.to.throw();
     expect(run({ topicId: 'old', recordTimestampMs: 9 })).to.throw('another record at the same offset');
     expect(run({ topicId: 'new', recordTimestampMs: 8 })).to.throw('another record at the same offset');
+  });
+});
+
+describe('the answer of a holder', () => {
+  it('does not count if it is from another topic of the same name', () => {
+    const body = encodeHeld({
+      partitions: 1,
+      positions: [1],
+      owners: [undefined],
+      copies: [],
+      keys: [],
+      after: undefined,
+    });
+    const consistency = { level: 'local' } as const;
+    const question = {
+      topic: 't',
+      topicId: 'new',
+      partitions: [0],
+      consistency,
+      keys: [],
+      withValues: false,
+      timeoutMs: 1,
+    };
+    const counts = (id: string | undefined) =>
+      parseHeld({ status: 200, headers: { 'bitacora-topic-id': id }, body }, question) !== undefined;
+    expect(['new', undefined, 'old'].map(counts)).to.deep.equal([true, true, false]);
   });
 });
