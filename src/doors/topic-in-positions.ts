@@ -77,7 +77,7 @@ export function explainVersion<E>(error: E, { topic }: TableNames): E | Bitacora
   if (!(error instanceof BitacoraError) || error.code !== 'condition_failed') return error;
   const detail =
     `The table has the topic "${topic}", and the version is of another topic or names none, so nothing was written. ` +
-    'Read the key again, and send its version as the response has it, with its topic if it has one.';
+    'Read the key again, and send its version as the response has it, with its topic and topic id if it has them.';
   return new BitacoraError(error.code, detail, { current: error.current });
 }
 

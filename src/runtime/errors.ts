@@ -110,7 +110,7 @@ export const errorTable = {
   },
   position_unknown: {
     status: 409,
-    title: 'The topic ends before a position that the session has seen',
+    title: 'The request’s position or topic id does not belong to the table’s topic',
     cure: "Continue with the positions in this response's `Bitacora-Position` and its `Bitacora-Topic-Id`, or start a new session. Begin a scan or a query again without `after`.",
   },
   node_required: {

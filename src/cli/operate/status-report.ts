@@ -273,9 +273,14 @@ function nodeTable(nodes: readonly NodeState[]): string {
   const rows = nodes.map(({ id, health, copies }) =>
     typeof health === 'string'
       ? [id, 'SILENT', undefined, undefined]
-      : [id, stateText(health), health.partitions.reduce((sum, { lag }) => sum + lag, 0), ageText(copies)],
+      : [id, stateText(health), recordsBehind(health), ageText(copies)],
   );
   return textTable(['NODE', 'STATE', 'BEHIND', 'AGE'], rows);
+}
+
+/** Returns undefined for a node without Kafka, which does not know where the partitions end. */
+function recordsBehind({ partitions, logAnswers }: Health): number | undefined {
+  return logAnswers ? partitions.reduce((sum, { lag }) => sum + lag, 0) : undefined;
 }
 
 function ageText(copies: NodeState['copies']): string | undefined {
@@ -284,8 +289,9 @@ function ageText(copies: NodeState['copies']): string | undefined {
 }
 
 function stateText({ ready, state, logAnswers }: Health): string {
-  if (!ready) return state;
-  return logAnswers ? 'ready' : 'NO KAFKA';
+  if (state !== 'serving' && !ready) return state;
+  if (!logAnswers) return ready ? 'NO KAFKA' : 'NO KAFKA, NOT READY';
+  return ready ? 'ready' : 'NOT READY';
 }
 
 function missingReplicas({ replicas, inSync }: PartitionState): number[] {

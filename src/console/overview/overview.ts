@@ -36,7 +36,7 @@ export function lacksKafka({ state, logAnswers }: Condition) {
 }
 
 export function stateOf(of: Condition) {
-  if (lacksKafka(of)) return h('span', { class: 'state bad' }, 'Kafka not reachable');
+  if (lacksKafka(of)) return h('span', { class: 'state bad' }, `Kafka not reachable${of.ready ? '' : ', not ready'}`);
   const { state, ready } = of;
   const [text, color] = state === 'serving' && !ready ? ['Behind Kafka', 'warn'] : (states[state] ?? [state, 'warn']);
   return h('span', { class: `state ${color}` }, text);

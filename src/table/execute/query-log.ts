@@ -94,6 +94,8 @@ export class QueryLog {
     const examined = result?.walked ?? result?.examined;
     const outcome: QueryOutcome = result ? (isSlow ? 'slow' : 'ok') : end === 'query_too_slow' ? 'too_slow' : 'failed';
     this.#counts.add(outcome, isLive, atMs, durationMs, examined ?? 0);
+    // A query that was refused for its age has waited for Kafka, and has not run.
+    if (end === 'too_stale') return;
     if (!isSlow && end !== 'query_too_slow' && end !== 'too_many_groups') return;
     const run: Run = {
       atMs,

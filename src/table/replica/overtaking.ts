@@ -16,6 +16,8 @@ interface Lead {
   provenMs: number;
   /** The time up to which `provenMs` has been counted. */
   countedToMs: number;
+  /** Whether the lead has outlasted the limit. It then holds until no peer is ahead in any partition. */
+  isOverdue?: boolean;
 }
 
 /**
@@ -41,11 +43,11 @@ export class Overtaking {
 
   /** Takes in the peers' latest reports. Returns for how long a peer has been ahead, or undefined if none is. */
   review(): { readonly ms: number; readonly reason: string } | undefined {
-    const { clock } = this.#options;
+    const { readyLagMaxMs, clock } = this.#options;
     const ahead = this.#copiesAhead();
     const known = this.#lead;
     const isOpen = known !== undefined && this.#copy.position(known.partition) < known.position;
-    const proofs = ahead.filter((each) => isOpen && each.partition === known.partition);
+    const proofs = known?.isOverdue ? ahead : ahead.filter((each) => isOpen && each.partition === known.partition);
     if (known === undefined || proofs.length === 0) {
       const [first] = ahead;
       this.#lead = first && { ...first, provenMs: 0, countedToMs: first.reportedAtMs };
@@ -58,8 +60,9 @@ export class Overtaking {
     }
     // The step that the peer has not reported yet counts too, or the node would be unready some seconds late.
     const leadMs = known.provenMs && known.provenMs + Math.min(stepMsMax, clock.monotonicMs() - known.countedToMs);
-    const reason = `node ${best.node} has records of partition ${known.partition} that this one lacks`;
-    return { ms: Math.min(leadMs, this.#copy.ageMs()), reason };
+    const ms = Math.min(leadMs, this.#copy.ageMs());
+    known.isOverdue = ms > readyLagMaxMs;
+    return { ms, reason: `node ${best.node} has records of partition ${best.partition} that this one lacks` };
   }
 
   /** Returns the ready peers' copies that have records which this node lacks, and were current later than its own. */

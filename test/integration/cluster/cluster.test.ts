@@ -3,6 +3,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { expect } from 'chai';
 import { connect } from '../../../src/client/client.ts';
 import { withoutAge } from '../../support/clients/ages.ts';
+import { EmbeddedBroker } from '../../support/kafka/embedded-broker.ts';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
 import { freshTopicName } from '../../support/kafka/topics.ts';
@@ -170,18 +171,25 @@ describe('nodes on one machine', function () {
   });
 
   it('are found in ZooKeeper by "bitacora status", which notes if it cannot ask there', async () => {
+    // The shared Kafka has the heartbeats of nodes that other tests have killed, which `status` would report.
+    const broker = await EmbeddedBroker.launch();
     const topic = freshTopicName('cluster-status');
     const own = { ...ways.ZooKeeper!(), CLUSTER_NAME: topic };
     const status = async (variables: Record<string, string>) => {
-      const { stdout } = await runCli(kafka, ['status', '--json'], '', variables);
+      const { stdout } = await runCli(broker, ['status', '--json'], '', variables);
       return JSON.parse(stdout.toString()) as { allIsWell: boolean; problems: { problem: string }[]; notes: string[] };
     };
-    expect((await status(own)).problems[0]!.problem).to.include('has no running node');
-    const node = await (await start(topic, own)).ready();
-    await node.until(async () => (await status(own)).allIsWell);
-    const unchecked = await status({ ...own, ZOOKEEPER_HOST: `127.0.0.1:${await freePort()}` });
-    expect(unchecked).to.deep.include({ allIsWell: false, problems: [] });
-    expect(unchecked.notes[0]).to.include('ZooKeeper does not list the nodes');
+    try {
+      expect((await status(own)).problems[0]!.problem).to.include('has no running node');
+      const node = await (await start(topic, { ...own, BROKER_LIST: broker.brokerList })).ready();
+      await node.until(async () => (await status(own)).allIsWell);
+      const unchecked = await status({ ...own, ZOOKEEPER_HOST: `127.0.0.1:${await freePort()}` });
+      expect(unchecked).to.deep.include({ allIsWell: false, problems: [] });
+      expect(unchecked.notes[0]).to.include('ZooKeeper does not list the nodes');
+      await node.end();
+    } finally {
+      await broker.stop();
+    }
   });
 
   it('have their Avro sockets in ZooKeeper, where clients of the original bitacora look for them', async () => {

@@ -123,6 +123,17 @@ describe('the age of a copy', () => {
       expect(rig.replica.status()).to.include({ ready: true, lagMs: 0 });
     });
 
+    it('keeps it unready while it reads what it has missed', async () => {
+      rig.write('a', '2');
+      peer = { position: 2 };
+      await rig.clock.pass(20_000);
+      peer = { position: 3 };
+      rig.log.releaseReader();
+      await settled();
+      expect(rig.value('a')).to.equal('2');
+      expect(rig.replica.status()).to.include({ ready: false });
+    });
+
     it('makes it ready again when that peer is gone', async () => {
       peer = { position: 2 };
       await rig.clock.pass(20_000);
