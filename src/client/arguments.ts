@@ -76,12 +76,14 @@ export function conditionOf(write: { readonly onlyIf?: OnlyIf }, isStrict: boole
   );
   // A node cuts a timestamp that Avro's libraries could not read, so such a one is not the record's.
   const isExact = Number.isInteger(timestampMs) && Math.abs(timestampMs!) < 2 ** 52;
+  // A version without a topic id may be an old entry into which the program has put a new offset.
+  const isWhole = typeof topicId === 'string';
   return {
     exists: true,
     partition,
     offset,
     topic,
-    timestampMs: isExact ? timestampMs! : null,
+    timestampMs: isExact && isWhole ? timestampMs! : null,
     topicId: topicId ?? null,
   };
 }

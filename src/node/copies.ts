@@ -99,6 +99,10 @@ async function lookUpHere(table: Table): Promise<void> {
   }
   for (const { latin1, contentType } of table.samples.values) {
     await format.value.prepare?.(latin1, contentType);
+    const path = format.value.lackedSchema?.(latin1, contentType);
+    const answer = path === undefined ? undefined : format.value.schemas?.peek(path);
+    // A registry may refuse the id of a record that is garbage. `RowSchemas` reports it if it refuses most rows.
+    if (answer !== undefined && 'problem' in answer && answer.isRefused) continue;
     // A client would get this value as raw bytes.
     if (format.value.lacksSchema?.(latin1, contentType)) throw new BitacoraError('schema_unavailable', '');
   }

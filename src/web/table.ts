@@ -276,7 +276,8 @@ export class Table<T, R = AnyRelated> {
       const { partition, offset, timestamp, topicId } = onlyIf as Partial<Written>;
       // A header that an older node does not allow would make the browser fail the write, so the ETag has the id then.
       const isInTag = topicId && this.#parts.connection.isCrossOrigin;
-      const suffix = `${Number.isSafeInteger(timestamp) ? `-${timestamp}` : ''}${isInTag ? `-~${topicId}` : ''}`;
+      // A version without a topic id may be an old entry into which the program has put a new offset.
+      const suffix = `${topicId && Number.isSafeInteger(timestamp) ? `-${timestamp}` : ''}${isInTag ? `-~${topicId}` : ''}`;
       headers['If-Match'] = `"${partition}-${offset}${suffix}${topicSuffix(onlyIf)}"`;
       if (topicId && !isInTag) headers[topicIdHeader] = topicId;
     }

@@ -1,5 +1,6 @@
 import { pollMsFor } from '../../kafka/follow/follower.ts';
 import type { TopicCopy } from '../../kafka/follow/topic-copy.ts';
+import type { TopicDescription } from '../../kafka/log.ts';
 import type { Basics } from '../parts.ts';
 import type { PeerCopy } from '../peers.ts';
 
@@ -44,13 +45,21 @@ export class Overtaking {
   /** Takes in the peers' latest reports. Returns for how long a peer has been ahead, or undefined if none is. */
   review(): { readonly ms: number; readonly reason: string } | undefined {
     const { readyLagMaxMs, clock } = this.#options;
-    const ahead = this.#copiesAhead();
+    const { topic } = this.#copy;
+    // A node that Kafka has just confirmed needs no peer's word.
+    if (topic === undefined || this.#copy.ageMs() < 1.5 * pollMsFor(readyLagMaxMs)) {
+      this.#lead = undefined;
+      return undefined;
+    }
+    const ahead = this.#copiesAhead(topic);
     const known = this.#lead;
     const isOpen = known !== undefined && this.#copy.position(known.partition) < known.position;
     const proofs = known?.isOverdue ? ahead : ahead.filter((each) => isOpen && each.partition === known.partition);
     if (known === undefined || proofs.length === 0) {
       const [first] = ahead;
-      this.#lead = first && { ...first, provenMs: 0, countedToMs: first.reportedAtMs };
+      // An open lead is kept, because its peer may only have missed one health check.
+      if (first !== undefined || !isOpen)
+        this.#lead = first && { ...first, provenMs: 0, countedToMs: first.reportedAtMs };
       return undefined;
     }
     const best = proofs.reduce((a, b) => (b.currentAtMs > a.currentAtMs ? b : a));
@@ -66,12 +75,9 @@ export class Overtaking {
   }
 
   /** Returns the ready peers' copies that have records which this node lacks, and were current later than its own. */
-  #copiesAhead(): readonly PeerCopy[] {
-    const { peers, shard, readyLagMaxMs, clock } = this.#options;
+  #copiesAhead(topic: TopicDescription): readonly PeerCopy[] {
+    const { peers, shard, clock } = this.#options;
     const copy = this.#copy;
-    const { topic } = copy;
-    // A node that Kafka has just confirmed needs no peer's word.
-    if (topic === undefined || copy.ageMs() < 1.5 * pollMsFor(readyLagMaxMs)) return [];
     const nowMs = clock.monotonicMs();
     const ageMsOf = (partition: number): number => copy.ageMs(partition < copy.partitions! ? partition : undefined);
     return (peers?.copies?.(topic) ?? []).filter(

@@ -134,12 +134,15 @@ describe('the age of a copy', () => {
       expect(rig.replica.status()).to.include({ ready: false });
     });
 
-    it('makes it ready again when that peer is gone', async () => {
+    it('makes it ready again while that peer is gone', async () => {
       peer = { position: 2 };
       await rig.clock.pass(20_000);
       expect(rig.replica.status()).to.include({ ready: false });
       peer = undefined;
       expect(rig.replica.status()).to.include({ ready: true });
+      await rig.clock.pass(2_000);
+      peer = { position: 2 };
+      expect(rig.replica.status()).to.include({ ready: false });
     });
 
     it('leaves it ready if the peer that is ahead has lost Kafka too, and when Kafka returns', async () => {
