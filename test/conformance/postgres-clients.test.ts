@@ -391,7 +391,7 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     const client = new WireClient(port);
     clients.push(client);
     const reported = (await client.ask(wire.start({ user: 'any' }))).filter((line) => line.startsWith('S '));
-    expect(reported).to.have.length(14);
+    expect(reported).to.have.length(15);
     for (const [, name, ...value] of reported.map((line) => line.split(' '))) {
       expect((await client.query(`show ${name}`))[1], name).to.equal(`D ${value.join(' ')}`);
     }

@@ -271,7 +271,9 @@ describe('a node whose topic was replaced by another of the same name', function
     expect(refusal).to.deep.include({ code: 'condition_failed', current: { partition: 0, offset: 0 } });
     const entry = (await client.get('k2'))!;
     expect([String(entry.value), entry.topicId]).to.deep.equal(['{"n":2}', newId]);
-    await client.put('k2', '{}', { onlyIf: await client.put('k2', '{}', { onlyIf: entry }) });
+    const { offset } = await client.put('k2', '{}', { onlyIf: await client.put('k2', '{}', { onlyIf: entry }) });
+    // Programs of 0.5.0 may put a new offset into an old entry.
+    await client.put('k2', '{}', { onlyIf: { ...entry, offset } });
   });
 
   it('lets the web client go on, but without its versions', async () => {
@@ -282,6 +284,7 @@ describe('a node whose topic was replaced by another of the same name', function
     expect(await rejection(web.query({ after: old.after }))).to.include({ code: 'position_unknown' });
     const entry = (await web.get('k3'))!;
     expect([entry.value, entry.topicId]).to.deep.equal([{ n: 2 }, newId]);
-    await web.put('k3', { n: 4 }, { onlyIf: await web.put('k3', { n: 3 }, { onlyIf: entry }) });
+    const { offset } = await web.put('k3', { n: 4 }, { onlyIf: await web.put('k3', { n: 3 }, { onlyIf: entry }) });
+    await web.put('k3', { n: 5 }, { onlyIf: { ...entry, offset } });
   });
 });
