@@ -524,7 +524,10 @@ describe(`three nodes over three brokers, TEST_SEED=${seed} (${variant.name})`, 
     });
 
     it('finds that a node hides the age of other parts', async () => {
-      const broken = await brokenBy('hides-the-age-of-other-parts', tables['a divided table without second copies']);
+      // The others ask the victim only until they miss its heartbeats, after four or five seconds. Its answers must
+      // exceed the limit well before that.
+      const options = { ...tables['a divided table without second copies'], limitMs: 1_500 };
+      const broken = await brokenBy('hides-the-age-of-other-parts', options);
       expect(broken).to.include('an old answer has no Bitacora-Stale-Ms');
     });
 
