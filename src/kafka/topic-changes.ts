@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Backoff, withDeadline } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
+import { commandLine } from '../runtime/shell-words.ts';
 import { apis } from './connection/apis.ts';
 import type { Brokers } from './connection/brokers.ts';
 import { WireClientError } from './connection/client-error.ts';
@@ -56,7 +57,7 @@ export async function alterNamedConfigs(brokers: Brokers, topic: string, changes
 /** Returns the error for a change to a topic or a group whose fate is unknown. */
 export function unconfirmed(name: string, why: string, kind: 'topics' | 'groups' = 'topics'): FatalError {
   return new FatalError(
-    `Kafka did not confirm the change (${why}); "bitacora ${kind} describe ${name}" shows if it was made`,
+    `Kafka did not confirm the change (${why}); "${commandLine([kind, 'describe', name])}" shows if it was made`,
   );
 }
 

@@ -1,7 +1,6 @@
 // The results of a diff and of an undo, and their words. The node makes them, and the commands and the console show
 // them.
 
-import { typedFlag } from '../runtime/shell-words.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 
 export const changeKinds = ['changed', 'added', 'deleted', 'unknown'] as const;
@@ -140,6 +139,7 @@ export const noteCodes = [
   'keys_lost',
   'hidden',
   'fields_unchanged',
+  'fields_missing',
   'other_producers',
   'rows_move',
   'late_records',
@@ -237,15 +237,4 @@ export interface WrittenRange {
 /** Returns the value of the flag --fields, or undefined if there are no names. */
 export function fieldsFlag(names: readonly string[] = []): string | undefined {
   return names.map((name) => (/[",]|^\s|\s$/.test(name) ? JSON.stringify(name) : name)).join() || undefined;
-}
-
-type FlagValue = string | boolean | undefined | readonly string[];
-
-/** Returns a command of the program for a POSIX shell. A flag with a list is repeated, and an unset one is left out. */
-export function commandLine(name: string, flags: Readonly<Record<string, FlagValue>>): string {
-  const words = Object.entries(flags).flatMap(([flag, value]) => {
-    if (typeof value === 'boolean' || value === undefined) return value ? `--${flag}` : [];
-    return [value].flat().map((each) => typedFlag(flag, each));
-  });
-  return ['bitacora', name, ...words].join(' ');
 }

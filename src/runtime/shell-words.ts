@@ -11,3 +11,22 @@ export function shellQuoted(text: string): string {
 export function typedFlag(flag: string, value: string): string {
   return `--${flag}${value.startsWith('-') ? '=' : ' '}${shellWord(value)}`;
 }
+
+type FlagValue = string | number | boolean | undefined | readonly string[];
+
+/**
+ * Returns a command of the program for a POSIX shell. Every command that a message advises is made here, because its
+ * arguments may be texts of other people. `words` has the command's name and its arguments. A flag with a list is
+ * repeated, and an unset one is left out.
+ */
+export function commandLine(words: readonly string[], flags: Readonly<Record<string, FlagValue>> = {}): string {
+  const typed = Object.entries(flags).flatMap(([flag, value]) => {
+    if (typeof value === 'boolean' || value === undefined) return value ? `--${flag}` : [];
+    return [value].flat().map((each) => typedFlag(flag, String(each)));
+  });
+  // An argument that begins with a dash counts as a flag, unless it follows `--`.
+  const dashedAt = words.findIndex((word) => word.startsWith('-'));
+  const plain = dashedAt < 0 ? words : words.slice(0, dashedAt);
+  const rest = dashedAt < 0 ? [] : ['--', ...words.slice(dashedAt)];
+  return ['bitacora', ...plain.map(shellWord), ...typed, ...rest.map(shellWord)].join(' ');
+}

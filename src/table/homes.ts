@@ -1,4 +1,5 @@
 import { type PartitionerName, partitioners } from '../kafka/partitioner.ts';
+import { commandLine } from '../runtime/shell-words.ts';
 import type { Store } from '../store/store.ts';
 import { type AgreedHomes, OldRecords } from './protocol/old-records.ts';
 import type { Generation } from './protocol/side-records.ts';
@@ -104,7 +105,7 @@ export class Homes {
     if (this.#chosen === undefined || isSame) return undefined;
     return (
       `PARTITIONER=${this.#chosen} has no effect: nodes write to this topic by ${homes.partitioner} since its first conditional write, atomic batch ` +
-      `or expired value; to change that, run "bitacora rehome --partitioner ${this.#chosen}"`
+      `or expired value; to change that, run "${commandLine(['rehome'], { partitioner: this.#chosen })}"`
     );
   }
 

@@ -118,6 +118,19 @@ describe('the commands diff and undo on a table that is in use', function () {
     expect((await cli('diff', '--since', '1h', '--fields', 'prize')).stderr).to.include('a change of prize');
   });
 
+  it('fail for a field that no changed row has, but not for a range without changes', async () => {
+    const since = await write({ typo: row(500, 9) });
+    const until = await write({ typo: row(5, 9) });
+    const undo = (from: string, fields: string) =>
+      cli('undo', '--since', from, '--until', until, '--fields', fields, '--yes');
+    const { code, stderr } = await undo(since, 'prise');
+    expect([code, stderr.includes('none of them has prise')]).to.deep.equal([1, true]);
+    expect((await undo(until, 'prise')).code).to.equal(0);
+    expect((await undo(since, 'stock')).code).to.equal(0);
+    expect((await undo(since, 'price,stok')).code).to.equal(1);
+    expect((await values('typo'))[0]).to.include('500');
+  });
+
   it('advise no deletion if the range has the first load', async () => {
     await write({ loaded: row(500, 9) });
     const { stderr } = await cli('undo', '--since', '0:0', '--prefix', 'loaded');

@@ -6,6 +6,7 @@ import { Redis } from 'ioredis';
 import { errorTable } from '../../src/runtime/errors.ts';
 import { EventStream } from '../support/clients/event-stream.ts';
 import { TestIssuer } from '../support/fakes/issuer.ts';
+import { avroVersion, glueFramed, scriptedGlue } from '../support/fakes/scripted-glue.ts';
 import { registered, scriptedRegistry } from '../support/fakes/scripted-registry.ts';
 import { isShortForm } from '../support/generators/counts.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
@@ -14,10 +15,11 @@ import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { quotasOf, setQuotas } from '../support/kafka/quotas.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
-import { outputOf } from '../support/nodes/cli-process.ts';
+import { outputOf, runCli } from '../support/nodes/cli-process.ts';
 import { createKey } from '../support/nodes/owners.ts';
 import { type Build, current, released, releases } from '../support/nodes/release.ts';
 import type { RunningNode } from '../support/nodes/running-node.ts';
+import { glueVariables } from '../support/registry/glue/login.ts';
 import { until } from '../support/until.ts';
 
 for (const commit of releases) {
@@ -203,6 +205,15 @@ for (const commit of releases) {
         (await entriesOf(node)).map((entry) => ({ ...(entry as object), offset: undefined }));
       expect(await valuesOf(after)).to.deep.equal(await valuesOf(before));
       await expectConditionsHold(after);
+    });
+
+    itSince('f43fe1c7', 'an export that accepts gaps', async () => {
+      await createWith([{ key: 'kept', value: '1' }]);
+      const file = join(folder, 'export');
+      await old.command(['export', '--topic', topic, '--accept-gaps', file], { BROKER_LIST: kafka.brokerList });
+      const { code, stderr } = await runCli(kafka, ['import', '--topic', `${topic}-copy`, '--verify', file]);
+      expect([code, stderr.includes('--accept-gaps')]).to.deep.equal([0, true]);
+      expect(await keysIn(`${topic}-copy`)).to.deep.equal(['kept']);
     });
 
     itSince('42f3d97', 'an access file', async () => {
@@ -617,6 +628,19 @@ for (const commit of releases) {
         await registry.stop();
       }
     }
+
+    itSince('f43fe1c7', 'a snapshot of rows whose schemas are from AWS Glue', async () => {
+      const schema = { type: 'record', name: 'R', fields: [{ name: 'n', type: 'int' }] };
+      const glue = await scriptedGlue([avroVersion('R', 1, schema)]);
+      try {
+        await createWith([{ key: 'a', value: glueFramed(1, Buffer.of(84), false) }]);
+        const settings = { ...glueVariables(glue.url), VALUE_FORMAT: 'registry', KEEP: 'rows' };
+        const [entry] = await answerAcrossSnapshot(settings, ['isGlue'], entriesOf);
+        expect(entry).to.deep.include({ value: { n: 42 } });
+      } finally {
+        await glue.stop();
+      }
+    });
 
     itSince('0a158ad7', 'the schemas that a table has seen', () =>
       withTwoSchemas(async (settings) => {

@@ -4,6 +4,7 @@ import { allGroups, commitPositions, findGroup, type Group, refusalOf } from '..
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { KafkaError } from '../../kafka/protocol/errors.ts';
 import { FatalError } from '../../runtime/errors.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import type { OffsetTarget, TopicPartitions } from '../value-types.ts';
 import { confirmed, untilReady, withAdmin } from './kafkajs-admin.ts';
 import { boundsIfAny, type PartitionBounds, partitionBounds, topicMetadata } from './topics.ts';
@@ -125,7 +126,9 @@ export async function commitOffsets(
     commitPositions(brokers, group, positions).catch((cause: unknown) => {
       const why = cause instanceof KafkaError ? refusalOf(cause.error) : undefined;
       if (why === undefined) throw cause;
-      throw new FatalError(`cannot ${doing}: ${why}; "bitacora groups describe ${group}" shows it`, { cause });
+      throw new FatalError(`cannot ${doing}: ${why}; "${commandLine(['groups', 'describe', group])}" shows it`, {
+        cause,
+      });
     }),
   );
 }

@@ -15,6 +15,7 @@ import {
   untilShown,
 } from '../../kafka/topic-changes.ts';
 import { FatalError } from '../../runtime/errors.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import { confirmed, noLeader, protocolAnswer, untilReady, withAdmin } from './kafkajs-admin.ts';
 import { withBrokers } from './with-brokers.ts';
 
@@ -262,7 +263,7 @@ async function waitForBrokers(
   if (await withBrokers(connection, `look at topic "${topic}"`, (brokers) => untilShown(brokers, check))) return;
   note(
     `Kafka accepted the change to ${topic}, but not all brokers show it after ${shownWithinMs / 1_000} s; ` +
-      `check it with "bitacora topics describe ${topic}"`,
+      `check it with "${commandLine(['topics', 'describe', topic])}"`,
   );
 }
 

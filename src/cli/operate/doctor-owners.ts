@@ -1,5 +1,6 @@
 import type { NodeFacts } from '../../cluster/node-facts.ts';
 import type { TopicDescription } from '../../kafka/log.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import type { Findings, Problem } from './findings.ts';
 
 // This file has the checks of `bitacora doctor` for faults that `bitacora rehome` fixes.
@@ -66,10 +67,15 @@ export function oldRecordFaults(topic: string, owners: Owners): Problem[] {
 }
 
 /** Returns the advice to run `bitacora rehome` on the first node in `owners` that takes writes. */
-export function rehomeAdvice(topic: string, owners: Owners, flags = ''): string {
+export function rehomeAdvice(topic: string, owners: Owners, partitioner?: string): string {
   const node = owners.find(({ isReadOnly }) => !isReadOnly);
-  const removal = owners.some(({ oldRecords }) => oldRecords) ? ' --remove-old-records' : '';
-  const command = `"bitacora rehome --table ${(node ?? owners[0])?.table ?? topic}${flags}${removal} --node http://${node?.address ?? 'HOST:PORT'}"`;
+  const flags = {
+    table: (node ?? owners[0])?.table ?? topic,
+    partitioner,
+    'remove-old-records': owners.some(({ oldRecords }) => oldRecords),
+    node: `http://${node?.address ?? 'HOST:PORT'}`,
+  };
+  const command = `"${commandLine(['rehome'], flags)}"`;
   if (node === undefined) return `Run ${command} for a node that takes writes, and runs this version.`;
   const isRefused = owners.some(({ whyOldRecords }) => whyOldRecords !== undefined);
   return isRefused

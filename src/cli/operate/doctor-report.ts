@@ -5,6 +5,7 @@ import { noPartitionerFault, topicFaults, unfit } from '../../kafka/follow/topic
 import type { TopicDescription } from '../../kafka/log.ts';
 import type { PartitionerName } from '../../kafka/partitioner.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import { inMiB } from '../../runtime/size-text.ts';
 import { type Owners, oldRecordFaults, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
 import type { Findings, Problem } from './findings.ts';
@@ -220,7 +221,7 @@ function faultsOfTopic(
     return [{ problem: `The settings of topic "${topic}" cannot be read: ${description}`, advice, harm: 'fails' }];
   }
   if (description === undefined) {
-    const advice = `Run "bitacora topics create ${topic} --config cleanup.policy=compact", or start a node with CREATE_TOPIC=true.`;
+    const advice = `Run "${commandLine(['topics', 'create', topic], { config: 'cleanup.policy=compact' })}", or start a node with CREATE_TOPIC=true.`;
     return [{ problem: `Topic "${topic}" does not exist.`, advice, harm: 'fails' }];
   }
   // A topic that no node serves yet is checked against the settings of all nodes.
@@ -242,7 +243,7 @@ function faultsOfTopic(
 function policyFaults(description: TopicDescription, isAllowed: boolean): Problem[] {
   if (unfit(description, { retention: { isAllowed } }) === undefined) return [];
   const { topic, cleanupPolicy } = description;
-  const compact = `To keep the last value of every key, run "bitacora topics alter ${topic} --config cleanup.policy=compact".`;
+  const compact = `To keep the last value of every key, run "${commandLine(['topics', 'alter', topic], { config: 'cleanup.policy=compact' })}".`;
   const notice = isAllowed ? undefined : retentionNotice(description);
   if (notice === undefined) {
     return [{ problem: `Topic "${topic}" has cleanup.policy=${cleanupPolicy}, so nodes refuse it.`, advice: compact }];
@@ -262,7 +263,7 @@ function partitionerFaults(topic: string, facts: Facts, owners: Owners, readOnly
       `In topic "${topic}", ${fits[best]}% of the keys are in the partitions that ${best} gives, but node ${id} writes by ${partitioner}. ` +
       'So the same key gets records in several partitions.';
     const advice = isAgreed
-      ? `${rehomeAdvice(topic, owners, ` --partitioner ${best}`)} If nodes have PARTITIONER, set it to ${best} too. ` +
+      ? `${rehomeAdvice(topic, owners, best)} If nodes have PARTITIONER, set it to ${best} too. ` +
         `Or have all producers write by ${partitioner}: ${producers[partitioner]}.`
       : `Unset PARTITIONER on all nodes, or set PARTITIONER=${best}.`;
     return [{ problem, advice }];

@@ -2,7 +2,6 @@
 
 import {
   actionText,
-  commandLine,
   type DiffSummary,
   fieldsFlag,
   leavesWholeRows,
@@ -15,6 +14,7 @@ import {
   undoActions,
   writeCountOf,
 } from '../../query/past.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import { addressOf, type Place } from '../base/address.ts';
 import { keyText } from '../base/api.ts';
 import { button, type Child, copyButton, count, h, openDialog, rowCount, show } from '../base/dom.ts';
@@ -87,7 +87,7 @@ export function openUndo(
     const consent = { 'delete-added': deletesAdded, 'if-records': deletesAdded && String(earlierRecords) };
     const { fields, only } = selectedIn(place);
     const narrowing = { prefix, author, header, where, fields: fieldsFlag(fields), only: only?.join() };
-    const line = commandLine('undo', { node, table, ...range, ...narrowing, ...consent, yes: true });
+    const line = commandLine(['undo'], { node, table, ...range, ...narrowing, ...consent, yes: true });
     return [
       h('p.hint', 'This command does the same, and finishes the work if it is interrupted:'),
       h('pre.value', line),

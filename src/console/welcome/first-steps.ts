@@ -1,6 +1,6 @@
 // Tells whether a node is empty, and which first rows its tables and the token's rights allow.
 
-import { shellWord } from '../../runtime/shell-words.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import { keyText, type Member, type Table, type Trouble } from '../base/api.ts';
 import { may, prefixesOf } from '../base/rights.ts';
 
@@ -53,7 +53,6 @@ export function sampleOf(table: Table) {
  */
 export function loadCommand(table: Table, url: string, isOnlyTable: boolean) {
   if (!sampleOf(table) || !prefixesOf(table, 'write').includes('')) return undefined;
-  const flag = (name: string, value: string) => ` --${name} ${shellWord(value)}`;
-  const node = /^http:\/\/(localhost|127\.0\.0\.1):8082$/.test(url) ? '' : flag('node', url);
-  return `npx bitacora load examples/products.csv --key sku${isOnlyTable ? '' : flag('table', table.table)}${node}`;
+  const node = !/^http:\/\/(localhost|127\.0\.0\.1):8082$/.test(url) && url;
+  return `npx ${commandLine(['load', 'examples/products.csv'], { key: 'sku', table: !isOnlyTable && table.table, node })}`;
 }

@@ -3,6 +3,7 @@ import { unfit } from '../../kafka/follow/topic-guard.ts';
 import type { Log, TopicDescription } from '../../kafka/log.ts';
 import { systemClock, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import { type DefaultsOption, defaultsIn, Kafka, type KafkaOptions } from '../kafka.ts';
 import { Openable } from '../openable.ts';
 import { openTable, type TopicTable } from '../topic-table.ts';
@@ -347,7 +348,9 @@ export class RunningStream extends Openable {
 
   #warnOfResume(topic: string, partition: number, position: number): void {
     const cure =
-      this.#table === undefined ? `stop the stream and run "bitacora groups delete ${this.name}"` : 'use a new table';
+      this.#table === undefined
+        ? `stop the stream and run "${commandLine(['groups', 'delete', this.name])}"`
+        : 'use a new table';
     const text =
       `the consumer group has no offset for partition ${partition} of "${topic}", so the stream continues at offset ` +
       `${position}, which topic "${this.#saved!.topic}" has saved; to write everything again, ${cure}`;

@@ -1,5 +1,6 @@
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import type { Log, PartitionEnds, TransactionHolder } from '../log.ts';
 
 export interface OpenTransactionsOptions {
@@ -128,5 +129,5 @@ function hidingText(partition: number, { end, holder = {} }: Blocked): string {
 function adviceFor({ transactionalId }: Partial<TransactionHolder>): string {
   return transactionalId === undefined
     ? 'If it stays open, find it with "bitacora transactions list" and abort it with "bitacora transactions abort"'
-    : `If its producer is gone, abort it: bitacora transactions abort ${transactionalId}`;
+    : `If its producer is gone, abort it: ${commandLine(['transactions', 'abort', transactionalId])}`;
 }

@@ -1,4 +1,5 @@
 import { BitacoraError, FatalError } from '../../runtime/errors.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import type { PartitionEnds, TopicDescription, TopicSettings } from '../log.ts';
 import { policiesOf, type RetentionRule, retentionEffect, retentionOf, retentionSettings } from './retention.ts';
 
@@ -185,7 +186,7 @@ export function noPartitionerFault(topic: string): TopicFault {
 
 /** Returns the command that changes a setting of a topic, in quotes. */
 export function alter(topic: string, setting: string): string {
-  return `"bitacora topics alter ${topic} --config ${setting}"`;
+  return `"${commandLine(['topics', 'alter', topic], { config: setting })}"`;
 }
 
 /**

@@ -4,7 +4,7 @@ import { existingPath, mayHaveSecret, oddities, tidied } from './as-typed.ts';
 import type { Defaults } from './defaults.ts';
 import { optionText, readOptionBytes } from './option-files.ts';
 import { isEmptyAsTyped, type Option, type OptionType, type SettingsFile, type Switch } from './option-types.ts';
-import { foreignWarning, nameIn, prefixed, variablesOf } from './variable-names.ts';
+import { foreignWarning, nameIn, prefixed, variablesOf, withoutServiceLinks } from './variable-names.ts';
 
 /** Options by name. As a flag, an option has the same name in kebab case, unless it has a `flag`. */
 export type Options = Readonly<Record<string, Option | Switch>>;
@@ -103,12 +103,14 @@ export function readOption(
 export function readOptions<const O extends Options>(
   options: O,
   argv: readonly string[],
-  environment: NodeJS.ProcessEnv,
+  wholeEnvironment: NodeJS.ProcessEnv,
   file: ReadonlyMap<string, FileVariable> = new Map(),
 ): ReadOptions<O> {
   const { flagTexts, positionals } = readFlags(options, argv);
   const values: Record<string, unknown> = {};
   const warnings: string[] = [];
+  const envs = Object.values(options).flatMap((option) => (takesValue(option) && option.env) || []);
+  const environment = withoutServiceLinks(envs, wholeEnvironment, warnings);
   const variables = { ...environment };
   const sources = new Map<string, string>();
   const given = new Set<string>();

@@ -16,13 +16,28 @@ export function variablesOf(env: string, { secret }: Pick<Option, 'secret'>): st
  * The name under which the environment has the option: the prefixed one if that is set, and otherwise the plain one.
  */
 export function nameIn(environment: NodeJS.ProcessEnv, env: string, option: Pick<Option, 'secret'> = {}): string {
-  const isSet = (name: string): boolean => {
-    const text = environment[name] ?? '';
-    // Ignore the variables that Kubernetes generates. For a service named bitacora-api, it gives each pod
-    // BITACORA_API_PORT=tcp://10.0.0.1:80.
-    return !isEmptyAsTyped(text) && !(name.endsWith('_PORT') && /^(tcp|udp|sctp):\/\//.test(text));
-  };
+  const isSet = (name: string): boolean => !isEmptyAsTyped(environment[name] ?? '');
   return variablesOf(prefixed(env), option).some(isSet) ? prefixed(env) : env;
+}
+
+/**
+ * Returns the environment without the variables that Kubernetes has set under the names of these options, and adds a
+ * warning for each. For a Service named redis, Kubernetes gives every pod REDIS_PORT=tcp://10.0.0.1:6379.
+ */
+export function withoutServiceLinks(
+  envs: readonly string[],
+  environment: NodeJS.ProcessEnv,
+  warnings: string[],
+): NodeJS.ProcessEnv {
+  const names = new Set(envs.filter((env) => env.endsWith('_PORT')).flatMap((env) => [env, prefixed(env)]));
+  const links = [...names].filter((name) => /^(tcp|udp|sctp):\/\//.test(environment[name] ?? ''));
+  for (const name of links) {
+    warnings.push(
+      `${name} is ignored, because it has the address of a Service in Kubernetes, and not a port. Set "enableServiceLinks: false" in the pod to end this warning`,
+    );
+  }
+  if (links.length === 0) return environment;
+  return Object.fromEntries(Object.entries(environment).filter(([name]) => !links.includes(name)));
 }
 
 /**

@@ -60,6 +60,8 @@ export function suggestedYaml(config: SuggestConfig, tables: readonly SuggestedT
     `defaults: "${newestDefaults}"`,
     ...connectionLines(config),
     'readOnly: true # Remove this line to allow writes.',
+    '# The node joins nodes that already serve these topics. To keep the name of their cluster, set "clusterName".',
+    'strictClusterName: false',
     `# Nodes find each other in a topic NAME${membersSuffix}, which they create. With their addresses in "peers", they need none.`,
     needsPeers ? peers : `# ${peers}`,
     'tables:',

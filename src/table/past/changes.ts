@@ -100,6 +100,7 @@ export class Changes {
       if (isKnown && !(await this.#matches(earlier.record)) && !(await this.#matches(later.record))) continue;
       const kind = !isKnown ? 'unknown' : before === undefined ? 'added' : after === undefined ? 'deleted' : 'changed';
       if (only?.includes(kind) === false) continue;
+      if (named?.isForUndo && isKnown) await named.sight(before, after);
       const fields = await this.#changedFields({ row, before, after });
       // Two change events differ in their envelopes even if their rows are equal.
       if (fields?.length === 0 && (named !== undefined || this.#format.deletions !== undefined)) continue;

@@ -69,6 +69,9 @@ export class NamedFields implements RecordFollower {
   /** The turns of the batch that is being read. */
   readonly #unsettled = new Map<Trail, Turn[]>();
 
+  /** The names that `sight` has found in no row. It is undefined before the first row. */
+  #unseen: readonly string[] | undefined;
+
   /** Throws `parameter_invalid`. */
   constructor(table: Pick<Table, 'format' | 'kind'>, names: readonly string[], writers: Writers, isForUndo: boolean) {
     this.names = [...new Set(names)];
@@ -136,6 +139,20 @@ export class NamedFields implements RecordFollower {
 
   isOverrun(row: PastRow): boolean {
     return this.#trails.get(row)?.isOverrun === true;
+  }
+
+  /** Notes which of the named fields a changed row has, at either cut. */
+  async sight(...records: readonly (PastRecord | undefined)[]): Promise<void> {
+    for (const record of records) {
+      if (record === undefined || this.#unseen?.length === 0) continue;
+      const object = new ObjectFields(await this.objectOf(record));
+      this.#unseen = (this.#unseen ?? this.names).filter((name) => object.find(name) === undefined);
+    }
+  }
+
+  /** The names that no changed row has. It is empty if no row has changed. */
+  get missing(): readonly string[] {
+    return this.#unseen ?? [];
   }
 
   /** Returns the named fields that differ between the cuts, as far as the chosen writers have changed them. */

@@ -64,7 +64,13 @@ export function summaryOf(past: Past, before: States, changes: Changes, textOf: 
     ? `${counted(unproven, 'row')}. ${losses} Take those from a backup. To keep old values from now on, give the table the setting keepPast.`
     : `${counted(unproven, 'added row')}. ${losses}${firstLoad}`;
   note('unproven', unproven > 0 && `The log has no earlier record of ${doubt}`);
-  const unchanged = changes.narrowing.named?.names.filter((name) => fields.every((field) => field.name !== name)) ?? [];
+  const { names = [], missing = [] } = changes.narrowing.named ?? {};
+  note(
+    'fields_missing',
+    missing.length > 0 &&
+      `Rows have changed, but none of them has ${missing.join(' or ')}. Check the spelling: a diff of whole rows lists the names that have changed.`,
+  );
+  const unchanged = names.filter((name) => !missing.includes(name) && fields.every((field) => field.name !== name));
   note(
     'fields_unchanged',
     unchanged.length > 0 &&

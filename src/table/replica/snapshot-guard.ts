@@ -5,6 +5,7 @@ import type { RecordSlices } from '../../kafka/log.ts';
 import { checkWindowBytes, readAllKeys } from '../../kafka/read/all-keys.ts';
 import { Backoff, pause, unlessAborted } from '../../runtime/clock.ts';
 import { BitacoraError, rootMessage } from '../../runtime/errors.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import { valuesAmong } from '../../store/copies.ts';
 import { type SnapshotPaths, setAside } from '../../store/snapshot/kept-snapshots.ts';
 import { SnapshotFault } from '../../store/snapshot/snapshot-format.ts';
@@ -142,7 +143,7 @@ interface Doubt {
 }
 
 function adviseLoad(path: string): string {
-  return `to write its rows back, run "bitacora snapshot load ${path}"; delete the file when you no longer need it`;
+  return `to write its rows back, run "${commandLine(['snapshot', 'load', path])}"; delete the file when you no longer need it`;
 }
 
 function adviseProducer(): string {

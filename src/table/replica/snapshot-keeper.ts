@@ -7,6 +7,7 @@ import { pause, unlessAborted } from '../../runtime/clock.ts';
 import { rootMessage } from '../../runtime/errors.ts';
 import type { Metrics } from '../../runtime/metrics.ts';
 import { delayExit } from '../../runtime/process-end.ts';
+import { commandLine } from '../../runtime/shell-words.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { valuesAmong } from '../../store/copies.ts';
 import { keptSnapshots, type SnapshotPaths } from '../../store/snapshot/kept-snapshots.ts';
@@ -179,7 +180,7 @@ export class SnapshotKeeper {
       if (values === 0) return undefined;
       const cure = hasOnlyRows(header.coverage)
         ? 'It has only their rows, so their producer has to write them again'
-        : `To write them to a new topic, run "bitacora snapshot load ${path}"`;
+        : `To write them to a new topic, run "${commandLine(['snapshot', 'load', path])}"`;
       return `it does not exist, but the snapshot ${path} has ${values} keys of it. ${cure}. To start with an empty topic, delete the file`;
     });
   }

@@ -1,4 +1,4 @@
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -220,19 +220,23 @@ describe(`bitacora export and import on ${kafkaName}`, function () {
     expect(await contents(target)).to.have.length(31);
   });
 
-  it('say that the disk is full, and leave a file that import refuses', async function () {
+  it('say that the disk is full, and keep the earlier file', async function () {
     await needsFileSizeLimits(this);
     await produceRaw(kafka, source, numbered(0, 3_000));
     const full = (command: string) =>
       run('sh', ['-c', command, 'sh', process.execPath, program, source, file], {
         env: { BROKER_LIST: kafka.brokerList },
       });
+    await writeFile(file, 'the last good backup');
     const toFile = await full('ulimit -f 50; exec "$1" "$2" export --topic "$3" "$4"');
     expect([toFile.exitCode, toFile.stderr]).to.deep.equal([
       1,
       `bitacora: cannot write to ${file}: EFBIG: file too large, write\n`,
     ]);
-    expect(await failureOf(kafka, ['import', '--topic', target, file])).to.include('the export is incomplete');
+    expect(await readFile(file, 'utf8')).to.equal('the last good backup');
+    expect((await readdir(folder)).filter((name) => name.endsWith('.part'))).to.deep.equal([]);
+    const piped = await full('"$1" "$2" export --topic "$3" /dev/stdout | wc -l');
+    expect(Number(piped.stdout)).to.equal(3_002);
     const toOutput = await full('exec "$1" "$2" export --topic "$3" > /dev/full');
     expect([toOutput.exitCode, toOutput.stderr]).to.deep.equal([
       1,

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { StretchRequest } from '../../../src/kafka/log.ts';
 import { PartitionReader } from '../../../src/kafka/read/partition-reader.ts';
-import { commandLine } from '../../../src/query/past.ts';
+import { commandLine } from '../../../src/runtime/shell-words.ts';
 import { Histogram } from '../../../src/table/past/histogram.ts';
 
 describe('a strict backward read', () => {
@@ -61,7 +61,7 @@ describe('the command that finishes an undo', () => {
       yes: true,
       json: false,
     };
-    expect(commandLine('undo', flags)).to.equal(
+    expect(commandLine(['undo'], flags)).to.equal(
       "bitacora undo --since 0:1,1:2 --prefix='-it'\\''s' --where 'a>1' --where b=2 --yes",
     );
   });

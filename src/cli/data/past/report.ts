@@ -11,6 +11,7 @@ import {
   type UndoAction,
   type WritesOverTime,
 } from '../../../query/past.ts';
+import { typedFlag } from '../../../runtime/shell-words.ts';
 import { printable } from '../../../runtime/terminal-text.ts';
 import { withCommas } from '../../../runtime/with-commas.ts';
 import { timeInZone, zoneOf } from '../../moments.ts';
@@ -70,7 +71,7 @@ export function histogramLines({ bars, bursts }: WritesOverTime, zone: string | 
     const bar = '#'.repeat(Math.ceil((barWidth * writes) / most)).padEnd(barWidth);
     return `  ${iso(fromMs)}  ${bar}  ${withCommas(writes).padStart(withCommas(most).length)}`;
   });
-  const zoneFlag = zone === undefined ? '' : ` --zone ${zone}`;
+  const zoneFlag = zone === undefined ? '' : ` ${typedFlag('zone', zone)}`;
   const standing = bursts.flatMap(({ fromMs, toMs, writes }, i) => {
     const outer = bursts.slice(0, i).find((burst) => burst.toMs >= toMs);
     const among = outer === undefined ? '' : ` among those ${withCommas(outer.writes)}`;

@@ -2,7 +2,6 @@ import { createInterface } from 'node:readline';
 import type { ReadStream } from 'node:tty';
 import {
   actionText,
-  commandLine,
   fieldsFlag,
   leavesWholeRows,
   othersNote,
@@ -17,6 +16,7 @@ import {
 import { FatalError } from '../../../runtime/errors.ts';
 import { integer } from '../../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../../runtime/options/read-options.ts';
+import { commandLine } from '../../../runtime/shell-words.ts';
 import { printable } from '../../../runtime/terminal-text.ts';
 import { counted, withCommas } from '../../../runtime/with-commas.ts';
 import { type CliContext, command } from '../../command.ts';
@@ -48,7 +48,7 @@ export const undoCommand = command({
     'It shows its plan, and writes only after a confirmation or with --yes. A row that somebody else has written in between or since is left alone.',
     'On a table that is in use, name the damaged fields with --fields. Each gets its old value unless a later record has changed it, and all else stays as it is now.',
     'Before it writes, it prints a command with fixed positions. If the undo is interrupted, run that one: a duration would mean another range.',
-    'Exit code 1 means that the plan was not confirmed, or that some rows are unknown or could not be written. A token needs the rights history and write, or admin.',
+    'Exit code 1 means that the plan was not confirmed, that some rows are unknown or could not be written, or that no changed row has a field of --fields. A token needs the rights history and write, or admin.',
   ],
   examples: [
     'bitacora undo --since 3h --fields price',
@@ -148,7 +148,7 @@ async function step(
 }
 
 function undoLine({ node, table }: Flags, more: Parameters<typeof commandLine>[1]): string {
-  return commandLine('undo', { node: node !== nodeFlags.node.default && node, table, ...more });
+  return commandLine(['undo'], { node: node !== nodeFlags.node.default && node, table, ...more });
 }
 
 async function confirm(question: string, fixed: string, { stdin, note }: CliContext): Promise<void> {
@@ -200,4 +200,7 @@ function conclude(flags: Flags, summary: UndoSummary, { note }: CliContext): voi
     );
   }
   for (const line of lines) note(line);
+  if (summary.notes.some(({ code }) => code === 'fields_missing')) {
+    throw new FatalError('the undo is not complete: --fields names a field that no changed row has');
+  }
 }

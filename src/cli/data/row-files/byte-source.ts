@@ -7,6 +7,10 @@ import { createGunzip } from 'node:zlib';
 import { RowError } from './row.ts';
 
 const chunkBytes = 64 * 1024;
+/** A stream stays in memory up to this size. */
+const smallBytesMax = 4 * 2 ** 20;
+/** A stream stays in memory up to this size if no temporary file can be made. */
+const heldBytesMax = 512 * 2 ** 20;
 
 /** Bytes that can be read several times. */
 export interface ByteSource {
@@ -16,14 +20,35 @@ export interface ByteSource {
 }
 
 /**
- * Opens a file or a stream so that it can be read several times. A stream or a pipe is first copied to a temporary
- * file.
+ * Opens a file or a stream so that it can be read several times. A stream or a pipe is first copied to memory, or
+ * to a temporary file if it is large.
  */
 export async function openBytes(source: string | AsyncIterable<Buffer | string>): Promise<ByteSource> {
   const file = typeof source === 'string' ? await openPath(source) : await spool(source);
-  const { size, mtimeMs } = await file.stat();
+  const stored = Buffer.isBuffer(file) ? () => chunksOf(file) : await fileChunks(file);
 
-  async function* stored(): AsyncIterable<Buffer> {
+  async function* unpacked(): AsyncIterable<Buffer> {
+    try {
+      yield* pipeline(Readable.from(stored()), createGunzip({ chunkSize: chunkBytes }), () => {});
+    } catch (error) {
+      if (error instanceof RowError) throw error;
+      throw new RowError(`the gzip file is damaged or cut off (${(error as Error).message}): get it again`);
+    }
+  }
+
+  const start = Buffer.isBuffer(file) ? file : (await file.read(Buffer.alloc(2), 0, 2, 0)).buffer;
+  const close = async (): Promise<void> => (Buffer.isBuffer(file) ? undefined : file.close());
+  return { chunks: start[0] === 0x1f && start[1] === 0x8b ? unpacked : stored, close };
+}
+
+async function* chunksOf(bytes: Buffer): AsyncIterable<Buffer> {
+  // A reader gets a copy, as from a file, because it may change the bytes.
+  for (let at = 0; at < bytes.length; at += chunkBytes) yield Buffer.from(bytes.subarray(at, at + chunkBytes));
+}
+
+async function fileChunks(file: FileHandle): Promise<() => AsyncIterable<Buffer>> {
+  const { size, mtimeMs } = await file.stat();
+  return async function* () {
     for (let position = 0; position < size; ) {
       const [{ buffer, bytesRead }, now] = await Promise.all([
         file.read(Buffer.allocUnsafe(chunkBytes), 0, chunkBytes, position),
@@ -35,22 +60,10 @@ export async function openBytes(source: string | AsyncIterable<Buffer | string>)
       position += bytesRead;
       yield buffer.subarray(0, bytesRead);
     }
-  }
-
-  async function* unpacked(): AsyncIterable<Buffer> {
-    try {
-      yield* pipeline(Readable.from(stored()), createGunzip({ chunkSize: chunkBytes }), () => {});
-    } catch (error) {
-      if (error instanceof RowError) throw error;
-      throw new RowError(`the gzip file is damaged or cut off (${(error as Error).message}): get it again`);
-    }
-  }
-
-  const { buffer: start } = await file.read(Buffer.alloc(2), 0, 2, 0);
-  return { chunks: start[0] === 0x1f && start[1] === 0x8b ? unpacked : stored, close: () => file.close() };
+  };
 }
 
-async function openPath(path: string): Promise<FileHandle> {
+async function openPath(path: string): Promise<FileHandle | Buffer> {
   const file = await open(path).catch((error: NodeJS.ErrnoException) => {
     throw new RowError(`cannot read ${path}: ${error.code === 'ENOENT' ? 'there is no such file' : error.message}`);
   });
@@ -65,21 +78,35 @@ async function openPath(path: string): Promise<FileHandle> {
 }
 
 /**
- * Copies the chunks to a temporary file. The file is unlinked right after it is opened, so that nothing is left behind
- * however the process ends.
+ * Copies the chunks to memory, or to a temporary file once they are many. The file is unlinked right after it is
+ * opened, so that nothing is left behind however the process ends.
  */
-async function spool(chunks: AsyncIterable<Buffer | string>): Promise<FileHandle> {
+async function spool(chunks: AsyncIterable<Buffer | string>): Promise<FileHandle | Buffer> {
   const fail = (error: Error): never => {
     throw new RowError(`cannot write a temporary file in ${tmpdir()} (${error.message}): set TMPDIR to another folder`);
   };
   const path = join(tmpdir(), `bitacora-${randomUUID()}`);
-  const file = await open(path, 'wx+', 0o600).catch(fail);
+  const held: Buffer[] = [];
+  let bytes = 0;
+  let file: FileHandle | undefined;
+  let refusal: Error | undefined;
   try {
-    await unlink(path);
-    for await (const chunk of chunks) await file.appendFile(chunk).catch(fail);
-    return file;
+    for await (const chunk of chunks) {
+      held.push(Buffer.from(chunk));
+      bytes += held.at(-1)!.length;
+      if (file === undefined && refusal === undefined && bytes > smallBytesMax) {
+        file = await open(path, 'wx+', 0o600).catch((error: Error) => {
+          refusal = error;
+          return undefined;
+        });
+        if (file !== undefined) await unlink(path);
+      }
+      if (file !== undefined) await file.appendFile(Buffer.concat(held.splice(0))).catch(fail);
+      else if (bytes > heldBytesMax) fail(refusal!);
+    }
+    return file ?? Buffer.concat(held);
   } catch (error) {
-    await file.close();
+    await file?.close();
     throw error;
   }
 }

@@ -1,4 +1,5 @@
 import { FatalError } from '../../../runtime/errors.ts';
+import { commandLine } from '../../../runtime/shell-words.ts';
 import { fits } from '../../../runtime/wildcards.ts';
 import type { LogMatch } from '../../../server/explore/local-log.ts';
 import { headersByName, recordToJson } from '../../kafka/record-json.ts';
@@ -12,7 +13,7 @@ export function replayLine(match: LogMatch, dropped: readonly string[]): string 
   const { partition, offset } = stored;
   const refusal = (why: string) => new FatalError(`cannot replay record ${partition}:${offset} of "${topic}": ${why}`);
   if (headers === 'excessive') {
-    const read = `bitacora consume ${topic} -p ${partition} -o ${offset} -n 1 --format json`;
+    const read = commandLine(['consume', topic], { partition, offset, 'max-messages': 1, format: 'json' });
     throw refusal(`its headers have more than 256 KiB. Leave it out with --filter, and get it with "${read}"`);
   }
   const kept = headers.filter(([name]) => !dropped.some((pattern) => fits(name, pattern)));

@@ -51,7 +51,9 @@ export async function kafkaSource(given: SqlFlags, context: CliContext, runsOnce
       const typed = Object.entries(types).map(([field, type]) => `${field}=${type}`);
       const { strictColumns, newestSchema } = wishesFor(flags, name);
       const words = [
-        `--rows ${rows} --key-format ${keyFormat} --value-format ${valueFormat}`,
+        typedFlag('rows', rows),
+        typedFlag('key-format', keyFormat),
+        typedFlag('value-format', valueFormat),
         typed.length > 0 && typedFlag('types', typed.join()),
         strictColumns && '--strict-columns',
         newestSchema !== undefined && `--newest-schema ${newestSchema}`,

@@ -1,7 +1,8 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { FatalError } from '../../../runtime/errors.ts';
+import { replaceFile } from '../../../runtime/replace-file.ts';
 import { printStatement, printTables, type Session } from './print.ts';
 import { onOneLine, splitStatements } from './statements.ts';
 
@@ -95,7 +96,7 @@ export async function prompt(session: Session, { input, output, historyFile }: T
     terminal.close();
     const lines = history.slice(0, historySize).reverse();
     if (historyFile !== undefined) {
-      await writeFile(historyFile, `${lines.join('\n')}\n`, { mode: 0o600 }).catch(({ message }: Error) =>
+      await replaceFile(historyFile, `${lines.join('\n')}\n`, note).catch(({ message }: Error) =>
         note(`The history was not saved: ${message}`),
       );
     }

@@ -107,6 +107,13 @@ describe('environment variables', () => {
       }
     });
 
+    it('are ignored with a warning, like the plain ones, if they have the address of a service', () => {
+      const names = ['API_PORT', 'REDIS_PORT', 'BITACORA_SQL_PORT', 'BITACORA_AVRO_PORT'];
+      const { values, warnings } = start(Object.fromEntries(names.map((name) => [name, 'tcp://10.0.0.1:80'])));
+      expect(values).to.include({ apiPort: 8082, redisPort: undefined, sqlPort: undefined });
+      expect(warnings.map((warning) => warning.split(' is ignored')[0])).to.have.members(names);
+    });
+
     it('count for the library and for traces', () => {
       const { brokers, clientId } = kafkaSettings({
         BITACORA_BROKER_LIST: 'a:1',

@@ -426,3 +426,22 @@ describe('a file of rows', () => {
     });
   });
 });
+
+describe('rows from a stream', () => {
+  const { TMPDIR } = process.env;
+
+  afterEach(() => {
+    if (TMPDIR === undefined) delete process.env.TMPDIR;
+    else process.env.TMPDIR = TMPDIR;
+  });
+
+  for (const folder of [tmpdir(), join(tmpdir(), 'bitacora-no-such-folder')]) {
+    it(`are all read, few or many, ${folder === tmpdir() ? 'with' : 'without'} a temporary folder`, async () => {
+      process.env.TMPDIR = folder;
+      for (const count of [2, 60]) {
+        const lines = Array.from({ length: count }, (_, id) => `{"id":${id},"text":"${'x'.repeat(100_000)}"}\n`);
+        expect(await rowsIn(await checkRowFile(Readable.from(lines), { keys: ['id'] }))).to.have.length(count);
+      }
+    });
+  }
+});

@@ -1,0 +1,122 @@
+// This file writes the files that users name, so that a failure leaves the earlier file as it was.
+import { randomUUID } from 'node:crypto';
+import { constants, createReadStream, type Stats } from 'node:fs';
+import { access, type FileHandle, open, readlink, realpath, rm, stat } from 'node:fs/promises';
+import { basename, dirname, join, resolve } from 'node:path';
+import { hasCode, move, syncFolder } from './files.ts';
+
+/** A file that is being written. */
+export interface Replacement {
+  readonly file: FileHandle;
+  /** Puts the content on the disk, and gives it the file's name. Call it when all is written. */
+  commit(): Promise<void>;
+  /** Closes the file, and removes content that was not committed. Call it in any case. */
+  close(): Promise<void>;
+}
+
+/** These paths stand for descriptors of the process, whose owner would not see a new file of the same name. */
+const descriptors = /^\/(dev\/(fd\/|std(in|out|err)$)|proc\/)/;
+const linksMax = 40;
+
+/**
+ * Begins to write the file `path`. The content goes to a new file in the same folder, which replaces the old one only
+ * at `commit`. Links are followed, and the mode and the owner stay. A pipe or a device is written directly. So is a
+ * file whose folder takes no new file, and `warn` then gets the reason.
+ */
+export async function beginReplacement(path: string, warn: (problem: string) => void): Promise<Replacement> {
+  const old = await stat(path).catch((error: unknown) =>
+    hasCode(error, 'ENOENT') ? undefined : Promise.reject(error),
+  );
+  const target = old?.isFile() === false ? undefined : await linkTarget(path);
+  if (target === undefined) return inPlace(path);
+  // A rename would also replace a file that is protected against writing.
+  if (old !== undefined) await access(target, constants.W_OK);
+  const part = join(dirname(target), `.bitacora-${randomUUID()}.part`);
+  const file = await open(part, 'wx', 0o600).catch((error: Error) => {
+    if (old === undefined || !hasCode(error, 'EACCES', 'EPERM', 'EROFS')) throw error;
+    warn(`${path} is overwritten in place, so a failure would destroy it: its folder takes no new file`);
+  });
+  if (file === undefined) return inPlace(path);
+  let keepsPart = false;
+  return {
+    file,
+    async commit() {
+      const isLikeOld = old === undefined || (await takeOver(file, old));
+      await file.sync();
+      await file.close();
+      const whyNot = isLikeOld ? await renamed(part, target) : 'it has further names, or another owner';
+      if (whyNot === undefined) return syncFolder(dirname(target));
+      warn(`${path} is overwritten in place, because it cannot be replaced: ${whyNot}`);
+      keepsPart = true;
+      await copyOver(part, target).catch((error: Error) => {
+        throw new Error(`${error.message}. The whole content is in ${part}`, { cause: error });
+      });
+      keepsPart = false;
+    },
+    async close() {
+      await file.close();
+      if (!keepsPart) await rm(part, { force: true });
+    },
+  };
+}
+
+/** Writes the file `path` directly, so that others can read it meanwhile. */
+export async function inPlace(path: string): Promise<Replacement> {
+  const file = await open(path, 'w', 0o600);
+  const commit = async (): Promise<void> => ((await file.stat()).isFile() ? file.sync() : undefined);
+  return { file, commit, close: () => file.close() };
+}
+
+/** Replaces the file `path` with one that has this text. */
+export async function replaceFile(path: string, text: string, warn: (problem: string) => void): Promise<void> {
+  const replacement = await beginReplacement(path, warn);
+  try {
+    await replacement.file.writeFile(text);
+    await replacement.commit();
+  } finally {
+    await replacement.close();
+  }
+}
+
+/** Follows symbolic links, also to a file that does not exist yet. Returns undefined for a descriptor. */
+async function linkTarget(path: string): Promise<string | undefined> {
+  for (let at = path, left = linksMax; left > 0; left -= 1) {
+    const place = join(await realpath(dirname(at)), basename(at));
+    if (descriptors.test(place)) break;
+    const next = await readlink(place).catch(() => undefined);
+    if (next === undefined) return place;
+    at = resolve(dirname(place), next);
+  }
+  return undefined;
+}
+
+/** Gives the new file the owner and the mode of the old one. Returns whether it can then stand for the old one. */
+async function takeOver(file: FileHandle, { nlink, uid, gid, mode }: Stats): Promise<boolean> {
+  if (nlink > 1) return false;
+  try {
+    const own = await file.stat();
+    if (own.uid !== uid || own.gid !== gid) await file.chown(uid, gid);
+    if (own.mode !== mode) await file.chmod(mode & 0o7777);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns why the file could not be renamed, as for a file that is mounted into a container, or else undefined. */
+function renamed(from: string, to: string): Promise<string | undefined> {
+  return move(from, to).then(
+    () => undefined,
+    (error: Error) => error.message,
+  );
+}
+
+async function copyOver(from: string, to: string): Promise<void> {
+  const { file, commit, close } = await inPlace(to);
+  try {
+    for await (const chunk of createReadStream(from)) await file.writeFile(chunk);
+    await commit();
+  } finally {
+    await close();
+  }
+}
