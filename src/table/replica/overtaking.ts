@@ -58,8 +58,9 @@ export class Overtaking {
     if (known === undefined || proofs.length === 0) {
       const [first] = ahead;
       // An open lead is kept, because its peer may only have missed one health check.
-      if (first !== undefined || !isOpen)
+      if (first !== undefined || !isOpen) {
         this.#lead = first && { ...first, provenMs: 0, countedToMs: first.reportedAtMs };
+      }
       return undefined;
     }
     const best = proofs.reduce((a, b) => (b.currentAtMs > a.currentAtMs ? b : a));
