@@ -6,6 +6,7 @@ import {
   type KafkaConnection,
   type SaslSettings,
   type TlsSettings,
+  unpackedBytesRange,
 } from '../kafka/options.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
@@ -54,6 +55,8 @@ export interface KafkaOptions extends DefaultsOption {
   readonly compression?: Compression | undefined;
   /** Records are batched into one request up to this many bytes. The default is 1,000,000. */
   readonly requestBytesMax?: number | undefined;
+  /** A compressed batch is read only if it unpacks to at most this many bytes. The default is 128 MiB. */
+  readonly unpackedBytesMax?: number | undefined;
   /** The longest time that a write waits for Kafka. */
   readonly writeTimeoutMs?: number;
   /** By default, nothing is logged. */
@@ -79,9 +82,16 @@ export class Kafka {
     if (compression !== undefined && !compressions.includes(compression)) {
       throw new TypeError(`compression is ${JSON.stringify(compression)}: use one of ${compressions.join(', ')}`);
     }
-    const { requestBytesMax } = options;
+    const { requestBytesMax, unpackedBytesMax } = options;
     if (requestBytesMax !== undefined && !(requestBytesMax >= 1)) {
       throw new TypeError('requestBytesMax must be a number of at least 1');
+    }
+    const { min, max } = unpackedBytesRange;
+    if (
+      unpackedBytesMax !== undefined &&
+      !(Number.isInteger(unpackedBytesMax) && unpackedBytesMax >= min && unpackedBytesMax <= max)
+    ) {
+      throw new TypeError(`unpackedBytesMax must be a whole number from ${min} to ${max}`);
     }
     if (sasl !== undefined) checkLogin(sasl);
     this.defaults = defaultsIn(options);
@@ -95,6 +105,7 @@ export class Kafka {
       rack,
       compression,
       requestBytesMax,
+      unpackedBytesMax,
     };
     const { connection } = this;
     this.client = new KafkaClient({ connection, writeTimeoutMs, clock: systemClock, logger: this.logger });

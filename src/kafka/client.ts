@@ -345,7 +345,7 @@ class KafkaTopic implements Log {
   }
 
   fetchStretch(request: StretchRequest): Promise<Stretch | undefined> {
-    return this.#admin.fetchStretch(request).catch((error: unknown) => {
+    return this.#admin.fetchStretch({ ...request, rack: this.#options.connection.rack }).catch((error: unknown) => {
       throw blameQuota(this, error);
     });
   }

@@ -197,6 +197,8 @@ export interface StretchRequest {
    * awaits the function, and is then sent alone.
    */
   readonly beforeAlone?: (() => Promise<void>) | undefined;
+  /** The client's rack. The records come from a replica in this rack if the leader names one. */
+  readonly rack?: string | undefined;
 }
 
 /** The result of `fetchStretch`. It has all committed records from `first` up to `next`. */

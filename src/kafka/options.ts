@@ -24,7 +24,15 @@ export interface KafkaConnection {
    * `defaultRequestBytesMax`.
    */
   readonly requestBytesMax?: number | undefined;
+  /** The most bytes to which one batch may unpack. See `unpackedBytesRange`. */
+  readonly unpackedBytesMax?: number | undefined;
 }
+
+/**
+ * The values of `unpackedBytesMax`. The default keeps a small batch that expands enormously from exhausting the memory.
+ * The decoder of zstd has no room for much more than `max`.
+ */
+export const unpackedBytesRange = { min: 1024 * 1024, default: 128 * 1024 * 1024, max: 1024 * 1024 * 1024 } as const;
 
 /**
  * The default size limit of a request. Azure Event Hubs closes the connection if a request has more than 1,046,528

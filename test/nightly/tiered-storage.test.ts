@@ -15,10 +15,12 @@ import { until } from '../support/until.ts';
 
 const storePath = fileURLToPath(new URL('../support/kafka/SlowRemoteStore.java', import.meta.url));
 const values = [1, 2, 3, 4, 5].map((step) => `{"step":${step}}`);
+const largeCount = 60;
 
 describe('a real Kafka with a slow remote store', function () {
   this.timeout(300_000);
   const topic = freshTopicName('tiered');
+  const large = freshTopicName('tiered-large');
   let kafka: LocalBroker;
   let node: InProcessNode;
   let folder: string;
@@ -43,7 +45,14 @@ describe('a real Kafka with a slow remote store', function () {
     await createTopic(kafka, topic, { config });
     const records = values.map((value) => ({ key: 'a', value, headers: { ce_type: 'order.paid' } }));
     await produceRaw(kafka, topic, records);
-    await until(async () => !(await readdir(join(kafka.dataFolder, `${topic}-0`))).includes(`${'0'.repeat(20)}.log`));
+    // These records stay local until all are in one segment, so that one remote read can cover them all.
+    await createTopic(kafka, large, { config: { ...config, 'local.retention.ms': '-2' } });
+    for (let n = 0; n < largeCount; n += 1)
+      await produceRaw(kafka, large, [{ key: `k${n}`, value: 'x'.repeat(100_000) }]);
+    await outputOf(kafka, ['topics', 'alter', large, '--config', 'local.retention.ms=500']);
+    for (const name of [topic, large]) {
+      await until(async () => !(await readdir(join(kafka.dataFolder, `${name}-0`))).includes(`${'0'.repeat(20)}.log`));
+    }
     node = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: topic, VALUE_FORMAT: 'json' });
     await node.ready();
   });
@@ -65,6 +74,30 @@ describe('a real Kafka with a slow remote store', function () {
   it('shows all versions of a key', async () => {
     const { versions } = (await (await node.fetch('/rpc/history?key=a')).json()) as { versions: unknown[] };
     expect(versions).to.have.length(values.length);
+  });
+
+  it('lets an export go on when the store fails', async () => {
+    expect(await outputOf(kafka, ['export', '--topic', topic])).to.include('step');
+  });
+
+  it('shows all versions of a key when the store fails', async () => {
+    const { versions } = (await (await node.fetch('/rpc/history?key=a&limit=99')).json()) as { versions: unknown[] };
+    expect(versions).to.have.length(values.length);
+  });
+
+  it('lets consume read megabytes from a narrow store', async () => {
+    const output = await outputOf(kafka, ['consume', large, '--from-beginning', '--exit']);
+    expect(output.trimEnd().split('\n')).to.have.length(largeCount);
+  });
+
+  it('lets a node read megabytes from a narrow store', async () => {
+    const other = await InProcessNode.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: large });
+    try {
+      await other.ready();
+      expect((await other.fetch('/rpc?key=k0')).status).to.equal(200);
+    } finally {
+      await other.end();
+    }
   });
 
   it('keeps the headers in a PATCH', async () => {

@@ -112,7 +112,9 @@ export class DiskCache {
     const pool = this.#pool;
     try {
       const { bytes, next } = await this.folder.read(file, (handle) => readChunks(handle, file, wanted, pool));
-      return keptStretch(topic, { ...wanted, to: Math.min(wanted.to, next) }, bytes, () => pool.give(bytes));
+      return keptStretch(this.#brokers, topic, { ...wanted, to: Math.min(wanted.to, next) }, bytes, () =>
+        pool.give(bytes),
+      );
     } catch {
       await this.folder.remove([file]);
       return undefined;

@@ -3,7 +3,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { WorkingMemory } from '../../runtime/working-memory.ts';
 import { mechanismOf } from '../login/mechanisms.ts';
-import { defaultRequestBytesMax, type KafkaConnection } from '../options.ts';
+import { defaultRequestBytesMax, type KafkaConnection, unpackedBytesRange } from '../options.ts';
 import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 import type { Api, Message, MessageInput, MessageValue } from '../protocol/schema.ts';
 import { apis } from './apis.ts';
@@ -74,6 +74,8 @@ export class Brokers {
   readonly throttles: Throttles;
   /** The size limit for combining records into one request. A larger record is sent alone. */
   readonly requestBytesMax: number;
+  /** The most bytes to which one batch may unpack. */
+  readonly unpackedBytesMax: number;
   readonly #bootstrap: readonly BrokerAddress[];
   readonly #connectionOptions: ConnectionOptions;
   readonly #logger: Logger;
@@ -104,6 +106,7 @@ export class Brokers {
     this.clock = clock;
     this.account = account;
     this.requestBytesMax = connection.requestBytesMax ?? defaultRequestBytesMax;
+    this.unpackedBytesMax = connection.unpackedBytesMax ?? unpackedBytesRange.default;
     this.#logger = logger;
     this.throttles = new Throttles(clock, logger);
     const onThrottle = (api: Api, throttleTimeMs: number): number => this.throttles.note(api, throttleTimeMs);

@@ -201,7 +201,7 @@ const zstdMaxBlockBytes = 128 * 1024;
  * The size limit for the zstd decoder's input and output together. Both are kept in WebAssembly memory, which is
  * limited to 2 GiB and never shrinks.
  */
-const zstdMemoryBytes = 2 ** 29;
+const zstdMemoryBytes = 2 ** 30 + 2 ** 28;
 
 const zstdDecoder = new ZSTDDecoder();
 

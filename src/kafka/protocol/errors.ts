@@ -180,7 +180,19 @@ export function kafkaErrorOf(code: number, message: string): KafkaError {
     : new KafkaError(name, message);
 }
 
+/** A broker could not read records. Kafka has no error code of its own for a failed read of its remote store. */
+class FailedReadError extends KafkaError {
+  constructor(place: string) {
+    super('UNKNOWN_SERVER_ERROR', `${place}. The broker's log has the cause, such as a failure of its remote store`);
+  }
+}
+
+/** Converts the error code of a request that reads records. Such a request is repeated after UNKNOWN_SERVER_ERROR. */
+export function readErrorOf(code: number, place: string): KafkaError {
+  return code === kafkaErrors.UNKNOWN_SERVER_ERROR.code ? new FailedReadError(place) : kafkaErrorOf(code, place);
+}
+
 /** Whether a broker has answered that the same request may succeed later. */
 export function isRetriable(error: unknown): boolean {
-  return error instanceof KafkaError && kafkaErrors[error.error].retriable;
+  return error instanceof FailedReadError || (error instanceof KafkaError && kafkaErrors[error.error].retriable);
 }

@@ -10,6 +10,7 @@ import { type MessageValue, noUuid } from '../protocol/schema.ts';
 import type { Delivery, FetchedPartition } from './delivery.ts';
 import { checkEpochs } from './epoch-check.ts';
 import { type Asked, FetchSession } from './fetch-session.ts';
+import { fetchSizesOf } from './fetch-sizes.ts';
 import { fetchedBatches } from './fetched-batches.ts';
 import type { NearReplicas } from './near-replicas.ts';
 import type { OutageLog } from './outage-log.ts';
@@ -312,11 +313,16 @@ export class FetchLoop {
     for (const cursor of selection.cursors) cursor.holder = this;
     this.#fetching = selection;
     const isIncremental = this.#session.isOpen;
-    const { sessionId, sessionEpoch, named, forgotten } = this.#session.request(selection.cursors);
+    const sizes = fetchSizesOf(this.#context.brokers);
+    const { sessionId, sessionEpoch, named, forgotten } = this.#session.request(
+      selection.cursors,
+      ({ partition, fetchOffset }) => sizes.bytesAt({ topic, partition, offset: fetchOffset }, partitionBytesMax),
+    );
     const id = topicId();
     const name = { topic, topicId: id ?? noUuid };
     const partitions = named.map(({ partition, leaderEpoch, fetchOffset }) => {
-      return { partition, currentLeaderEpoch: leaderEpoch, fetchOffset, partitionMaxBytes: partitionBytesMax };
+      const partitionMaxBytes = this.#session.asked(partition)!.bytesMax;
+      return { partition, currentLeaderEpoch: leaderEpoch, fetchOffset, partitionMaxBytes };
     });
     const startedMs = clock.monotonicMs();
     const answer = connection.requestHeld(
@@ -463,6 +469,8 @@ export class FetchLoop {
       if (cursor.fetchOffset >= end || !selection.members.has(cursor)) this.#ends.delete(cursor);
       else if (!seen.has(cursor)) stalls.note(cursor);
     }
+    // Beside the records of other partitions, an empty one says nothing: the response may have had no room for it.
+    if (fetched.length === 0 && held.answer.throttleTimeMs === 0) this.#askForLess();
     if (isIncremental && outages.isInterrupted && held.answer.throttleTimeMs === 0) {
       for (const cursor of selection.cursors) if (!seen.has(cursor)) this.#recovered(cursor);
     }
@@ -567,6 +575,14 @@ export class FetchLoop {
       unreadable(cursor, new UnreadableBatchError('broker', { topic, partition, offset }, detail));
     } else outages.interrupted([partition], reason);
     cursor.retryLater(clock.monotonicMs());
+  }
+
+  /** Makes the next Fetches smaller for the partitions that have not been read to their ends. */
+  #askForLess(): void {
+    const { brokers, topic } = this.#context;
+    for (const { partition, fetchOffset: offset } of this.#ends.keys()) {
+      fetchSizesOf(brokers).noteWithheld({ topic, partition, offset });
+    }
   }
 
   /** Returns the time until a postponed partition can be fetched again, and at most `fetchWaitMs`. */

@@ -1,10 +1,11 @@
 import type { PartitionCursor } from './partition-cursor.ts';
 
-/** The offset and leader epoch that the client last sent to the broker for a partition. */
+/** The offset, leader epoch and size limit that the client last sent to the broker for a partition. */
 export interface Asked {
   readonly cursor: PartitionCursor;
   readonly fetchOffset: number;
   readonly leaderEpoch: number;
+  readonly bytesMax: number;
 }
 
 export interface SessionRequest {
@@ -26,7 +27,7 @@ const epochMax = 0x7fff_ffff;
 
 /**
  * The client's side of a fetch session (KIP-227). The broker remembers the partitions. So a request names only those
- * whose offset or epoch has changed, and a response names only those with new data. If the broker grants no session,
+ * whose offset, epoch or limit has changed, and a response names only those with new data. If the broker grants no session,
  * every request names all partitions.
  */
 export class FetchSession {
@@ -49,7 +50,10 @@ export class FetchSession {
    * Returns the session fields of the next Fetch for these partitions. Pass the same array object while the partitions
    * stay the same, which saves a comparison.
    */
-  request(cursors: readonly PartitionCursor[]): SessionRequest {
+  request(
+    cursors: readonly PartitionCursor[],
+    bytesMaxOf: (cursor: PartitionCursor) => number = () => 0,
+  ): SessionRequest {
     const { isOpen } = this;
     const forgotten: number[] = [];
     if (!isOpen) this.#asked = [];
@@ -63,8 +67,10 @@ export class FetchSession {
     for (const cursor of cursors) {
       const { partition, fetchOffset, leaderEpoch } = cursor;
       const asked = this.#asked[partition];
-      if (asked !== undefined && asked.fetchOffset === fetchOffset && asked.leaderEpoch === leaderEpoch) continue;
-      this.#asked[partition] = { cursor, fetchOffset, leaderEpoch };
+      const bytesMax = bytesMaxOf(cursor);
+      if (asked?.fetchOffset === fetchOffset && asked.leaderEpoch === leaderEpoch && asked.bytesMax === bytesMax)
+        continue;
+      this.#asked[partition] = { cursor, fetchOffset, leaderEpoch, bytesMax };
       named.push(cursor);
     }
     const sessionEpoch = isOpen || cursors.length >= partitionsMin ? this.#epoch : sessionless;

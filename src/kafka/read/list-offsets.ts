@@ -3,7 +3,7 @@ import { apis } from '../connection/apis.ts';
 import { type Brokers, perClient } from '../connection/brokers.ts';
 import { Gatherer } from '../connection/gatherer.ts';
 import type { PartitionMetadata } from '../connection/topic-metadata.ts';
-import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
+import { KafkaError, kafkaErrors, readErrorOf } from '../protocol/errors.ts';
 
 /** The special timestamps that ask ListOffsets for a place in the log instead of a time (KIP-79, KIP-734, KIP-405). */
 export const places = { latest: -1, earliest: -2, newest: -3, earliestLocal: -4 } as const;
@@ -83,7 +83,8 @@ async function askLeader(
   const answers = new Map(topics.flatMap((each) => each.partitions).map((each) => [each.partitionIndex, each]));
   return numbers.map((partition) => {
     const { errorCode, offset } = answers.get(partition) ?? { errorCode: kafkaErrors.UNKNOWN_SERVER_ERROR.code };
-    if (errorCode !== 0 || offset === undefined) throw kafkaErrorOf(errorCode, `partition ${partition}`);
+    // A search by time reads records, which may be in the remote store.
+    if (errorCode !== 0 || offset === undefined) throw readErrorOf(errorCode, `partition ${partition}`);
     return [partition, offset];
   });
 }

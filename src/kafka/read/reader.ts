@@ -53,11 +53,6 @@ export class ReaderStats {
 }
 
 /**
- * The size limit for one batch after decompression. It is well above the 50 MiB limit of a whole answer, so no ordinary
- * batch reaches it.
- */
-const unpackedBytesMax = 128 * 1024 * 1024;
-/**
  * How often to look up the leaders when nothing is wrong. The look-up also detects a topic that was deleted and created
  * again.
  */
@@ -123,7 +118,7 @@ export class TopicReader implements LogReader {
       logger,
       signal,
     });
-    const delivery = new Delivery({ topic, handler, clock, unpackedBytesMax, signal });
+    const delivery = new Delivery({ topic, handler, clock, unpackedBytesMax: brokers.unpackedBytesMax, signal });
     const track = (task: Promise<void>): void => this.#track(task);
     this.#context = {
       brokers,

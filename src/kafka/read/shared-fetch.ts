@@ -15,6 +15,10 @@ export interface PartQuestion {
   readonly isolationLevel: number;
   readonly waitMs: number;
   readonly purpose: Purpose;
+  /** The client's rack. A leader may then name a follower instead of sending records. */
+  readonly rack?: string | undefined;
+  /** The node id of the follower to ask instead of the leader. */
+  readonly follower?: number;
 }
 
 export interface PartAnswer {
@@ -29,6 +33,11 @@ export interface PartAnswer {
 const byNameVersionMax = 12;
 /** A reader works on one response of about this size while the next ones arrive. */
 const responseBytes = 4 * 1024 * 1024;
+/**
+ * A broker reads all partitions of a Fetch from its remote store at once, and by default has room for 110 such reads
+ * of all clients. It handles the Fetches of one connection one after another.
+ */
+const partitionsMax = 32;
 /** Buffers are used again, because new ones would take a sixth of a search's time. */
 const idleBytesMax = 32 * 1024 * 1024;
 /** Kafka's own consumers let a broker wait for this long. */
@@ -39,9 +48,10 @@ class PartFetcher {
   readonly #brokers: Brokers;
   readonly #pool: BufferPool;
   readonly #gatherer = new Gatherer<PartQuestion, PartAnswer>({
-    kindOf: ({ led, isolationLevel, waitMs, purpose }) => `${led.leader} ${isolationLevel} ${waitMs} ${purpose}`,
+    kindOf: ({ led, follower = led.leader, isolationLevel, waitMs, purpose, rack = '' }) =>
+      `${follower} ${isolationLevel} ${waitMs} ${purpose} ${rack}`,
     subjectOf: ({ topic, led }) => `${topic} ${led.partition}`,
-    shareOf: ({ bytesMax }) => bytesMax / responseBytes,
+    shareOf: ({ bytesMax }) => Math.max(bytesMax / responseBytes, 1 / partitionsMax),
     send: (questions) => this.#send(questions),
   });
   /** AutoMQ sends old records only to a Fetch that may wait. It answers any other with the end -1. */
@@ -57,8 +67,8 @@ class PartFetcher {
   }
 
   async #send(questions: readonly PartQuestion[]): Promise<PartAnswer[]> {
-    const { led, purpose, waitMs } = questions[0]!;
-    const connection = await this.#brokers.node(led.leader, purpose);
+    const { led, follower: nodeId = led.leader, purpose, waitMs } = questions[0]!;
+    const connection = await this.#brokers.node(nodeId, purpose);
     const maxWaitMs = Math.max(waitMs, this.#waitMsMin);
     const options = { versionMax: byNameVersionMax, isLarge: true };
     const { answer, release } = await connection.requestHeld(apis.fetch, requestOf(questions, maxWaitMs), options);
@@ -66,13 +76,14 @@ class PartFetcher {
     if (answer.throttleTimeMs > 0 && answer.responses.length === 0) {
       throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', 'consumer_byte_rate');
     }
-    if (answer.errorCode !== 0) throw kafkaErrorOf(answer.errorCode, `a Fetch from broker ${led.leader}`);
+    if (answer.errorCode !== 0) throw kafkaErrorOf(answer.errorCode, `a Fetch from broker ${nodeId}`);
     const parts = new Map(
       answer.responses.flatMap(({ topic, partitions }) =>
         partitions.map((part) => [`${topic} ${part.partitionIndex}`, part]),
       ),
     );
-    if (maxWaitMs === 0 && [...parts.values()].some((part) => part.errorCode === 0 && part.highWatermark < 0)) {
+    const read = [...parts.values()].filter((part) => part.errorCode === 0 && part.preferredReadReplica < 0);
+    if (maxWaitMs === 0 && read.some((part) => part.highWatermark < 0)) {
       this.#waitMsMin = usualWaitMs;
       return this.#send(questions);
     }
@@ -104,6 +115,6 @@ function requestOf(questions: readonly PartQuestion[], maxWaitMs: number) {
     })),
   }));
   const maxBytes = questions.reduce((sum, { bytesMax }) => sum + bytesMax, 0);
-  const { isolationLevel } = questions[0]!;
-  return { replicaId: -1, maxWaitMs, minBytes: Math.sign(maxWaitMs), maxBytes, isolationLevel, topics };
+  const { isolationLevel, rack: rackId = '' } = questions[0]!;
+  return { replicaId: -1, maxWaitMs, minBytes: Math.sign(maxWaitMs), maxBytes, isolationLevel, rackId, topics };
 }

@@ -5,16 +5,19 @@ import type { PartitionMetadata } from '../connection/topic-metadata.ts';
 import { type StretchRequest, WithheldError } from '../log.ts';
 import type { HeaderList } from '../protocol/batch-encoder.ts';
 import { readMarker } from '../protocol/control-batch.ts';
-import { KafkaError, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
+import { KafkaError, kafkaErrorOf, kafkaErrors, readErrorOf } from '../protocol/errors.ts';
 import { fingerprintOf } from '../protocol/fingerprint.ts';
 import { headerBytesMax, recordBytes, walkRecords } from '../protocol/record-batch.ts';
 import { WireError, WireReader } from '../protocol/wire.ts';
+import { fetchSizesOf } from './fetch-sizes.ts';
 import { type FetchedBatches, fetchedBatches } from './fetched-batches.ts';
 import { type GapOptions, isGap } from './gaps.ts';
 import { listOffsets, places, readUncommitted } from './list-offsets.ts';
+import { nearFetcherOf } from './near-fetch.ts';
 import { type OpenBatch, RecentBatches } from './recent-batches.ts';
 import { fetcherOf, type PartAnswer } from './shared-fetch.ts';
 import type { AbortedTransaction } from './transaction-filter.ts';
+import { withAdvice } from './unreadable-batch.ts';
 
 export type IsolationLevel = 'read_committed' | 'read_uncommitted';
 
@@ -35,7 +38,7 @@ export interface Fetched extends Pick<PartAnswer, 'release'> {
   readonly led: PartitionMetadata;
 }
 
-export interface FetchOptions extends Pick<StretchRequest, 'beforeAlone'> {
+export interface FetchOptions extends Pick<StretchRequest, 'beforeAlone' | 'rack'> {
   /** The size limit of the answer. The first batch always comes whole, however small the limit is. */
   readonly bytesMax?: number | undefined;
   readonly isolation?: IsolationLevel | undefined;
@@ -43,7 +46,6 @@ export interface FetchOptions extends Pick<StretchRequest, 'beforeAlone'> {
   readonly waitMs?: number;
 }
 
-export const unpackedBytesMax = 128 * 1024 * 1024;
 const sentWithinMs = 8_000;
 /**
  * How long the broker may wait for records when an empty Fetch is retried. With tiered storage, some versions of Kafka
@@ -69,7 +71,7 @@ export function endOf(
 export async function batchesAt(
   brokers: Brokers,
   { topic, partition, offset }: Place,
-  { bytesMax = 1024 * 1024, isolation = 'read_uncommitted', waitMs = 0, beforeAlone }: FetchOptions = {},
+  { bytesMax = 1024 * 1024, isolation = 'read_uncommitted', waitMs = 0, beforeAlone, rack }: FetchOptions = {},
 ): Promise<Fetched> {
   const isolationLevel = Number(isolation === 'read_committed');
   // Slow and large Fetches get connections of their own, so that they do not delay the quick ones by which writes look
@@ -83,16 +85,12 @@ export async function batchesAt(
     if (led?.partition !== partition || led.leader < 0) {
       throw new KafkaError('LEADER_NOT_AVAILABLE', `partition ${partition} has no leader`);
     }
-    const question = { topic, led, offset, bytesMax, isolationLevel, waitMs, purpose };
+    const askedBytes = fetchSizesOf(brokers).bytesAt({ topic, partition, offset }, bytesMax);
+    const question = { topic, led, offset, bytesMax: askedBytes, isolationLevel, waitMs, purpose, rack };
     for (let mayShare = beforeAlone !== undefined && waitMs === 0; ; mayShare = false) {
-      const asked = fetcherOf(brokers).fetch(question, mayShare);
-      const { part, isShared, release } = await brokers.fromLeader(asked, {
-        topic,
-        partitions: [partition],
-        leader: led.leader,
-      });
+      const { part, isShared, release } = await nearFetcherOf(brokers).fetch(question, mayShare);
       const { errorCode = kafkaErrors.UNKNOWN_SERVER_ERROR.code, records } = part ?? {};
-      if (errorCode !== 0) throw kafkaErrorOf(errorCode, `partition ${partition} of ${topic}`);
+      if (errorCode !== 0) throw readErrorOf(errorCode, `partition ${partition} of ${topic}`);
       const bytes = records ?? Buffer.alloc(0);
       const found = fetchedBatches(bytes, offset);
       if (found.count > 0 || !isShared) {
@@ -169,6 +167,7 @@ export async function nextBatches(
     // A broker that reports no end has not looked at the partition.
     if (bytes.length === 0 && end >= 0 && (end <= offset || (await isGap(brokers, range, gapOptions)))) return fetched;
     if (hasWaited) throw new WithheldError(topic, partition, offset, end);
+    fetchSizesOf(brokers).noteWithheld(place);
     await pause(clock, backoff.nextMs());
   }
 }
@@ -213,7 +212,10 @@ async function batchAt(brokers: Brokers, place: Place): Promise<OpenBatch | unde
     throw new KafkaError('OFFSET_NOT_AVAILABLE', `partition ${partition} has a new leader`);
   }
   const { at, header } = batch;
-  return { header, bytes: await recordBytes(fetched.bytes, at, header, unpackedBytesMax) };
+  const bytes = await recordBytes(fetched.bytes, at, header, brokers.unpackedBytesMax).catch((error: unknown) => {
+    throw withAdvice(error);
+  });
+  return { header, bytes };
 }
 
 /** Returns the fingerprint of one record, or undefined if the partition has no record at this offset. */

@@ -1,5 +1,6 @@
 import type { Brokers } from '../connection/brokers.ts';
 import { DamagedBatchError, type RecordSlices, type Stretch, type StretchBatch, type StretchRequest } from '../log.ts';
+import { unpackedBytesRange } from '../options.ts';
 import { CodecError } from '../protocol/codecs.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { type BatchHeader, hasSoundCrc, readHeader, recordBytes } from '../protocol/record-batch.ts';
@@ -7,8 +8,9 @@ import { freeUnpacked } from '../protocol/unpack.ts';
 import { WireError } from '../protocol/wire.ts';
 import { BatchColumns } from './batch-columns.ts';
 import { fetchedBatches } from './fetched-batches.ts';
-import { type IsolationLevel, nextBatches, unpackedBytesMax } from './single-fetch.ts';
+import { type IsolationLevel, nextBatches } from './single-fetch.ts';
 import { TransactionFilter } from './transaction-filter.ts';
+import { withAdvice } from './unreadable-batch.ts';
 
 /** The response from which batches come. */
 interface Origin {
@@ -16,6 +18,7 @@ interface Origin {
   readonly partition: number;
   readonly bytes: Buffer;
   readonly isSound?: boolean;
+  readonly unpackedBytesMax: number;
   /** The number of batches that still need the bytes. */
   users: number;
   release(): void;
@@ -28,10 +31,14 @@ let spareColumns: BatchColumns | undefined;
 export async function fetchStretch(
   brokers: Brokers,
   topic: string,
-  { partition, from, to, bytesMax, beforeAlone }: StretchRequest,
+  { partition, from, to, bytesMax, beforeAlone, rack }: StretchRequest,
   isolation: IsolationLevel = 'read_committed',
 ): Promise<Stretch | undefined> {
-  const fetched = await nextBatches(brokers, { topic, partition, offset: from }, { bytesMax, isolation, beforeAlone });
+  const fetched = await nextBatches(
+    brokers,
+    { topic, partition, offset: from },
+    { bytesMax, isolation, beforeAlone, rack },
+  );
   if (fetched === undefined) return undefined;
   const batches: StretchBatch[] = [];
   const stretch = { first: from, next: from, batches, bytes: 0, fetchedBytes: fetched.bytes.length, hasHoles: false };
@@ -40,7 +47,15 @@ export async function fetchStretch(
     return { ...stretch, next: to, hasHoles: true };
   }
   const filter = new TransactionFilter(isolation === 'read_committed' ? fetched.aborted : null);
-  const origin: Origin = { topic, partition, bytes: fetched.bytes, users: 0, release: fetched.release };
+  const { unpackedBytesMax } = brokers;
+  const origin: Origin = {
+    topic,
+    partition,
+    bytes: fetched.bytes,
+    unpackedBytesMax,
+    users: 0,
+    release: fetched.release,
+  };
   let leaderEpoch = -1;
   let hasTransactions = false;
   for (const { at, header } of fetched.found.batches) {
@@ -68,12 +83,13 @@ export async function fetchStretch(
 
 /** Makes a stretch of bytes that have only sound, committed batches, and all of those that the request asks for. */
 export function keptStretch(
+  { unpackedBytesMax }: Brokers,
   topic: string,
   { partition, from, to, bytesMax }: StretchRequest & { readonly bytesMax: number },
   kept: Buffer,
   release: () => void,
 ): Stretch {
-  const origin: Origin = { topic, partition, bytes: kept, isSound: true, users: 0, release };
+  const origin: Origin = { topic, partition, bytes: kept, isSound: true, unpackedBytesMax, users: 0, release };
   const batches: StretchBatch[] = [];
   let next = to;
   let bytes = 0;
@@ -93,7 +109,9 @@ export function keptStretch(
 
 /** Returns the one sound batch that a buffer has. Freeing the batch leaves the buffer as it is. */
 export function batchIn(bytes: Buffer, topic: string, partition: number): StretchBatch {
-  const origin: Origin = { topic, partition, bytes, isSound: true, users: 0, release: () => {} };
+  // This process has read the records before, so they are within its limit.
+  const unpackedBytesMax = unpackedBytesRange.max;
+  const origin: Origin = { topic, partition, bytes, isSound: true, unpackedBytesMax, users: 0, release: () => {} };
   return new PackedBatch(origin, 0, readHeader(bytes));
 }
 
@@ -128,11 +146,12 @@ class PackedBatch implements StretchBatch {
   async open({ freesBytes = false, from = 0 } = {}): Promise<Iterable<RecordSlices>> {
     if (this.#isFreed) throw new Error('the batch has been freed');
     const { bytes, start } = this;
+    const { unpackedBytesMax } = this.#origin;
     if (!hasSoundCrc(bytes, start, this.#header.bytes)) throw this.#damage('it has a wrong CRC');
     try {
       return this.#slicesOf(await recordBytes(bytes, start, this.#header, unpackedBytesMax), freesBytes, from);
     } catch (error) {
-      throw error instanceof CodecError ? this.#damage(error.message) : error;
+      throw error instanceof CodecError ? this.#damage(withAdvice(error).message) : error;
     }
   }
 

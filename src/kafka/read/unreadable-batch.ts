@@ -1,3 +1,6 @@
+import { unpackedBytesRange } from '../options.ts';
+import { CodecError } from '../protocol/codecs.ts';
+
 /**
  * - `crc`: the checksum is wrong.
  * - `format`: the bytes are no record batch, or its records do not match its header.
@@ -9,12 +12,23 @@
 export const unreadableReasons = ['crc', 'format', 'old_format', 'codec', 'too_large', 'broker'] as const;
 export type UnreadableReason = (typeof unreadableReasons)[number];
 
+/** Says how to read a batch that unpacks to more than the limit. Kafka cannot delete one batch of a topic. */
+const tooLargeAdvice =
+  `raise BITACORA_KAFKA_UNPACKED_BYTES_MAX (in the library, unpackedBytesMax), at most to ${unpackedBytesRange.max}. ` +
+  'If the batch is larger still, copy the topic with MirrorMaker to a new one, which will have smaller batches';
+
+/** Adds the advice to the error of a batch that unpacks to too much. Returns any other error as it is. */
+export function withAdvice<T>(error: T): T | CodecError {
+  const isTooLarge = error instanceof CodecError && error.reason === 'too-large';
+  return isTooLarge ? new CodecError('too-large', `${error.message}; ${tooLargeAdvice}`) : error;
+}
+
 const advice: Record<UnreadableReason, string> = {
   crc: 'if it stays unreadable, check the disk of the broker',
   format: 'inspect it with kafka-dump-log.sh --deep-iteration',
   old_format: 'copy the topic to a new one, which will have the current format',
   codec: 'inspect it with kafka-dump-log.sh --deep-iteration',
-  too_large: 'to skip it, move the start of the partition past it with kafka-delete-records.sh',
+  too_large: tooLargeAdvice,
   broker:
     'the log of the broker names the damaged file. Restore it from a backup, or start "bitacora broker", or the node that ' +
     'runs the broker, once with ACCEPT_DATA_LOSS=true',

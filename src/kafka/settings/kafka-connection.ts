@@ -27,7 +27,8 @@ export function kafkaConnection(
   const sasl = saslOf(values, brokers);
   if (protocol !== undefined) checkProtocol(protocol, tls !== undefined, sasl !== undefined);
   const { kafkaClientId: clientId = defaultClientId, kafkaRack: rack, kafkaCompression: compression } = values;
-  return { brokers, clientId, tls, sasl, rack, compression, requestBytesMax: values.kafkaRequestBytesMax };
+  const { kafkaRequestBytesMax: requestBytesMax, kafkaUnpackedBytesMax: unpackedBytesMax } = values;
+  return { brokers, clientId, tls, sasl, rack, compression, requestBytesMax, unpackedBytesMax };
 }
 
 function checkProtocol(protocol: SecurityProtocol, hasTls: boolean, hasLogin: boolean): void {

@@ -2,7 +2,7 @@ import { boolean, brokerList, filePath, oneOf, password, text } from '../../runt
 import { byteSize } from '../../runtime/options/quantities.ts';
 import type { Options } from '../../runtime/options/read-options.ts';
 import { awsRegion, extensionList, mechanismName, tokenUrl } from '../login/settings.ts';
-import { compressions, defaultRequestBytesMax } from '../options.ts';
+import { compressions, defaultRequestBytesMax, unpackedBytesRange } from '../options.ts';
 import { readClientProperties } from './client-properties.ts';
 
 /** How to connect to Kafka: options of a node, of the command-line tools, and of the library's `kafkaSettings`. */
@@ -122,7 +122,7 @@ export const kafkaOptions = {
   kafkaRack: {
     env: 'KAFKA_RACK',
     type: text(/^.{1,255}$/s, 'text of 1 to 255 characters'),
-    help: 'Rack or zone of this machine, as the brokers have it in broker.rack. Nodes and streams then read from a replica in the same rack, if the brokers have a replica.selector.class. Other commands read from the leaders. See docs/PRODUCTION.md.',
+    help: 'Rack or zone of this machine, as the brokers have it in broker.rack. Nodes, streams and queries over the log then read from a replica in the same rack, if the brokers have a replica.selector.class. Commands such as consume and export read from the leaders. See docs/PRODUCTION.md.',
   },
   kafkaCompression: {
     env: 'KAFKA_COMPRESSION',
@@ -143,5 +143,11 @@ export const kafkaOptions = {
     type: byteSize(1),
     defaultNote: String(defaultRequestBytesMax),
     help: 'Records share a request to Kafka only up to this size. A larger record or atomic batch goes alone.',
+  },
+  kafkaUnpackedBytesMax: {
+    env: 'BITACORA_KAFKA_UNPACKED_BYTES_MAX',
+    type: byteSize(unpackedBytesRange.min, unpackedBytesRange.max),
+    defaultNote: '128Mi',
+    help: 'A compressed batch is read only if it unpacks to at most this size. Reading it takes memory outside MEMORY_MAX. See docs/reference/KAFKA.md.',
   },
 } as const satisfies Options;

@@ -2,11 +2,17 @@ import java.io.*;
 import java.nio.file.*;
 import java.util.*;
 import java.util.concurrent.*;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.server.log.remote.storage.*;
 
-/** A remote store in memory for tiered storage. After each change of the file `rsm.config.mark`, its first reads take longer than a Fetch waits. */
+/**
+ * A remote store in memory for tiered storage. The text in the file `rsm.config.mark` chooses its fault. With "fails",
+ * the first reads after each change of the file fail. With "narrow", every read takes time for each byte. With any
+ * other text, the first reads take longer than a Fetch waits.
+ */
 public class SlowRemoteStore implements RemoteStorageManager {
-  static final int SLOW_READS = 4;
+  static final int FAULTY_READS = 4;
+  static final int NARROW_BYTES_PER_MS = 4_000;
   static final int SLOW_MS = 700;
 
   final Map<String, byte[]> objects = new ConcurrentHashMap<>();
@@ -35,7 +41,12 @@ public class SlowRemoteStore implements RemoteStorageManager {
 
   public InputStream fetchLogSegment(RemoteLogSegmentMetadata segment, int from, int to) throws RemoteStorageException {
     try {
-      if (Files.exists(mark) && readsByMark.merge(Files.readString(mark), 1, Integer::sum) <= SLOW_READS) Thread.sleep(SLOW_MS);
+      String fault = Files.exists(mark) ? Files.readString(mark) : "";
+      if (fault.contains("narrow")) return new NarrowStream(objects.get(nameOf(segment, "log")), from, to + 1 - from);
+      if (!fault.isEmpty() && readsByMark.merge(fault, 1, Integer::sum) <= FAULTY_READS) {
+        if (fault.contains("fails")) throw new IOException("The store is away");
+        Thread.sleep(SLOW_MS);
+      }
     } catch (IOException | InterruptedException error) {
       throw new RemoteStorageException(error);
     }
@@ -51,6 +62,18 @@ public class SlowRemoteStore implements RemoteStorageManager {
   public void deleteLogSegmentData(RemoteLogSegmentMetadata segment) {}
 
   public void close() {}
+
+  static class NarrowStream extends ByteArrayInputStream {
+    NarrowStream(byte[] bytes, int from, int length) {
+      super(bytes, from, length);
+    }
+
+    public synchronized int read(byte[] into, int at, int length) {
+      int count = super.read(into, at, length);
+      LockSupport.parkNanos(count * 1_000_000L / NARROW_BYTES_PER_MS);
+      return count;
+    }
+  }
 
   static String nameOf(RemoteLogSegmentMetadata segment, Object part) {
     return segment.remoteLogSegmentId().id() + " " + part;

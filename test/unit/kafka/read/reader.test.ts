@@ -541,7 +541,7 @@ describe('the topic reader', () => {
         name: 'that unpacks to more than is allowed',
         reason: 'too_large',
         bytes: () => gzipped(gzipSync(Buffer.alloc(129 * 1024 * 1024))),
-        says: 'unpacks to more than 134217728 bytes',
+        says: 'raise BITACORA_KAFKA_UNPACKED_BYTES_MAX',
       },
     ];
     for (const { name, reason, bytes, says } of cases) {

@@ -34,6 +34,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   rows: { text: 'records', value: 'records', bad: ['events'] },
   since: { text: '24h', value: 86_400_000, bad: ['24', 'yesterday'] },
   kafkaRack: { text: 'use1-az2', value: 'use1-az2', bad: ['r'.repeat(256)] },
+  kafkaUnpackedBytesMax: { text: '256Mi', value: 256 * 1024 * 1024, bad: ['0', '2Gi'] },
   kafkaRequestBytesMax: { text: '500000', value: 500_000, bad: ['0'] },
   kafkaCompression: { text: 'LZ4', value: 'lz4', bad: ['zip'] },
   kafkaTopic: {
