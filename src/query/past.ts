@@ -113,9 +113,8 @@ export function leavesWholeRows({ actions, hasLostRecords, unproven, earlierReco
 
 /** Says how many rows stay changed. It says nothing if the undo knows of none, but may have missed some. */
 export function stayingWords(rows: number, { notes }: Pick<UndoSummary, 'notes'>): string {
-  if (rows === 0 && notes.some(({ code }) => ['changes_lost', 'keys_lost', 'fields_unchanged'].includes(code))) {
-    return '';
-  }
+  const doubts = ['changes_lost', 'keys_lost', 'fields_unchanged', 'fields_missing'];
+  if (rows === 0 && notes.some(({ code }) => doubts.includes(code))) return '';
   return rows > 1 ? `${withCommas(rows)} rows stay changed.` : `${rows || 'No'} row stays changed.`;
 }
 

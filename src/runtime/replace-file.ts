@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { constants, createReadStream, type Stats } from 'node:fs';
 import { access, type FileHandle, open, readlink, realpath, rm, stat } from 'node:fs/promises';
-import { basename, dirname, join, resolve } from 'node:path';
+import { basename, dirname, isAbsolute, join, sep } from 'node:path';
 import { hasCode, move, syncFolder } from './files.ts';
 
 /** A file that is being written. */
@@ -45,7 +45,12 @@ export async function beginReplacement(path: string, warn: (problem: string) => 
       await file.sync();
       await file.close();
       const whyNot = isLikeOld ? await renamed(part, target) : 'it has further names, or another owner';
-      if (whyNot === undefined) return syncFolder(dirname(target));
+      if (whyNot === undefined) {
+        // A folder that takes files but may not be listed cannot be flushed.
+        return syncFolder(dirname(target)).catch((error: unknown) => {
+          if (!hasCode(error, 'EACCES')) throw error;
+        });
+      }
       warn(`${path} is overwritten in place, because it cannot be replaced: ${whyNot}`);
       keepsPart = true;
       await copyOver(part, target).catch((error: Error) => {
@@ -78,14 +83,15 @@ export async function replaceFile(path: string, text: string, warn: (problem: st
   }
 }
 
-/** Follows symbolic links, also to a file that does not exist yet. Returns undefined for a descriptor. */
+/** Follows symbolic links, also to a file that does not exist yet. Returns undefined for a descriptor or a folder. */
 async function linkTarget(path: string): Promise<string | undefined> {
   for (let at = path, left = linksMax; left > 0; left -= 1) {
     const place = join(await realpath(dirname(at)), basename(at));
-    if (descriptors.test(place)) break;
+    if (descriptors.test(place) || at.endsWith('/') || at.endsWith(sep)) break;
     const next = await readlink(place).catch(() => undefined);
     if (next === undefined) return place;
-    at = resolve(dirname(place), next);
+    // The path is not normalized, because `..` after a link to a folder means the parent of that folder.
+    at = isAbsolute(next) ? next : `${dirname(place)}${sep}${next}`;
   }
   return undefined;
 }

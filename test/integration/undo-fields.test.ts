@@ -125,6 +125,7 @@ describe('the commands diff and undo on a table that is in use', function () {
       cli('undo', '--since', from, '--until', until, '--fields', fields, '--yes');
     const { code, stderr } = await undo(since, 'prise');
     expect([code, stderr.includes('none of them has prise')]).to.deep.equal([1, true]);
+    expect(stderr).not.to.include('No row stays changed');
     expect((await undo(until, 'prise')).code).to.equal(0);
     expect((await undo(since, 'stock')).code).to.equal(0);
     expect((await undo(since, 'price,stok')).code).to.equal(1);

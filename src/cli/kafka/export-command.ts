@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
@@ -35,8 +35,8 @@ export const exportCommand = kafkaCommand({
     const { note } = context;
     const header = await exportedTopic(connection, topic);
     const write = (output: Output) => writeExport({ ...flags, topic, header, connection }, { ...context, output });
-    // Another program may read a new file while it grows, as it would read a pipe.
-    const isGrowing = flags.follow && path !== undefined && !existsSync(path);
+    // Another program may read a new or empty file while it grows, as it would read a pipe.
+    const isGrowing = flags.follow && path !== undefined && !(await stat(path).catch(() => undefined))?.size;
     const count = await (path === undefined ? write(context.output) : writeToFile(path, { isGrowing, note }, write));
     note(`${count} records exported from ${topic}`);
   },

@@ -172,6 +172,18 @@ describe(`bitacora export and import on ${kafkaName}`, function () {
     });
   }
 
+  it('let others read an empty file while --follow fills it', async () => {
+    await produceRaw(kafka, source, numbered(0, 1));
+    await writeFile(file, '');
+    const reader = new CliProcess(kafka, ['export', '--topic', source, '--follow', file]);
+    try {
+      await until(async () => (await readFile(file, 'utf8')).includes('"value":"0"'));
+    } finally {
+      reader.child.kill('SIGINT');
+    }
+    expect((await reader.result()).code).to.equal(0);
+  });
+
   it('say which record differs if the topic has changed it', async () => {
     await produceRaw(kafka, source, [{ key: 'a', value: '1', partition: 1, timestamp: '1000' }]);
     await outputOf(kafka, ['export', '--topic', source, file]);

@@ -40,6 +40,40 @@ describe('replacing a file', () => {
     expect([(await files.stat(path)).mode & 0o777, warnings]).to.deep.equal([0o640, []]);
   });
 
+  it('follows a link that leads out of a linked folder as the system does', async function () {
+    onPosixOnly(this);
+    await files.mkdir(join(folder, 'real/deep'), { recursive: true });
+    await files.symlink('real/deep', join(folder, 'current'));
+    await files.symlink('current/../backup', join(folder, 'link'));
+    await replaceFile(join(folder, 'link'), 'new', warn);
+    expect([await textOf('backup'), await textOf('real/backup')]).to.deep.equal(['old', 'new']);
+  });
+
+  it('makes no file for the name of a folder', async () => {
+    const error = await replaceFile(join(folder, 'absent/'), 'new', warn).catch((cause: unknown) => cause);
+    expect([error instanceof Error, await files.readdir(folder)]).to.deep.equal([true, ['backup']]);
+  });
+
+  for (const [kind, mode, warningCount] of [
+    ['takes no new file', 0o555, 1],
+    ['cannot be listed', 0o333, 0],
+  ] as const) {
+    it(`writes into a folder that ${kind}`, async function () {
+      onPosixOnly(this);
+      // No mode holds back the superuser.
+      const own = process.geteuid!();
+      const user = own || 65_534;
+      await files.chown(path, user, -1);
+      await files.chmod(folder, mode);
+      process.seteuid!(user);
+      await replaceFile(path, 'new', warn).finally(() => {
+        process.seteuid!(own);
+        return files.chmod(folder, 0o700);
+      });
+      expect([await textOf('backup'), warnings.length]).to.deep.equal(['new', warningCount]);
+    });
+  }
+
   it('overwrites a file with hard links only at the end, and warns', async () => {
     await files.link(path, join(folder, 'other'));
     const { file, commit, close } = await beginReplacement(path, warn);
