@@ -11,6 +11,8 @@ import { type FieldFilter, Filter, operatorsIn } from './filter.ts';
 const exampleClaim = '"$claim"';
 /** Matches a condition by which a field equals a claim, or one of its items. */
 const equalsClaim = /^("\$claim"|\{"\$eq":"\$claim"\}|\{"\$in":\["\$claim"(,"\$claim")*\]\})$/;
+/** Matches a comparison with a claim that many values pass, such as all levels up to the user's own. */
+const boundByClaim = /"\$([gl]te?|ne|nin)":\[?"\$claim"/g;
 /** Matches `$isKey: true` beside another operator, whose matches it only narrows. */
 const keyTest = /"\$isKey":true,|,"\$isKey":true/;
 
@@ -21,6 +23,8 @@ export class ClaimFilter {
   readonly tested: readonly string[];
   /** Lists the fields that the filter compares with a claim. */
   readonly claimed: readonly string[];
+  /** Lists the claimed fields that say whose a row is. A field that a claim only bounds or excludes is not listed. */
+  readonly owning: readonly string[];
   /** Lists the fields that equal a claim in every match. */
   readonly pinned: readonly string[];
   /** The filter with an arbitrary text in place of each claim. */
@@ -47,6 +51,7 @@ export class ClaimFilter {
     this.hasClaims = hasClaims;
     this.tested = namesOf(filter.fields);
     this.claimed = namesOf(claimed);
+    this.owning = namesOf(claimed.filter((field) => field.json.replace(boundByClaim, '').includes(exampleClaim)));
     this.pinned = namesOf(claimed.filter(isPinned));
     this.#view = view;
     this.#json = json;

@@ -120,9 +120,10 @@ export class WriteRule {
 
   /**
    * Returns the fields that a client's row or patch writes. Throws `value_mismatch` unless it is an object that has
-   * only listed fields, with fitting values. `json` must be valid.
+   * only listed fields, with fitting values. `json` must be valid. With `isStrict`, all texts and names must be ones
+   * that SQL can hold.
    */
-  writtenBy(json: string, types: FieldTypes | undefined): Path[] {
+  writtenBy(json: string, types: FieldTypes | undefined, isStrict = true): Path[] {
     const within = (object: string, members: Members, place: string): Path[] =>
       uniqueMembers(object).flatMap(([name, value]) => {
         const member = members.get(name);
@@ -130,7 +131,7 @@ export class WriteRule {
           if (/^[[{]/.test(value) && !this.#nested.includes(member.name)) {
             throw misfit(`${shown(member.name)} takes no object or array.`);
           }
-          checkTypes(member.name, value, types);
+          checkTypes(member.name, value, types, isStrict);
           return member;
         }
         if (member === undefined || !/^\{\s*"/.test(value)) {
@@ -212,25 +213,28 @@ function uniqueMembers(object: string): [name: string, json: string][] {
   return members;
 }
 
-function checkTypes(field: string, json: string, types: FieldTypes | undefined): void {
+function checkTypes(field: string, json: string, types: FieldTypes | undefined, isStrict: boolean): void {
   // A longer path has no type, and a look-up would copy it for each field below it.
   const type = field.length > pathLengthMax ? undefined : types?.get(field);
-  if (json.startsWith('"') && json.includes('\\u')) checkText(field, JSON.parse(json) as string);
+  if (json.startsWith('"') && json.includes('\\u')) checkText(field, JSON.parse(json) as string, isStrict);
   // A type applies to the items of an array, but a column with a fixed type holds no array.
   const takesArray = type?.fixed === undefined || field.includes('.');
-  if (json.startsWith('[') && takesArray) for (const item of itemsOf(json)) checkTypes(field, item, types);
+  if (json.startsWith('[') && takesArray) for (const item of itemsOf(json)) checkTypes(field, item, types, isStrict);
   else if (!fits(json, type)) throw misfit(`${shown(field)} must fit the type ${type!.name}.`);
   else if (json.startsWith('{')) {
     for (const [name, value] of uniqueMembers(json)) {
-      checkText(field, name);
-      checkTypes(`${field}.${name}`, value, types);
+      if (isStrict) checkText(field, name, isStrict);
+      checkTypes(`${field}.${name}`, value, types, isStrict);
     }
   }
 }
 
-/** Refuses a text that SQL cannot hold, because it would change the type of the column for all users. */
-function checkText(field: string, text: string): void {
-  if (!oddCharacter.test(text)) return;
+/**
+ * Refuses a text that SQL cannot hold, because it would change the type of the column for all users. Half of a
+ * surrogate pair is refused only with `isStrict`, because web pages that shorten a text often cut an emoji.
+ */
+function checkText(field: string, text: string, isStrict: boolean): void {
+  if (!(isStrict ? oddCharacter.test(text) : text.includes('\0'))) return;
   const odd = text.includes('\0') ? 'the character NUL' : 'half of a surrogate pair. Cut texts between characters';
   throw misfit(`${shown(field)} must not have ${odd}.`);
 }

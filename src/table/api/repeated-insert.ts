@@ -38,10 +38,8 @@ export async function checkRepetition(rights: Rights, repetition: Repetition): P
   const { format } = table;
   const { json, unwritten } = repetition;
   const { key } = repetition.row;
-  // The key follows from `sub`, so the first insert had the same one, whoever has the row now.
-  const mayDiffer = (field: string): boolean => claimSetIn(view, field) !== 'sub';
-  const claimed = view.claimedFields.filter(mayDiffer);
-  const owning = owningFields(table, view).filter(mayDiffer);
+  const claimed = view.declaration!.where.owning.filter((field) => mayDiffer(view, field));
+  const owning = owningFields(table, view);
   if (claimed.length + owning.length === 0) return 'retry';
   const found = table.view(key)?.copy() ?? (await valueInLog(rights, repetition));
   if (found === undefined) {
@@ -63,7 +61,7 @@ export async function checkRepetition(rights: Rights, repetition: Repetition): P
   if (!fields.map(Path.of).some(differs)) return 'retry';
   throw new BitacoraError(
     'idempotency_key_reused',
-    'You have used this Idempotency-Key for a row that belongs to other claims, such as another company. Nothing was written. Send a new key for each row.',
+    'You have used this Idempotency-Key for a row that belongs to other claims, such as another company. Nothing was written. If this is a retry, the first insert has succeeded. For another row, send a new key.',
   );
 }
 
@@ -88,17 +86,24 @@ async function valueInLog({ table, user }: Rights, { row, last }: Repetition): P
 
 /**
  * Lists the fields by which an insert gives its row to a company for good. A user in several companies may see the rows
- * of all in one view. A personal claim counts only if a view tests its field.
+ * of all in one view. A claim in `set` counts if a view of the table chooses its rows by that field.
  */
 function owningFields(table: Table, view: View): string[] {
-  const { rules, where } = view.declaration!;
+  const { rules, where, settings } = view.declaration!;
   const { insert, update } = rules;
-  const isTested = (field: string): boolean => [...table.views.values()].some(({ claimed }) => claimed.includes(field));
-  const given = [
-    ...insert!.fields.filter((field) => where.pinned.includes(field)),
-    ...insert!.claimsSet.filter((field) => isTested(field) || !personalClaims.has(claimSetIn(view, field)!)),
-  ];
+  const claimsSet = insert!.claimsSet.filter((field) => mayDiffer(view, field));
+  const isTested = (field: string): boolean =>
+    [...table.views.values()].some((each) => each.where.owning.includes(field));
+  const given = [...insert!.fields.filter((field) => where.pinned.includes(field)), ...claimsSet.filter(isTested)];
+  const isPersonal = (field: string): boolean => personalClaims.has(claimSetIn(view, field)!);
+  // If no view tells which claim is the company, `strictRepeats` prefers a refused retry to a lost row.
+  if (settings.strictRepeats && given.every(isPersonal)) given.push(...claimsSet.filter((field) => !isPersonal(field)));
   return given.filter((field) => !update?.fields.includes(field) && !update?.set.has(field));
+}
+
+/** Whether two inserts with one key can differ in the field. The key follows from `sub`, so that claim cannot. */
+function mayDiffer(view: View, field: string): boolean {
+  return claimSetIn(view, field) !== 'sub';
 }
 
 /** Returns the name of the claim that an insert writes to the field, if there is one. */

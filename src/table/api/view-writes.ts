@@ -142,7 +142,8 @@ export class ViewWriteApi extends ApiGroup {
     // Escapes and spaces may make a body longer than its row.
     if (body.length > 6 * this.#rowBytesMax) throw rowTooLarge(this.#rowBytesMax);
     const json = withoutSpace(patchText(body));
-    const written = [...rule.writtenBy(json, types).map(({ name }) => name), ...rule.set.keys()];
+    const isStrict = this.table.hasStrictColumns || this.#view.settings.strictTypes === true;
+    const written = [...rule.writtenBy(json, types, isStrict).map(({ name }) => name), ...rule.set.keys()];
     return { patches: [json, rule.patchFor(this.#claims, types, this.table.clock.nowMs())], written };
   }
 

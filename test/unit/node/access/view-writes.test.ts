@@ -166,6 +166,18 @@ describe('writes through a view', () => {
     expect(await stored('k')).to.deep.equal(own);
   });
 
+  for (const setting of [undefined, 'strictTypes', 'strictColumns']) {
+    it(`${setting ? `refuse with ${setting}` : 'store'} a text that was cut inside an emoji`, async () => {
+      const unchecked = { ...notes.insert, check: '{}' };
+      await start({ k: own }, { insert: unchecked, strictTypes: setting === 'strictTypes' });
+      Object.assign(node.table, { hasStrictColumns: setting === 'strictColumns' });
+      const text = 'hi 😀'.slice(0, 4);
+      const writes = [patch('k', { text }), insert('1', { text }), insert('2', { tags: [{ [text]: 1, '\0': 2 }] })];
+      for (const { outcome } of await Promise.all(writes)) expect(outcome).to.equal(setting ? 'value_mismatch' : 200);
+      expect((await stored('k')).text).to.equal(setting ? undefined : text);
+    });
+  }
+
   it('answer alike for a hidden row and a missing one, whatever the condition', async () => {
     await start({ hidden: { ...own, company: 'b' } });
     for (const headers of [{}, { 'If-Match': '"0-99"' }, { 'If-None-Match': '*' }]) {
@@ -419,8 +431,25 @@ describe('writes through a view', () => {
     return outcomes;
   }
 
-  it('refuse one Idempotency-Key for two companies that no view tests', async () => {
-    await start({}, { where: '{"author":{"$claim":"sub"}}' });
+  const company = { $claim: 'company' };
+  const role = { $claim: 'role' };
+  for (const [which, where, strictRepeats] of [
+    ['that no view tests', { company }, false],
+    ['that no view tests, also with strictRepeats', { company }, true],
+    ['in a view of the own rows', { author: { $claim: 'sub' } }, false],
+    ['that only bounds the rows of the view', { company, role: { $lte: role } }, false],
+  ] as const) {
+    it(`take an insert for a retry after a change of a role ${which}`, async () => {
+      const set = J({ company, role, author: { $claim: 'sub' } });
+      await start({}, { where: J(where), insert: { fields: ['text'], set }, strictRepeats });
+      const { key } = (await insert('1', {}, { role: 2 })).json;
+      for (const role of [1, 3]) expect((await insert('1', {}, { role })).json).to.include({ key, repeated: true });
+      expect(await stored(key)).to.include({ role: 2 });
+    });
+  }
+
+  it('refuse with strictRepeats one Idempotency-Key for two companies that no view tests', async () => {
+    await start({}, { where: '{"author":{"$claim":"sub"}}', strictRepeats: true });
     expect(await insertIn('a', 'b', 'a')).to.deep.equal([200, 'idempotency_key_reused', 200]);
   });
 
