@@ -6,7 +6,14 @@ import type { Codec } from './codec.ts';
 import type { ApicurioId } from './id-headers.ts';
 import { type Bundle, codecOf } from './registry/bundle.ts';
 import { glueRegionOf, isApicurio, type RegistryConnection, urlsOf } from './registry/connection.ts';
-import { AbsentError, BadResponseError, ForbiddenError, NoSchemaError, RefusedError } from './registry/fetch.ts';
+import {
+  AbsentError,
+  BadResponseError,
+  ForbiddenError,
+  NoSchemaError,
+  RefusedError,
+  ThrottledError,
+} from './registry/fetch.ts';
 import { GlueSource } from './registry/glue-source.ts';
 import { pathOf, subjectOfLatest } from './registry/paths.ts';
 import { SchemaFolder } from './registry/schema-folder.ts';
@@ -80,6 +87,8 @@ export const missingMs = 10 * 60_000;
  * at any time.
  */
 export const latestMs = 30_000;
+/** How long the node waits before it asks again for a schema whose request was throttled. */
+const throttledMs = 1_000;
 const foreverMs = Number.POSITIVE_INFINITY;
 /**
  * The most registry responses to cache, including those that say that a schema is missing. Schemas that a table's rows
@@ -127,7 +136,7 @@ export class SchemaRegistry {
     this.clock = clock;
     this.apicurioId = isApicurio(connection) ? (connection.apicurioId ?? 'globalId') : undefined;
     this.isGlue = glueRegionOf(connection) !== undefined;
-    this.#source = this.isGlue ? new GlueSource(connection, clock) : confluentSource(connection, clock, logger);
+    this.#source = this.isGlue ? new GlueSource(connection, clock, logger) : confluentSource(connection, clock, logger);
     this.#folder = folder === undefined ? undefined : new SchemaFolder(folder, urlsOf(connection), logger);
   }
 
@@ -230,7 +239,8 @@ export class SchemaRegistry {
             ...(error instanceof RefusedError && { isRefused: true }),
             ...(isForbidden && { isForbidden }),
           };
-          return this.#remember(path, last ?? { ...failure(error), ...kind }, latestMs);
+          const forMs = error instanceof ThrottledError ? throttledMs : latestMs;
+          return this.#remember(path, last ?? { ...failure(error), ...kind }, forMs);
         }
         if (isOptional && error instanceof StatusError) return failure(error);
         outage = this.#goDown(error);

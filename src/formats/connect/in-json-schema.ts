@@ -2,11 +2,11 @@ import { depthMax } from '../json/depth.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { connectTimes } from '../times/numbered.ts';
 import type { JsonType } from './typed-fields.ts';
-import { type ConnectType, connectType, decimalName, variableDecimalName } from './types.ts';
+import { type ConnectType, connectNameOf, connectType, decimalName, variableDecimalName } from './types.ts';
 
 // This file converts the values of Connect's logical types, such as decimals and times, between their stored JSON and
 // the JSON that clients and queries see. It handles values that have a JSON Schema, where Confluent's
-// `JsonSchemaConverter` puts the logical type's name in the `title`.
+// `JsonSchemaConverter` puts the logical type's name in `title`, and AWS's converter in `connect.name`.
 
 type Schema = Readonly<Record<string, unknown>>;
 
@@ -38,10 +38,11 @@ export function typeOfConverter(converter: Converter | undefined): JsonType | un
  */
 export function converterOf(given: unknown, depth = 0): Converter | undefined {
   if (typeof given !== 'object' || given === null || depth > depthMax) return undefined;
-  const { title, oneOf, items, properties, 'connect.parameters': parameters } = given as Schema;
-  if (title === decimalName || title === variableDecimalName || Object.hasOwn(connectTimes, String(title))) {
-    const base = Object.hasOwn(connectTimes, String(title)) ? ((given as Schema)['connect.type'] ?? 'int64') : 'bytes';
-    const type = connectType({ type: base, name: title, parameters });
+  const name = connectNameOf(given as Schema);
+  const { oneOf, items, properties, 'connect.parameters': parameters } = given as Schema;
+  if (name === decimalName || name === variableDecimalName || Object.hasOwn(connectTimes, name)) {
+    const base = Object.hasOwn(connectTimes, name) ? ((given as Schema)['connect.type'] ?? 'int64') : 'bytes';
+    const type = connectType({ type: base, name, parameters });
     const whole: Converter = (json, convert, path) => (json === 'null' ? json : convert(type, json, path));
     return Object.assign(whole, { type });
   }

@@ -80,6 +80,11 @@ export function connectType(given: unknown): ConnectType {
   };
 }
 
+/** Returns the name of a JSON Schema's Connect type. AWS's converter writes `connect.name`, and Confluent's `title`. */
+export function connectNameOf(schema: Schema): string {
+  return String(schema['connect.name'] ?? schema.title);
+}
+
 /** Returns the default of a schema as a payload would have it, or undefined if it has none. */
 export function defaultJson({ type, default: given }: Schema): string | undefined {
   if (given === undefined || given === null) return undefined;

@@ -18,6 +18,9 @@ export class AbsentError extends NoSchemaError {}
 export class BadResponseError extends Error {}
 /** The registry works, but rejects this request, as with a status from 400 to 499. */
 export class RefusedError extends BadResponseError {}
+
+/** The registry works, but has refused this request because it gets too many. */
+export class ThrottledError extends BadResponseError {}
 /** The login has no right to read the schema. */
 export class ForbiddenError extends RefusedError {}
 

@@ -1,8 +1,10 @@
 import { type Clock, withDeadline } from '../../runtime/clock.ts';
+import type { Logger } from '../../runtime/logger.ts';
 import { installCommand } from '../../runtime/package-file.ts';
+import { type Deferred, deferred } from '../../runtime/promises.ts';
 import type { Bundle } from './bundle.ts';
 import { glueRegionOf, type RegistryConnection, urlsOf } from './connection.ts';
-import { AbsentError, BadResponseError, ForbiddenError, NoSchemaError, RefusedError } from './fetch.ts';
+import { AbsentError, BadResponseError, ForbiddenError, NoSchemaError, RefusedError, ThrottledError } from './fetch.ts';
 import { glueVersions, subjectOfLatest } from './paths.ts';
 import { responseBytesMax } from './servers.ts';
 import type { SchemaSource } from './source.ts';
@@ -12,6 +14,8 @@ const clientPackage = '@aws-sdk/client-glue';
 const testedVersion = '3.1178.0';
 /** This time includes the search for credentials, and the retries of AWS's client. */
 const timeoutMs = 5_000;
+/** At most this many schemas are fetched at once, because AWS throttles the requests of a whole account. */
+export const fetchesMax = 8;
 /** The search for the latest usable version of a schema passes over at most this many others. */
 const skippedMax = 20;
 const unusedId = '00000000-0000-0000-0000-000000000000';
@@ -36,17 +40,25 @@ export class GlueSource implements SchemaSource {
   readonly name: string;
   readonly #connection: RegistryConnection;
   readonly #clock: Clock;
+  /** Each waiting fetch gets undefined when its turn has come, or the error of a fetch that has found Glue down. */
+  readonly #waiting: Deferred<unknown>[] = [];
+  #fetchCount = 0;
   #client: Client | undefined;
   #isStopped = false;
 
-  constructor(connection: RegistryConnection, clock: Clock) {
+  constructor(connection: RegistryConnection, clock: Clock, logger: Logger) {
     this.name = urlsOf(connection)[0]!;
     this.#connection = connection;
     this.#clock = clock;
+    if (process.env.AWS_USE_FIPS_ENDPOINT === 'true' && !this.name.includes('fips')) {
+      logger.warn(
+        `AWS_USE_FIPS_ENDPOINT does not change the schema registry's URL, ${this.name}: if you need FIPS, name an endpoint that has it, such as glue-fips.REGION.amazonaws.com`,
+      );
+    }
   }
 
   async fetch(path: string): Promise<Bundle> {
-    const { SchemaDefinition: schema, DataFormat: type, SchemaArn: arn, VersionNumber } = await this.#versionAt(path);
+    const { SchemaDefinition: schema, DataFormat: type, SchemaArn: arn, VersionNumber } = await this.#inTurn(path);
     if (schema.length > responseBytesMax) {
       throw new NoSchemaError(`The schema has more than ${responseBytesMax} bytes.`);
     }
@@ -55,13 +67,35 @@ export class GlueSource implements SchemaSource {
 
   async probe(): Promise<void> {
     await this.#versionAt(glueVersions + unusedId).catch((error: unknown) => {
-      if (!(error instanceof NoSchemaError || error instanceof BadResponseError)) throw error;
+      if (isOutage(error)) throw error;
     });
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#client?.destroy();
+  }
+
+  /** Fetches a version when its turn has come. An outage fails all that wait, so that their timeouts do not add up. */
+  async #inTurn(path: string): Promise<Version> {
+    if (this.#fetchCount < fetchesMax) {
+      this.#fetchCount += 1;
+    } else {
+      const turn = deferred<unknown>();
+      this.#waiting.push(turn);
+      const outage = await turn.promise;
+      if (outage !== undefined) throw outage;
+    }
+    try {
+      return await this.#versionAt(path);
+    } catch (error) {
+      if (isOutage(error)) for (const turn of this.#waiting.splice(0)) turn.resolve(error);
+      throw error;
+    } finally {
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#fetchCount -= 1;
+      else next.resolve(undefined);
+    }
   }
 
   async #versionAt(path: string): Promise<Version> {
@@ -119,6 +153,9 @@ export class GlueSource implements SchemaSource {
     });
     this.#client ??= new Glue({
       endpoint: this.name,
+      // AWS's client refuses any endpoint if the machine's settings turn one of these on.
+      useFipsEndpoint: false,
+      useDualstackEndpoint: false,
       region: glueRegionOf(connection),
       ...(connection.username !== undefined && { credentials }),
     });
@@ -136,18 +173,23 @@ async function loadClient(): Promise<{ Glue: new (options: object) => Client }> 
   }
 }
 
+function isOutage(error: unknown): boolean {
+  return !(error instanceof NoSchemaError || error instanceof BadResponseError);
+}
+
 /** Translates an error of AWS's client. It quotes no response, because that may repeat the request's session token. */
 function errorOf(error: Error & { readonly $metadata?: { readonly httpStatusCode?: number } }, label: string): Error {
   const { name, $metadata: { httpStatusCode: status } = {} } = error;
   if (status === undefined) return error;
   if (name === 'EntityNotFoundException') return new AbsentError(`AWS Glue has no ${label}.`);
   if (name === 'AccessDeniedException') {
-    return new ForbiddenError(`it denied access to the ${label}; allow the login glue:GetSchemaVersion`);
+    return new ForbiddenError(
+      `it denied access to the ${label}; allow the login glue:GetSchemaVersion with "Resource": "*"`,
+    );
   }
   const returned = `it returned status ${status}${/^[A-Za-z]{1,60}Exception$/.test(name) ? ` (${name})` : ''}`;
   if (name === 'InvalidInputException') return new RefusedError(`${returned} for the ${label}`);
+  if (name === 'ThrottlingException' || status === 429) return new ThrottledError(`${returned} for the ${label}`);
   if (status === 500) return new BadResponseError(`${returned} for the ${label}`);
-  return new Error(
-    status > 500 || name === 'ThrottlingException' ? returned : `${returned}; check the login and region`,
-  );
+  return new Error(status > 500 ? returned : `${returned}; check the login and region`);
 }

@@ -1,4 +1,5 @@
 import { convertTimeText, isNoText, type JsonType } from '../connect/typed-fields.ts';
+import { connectNameOf } from '../connect/types.ts';
 import { isNested } from '../json/bytes.ts';
 import { itemsOf, membersOf } from '../json/text.ts';
 import { isTimeText } from './numbered.ts';
@@ -50,8 +51,8 @@ export function typeWithTimes(given: readonly unknown[], resolve: Resolve): Json
   };
 }
 
-function isTime({ format, title }: Schema): boolean {
-  return /^(date|time|date-time)$/.test(String(format)) || isTimeText(title);
+function isTime(schema: Schema): boolean {
+  return /^(date|time|date-time)$/.test(String(schema.format)) || isTimeText(connectNameOf(schema));
 }
 
 function memberSchemas(schemas: readonly Schema[], name: string): Schema[] {

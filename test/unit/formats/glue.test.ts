@@ -7,8 +7,10 @@ import { keysWithOtherSpellings } from '../../../src/cli/data/load/other-spellin
 import type { RowFile } from '../../../src/cli/data/row-files/row-file.ts';
 import type { TableFormat } from '../../../src/formats/format.ts';
 import { contentBytes, type FormatName, tableFormat } from '../../../src/formats/formats.ts';
+import { jsonSchemaCodec } from '../../../src/formats/json-schema.ts';
 import { glueProtobufCodec } from '../../../src/formats/protobuf/glue.ts';
 import { glueRegionOf } from '../../../src/formats/registry/connection.ts';
+import { fetchesMax } from '../../../src/formats/registry/glue-source.ts';
 import { faultOf, type RegistryConnection, SchemaRegistry } from '../../../src/formats/registry.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
@@ -40,21 +42,32 @@ describe('AWS Glue Schema Registry', () => {
   let connection: RegistryConnection;
   let clock: FakeClock;
   let folder: string;
+  let warnings: string[];
+  const variables = { ...process.env };
 
   beforeEach(async () => {
     server = await scriptedGlue(versions);
     connection = { url: server.url, ...glueLogin };
     clock = new FakeClock();
+    warnings = [];
     folder = await mkdtemp(join(tmpdir(), 'glue-'));
   });
   afterEach(async () => {
     for (const registry of registries.splice(0)) registry.stop();
+    for (const name of ['AWS_USE_FIPS_ENDPOINT', 'AWS_USE_DUALSTACK_ENDPOINT', 'AWS_MAX_ATTEMPTS']) {
+      if (variables[name] === undefined) delete process.env[name];
+      else process.env[name] = variables[name];
+    }
     await server.stop();
     await rm(folder, { recursive: true });
   });
 
   function newFormat(newestSchema = false, name: FormatName = 'registry'): TableFormat {
-    const registry = new SchemaRegistry(connection, { clock, logger: silentLogger, folder });
+    // A test must never reach AWS, or make its client look for credentials.
+    expect(connection.url).to.match(/^http:\/\/127\.0\.0\.1:/);
+    if (connection.glueRegion !== undefined) expect(connection).to.include({ password: glueLogin.password });
+    const logger = { ...silentLogger, warn: (line: string) => void warnings.push(line) };
+    const registry = new SchemaRegistry(connection, { clock, logger, folder });
     registries.push(registry);
     return tableFormat({ topic: 'users', key: name, value: name, registry, newestSchema });
   }
@@ -90,7 +103,7 @@ describe('AWS Glue Schema Registry', () => {
     const working = server.answers['']!;
     failWith('AccessDeniedException');
     expect((await read(seven)).decodeError)
-      .to.include('glue:GetSchemaVersion')
+      .to.include('glue:GetSchemaVersion with "Resource": "*"')
       .and.not.include('session');
     failWith('InvalidSignatureException');
     const format = newFormat();
@@ -106,6 +119,74 @@ describe('AWS Glue Schema Registry', () => {
   it('counts as down if it does not respond', async () => {
     server.answers[''] = () => void clock.pass(5_000);
     expect((await read(seven)).decodeError).to.include('no response within 5000 ms');
+  });
+
+  for (const name of ['AWS_USE_FIPS_ENDPOINT', 'AWS_USE_DUALSTACK_ENDPOINT']) {
+    it(`is asked at its URL although ${name} is set`, async () => {
+      process.env[name] = 'true';
+      expect((await read(seven)).value).to.deep.equal({ id: 7 });
+      expect(warnings.join().includes('glue-fips')).to.equal(name.includes('FIPS'));
+    });
+  }
+
+  function readMany(format: TableFormat) {
+    return Promise.all(Array.from({ length: 30 }, (_, i) => read(glueFramed(10 + i, Buffer.of(0), false), format)));
+  }
+
+  it('gets a limited number of requests at once', async () => {
+    const working = server.answers[''] as (response: ServerResponse) => void;
+    const held: ServerResponse[] = [];
+    server.answers[''] = (response: ServerResponse) => void held.push(response);
+    const reads = readMany(newFormat());
+    await until(async () => held.length >= fetchesMax);
+    // Another client's request takes a round trip, in which further requests of the first one would arrive.
+    server.answers[''] = working;
+    await read(seven);
+    expect(server.asked).to.have.length(fetchesMax + 1);
+    for (const response of held) working(response);
+    for (const { decodeError } of await reads) expect(decodeError).to.include('has no schema version');
+  });
+
+  it('fails the waiting requests too when it is down', async () => {
+    failWith('ExpiredTokenException');
+    for (const { decodeError } of await readMany(newFormat())) expect(decodeError).to.include('check the login');
+    expect(server.asked).to.have.length(fetchesMax);
+  });
+
+  it('serves other schemas after it has throttled one, which is soon asked for again', async () => {
+    process.env.AWS_MAX_ATTEMPTS = '1';
+    const working = server.answers['']!;
+    const format = newFormat();
+    failWith('ThrottlingException');
+    expect((await read(seven, format)).decodeError).to.include('ThrottlingException');
+    expect(format.value.lacksSchema!(seven.toString('latin1'))).to.equal(true);
+    server.answers[''] = working;
+    expect((await read(glueFramed(5, Buffer.from('\x02a'), false), format)).value).to.equal('a');
+    await clock.pass(1_000);
+    await until(async () => (await read(seven, format)).decodeError === undefined);
+  });
+
+  it("has JSON Schemas that name Connect's types in connect.name", async () => {
+    const data = 'org.apache.kafka.connect.data';
+    const schemaWith = (member: string) => ({
+      type: 'object',
+      properties: {
+        price: {
+          oneOf: [
+            { type: 'string', [member]: `${data}.Decimal`, 'connect.parameters': { scale: '2' } },
+            { type: 'null' },
+          ],
+        },
+        at: { type: 'integer', [member]: `${data}.Timestamp`, 'connect.type': 'int64' },
+        zoned: { type: 'string', [member]: 'io.debezium.time.ZonedTimestamp' },
+      },
+    });
+    const row = Buffer.from('{"price":"B88=","at":1767000000123,"zoned":"2026-01-01T02:00:00+02:00"}');
+    const [titled, named] = ['title', 'connect.name'].map((member) =>
+      jsonSchemaCodec(JSON.stringify(schemaWith(member)), []).forConnect!(),
+    );
+    expect(JSON.parse(named!.read(row))).to.include({ price: '19.99', at: '2025-12-29T09:20:00.123Z' });
+    expect(named!.queried!(row)).to.equal(titled!.queried!(row));
   });
 
   it('has values that are refused if they inflate too far, are cut off, or lack the framing', async () => {
