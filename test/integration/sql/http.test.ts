@@ -1,4 +1,7 @@
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
@@ -263,6 +266,22 @@ describe('SQL over HTTP', function () {
       expect((await ask(sql)).detail, sql).to.include('line break');
     }
     expect(await rows(`select max("a\nb") from "${long}"`)).to.deep.equal([[1]]);
+  });
+
+  it('responds to a client that has finished sending, and cancels its statement only when it leaves', async () => {
+    const send = (sql: string) => {
+      const head = `POST /rpc/sql HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${tokenOf('ana')}\r\n`;
+      const socket = connect(node.port, '127.0.0.1');
+      return socket.end(`${head}Content-Length: ${sql.length}\r\n\r\n${sql}`);
+    };
+    expect(await text(send('select 6 * 7')))
+      .to.include('HTTP/1.1 200')
+      .and.include('[42]');
+    const slow = send(`select count(*) from ${Array.from({ length: 40 }, (_, i) => `"${orders}" t${i}`)}`);
+    expect(String(await once(slow, 'data'))).to.include('100 Continue');
+    expect(await node.metric('bitacora_sql_open_statements')).to.equal(1);
+    slow.destroy();
+    await until(async () => (await node.metric('bitacora_sql_open_statements')) === 0);
   });
 
   it('cancels the statement of a client that hangs up', async () => {

@@ -18,7 +18,7 @@ export async function serveMcp(call: Call<{ readonly oneBlock: boolean }>): Prom
   const body = objectInBody(call.body ?? Buffer.alloc(0), '{"jsonrpc":"2.0","id":1,"method":"tools/list"}');
   const leaving = new AbortController();
   const { signal } = leaving;
-  const stopListening = abortWhenClientLeaves(call, leaving);
+  const stopListening = abortWhenClientLeaves(call, leaving, { clock: api.clock });
   try {
     const { mcpResponse } = await import('../../mcp/server.ts');
     const headers = Object.entries(request.headers)

@@ -115,8 +115,10 @@ async function withSqlClient(call: Call, work: (asked: Asking) => Promise<void>)
   client.rights();
   if (api.sql === undefined) throw sqlIsOff();
   const leaving = new AbortController();
-  const stopListening = abortWhenClientLeaves(call, leaving);
   const asked: Asking = { sql: api.sql, client, signal: leaving.signal };
+  // A space may precede the JSON of the next line.
+  const pad = (): void => void (asked.hasSentOnlyProgress && response.write(' '));
+  const stopListening = abortWhenClientLeaves(call, leaving, { clock: api.clock, pad });
   try {
     await work(asked);
   } catch (error) {

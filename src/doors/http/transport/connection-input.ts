@@ -81,6 +81,16 @@ export class ConnectionInput {
     return this.#begun === undefined && this.#border.isReached;
   }
 
+  /**
+   * Lets a connection that has sent nothing for `waitedMs` stay for the rest of the idle time, because pools open
+   * connections ahead of their use. Returns false if the connection has sent something.
+   */
+  keepIfUnused(waitedMs: number): boolean {
+    if (this.#hasRecognized || !this.#border.isFresh) return false;
+    this.#socket.setTimeout(Math.max(0, this.#options.idleTimeoutMs - waitedMs) + idleGraceMs);
+    return true;
+  }
+
   /** Notes that node:http has begun a request. */
   saw(request: IncomingMessage): void {
     this.#border.saw(request);

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
 import type { ClientTables } from '../../../node/tables.ts';
+import { Backoff, type Clock } from '../../../runtime/clock.ts';
 import { beginStreaming } from './response-writer.ts';
 
 // Helpers for responses that stay open: watches and live results.
@@ -22,6 +23,10 @@ interface StreamCall {
 }
 
 const chunkEnd = Buffer.from('\r\n');
+/** A client that has closed its side is first probed after this time, so that most responses come without a probe. */
+const firstProbeMs = 1_000;
+const probeGapMsMin = 100;
+const probeGapMsMax = 5_000;
 
 /** Whether the client wants server-sent events. */
 export function acceptsEvents({ headers }: IncomingMessage): boolean {
@@ -52,22 +57,55 @@ export function openStream(
 /**
  * Aborts `stream` when the client disconnects or its JWT expires. For an expiry, the abort reason is the login error.
  * Call the returned function when the stream ends, to remove the listeners.
+ *
+ * TCP shows a client that has only finished sending like one that has left, until something is sent to it. Without
+ * `probing`, both count as gone.
  */
-export function abortWhenClientLeaves(
-  { request: { socket }, response, tables }: StreamCall,
-  stream: AbortController,
-): () => void {
+export function abortWhenClientLeaves(call: StreamCall, stream: AbortController, probing?: Probing): () => void {
+  const {
+    request: { socket },
+    response,
+    tables,
+  } = call;
   const stopWaiting = tables.client?.whenLoginEnds?.((error) => stream.abort(error));
   const abort = () => stream.abort();
+  let stopProbing: (() => void) | undefined;
+  const onEnd = (): void => {
+    if (probing === undefined || socket.destroyed) abort();
+    else stopProbing = probeClient(call, probing, abort);
+  };
   response.once('close', abort);
-  // End the stream when the client closes its side, because TCP cannot distinguish a client that has left from one that
-  // has only finished sending.
-  if (socket.readable) socket.once('end', abort);
-  else abort();
+  if (socket.readable) socket.once('end', onEnd);
+  else onEnd();
   return () => {
     stopWaiting?.();
-    socket.off('end', abort);
+    stopProbing?.();
+    socket.off('end', onEnd);
   };
+}
+
+/** Holds what is needed to find out whether a client that has closed its side still waits for its response. */
+interface Probing {
+  readonly clock: Clock;
+  /** Sends bytes without meaning, if the response has begun and may then be silent for long. */
+  readonly pad?: () => void;
+}
+
+/**
+ * Sends bytes that the client ignores, until the returned function is called. If the client has left, its system
+ * answers with a reset, and the next write closes the response. HTTP/1.0 has no interim responses, so `abort` is called.
+ */
+function probeClient({ request, response }: StreamCall, { clock, pad }: Probing, abort: () => void): () => void {
+  const gaps = new Backoff(probeGapMsMin, probeGapMsMax);
+  const probe = (): void => {
+    if (response.destroyed) return;
+    cancel = clock.after(gaps.nextMs(), probe);
+    if (response.headersSent) pad?.();
+    else if (request.httpVersion === '1.1') response.writeContinue();
+    else abort();
+  };
+  let cancel = clock.after(firstProbeMs, probe);
+  return () => cancel();
 }
 
 /** Returns the stream to which `send` writes. It tells whether the client keeps up, and emits `drain`. */
