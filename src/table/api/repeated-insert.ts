@@ -86,16 +86,22 @@ async function valueInLog({ table, user }: Rights, { row, last }: Repetition): P
 
 /**
  * Lists the fields by which an insert gives its row to a company for good. A user in several companies may see the rows
- * of all in one view. A claim in `set` counts if a view of the table chooses its rows by that field.
+ * of all in one view. A claim in `set` counts if its field decides who may see or write the row.
  */
 function owningFields(table: Table, view: View): string[] {
   const { rules, where, settings } = view.declaration!;
   const { insert, update } = rules;
   const claimsSet = insert!.claimsSet.filter((field) => mayDiffer(view, field));
-  const isTested = (field: string): boolean =>
-    [...table.views.values()].some((each) => each.where.owning.includes(field));
-  const given = [...insert!.fields.filter((field) => where.pinned.includes(field)), ...claimsSet.filter(isTested)];
+  const views = [...table.views.values()];
+  const shownBy = views.flatMap((each) => each.where.owning);
+  const guardedBy = views
+    .flatMap((each) => Object.values(each.rules))
+    .flatMap((rule) => [...rule.where.owning, ...rule.check.owning]);
   const isPersonal = (field: string): boolean => personalClaims.has(claimSetIn(view, field)!);
+  const given = [
+    ...insert!.fields.filter((field) => where.pinned.includes(field)),
+    ...claimsSet.filter((field) => shownBy.includes(field) || (guardedBy.includes(field) && !isPersonal(field))),
+  ];
   // If no view tells which claim is the company, `strictRepeats` prefers a refused retry to a lost row.
   if (settings.strictRepeats && given.every(isPersonal)) given.push(...claimsSet.filter((field) => !isPersonal(field)));
   return given.filter((field) => !update?.fields.includes(field) && !update?.set.has(field));

@@ -187,10 +187,10 @@ export class Connections {
     });
     this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Socket) => {
       const refuse = (): void => refuseMalformed(error, socket);
+      if (error.code !== 'ERR_HTTP_REQUEST_TIMEOUT') return refuse();
       const input = this.#inputs.get(socket);
-      if (error.code !== 'ERR_HTTP_REQUEST_TIMEOUT') refuse();
-      else if (!input?.isUnseen && !input?.keepIfUnused(headersTimeoutMs))
-        refuseIfLate(socket, this.#options.clock, refuse);
+      if (input?.isUnseen || input?.keepIfUnused(headersTimeoutMs)) return;
+      refuseIfLate(socket, this.#options.clock, refuse);
     });
   }
 

@@ -93,7 +93,8 @@ interface Probing {
 
 /**
  * Sends bytes that the client ignores, until the returned function is called. If the client has left, its system
- * answers with a reset, and the next write closes the response. HTTP/1.0 has no interim responses, so `abort` is called.
+ * answers with a reset, and the next write closes the response. A client of HTTP/1.0 counts as gone, because that
+ * version has no interim responses.
  */
 function probeClient({ request, response }: StreamCall, { clock, pad }: Probing, abort: () => void): () => void {
   const gaps = new Backoff(probeGapMsMin, probeGapMsMax);
