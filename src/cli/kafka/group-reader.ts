@@ -37,7 +37,7 @@ export async function readInGroup(
   sink: RecordSink,
   signal: AbortSignal,
 ): Promise<void> {
-  registerCodecs();
+  registerCodecs(connection.unpackedBytesMax);
   const doing = `read ${request.topics.map((topic) => `"${topic}"`).join(', ')}`;
   await withAdmin(connection, doing, async (admin, brokers) => {
     const { partitions, batchBytesMax } = await survey(admin, brokers, request);

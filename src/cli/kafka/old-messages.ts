@@ -21,9 +21,13 @@ const decode = require('kafkajs/src/protocol/messageSet/decoder') as (
  * Decodes fetched bytes that have a message format from before Kafka 0.11, which bitacora's own client cannot read. So
  * `export` can copy such a topic to a new one. Returns undefined if the bytes have no such message from `from` on.
  */
-export async function oldStretch(bytes: Buffer, { partition, from }: StretchRequest): Promise<Stretch | undefined> {
+export async function oldStretch(
+  bytes: Buffer,
+  { partition, from }: StretchRequest,
+  unpackedBytesMax: number,
+): Promise<Stretch | undefined> {
   if (bytes.length === 0) return undefined;
-  registerCodecs();
+  registerCodecs(unpackedBytesMax);
   const messages = (await decode(new Decoder(bytes), bytes.length)).filter(({ offset }) => Number(offset) >= from);
   const count = messages.length;
   if (count === 0) return undefined;

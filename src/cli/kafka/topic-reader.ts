@@ -216,7 +216,10 @@ export class Reading {
             const { bytes, found } = await batchesAt(this.#brokers, place, { bytesMax }).catch((cause: unknown) => {
               throw asLogError(cause, `read topic "${topic}"`);
             });
-            const old = found.fault?.reason === 'old_format' ? await oldStretch(bytes, request) : undefined;
+            const old =
+              found.fault?.reason === 'old_format'
+                ? await oldStretch(bytes, request, this.#brokers.unpackedBytesMax)
+                : undefined;
             if (old === undefined) throw new FatalError((error as BitacoraError).detail, { cause: error });
             return old;
           });
