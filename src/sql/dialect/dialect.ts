@@ -15,7 +15,7 @@ import { sqlErrorOf } from './errors.ts';
 import { fallbackFunctions } from './fallback.ts';
 import { pathFunction } from './path-function.ts';
 import { printed } from './printing.ts';
-import { translate } from './queries.ts';
+import { checkSubqueries, translate } from './queries.ts';
 import { zoneNamed } from './times.ts';
 import { type Remembered, Translation } from './translation.ts';
 import { type Node, parseTree } from './tree.ts';
@@ -205,6 +205,7 @@ export class Dialect {
       parameters,
     });
     try {
+      translation.foldLiterals(analysed.tree);
       const source = translate(translation, analysed.tree);
       const texts = source.columns.map((value) => printed(session, value));
       const sql = `select to_json([${texts.join(', ')}])::varchar || ',' from ${source.sql}`;
@@ -256,6 +257,7 @@ export class Dialect {
       const { tree, ...description } = this.#postgres.analyse(statement);
       const remembered = { tableNames: new Map(), deparsed: new Map(), constants: new Map() };
       analysed = { ...description, ...remembered, key, tree: parseTree(tree), size: tree.length + key.length };
+      checkSubqueries(analysed.tree);
       if (relativeTimes.test(text)) return analysed;
       let size = analysed.size;
       for (const [older, entry] of [...this.#analysed].reverse()) {

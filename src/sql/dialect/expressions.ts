@@ -3,6 +3,7 @@ import { aggregate } from './aggregates.ts';
 import { asciiCollations, callFunction, cast, comparisonKeys, operate, relabelled } from './calls.ts';
 import { remote } from './fallback.ts';
 import { overFrames } from './frames.ts';
+import { conditionSql } from './junctions.ts';
 import { oneOf, sortKey } from './keys.ts';
 import { levelsUp, orderBy, type Scope, sortOf, targetIndex } from './scope.ts';
 import { constant, elementTexts, spelled } from './texts.ts';
@@ -54,6 +55,15 @@ export function expression(scope: Scope, node: Node): Value {
     if (!(error instanceof SqlError) || error.fault.position || !(node.number('location') >= 0)) throw error;
     throw new SqlError({ ...error.fault, position: node.number('location') + 1 });
   }
+}
+
+/** Translates a condition that chooses rows or a branch. The SQL may give false where the condition is NULL. */
+export function filterSql(scope: Scope, node: Node): string {
+  return junction(scope, node, true);
+}
+
+function junction(scope: Scope, node: Node, isFilter: boolean): string {
+  return conditionSql(node, { translation: scope.translation, isFilter, translate: (part) => expression(scope, part) });
 }
 
 function expressions(scope: Scope, node: Node, field = 'args'): Value[] {
@@ -215,9 +225,7 @@ const caseExpression: Translator = (scope, node) => {
   const isVolatile = subject && hasVolatile(subject);
   const testValue = isVolatile ? at(subject, freshName('v')) : subject;
   const branches = node.list('args');
-  const tests = within(scope, { testValue }, () =>
-    branches.map((branch) => expression(scope, branch.child('expr')).sql),
-  );
+  const tests = within(scope, { testValue }, () => branches.map((branch) => filterSql(scope, branch.child('expr'))));
   const results = [...branches.map((branch) => branch.child('result')), node.child('defresult')];
   return oneOf(
     results.map((result) => expression(scope, result)),
@@ -307,7 +315,7 @@ function filtered(
 ): { values: Value[]; suffix(extra?: string): string } {
   // The filter is wrapped in a CASE, because DuckDB short-circuits AND and OR only inside a CASE.
   const filter = node.has('aggfilter')
-    ? `(case when ${expression(scope, node.child('aggfilter')).sql} then true end)`
+    ? `(case when ${filterSql(scope, node.child('aggfilter'))} then true end)`
     : undefined;
   const values = args.map((arg) => {
     const value = expression(scope, arg);
@@ -392,8 +400,8 @@ const translators: Readonly<Record<string, Translator>> = {
   BOOLEANTEST: (scope, node) =>
     condition(`${expression(scope, node.child('arg')).sql} is ${booleanTests[node.number('booltesttype')]}`),
   BOOLEXPR(scope, node) {
-    const sqls = expressions(scope, node).map((value) => value.sql);
-    return condition(node.name('boolop') === 'not' ? `not ${sqls[0]}` : sqls.join(` ${node.name('boolop')} `));
+    if (node.name('boolop') === 'not') return condition(`not ${expressions(scope, node)[0]!.sql}`);
+    return { type: 'bool', sql: junction(scope, node, false) };
   },
   RELABELTYPE(scope, node, type) {
     const value = expression(scope, node.child('arg'));

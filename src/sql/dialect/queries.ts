@@ -1,8 +1,9 @@
 import { absentName } from '../copy/shape.ts';
 import { pathKey } from '../paths/path.ts';
+import { tooLarge } from '../routing/size.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
 import { cast } from './calls.ts';
-import { expression, functionRows, within } from './expressions.ts';
+import { expression, filterSql, functionRows, within } from './expressions.ts';
 import { selectThroughLayers } from './frames.ts';
 import { group } from './groups.ts';
 import { equalityKey, requiredKey, unified } from './keys.ts';
@@ -28,6 +29,7 @@ const refusedFields: Readonly<Record<string, string>> = {
 /** The values of `rtekind`, `jointype` and a set operation's `op`, from parsenodes.h and nodes.h. */
 const entryKinds = ['table', 'subquery', 'join', 'function', 'table function', 'values', 'common table'] as const;
 const joinKinds = ['inner', 'left', 'full', 'right'];
+const correlatedMax = 64;
 const setOperators = ['', 'union', 'intersect', 'except'];
 /**
  * Used to emulate UNION, INTERSECT and EXCEPT where DuckDB's own would be wrong, because equal values can have
@@ -129,6 +131,33 @@ function isCorrelated(node: Node, depth = -1): boolean {
   return node.children().some((child) => isCorrelated(child, depth + Number(node.kind === 'QUERY')));
 }
 
+/** Throws if DuckDB could not plan the statement's correlated subqueries in time. */
+export function checkSubqueries(tree: Node): void {
+  const nodes = [tree];
+  // The list grows meanwhile.
+  for (const node of nodes) for (const child of node.children()) nodes.push(child);
+  const correlated = nodes.filter((node) => node.kind === 'SUBLINK' && isCorrelated(node.child('subselect')));
+  if (correlated.length <= correlatedMax) return;
+  throw tooLarge(
+    'subqueries that use a column of an outer query',
+    correlatedMax,
+    'Combine them into one, or use a join.',
+  );
+}
+
+/** Lists the queries that a set operation combines. A chain of equal unions is one list, which DuckDB plans faster. */
+function operandsOf(node: Node): Node[] {
+  const formOf = (each: Node): string => `${each.number('op')} ${each.has('all')} ${each.numbers('colTypes')}`;
+  const isUnion = setOperators[node.number('op')] === 'union';
+  const operands: Node[] = [];
+  let left = node;
+  do {
+    operands.push(left.child('rarg'));
+    left = left.child('larg');
+  } while (isUnion && formOf(left) === formOf(node));
+  return [left, ...operands.reverse()];
+}
+
 function setOperation(scope: Scope, node: Node, isRecursive = false): Relation {
   if (node.kind === 'RANGETBLREF') {
     return relation(
@@ -139,7 +168,8 @@ function setOperation(scope: Scope, node: Node, isRecursive = false): Relation {
   }
   const { session, definitions } = scope.translation;
   const types = node.numbers('colTypes').map((oid) => definitions.type(oid));
-  const sides = ['larg', 'rarg'].map((side) => aliased(setOperation(scope, node.child(side))));
+  const operands = isRecursive ? [node.child('larg'), node.child('rarg')] : operandsOf(node);
+  const sides = operands.map((side) => aliased(setOperation(scope, side)));
   const converted = (value: Value, index: number) =>
     (isRecursive ? spelled : (same: Value) => same)(cast(session, value, types[index]!));
   const rows = unifiedRows(sides.map(({ columns }) => columns.map(converted)));
@@ -164,9 +194,9 @@ function setOperation(scope: Scope, node: Node, isRecursive = false): Relation {
       throw unsupported('A recursive UNION of the type character', 'Cast the column to text.');
     }
     const form = areKeys ? plain : (value: Value) => requiredKey(value, equalityKey);
-    return { sql: `(${selectOf(0, form)} ${operator} ${selectOf(1, form)})`, columns, order: [] };
+    return { sql: `(${sides.map((_, side) => selectOf(side, form)).join(` ${operator} `)})`, columns, order: [] };
   }
-  const both = [0, 1].map((side) => selectOf(side, plain, `${side} as side`)).join(' union all ');
+  const both = sides.map((_, side) => selectOf(side, plain, `${side} as side`)).join(' union all ');
   const equals = `partition by ${keys.join(', ')}`;
   const counts = `row_number() over (${equals} order by side) as place, sum(side) over (${equals}) as rights`;
   return { sql: `(from (select *, ${counts} from (${both})) where ${keptRows[operator]})`, columns, order: [] };
@@ -286,7 +316,7 @@ function fromItem(scope: Scope, node: Node): string {
   }
   const left = fromItem(scope, node.child('larg'));
   const right = fromItem(scope, node.child('rarg'));
-  const on = node.has('quals') ? expression(scope, node.child('quals')).sql : 'true';
+  const on = node.has('quals') ? filterSql(scope, node.child('quals')) : 'true';
   return `(${left} ${joinKinds[node.number('jointype')]} join ${right} on ${on})`;
 }
 
@@ -415,7 +445,7 @@ function relation(translation: Translation, query: Node, parent?: Scope, isExist
   }
   const from = items.join(', ') || '(select 1)';
   const whereOf = (node: Node, field: string) =>
-    node.has(field) ? ` where ${expression(scope, node.child(field)).sql}` : '';
+    node.has(field) ? ` where ${filterSql(scope, node.child(field))}` : '';
   const where = whereOf(joins, 'quals');
   const grouped =
     ['hasAggs', 'groupClause', 'groupingSets', 'havingQual'].some((field) => query.has(field)) &&

@@ -25,6 +25,9 @@ export const typeFields =
   `consttype vartype paramtype funcresulttype opresulttype resulttype casetype coalescetype minmaxtype
   array_typeid row_typeid refrestype aggtype wintype typeId type typid`.split(/\s+/);
 const varyingKinds = new Set(['VAR', 'AGGREF', 'WINDOWFUNC', 'GROUPINGFUNC', 'SUBLINK', 'COLLATEEXPR']);
+const manyLiterals = 100;
+/** `foldLiterals` handles these types. */
+const listedTypes = /^(bool|int[28]|numeric|float[48]|varchar|uuid|date|time|timestamp|timestamptz|interval|bytea)$/;
 const volatileFunctions =
   /^(random|random_normal|gen_random_uuid|uuidv[47]|clock_timestamp|timeofday|array_shuffle|array_sample)$/;
 /** These functions read tables or the state of the server. */
@@ -145,6 +148,41 @@ export class Translation {
     const value = this.#evaluate(node, type);
     if (varyingCount === this.#varyingCount) this.#remembered.constants.set(node, value);
     return value;
+  }
+
+  /**
+   * Evaluates the literals below a node in a few calls of PostgreSQL, if there are many. `fold` would make two calls
+   * for each of them, which takes seconds for a long list.
+   */
+  foldLiterals(root: Node): void {
+    const { constants } = this.#remembered;
+    const isLiteral = (node: Node): boolean =>
+      node.kind === 'CONST'
+        ? !node.has('constisnull')
+        : node.kind === 'FUNCEXPR' &&
+          node.has('funcformat') &&
+          node.list('args').every(isLiteral) &&
+          this.definitions.function(node.number('funcid')).volatility === 'i';
+    const byType = new Map<string, Node[]>();
+    const nodes = [root];
+    // The list grows meanwhile.
+    for (const node of nodes) {
+      if (constants.has(node) || node.kind === 'ARRAYEXPR') continue;
+      if (!isLiteral(node)) for (const child of node.children()) nodes.push(child);
+      else getOrAdd(byType, this.typeOf(node), () => []).push(node);
+    }
+    const { settings } = this.session;
+    for (const [type, literals] of byType) {
+      if (literals.length < manyLiterals || !listedTypes.test(type)) continue;
+      const tree = `(${literals.map((node) => node.print(() => undefined)).join(' ')})`;
+      const text = `select unnest(array[${this.#postgres.deparse(tree, settings)}]::${typeName(type)}[])`;
+      try {
+        const rows = this.#postgres.rows({ text, settings });
+        for (const [index, node] of literals.entries()) constants.set(node, constant(type, rows[index]![0] as string));
+      } catch {
+        // A cast has failed. `fold` finds out which one, and fails only for a row that needs it.
+      }
+    }
   }
 
   /**

@@ -5,6 +5,7 @@ import { SqlError } from '../sql-error.ts';
 import type { Statement } from '../statement.ts';
 import { lastName, NamedPaths } from './named-paths.ts';
 import { codePointsIn, nameLengthMax, quoted, shortName } from './names.ts';
+import { checkSize } from './size.ts';
 import { constantOf, readOnly, refusalOf, tooDeep, treesOf } from './split.ts';
 
 /** A table or view that a statement names. */
@@ -66,6 +67,7 @@ export function routeOf(text: string): Route {
   const namedPaths = new NamedPaths();
   try {
     survey.visit(node, new Set());
+    if (survey.relations.length > 0) checkSize(node, survey.relations.length);
     namedPaths.visit(node);
   } catch (error) {
     throw error instanceof RangeError ? tooDeep() : error;

@@ -62,6 +62,49 @@ describe('the dialect of SQL', function () {
     await expectEqual([{ text: `select v::jsonb @> '{"s":[0]}' from samples` }]);
   }).timeout(20_000);
 
+  describe('with a long list', () => {
+    const listOf = (item: (n: number) => string, between: string, length = 150): string =>
+      Array.from({ length }, (_, n) => item(n)).join(` ${between} `);
+    const sqlOf = (text: string): string => judge.dialect.translate({ text }, judge.tables).sql;
+
+    it("gives PostgreSQL's results, also for NULL and behind a guard", async () => {
+      const conditions = [
+        listOf((n) => (n % 2 ? `customer = ${n + 2}` : `${n}.68 = price`), 'or'),
+        listOf((n) => `customer <> ${n + 3} and weight <> ${n + 1} and note <> '${n}'`, 'and'),
+        listOf((n) => `id = ${2 ** 32 + n} or day = '2024-02-${(n % 28) + 1}' or count = null`, 'or'),
+        listOf((n) => `(customer = ${n % 4} and count > ${n - 50})`, 'or'),
+        listOf((n) => `note not like '${n}%'`, 'and'),
+        `(customer, count) in (${listOf((n) => `(${n % 10}, ${n % 7})`, ',')})`,
+      ];
+      await expectEqual(
+        [
+          ...conditions.flatMap((each) => [`select id, ${each} from orders`, `select id from orders where ${each}`]),
+          `select id from orders where not (${conditions[3]})`,
+          `select id from orders where ${listOf((n) => `(count <> 0 and 6 / count = ${n})`, 'or')}`,
+          `select case ${listOf((n) => `when id = ${n % 9} then ${n}000::int2 when id = 9 then 99999::int2`, '')} end from orders where id > 0`,
+          ...['union', 'union all'].map((union) =>
+            listOf((n) => `select price from orders where id = ${n}`, union, 20),
+          ),
+          'select 1 union select 1 union all select id from orders union all select count from orders except all select 2',
+        ].map((text) => ({ text })),
+      );
+    });
+
+    it('hands DuckDB one IN, or short parts beside the condition of a join', () => {
+      expect(sqlOf(`select id from orders where ${listOf((n) => `id = ${n}`, 'or')}`)).not.to.include(' or ');
+      const branches = listOf((n) => `(o.customer = c.id and o.id > ${n})`, 'or');
+      const sql = sqlOf(`select o.id from orders o, customers c where ${branches}`);
+      expect(sql.match(/then true else false end/g)).to.have.length(3);
+      expect(sql).to.match(/end\)\) and \([\w.]+ = [\w.]+\)/);
+    });
+
+    it('runs hundreds of unions, and refuses too many correlated subqueries', async () => {
+      await expectEqual([{ text: listOf((n) => `select id from bools where id = ${n}`, 'union', 400) }]);
+      const tests = listOf((n) => `exists (select from customers c where c.id = o.id + ${n})`, 'or', 65);
+      expect((await faultOf({ text: `select id from orders o where ${tests}` })).state).to.equal('54001');
+    });
+  });
+
   it('says that a sum of intervals is out of range', async () => {
     const fault = await faultOf({ text: `select sum(id * interval '100000000 hours') from orders` });
     expect(fault).to.deep.equal({ state: '22008', message: 'interval out of range' });

@@ -29,6 +29,21 @@ describe('the routing of SQL', () => {
     expect(faultOf("select '😀é' from from")).to.include({ state: '42601', position: 18 });
   });
 
+  it('refuses a statement on tables that is too large to plan', () => {
+    for (const [start, item, end, most, word] of [
+      ['select from t where a', ' or a=1', '', 24_999, 'parts'],
+      ['select from t where (a, b) in ((1,2)', ',(1,2)', ')', 2_999, 'one IN'],
+      ['select from t', ' join t on true', '', 127, 'one FROM'],
+      ['table t', ' union table t', '', 999, 'uses of tables'],
+    ] as const) {
+      expect(tablesIn(start + item.repeat(most) + end)).to.include('t');
+      const { state, message } = faultOf(start + item.repeat(most + 1) + end);
+      expect(`${state} ${message}`)
+        .to.match(/^54001/)
+        .and.include(word);
+    }
+  }).timeout(30_000);
+
   it('tells a door what each statement of a session asks for', () => {
     const expected = {
       'SHOW TIME ZONE': { kind: 'show', name: 'timezone' },
