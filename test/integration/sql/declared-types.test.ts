@@ -113,12 +113,12 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
     }
   });
 
-  it('one stray number leaves the sum of the others exact, in a command and over the log', async () => {
+  it('one stray number leaves the sum of a strict column exact, in a command and over the log', async () => {
     const usual = (i: number): string => (i % 2 === 0 ? '{"a":0.49,"b":0.49}' : '{"a":19.4,"b":19.4}');
     await fill('strays', [...Array.from({ length: 2_000 }, (_, i) => usual(i)), '{"a":1e37,"b":1e-40}']);
     const sql = 'select sum(a) = 19890 and sum(b) = 19890 as exact from strays where a < 20';
     for (const rows of ['keys', 'records']) {
-      const { stdout, stderr } = await runCli(kafka, ['sql', '--json', '--rows', rows, sql]);
+      const { stdout, stderr } = await runCli(kafka, ['sql', '--json', '--strict-columns', '--rows', rows, sql]);
       expect(stdout.toString(), stderr).to.equal('{"exact":true}\n');
     }
   });
@@ -199,6 +199,7 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         const { advice } = await run(`select ${sum} from (select tip, greatest(0, tip) t from flights) f`);
         expect(advice, sum).to.include('are not exact');
       }
+      await explored.read('flights', { ...settings, strictColumns: true });
       expect((await run('select sum(mass) from flights')).advice).to.include('"mass"::float8');
       expect((await run('select sum(mass::float8), count(tip) + 1 from flights')).advice).to.equal('');
     });

@@ -186,7 +186,7 @@ describe('columns with declared types', function () {
   });
 
   it('have exact frames with an offset of RANGE beside huge and tiny numbers', async () => {
-    const { write, numbersOf } = await openPrices('far', {}, ['u']);
+    const { write, numbersOf } = await openPrices('far', { table: { strictColumns: true } }, ['u']);
     const values = [-1e300, -1e37, -1.51, -1, -0.511, -0.51, -1e-40, 0, 1e-40, 1, 1e27, 1e37, 2e37, 1e300];
     for (const value of values) write(`${value}`, `${value}`);
     for (const frame of ['range 1 preceding', 'desc range 1.00 preceding']) {
@@ -239,7 +239,11 @@ describe('columns with declared types', function () {
       for (const odd of [1e37, -1e300, 1e-40, ...sampled]) {
         write('odd', `${odd}`);
         const sums = await numbersOf(`select sum(n), sum(u), avg(u), sum(n * 1.19) from ${name} where _key <> 'odd'`);
-        expect(sums, `${odd}`).to.equal('1989,1989,9.945,2366.91');
+        // Without strict columns these are floats, whose sums may differ in their last digits.
+        const rounded = sums.replace(/[\d.]+/g, (sum) => `${Number(Number(sum).toPrecision(12))}`);
+        expect(strictColumns ? sums : rounded, `${odd}`).to.equal('1989,1989,9.945,2366.91');
+        const type = await numbersOf(`select (pg_typeof(u) = 'float8'::regtype)::int from ${name} limit 1`);
+        expect(type, `${odd}`).to.equal(strictColumns ? '0' : '1');
         const found = await numbersOf(`select n, u from ${name} where _key in ('k0', 'odd') order by _key`);
         expect(found.split(',').map(Number)).to.deep.equal([0.49, 0.49, odd, odd]);
       }

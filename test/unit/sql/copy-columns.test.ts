@@ -72,7 +72,8 @@ describe('the columns of a table in SQL', () => {
       [['1e3', '1.5E-2'], 'numeric(7,3)', ['1000.000', '0.015']],
       [['12345678901234.56'], 'numeric(16,2)'],
       [['0.5', '0.1234567890123456', '3'], 'double precision', ['0.5', '0.1234567890123456', '3.0']],
-      [['1', '1e150'], 'numeric', ['1', `${10n ** 150n}`]],
+      [['1', '1e150'], 'double precision', ['1.0', '1e+150']],
+      [['0.25', '3.2e-45'], 'double precision', ['0.25', '3.2e-45']],
       [['0.30000000000000004', '19.4'], 'double precision'],
       [['0', '2e42', '1e300'], 'double precision', ['0.0', '2e+42', '1e+300']],
       [['0.05', '1e-40', '3.2e-12'], 'double precision'],
@@ -234,10 +235,10 @@ describe('the columns of a table in SQL', () => {
     }
   });
 
-  it('stay exact beside a few huge or tiny numbers, and narrow when stray numbers are gone', async () => {
+  it('stay exact beside a few huge or tiny numbers if they are strict, and narrow when stray numbers are gone', async () => {
     const rows = Array.from({ length: 3_000 }, (_, i) => (i === 2_500 ? 1e50 : 0.49));
     const rowOf = (n: number): string => JSON.stringify({ n, u: n });
-    const topic = await rig.add(rows.map(rowOf), { types: { n: 'number' } });
+    const topic = await rig.add(rows.map(rowOf), { table: { strictColumns: true } });
     const expectType = async (type: string) => expect((await rig.see()).types).to.include({ n: type, u: type });
     await expectType('numeric');
     for (const [i, n] of [1e37, 1e-40, 1e300].entries()) topic.write(`k${i}`, rowOf(n));
@@ -265,7 +266,7 @@ describe('the columns of a table in SQL', () => {
   });
 
   it('do not count a huge number twice when its row is looked up', async () => {
-    await rig.add([...Array(100).fill('{"n":1e40}'), '{"n":0.49}']);
+    await rig.add([...Array(100).fill('{"n":1e40}'), '{"n":0.49}'], { table: { strictColumns: true } });
     const found = await rig.see('k0');
     expect([found.types.n, found.rows[0]!.n]).to.deep.equal(['numeric', `${10n ** 40n}`]);
   });
