@@ -47,8 +47,9 @@ describe('a real Kafka with a slow remote store', function () {
     await produceRaw(kafka, topic, records);
     // These records stay local until all are in one segment, so that one remote read can cover them all.
     await createTopic(kafka, large, { config: { ...config, 'local.retention.ms': '-2' } });
-    for (let n = 0; n < largeCount; n += 1)
+    for (let n = 0; n < largeCount; n += 1) {
       await produceRaw(kafka, large, [{ key: `k${n}`, value: 'x'.repeat(100_000) }]);
+    }
     await outputOf(kafka, ['topics', 'alter', large, '--config', 'local.retention.ms=500']);
     for (const name of [topic, large]) {
       await until(async () => !(await readdir(join(kafka.dataFolder, `${name}-0`))).includes(`${'0'.repeat(20)}.log`));

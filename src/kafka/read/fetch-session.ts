@@ -68,8 +68,9 @@ export class FetchSession {
       const { partition, fetchOffset, leaderEpoch } = cursor;
       const asked = this.#asked[partition];
       const bytesMax = bytesMaxOf(cursor);
-      if (asked?.fetchOffset === fetchOffset && asked.leaderEpoch === leaderEpoch && asked.bytesMax === bytesMax)
+      if (asked?.fetchOffset === fetchOffset && asked.leaderEpoch === leaderEpoch && asked.bytesMax === bytesMax) {
         continue;
+      }
       this.#asked[partition] = { cursor, fetchOffset, leaderEpoch, bytesMax };
       named.push(cursor);
     }

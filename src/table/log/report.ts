@@ -109,11 +109,12 @@ export function gapsOf(
         : 'The filter {"$record.value":{"$ne":null}} finds such records.';
       add('undecoded', `${counted(undecoded, 'record')} of "${table}" could not be decoded, and may match. ${cure}`);
     }
-    if (damaged > 0)
+    if (damaged > 0) {
       add(
         'damaged',
         `Damaged batches hide up to ${counted(damaged, 'record')} of "${table}". If a batch only unpacks to too much, raise BITACORA_KAFKA_UNPACKED_BYTES_MAX.`,
       );
+    }
     if (hidden > 0) {
       add('hidden', `An open transaction hides up to ${counted(hidden, 'record')} of "${table}" until it ends.`);
     }
