@@ -54,6 +54,6 @@ export function keptPastFault(description: TopicDescription, wantedMs = 0): Topi
   const caution = ' If old values must vanish as they do now, lower the table’s "keepPast" instead.';
   return {
     problem: `The table is set to keep its past for ${timeText(wantedMs)}, but Kafka may remove an old value from topic "${topic}" ${when}.`,
-    advice: `Run ${alter(topic, settings.join(' --config '))}.${hasRetention || isCapped ? caution : ''}`,
+    advice: `Run ${alter(topic, ...settings)}.${hasRetention || isCapped ? caution : ''}`,
   };
 }

@@ -77,8 +77,8 @@ export function unfit(
   const retention = retentionOf(description);
   if (isJournal) {
     if (cleanupPolicy === 'delete' && retention === undefined) return undefined;
-    const keepsAll = ['cleanup.policy=delete', 'retention.ms=-1', 'retention.bytes=-1'].join(' --config ');
-    return `Kafka removes records from topic "${topic}", but every member needs all of them; to change that, run ${alter(topic, keepsAll)}`;
+    const keepsAll = ['cleanup.policy=delete', 'retention.ms=-1', 'retention.bytes=-1'];
+    return `Kafka removes records from topic "${topic}", but every member needs all of them; to change that, run ${alter(topic, ...keepsAll)}`;
   }
   if (cleanupPolicy === 'compact') return undefined;
   if (rule !== undefined && policiesOf(description).every((policy) => policy === 'compact' || policy === 'delete')) {
@@ -184,9 +184,9 @@ export function noPartitionerFault(topic: string): TopicFault {
   };
 }
 
-/** Returns the command that changes a setting of a topic, in quotes. */
-export function alter(topic: string, setting: string): string {
-  return `"${commandLine(['topics', 'alter', topic], { config: setting })}"`;
+/** Returns the command that changes settings of a topic, in quotes. */
+export function alter(topic: string, ...settings: readonly string[]): string {
+  return `"${commandLine(['topics', 'alter', topic], { config: settings })}"`;
 }
 
 /**

@@ -27,8 +27,8 @@ const epochMax = 0x7fff_ffff;
 
 /**
  * The client's side of a fetch session (KIP-227). The broker remembers the partitions. So a request names only those
- * whose offset, epoch or limit has changed, and a response names only those with new data. If the broker grants no session,
- * every request names all partitions.
+ * whose offset, epoch or limit has changed, and a response names only those with new data. If the broker grants no
+ * session, every request names all partitions.
  */
 export class FetchSession {
   #id = 0;

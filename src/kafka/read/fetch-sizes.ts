@@ -1,6 +1,11 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { perClient } from '../connection/brokers.ts';
-import type { Place } from './single-fetch.ts';
+
+export interface Place {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+}
 
 interface Withheld {
   readonly offset: number;

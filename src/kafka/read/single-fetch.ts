@@ -9,7 +9,7 @@ import { KafkaError, kafkaErrorOf, kafkaErrors, readErrorOf } from '../protocol/
 import { fingerprintOf } from '../protocol/fingerprint.ts';
 import { headerBytesMax, recordBytes, walkRecords } from '../protocol/record-batch.ts';
 import { WireError, WireReader } from '../protocol/wire.ts';
-import { fetchSizesOf } from './fetch-sizes.ts';
+import { fetchSizesOf, type Place } from './fetch-sizes.ts';
 import { type FetchedBatches, fetchedBatches } from './fetched-batches.ts';
 import { type GapOptions, isGap } from './gaps.ts';
 import { listOffsets, places, readUncommitted } from './list-offsets.ts';
@@ -20,12 +20,6 @@ import type { AbortedTransaction } from './transaction-filter.ts';
 import { withAdvice } from './unreadable-batch.ts';
 
 export type IsolationLevel = 'read_committed' | 'read_uncommitted';
-
-export interface Place {
-  readonly topic: string;
-  readonly partition: number;
-  readonly offset: number;
-}
 
 export interface Fetched extends Pick<PartAnswer, 'release'> {
   readonly bytes: Buffer;

@@ -100,6 +100,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'connection/diagnosis.ts',
     'read/single-fetch.ts',
     'read/stretch.ts',
+    'read/unreadable-batch.ts',
     'read/all-keys.ts',
     'read/lease.ts',
     'read/partition-reader.ts',
