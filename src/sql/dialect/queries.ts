@@ -30,6 +30,8 @@ const refusedFields: Readonly<Record<string, string>> = {
 const entryKinds = ['table', 'subquery', 'join', 'function', 'table function', 'values', 'common table'] as const;
 const joinKinds = ['inner', 'left', 'full', 'right'];
 const correlatedMax = 64;
+/** DuckDB plans 40 correlated subqueries of one query in a second or two, and needs twice as long for every few more. */
+const correlatedInQueryMax = 40;
 const setOperators = ['', 'union', 'intersect', 'except'];
 /**
  * Used to emulate UNION, INTERSECT and EXCEPT where DuckDB's own would be wrong, because equal values can have
@@ -133,16 +135,21 @@ function isCorrelated(node: Node, depth = -1): boolean {
 
 /** Throws if DuckDB could not plan the statement's correlated subqueries in time. */
 export function checkSubqueries(tree: Node): void {
-  const nodes = [tree];
-  // The list grows meanwhile.
-  for (const node of nodes) for (const child of node.children()) nodes.push(child);
-  const correlated = nodes.filter((node) => node.kind === 'SUBLINK' && isCorrelated(node.child('subselect')));
-  if (correlated.length <= correlatedMax) return;
-  throw tooLarge(
-    'subqueries that use a column of an outer query',
-    correlatedMax,
-    'Combine them into one, or use a join.',
-  );
+  const what = 'subqueries that use a column of an outer query';
+  const hint = 'Combine them into one, or use a join without LATERAL.';
+  let total = 0;
+  const countIn = (node: Node): number => {
+    const isSubquery = node.kind === 'SUBLINK' || node.has('lateral');
+    const own = Number(isSubquery && isCorrelated(node.kind === 'SUBLINK' ? node.child('subselect') : node));
+    total += own;
+    let below = 0;
+    // DuckDB plans each operand of a set operation by itself.
+    const areApart = node.has('setOperations');
+    for (const child of node.children()) below = areApart ? Math.max(below, countIn(child)) : below + countIn(child);
+    return own + below;
+  };
+  if (countIn(tree) > correlatedInQueryMax) throw tooLarge(`${what} in one SELECT`, correlatedInQueryMax, hint);
+  if (total > correlatedMax) throw tooLarge(what, correlatedMax, hint);
 }
 
 /** Lists the queries that a set operation combines. A chain of equal unions is one list, which DuckDB plans faster. */

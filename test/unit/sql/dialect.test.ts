@@ -100,8 +100,17 @@ describe('the dialect of SQL', function () {
 
     it('runs hundreds of unions, and refuses too many correlated subqueries', async () => {
       await expectEqual([{ text: listOf((n) => `select id from bools where id = ${n}`, 'union', 400) }]);
-      const tests = listOf((n) => `exists (select from customers c where c.id = o.id + ${n})`, 'or', 65);
-      expect((await faultOf({ text: `select id from orders o where ${tests}` })).state).to.equal('54001');
+      const tested = (length: number): string =>
+        `select id from orders o where ${listOf((n) => `exists (select from bools b where b.id = o.id + ${n})`, 'or', length)}`;
+      const joins = listOf(
+        (n) => `left join lateral (select max(id) from bools where id < o.id) b${n} on true`,
+        '',
+        41,
+      );
+      await expectEqual([{ text: listOf(() => tested(4), 'union all', 16) }]);
+      for (const text of [tested(41), `select o.id from orders o ${joins}`, listOf(() => tested(5), 'union all', 13)]) {
+        expect(() => sqlOf(text)).to.throw('subqueries that use a column of an outer query');
+      }
     });
   });
 
