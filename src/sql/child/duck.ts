@@ -87,7 +87,7 @@ export class Duck {
     this.#results = new OpenResults(() => starting.then(workBytesOf), duckBytesMax, options.clock);
     this.#kept = new KeptReads(() => starting.then(usedBytesOf), duckBytesMax, options.clock);
     this.#copies = starting.then((instance) => new Copies(instance, duckBytesMax));
-    this.#dialect = Promise.all([options.postgres, starting]).then((parts) => Dialect.start(...parts));
+    this.#dialect = Promise.all([options.postgres, starting]).then((parts) => Dialect.start(...parts, duckBytesMax));
     this.started = this.#dialect.then(() => {
       this.#hasStarted = true;
     });

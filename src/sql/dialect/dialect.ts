@@ -13,6 +13,7 @@ import { joinedTexts } from './chunks.ts';
 import { Definitions } from './definitions.ts';
 import { sqlErrorOf } from './errors.ts';
 import { fallbackFunctions } from './fallback.ts';
+import { checkConditions } from './junctions.ts';
 import { pathFunction } from './path-function.ts';
 import { printed } from './printing.ts';
 import { checkSubqueries, translate } from './queries.ts';
@@ -97,6 +98,7 @@ export class Dialect {
   readonly #postgres: Postgres;
   readonly #definitions: Definitions;
   readonly #zones: Session['zones'];
+  readonly #bytesMax: number;
   /** Caches analysed statements. The most recently used one is the last entry. */
   readonly #analysed = new Map<string, Analysed>();
   /** Holds the analysis that `foresee` has last made for each run. No other run shares it. */
@@ -107,7 +109,8 @@ export class Dialect {
    */
   readonly #prepared = new WeakMap<DuckDBConnection, Map<string, DuckDBPreparedStatement | undefined>>();
 
-  static async start(postgres: Postgres, instance: DuckDBInstance): Promise<Dialect> {
+  /** `bytesMax` is DuckDB's memory limit. */
+  static async start(postgres: Postgres, instance: DuckDBInstance, bytesMax = Infinity): Promise<Dialect> {
     const connection = await instance.connect();
     for (const scalar of [...fallbackFunctions(postgres), pathFunction()]) connection.registerScalarFunction(scalar);
     // Havana and the System V zones are excluded, because PostgreSQL and DuckDB have different rules for them. A test
@@ -115,10 +118,15 @@ export class Dialect {
     const names = `select name from pg_timezone_names() where contains(name, '/') and not regexp_matches(name, 'Havana|SystemV')`;
     const zones = await connection.runAndReadAll(names);
     connection.closeSync();
-    return new Dialect(postgres, new Map(zones.getRows().map(([name]) => [`${name}`.toLowerCase(), `${name}`])));
+    return new Dialect(
+      postgres,
+      new Map(zones.getRows().map(([name]) => [`${name}`.toLowerCase(), `${name}`])),
+      bytesMax,
+    );
   }
 
-  private constructor(postgres: Postgres, zones: Session['zones']) {
+  private constructor(postgres: Postgres, zones: Session['zones'], bytesMax: number) {
+    this.#bytesMax = bytesMax;
     this.#postgres = postgres;
     this.#definitions = new Definitions(postgres);
     this.#zones = zones;
@@ -207,6 +215,7 @@ export class Dialect {
     try {
       translation.foldLiterals(analysed.tree);
       const source = translate(translation, analysed.tree);
+      checkConditions(translation.conditionCount, this.#bytesMax);
       const texts = source.columns.map((value) => printed(session, value));
       const sql = `select to_json([${texts.join(', ')}])::varchar || ',' from ${source.sql}`;
       analysed.size = Math.max(analysed.size, sql.length);

@@ -2,6 +2,7 @@
 // its length, so a long list is given to DuckDB as IN, or in short parts that it does not take apart.
 
 import { getOrAdd } from '../../runtime/maps.ts';
+import { tooLarge } from '../routing/size.ts';
 import { comparisonKeys, operate } from './calls.ts';
 import type { Translation } from './translation.ts';
 import type { Node } from './tree.ts';
@@ -16,11 +17,24 @@ export interface JunctionContext {
 
 /** A list with up to this many conditions is left as it is. */
 const plainLengthMax = 100;
+/** A comparison of `numeric` values takes about this much memory in DuckDB, which does not count it. */
+const conditionBytes = 48 * 2 ** 10;
+
+/** Throws if so many conditions would end the SQL process. `bytesMax` is DuckDB's memory limit. */
+export function checkConditions(count: number, bytesMax: number): void {
+  const countMax = Math.floor(bytesMax / conditionBytes);
+  if (count <= countMax) return;
+  const hint = 'Join a list of values, as in IN (VALUES (1, 2), (3, 4)), or raise BITACORA_SQL_MEMORY_MAX.';
+  throw tooLarge('conditions with the memory of this SQL process', countMax, hint);
+}
 
 /** Returns the SQL of a condition. */
 export function conditionSql(node: Node, context: JunctionContext): string {
   const operator = operatorOf(node);
-  if (operator === undefined || context.translation.fold(node)) return context.translate(node).sql;
+  if (operator === undefined || context.translation.fold(node)) {
+    context.translation.conditionCount += 1;
+    return context.translate(node).sql;
+  }
   const operands = operandsOf(node, operator);
   if (operands.length <= plainLengthMax) {
     return `(${operands.map((operand) => conditionSql(operand, context)).join(` ${operator} `)})`;
@@ -81,6 +95,7 @@ function withLists(operands: readonly Node[], operator: string, context: Junctio
     const args = operand.list('args').map(context.translate);
     const [subject, item] = args[0]!.constant === undefined ? [0, 1] : [1, 0];
     const keys = args[item]!.constant && !hasVolatile(args[subject]!) && comparisonKeys(translation, oid, args);
+    if (!keys || !terms.has(`${oid} ${keys[subject]}`)) translation.conditionCount += 1;
     if (!keys) terms.set(operand, { sql: operate(translation, oid, args, operand).sql, items: [] });
     else getOrAdd(terms, `${oid} ${keys[subject]}`, () => ({ sql: keys[subject]!, items: [] })).items.push(keys[item]!);
   }

@@ -57,6 +57,8 @@ export class Translation {
   readonly definitions: Definitions;
   /** Says whether the statement uses a whole row as a value. */
   readonly hasWholeRow: boolean;
+  /** Counts the conditions that were translated. Those that became one IN count as one. */
+  conditionCount = 0;
   readonly #postgres: Postgres;
   readonly #remembered: Remembered;
   readonly #tables: readonly CopiedTable[];

@@ -62,6 +62,11 @@ const jobsMax = 100;
  * milliseconds.
  */
 export const graceMs = 5_000;
+/**
+ * The grace lasts this long while the process has other jobs, unless the call is a statement of PGlite. DuckDB cannot
+ * be interrupted while it plans, but it plans on a thread of its own, and the limits on a statement's size bound that.
+ */
+export const sharedGraceMs = 60_000;
 const startWithinMs = 120_000;
 const keptErrorChars = 4_000;
 
@@ -228,13 +233,16 @@ export class SqlProcess {
     }
   }
 
-  #killUnlessStopped(job: number): void {
+  #killUnlessStopped(job: number, waitedMs = graceMs): void {
     const sent = this.#sent.get(job);
     if (sent === undefined) return;
     sent.cancelKill = this.#options.clock.after(graceMs, () => {
       // Another job blocks the child, so the child has not seen the cancellation yet. Keep waiting, because that job
       // has its own time limit.
-      if (this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job);
+      if (this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job, waitedMs);
+      if (this.#jobs.size > 0 && this.#blockingJob !== job && waitedMs < sharedGraceMs) {
+        return this.#killUnlessStopped(job, waitedMs + graceMs);
+      }
       const message =
         'The SQL process was ended, because a statement went on after it was canceled or had passed BITACORA_SQL_TIMEOUT_MS.';
       this.#options.logger.warn(message);

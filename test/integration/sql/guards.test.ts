@@ -6,7 +6,7 @@ import { deferred } from '../../../src/runtime/promises.ts';
 import { UserLimits } from '../../../src/runtime/user-limits.ts';
 import { processBytesMin } from '../../../src/sql/limits.ts';
 import { messagesOf } from '../../../src/sql/notice.ts';
-import { graceMs } from '../../../src/sql/parent/process.ts';
+import { graceMs, sharedGraceMs } from '../../../src/sql/parent/process.ts';
 import { Pins, type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
@@ -267,6 +267,30 @@ describe('the guards of SQL', function () {
     expect(await failure(countIn(used))).to.match(/^40001 The transaction has lost .* process was ended/);
     expect(await countIn(unused)).to.deep.equal([['1000']]);
     unused.close();
+  });
+
+  it('spare the statements of others while DuckDB plans one that was canceled', async () => {
+    const bystander = await run(manyRows);
+    await bystander.next();
+    const [child] = sqlProcessesOf(process.pid);
+    const joins = Array.from({ length: 127 }, (_, n) => `join t t${n + 1} on t${n + 1}.n = t${n}.n`);
+    expect(await outlast(run(`select count(*) from t t0 ${joins.join(' ')}`))).to.match(/^57014/);
+    await clock.pass(sharedGraceMs - graceMs);
+    expect(await failure(bystander.next())).to.equal('no failure');
+    expect(sqlProcessesOf(process.pid)).to.deep.equal([child]);
+    await sql.stop();
+    sql = serviceWith();
+  });
+
+  it('refuse more conditions than fit into memory, unless they are one list of values', async () => {
+    await sql.stop();
+    sql = serviceWith({ bytesMax: processBytesMin });
+    const textWith = (operator: string): string =>
+      `select count(*) from t where ${Array.from({ length: 5_121 }, (_, n) => `n ${operator} ${n}`).join(' or ')}`;
+    expect(await failure(run(textWith('>')))).to.match(/^54001 A statement may have 5,120 conditions/);
+    expect(await rows(textWith('='))).to.deep.equal([['1000']]);
+    await sql.stop();
+    sql = serviceWith();
   });
 
   it('keep the tables of a transaction while one of its results is read, and then until the idle limit', async () => {
