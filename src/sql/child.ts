@@ -82,17 +82,21 @@ async function serve(bytesMax: number, parentId: number): Promise<void> {
   optimizeOnlyHotCode();
   const engine = new Engine(bytesMax);
   const jobs = new Map<number, ChildJob>();
+  const answering = new Set<number>();
   process.on('message', async (message: ToChild) => {
     const { job: id } = message;
     if (message.kind === 'answer') return jobs.get(id)?.answer(message.id, message.outcome);
     if (message.kind === 'close') {
+      if (answering.has(id)) send({ kind: 'phase', job: id, phase: 'stopping' });
       jobs.get(id)?.close();
       jobs.delete(id);
       return;
     }
     const job = jobs.get(id) ?? new ChildJob(id);
     jobs.set(id, job);
+    answering.add(id);
     const outcome = await outcomeOf(() => engine.answer(message.call, job));
+    answering.delete(id);
     send({ kind: 'reply', job: id, outcome, health: engine.health });
   });
   await engine.started;

@@ -30,7 +30,7 @@ const refusedFields: Readonly<Record<string, string>> = {
 const entryKinds = ['table', 'subquery', 'join', 'function', 'table function', 'values', 'common table'] as const;
 const joinKinds = ['inner', 'left', 'full', 'right'];
 const correlatedMax = 64;
-/** DuckDB plans 40 correlated subqueries of one query in a second or two, and needs twice as long for every few more. */
+/** DuckDB plans 40 correlated subqueries of one query in a second or two. Every few more double that. */
 const correlatedInQueryMax = 40;
 const setOperators = ['', 'union', 'intersect', 'except'];
 /**

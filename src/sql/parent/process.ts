@@ -63,12 +63,21 @@ const jobsMax = 100;
  */
 export const graceMs = 5_000;
 /**
- * The grace lasts this long while the process has other jobs, unless the call is a statement of PGlite. DuckDB cannot
- * be interrupted while it plans, but it plans on a thread of its own, and the limits on a statement's size bound that.
+ * While the process has other jobs, a statement on tables gets a longer grace, because it cannot be interrupted while
+ * it is translated or planned. Translating blocks the process, and DuckDB plans on a thread of its own.
  */
-export const sharedGraceMs = 60_000;
+export const translatingGraceMs = 15_000;
+export const planningGraceMs = 60_000;
 const startWithinMs = 120_000;
 const keptErrorChars = 4_000;
+
+interface SentCall {
+  readonly takesTurn: boolean;
+  readsLog?: true;
+  /** Set once the child has seen that the job is closed. */
+  isStopping?: true;
+  cancelKill?: () => void;
+}
 
 /** One child process, as the node sees it. */
 export class SqlProcess {
@@ -83,7 +92,7 @@ export class SqlProcess {
    * The calls that the child process is working on, by the id of their job (one SQL statement). If a job is closed and
    * its call does not stop within `graceMs`, a timer kills the child. `cancelKill` stops that timer.
    */
-  readonly #sent = new Map<number, { readonly takesTurn: boolean; readsLog?: true; cancelKill?: () => void }>();
+  readonly #sent = new Map<number, SentCall>();
   #lastJob = 0;
   /** The job whose statement PGlite is running, or 0. The child handles no messages meanwhile. */
   #blockingJob = 0;
@@ -212,7 +221,9 @@ export class SqlProcess {
     const events = this.#jobs.get(job);
     this.#blockingJob = message.kind === 'phase' && message.phase === 'blocking' ? job : 0;
     if (message.kind === 'phase') {
-      events?.onWorking();
+      const sent = this.#sent.get(job);
+      if (message.phase !== 'stopping') events?.onWorking();
+      else if (sent !== undefined) sent.isStopping = true;
     } else if (message.kind === 'reply') {
       this.#sent.get(job)?.cancelKill?.();
       this.#sent.delete(job);
@@ -240,6 +251,7 @@ export class SqlProcess {
       // Another job blocks the child, so the child has not seen the cancellation yet. Keep waiting, because that job
       // has its own time limit.
       if (this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job, waitedMs);
+      const sharedGraceMs = sent.isStopping ? planningGraceMs : translatingGraceMs;
       if (this.#jobs.size > 0 && this.#blockingJob !== job && waitedMs < sharedGraceMs) {
         return this.#killUnlessStopped(job, waitedMs + graceMs);
       }

@@ -7,6 +7,7 @@ import { SqlError } from '../sql-error.ts';
 
 const partsMax = 100_000;
 const tablesMax = 1_000;
+/** The cost of a FROM grows with the square of its tables. All of them together may cost as much as one this long. */
 const joinedMax = 128;
 /** PostgreSQL nests the items of IN that are rows or have columns, and overflows its stack if there are many more. */
 const nestedItemsMax = 3_000;
@@ -28,6 +29,7 @@ export function checkSize(statement: Node, tableCount: number): void {
   if (tableCount > tablesMax) throw tooLarge('uses of tables', tablesMax, listHint);
   let parts = 0;
   let columns = 0;
+  let joinCost = 0;
   const hasColumns = (item: Node): boolean => {
     const before = columns;
     visit(item);
@@ -38,8 +40,9 @@ export function checkSize(statement: Node, tableCount: number): void {
     for (const [name, member] of Object.entries(part)) {
       parts += partsOf.get(name) ?? 0;
       if (parts > partsMax) throw tooLarge('parts, such as values, columns and operators', partsMax, listHint);
-      if (name === 'fromClause' && joinedIn(member) > joinedMax) {
-        throw tooLarge('tables in one FROM', joinedMax, 'Split the statement.');
+      if (name === 'fromClause') joinCost += joinedIn(member) ** 2;
+      if (joinCost > joinedMax ** 2) {
+        throw tooLarge('tables in one FROM, and fewer if it has several', joinedMax, 'Split the statement.');
       }
       if (name === 'ColumnRef') columns += 1;
       else if (name === 'A_Expr' && member.kind === 'AEXPR_IN') {

@@ -6,7 +6,7 @@ import { deferred } from '../../../src/runtime/promises.ts';
 import { UserLimits } from '../../../src/runtime/user-limits.ts';
 import { processBytesMin } from '../../../src/sql/limits.ts';
 import { messagesOf } from '../../../src/sql/notice.ts';
-import { graceMs, sharedGraceMs } from '../../../src/sql/parent/process.ts';
+import { graceMs, translatingGraceMs } from '../../../src/sql/parent/process.ts';
 import { Pins, type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
@@ -275,11 +275,22 @@ describe('the guards of SQL', function () {
     const [child] = sqlProcessesOf(process.pid);
     const joins = Array.from({ length: 127 }, (_, n) => `join t t${n + 1} on t${n + 1}.n = t${n}.n`);
     expect(await outlast(run(`select count(*) from t t0 ${joins.join(' ')}`))).to.match(/^57014/);
-    await clock.pass(sharedGraceMs - graceMs);
+    // The process answers this only after it has seen the cancellation.
+    expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);
+    await clock.pass(2 * translatingGraceMs);
     expect(await failure(bystander.next())).to.equal('no failure');
     expect(sqlProcessesOf(process.pid)).to.deep.equal([child]);
     await sql.stop();
     sql = serviceWith();
+  });
+
+  it('kill a process that a canceled statement on tables keeps from answering', async () => {
+    const bystander = await run(manyRows);
+    await bystander.next();
+    const terms = Array.from({ length: 40 }, (_, n) => `length(factorial(${30_000 + n})::text)`);
+    expect(await outlast(run(`select count(*) from t where n < ${terms.join(' + ')}`))).to.match(/^57014/);
+    await clock.pass(translatingGraceMs);
+    expect(await failure(bystander.next())).to.match(/^57P02/);
   });
 
   it('refuse more conditions than fit into memory, unless they are one list of values', async () => {

@@ -34,6 +34,7 @@ describe('the routing of SQL', () => {
       ['select from t where a', ' or a=1', '', 24_999, 'parts'],
       ['select from t where (a, b) in ((1,2)', ',(1,2)', ')', 2_999, 'one IN'],
       ['select from t', ' join t on true', '', 127, 'one FROM'],
+      ['table t', ` union select from t${', t'.repeat(62)}`, '', 4, 'several'],
       ['table t', ' union table t', '', 999, 'uses of tables'],
     ] as const) {
       expect(tablesIn(start + item.repeat(most) + end)).to.include('t');
