@@ -98,9 +98,10 @@ export type Health = 'well' | 'full' | 'broken';
  * - `working`: the process has finished copying the call's tables. The call's time limit, which is suspended during the
  *   copying, applies again.
  * - `blocking`: PGlite is about to run the call, and the process can handle nothing else until that is done.
- * - `stopping`: the process has seen that the call's job is closed, so the call does not block it.
+ * - `translating`: the call is about to be translated for DuckDB, which blocks the process too.
+ * - `stopping`: the process has seen that the call's job is closed.
  */
-export type Phase = 'working' | 'blocking' | 'stopping';
+export type Phase = 'working' | 'blocking' | 'translating' | 'stopping';
 
 export type ToNode =
   | { readonly kind: 'ready' }

@@ -216,6 +216,7 @@ export class Duck {
     const open = await (opener?.() ?? this.#open(reading, task));
     const running = Promise.all([this.#dialect, definer]).then(([dialect, define]) => {
       task.signal.throwIfAborted();
+      task.enter('translating');
       // Do not await anything between defining the tables and `dialect.run`. Another statement could redefine their
       // columns before this one is analysed.
       for (const table of open.tables) define(table);

@@ -96,6 +96,8 @@ export class SqlProcess {
   #lastJob = 0;
   /** The job whose statement PGlite is running, or 0. The child handles no messages meanwhile. */
   #blockingJob = 0;
+  /** The job that the child's last message said it would translate, or 0. */
+  #translatingJob = 0;
   #errorOutput = '';
   #isReady = false;
   #isFull = false;
@@ -220,10 +222,11 @@ export class SqlProcess {
     const { job } = message;
     const events = this.#jobs.get(job);
     this.#blockingJob = message.kind === 'phase' && message.phase === 'blocking' ? job : 0;
+    this.#translatingJob = message.kind === 'phase' && message.phase === 'translating' ? job : 0;
     if (message.kind === 'phase') {
       const sent = this.#sent.get(job);
-      if (message.phase !== 'stopping') events?.onWorking();
-      else if (sent !== undefined) sent.isStopping = true;
+      if (message.phase === 'working' || message.phase === 'blocking') events?.onWorking();
+      else if (message.phase === 'stopping' && sent !== undefined) sent.isStopping = true;
     } else if (message.kind === 'reply') {
       this.#sent.get(job)?.cancelKill?.();
       this.#sent.delete(job);
@@ -250,7 +253,8 @@ export class SqlProcess {
     sent.cancelKill = this.#options.clock.after(graceMs, () => {
       // Another job blocks the child, so the child has not seen the cancellation yet. Keep waiting, because that job
       // has its own time limit.
-      if (this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job, waitedMs);
+      const isUnseen = !sent.isStopping && this.#jobs.has(this.#translatingJob);
+      if (isUnseen || this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job, waitedMs);
       const sharedGraceMs = sent.isStopping ? planningGraceMs : translatingGraceMs;
       if (this.#jobs.size > 0 && this.#blockingJob !== job && waitedMs < sharedGraceMs) {
         return this.#killUnlessStopped(job, waitedMs + graceMs);

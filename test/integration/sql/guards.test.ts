@@ -284,11 +284,21 @@ describe('the guards of SQL', function () {
     sql = serviceWith();
   });
 
-  it('kill a process that a canceled statement on tables keeps from answering', async () => {
+  it('kill a process that a statement on tables keeps from answering only if that one is canceled', async () => {
+    await sql.stop();
+    sql = serviceWith({ timeoutMs: 2 * translatingGraceMs });
     const bystander = await run(manyRows);
     await bystander.next();
     const terms = Array.from({ length: 40 }, (_, n) => `length(factorial(${30_000 + n})::text)`);
-    expect(await outlast(run(`select count(*) from t where n < ${terms.join(' + ')}`))).to.match(/^57014/);
+    const busy = failure(run(`select count(*) from t where n < ${terms.join(' + ')}`));
+    await untilBusy();
+    const leaving = new AbortController();
+    const canceled = failure(sql.run(client, { text: 'select 1 + 1' }, { signal: leaving.signal }));
+    await clock.pass(1);
+    leaving.abort();
+    expect(await canceled).to.match(/^57014/);
+    await clock.pass(2 * translatingGraceMs);
+    expect(await busy).to.match(/^57014 The statement was canceled after/);
     await clock.pass(translatingGraceMs);
     expect(await failure(bystander.next())).to.match(/^57P02/);
   });
