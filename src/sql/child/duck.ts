@@ -169,6 +169,7 @@ export class Duck {
       postgres: this.#options.postgres,
       ask: (ask) => task.ask({ kind: 'log', ask }),
       onWorking: () => task.enter('working'),
+      onTranslating: () => task.enter('translating'),
       openMemory: (tables, hasRange) => {
         const part = tables.length === 0 ? {} : hasRange ? { ...run.part, rowCount: undefined } : run.part;
         return this.#open({ ...run, tables, part }, task);

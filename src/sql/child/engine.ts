@@ -174,6 +174,7 @@ export class Engine {
       if (tables.length === 0) return { text, parameterTypes, needs: [], reaches: [] };
       const { catalogue, planner } = await this.#parts;
       const define = (): void => {
+        task.enter('translating');
         for (const shape of shapes) catalogue.define(shape);
       };
       const reaches = statement.records === undefined ? [] : await this.#duck.reaches(statement, shapes, define);

@@ -254,7 +254,8 @@ export class SqlProcess {
       // Another job blocks the child, so the child has not seen the cancellation yet. Keep waiting, because that job
       // has its own time limit.
       const isUnseen = !sent.isStopping && this.#jobs.has(this.#translatingJob);
-      if (isUnseen || this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job, waitedMs);
+      if (isUnseen) return this.#killUnlessStopped(job, 0);
+      if (this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job, waitedMs);
       const sharedGraceMs = sent.isStopping ? planningGraceMs : translatingGraceMs;
       if (this.#jobs.size > 0 && this.#blockingJob !== job && waitedMs < sharedGraceMs) {
         return this.#killUnlessStopped(job, waitedMs + graceMs);
