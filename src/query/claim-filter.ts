@@ -12,7 +12,7 @@ const exampleClaim = '"$claim"';
 /** Matches a condition by which a field equals a claim, or one of its items. */
 const equalsClaim = /^("\$claim"|\{"\$eq":"\$claim"\}|\{"\$in":\["\$claim"(,"\$claim")*\]\})$/;
 /** Matches a comparison with a claim that many values pass, such as all levels up to the user's own. */
-const boundByClaim = /"\$([gl]te?|ne|nin)":\[?"\$claim"/g;
+const boundByClaim = /"\$([gl]te?|ne)":"\$claim"|"\$nin":\[("([^"\\]|\\.)*"|[^"\]])*\]/g;
 /** Matches `$isKey: true` beside another operator, whose matches it only narrows. */
 const keyTest = /"\$isKey":true,|,"\$isKey":true/;
 

@@ -22,4 +22,14 @@ describe("a view's filter with $isKey", () => {
       expect(pinnedBy(where), JSON.stringify(where)).to.deep.equal([]);
     }
   });
+
+  it('does not take a claim that only excludes values for the owner of a row', () => {
+    const role = { $claim: 'role' };
+    const where = {
+      first: { $nin: [role, 'x'] },
+      later: { $nin: ['"]', 7, role, role] },
+      company: { $nin: ['x'], $in: ['y', { $claim: 'company' }] },
+    };
+    expect(new ClaimFilter('v', JSON.stringify(where)).owning).to.deep.equal(['company']);
+  });
 });
