@@ -40,7 +40,7 @@ interface LookUps {
 
 /** A look-up gets less time than `bitacora status` waits for the node. */
 const lookUpTimeoutMs = 2_000;
-/** So many made-up keys for each part of a table leave out a part less than once in a million tries. */
+/** The number of keys to try for each part of a table. The chance that none of them lies in a part is negligible. */
 const triesPerPart = 32;
 
 /** The look-ups that are under way. Concurrent requests share them, because they need no login. */

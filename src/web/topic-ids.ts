@@ -1,5 +1,5 @@
-// The same offsets stand for other records in a topic that was recreated or mirrored. The web client and the TypeScript
-// client use this file to keep each version and position together with the id of its topic.
+// Keeps each version and position together with the id of its topic, for the web client and the TypeScript client.
+// After a topic was recreated or mirrored, an old offset names a different record.
 
 /** A client keeps the sessions of this many topics that it has left. */
 const leftMax = 4;
