@@ -25,7 +25,7 @@ export function checkConditions(count: number, bytesMax: number): void {
   const countMax = Math.floor(bytesMax / conditionBytes);
   if (count <= countMax) return;
   const hint = 'Join a list of values, as in IN (VALUES (1, 2), (3, 4)), or raise BITACORA_SQL_MEMORY_MAX.';
-  throw tooLarge('conditions with the memory of this SQL process', countMax, hint);
+  throw tooLarge('conditions, because more would not fit into the memory of the SQL process', countMax, hint);
 }
 
 /** Returns the SQL of a condition. */

@@ -42,7 +42,11 @@ export function checkSize(statement: Node, tableCount: number): void {
       if (parts > partsMax) throw tooLarge('parts, such as values, columns and operators', partsMax, listHint);
       if (name === 'fromClause') joinCost += joinedIn(member) ** 2;
       if (joinCost > joinedMax ** 2) {
-        throw tooLarge('tables in one FROM, and fewer if it has several', joinedMax, 'Split the statement.');
+        throw tooLarge(
+          'tables in one FROM, and fewer in each if it has several FROM clauses',
+          joinedMax,
+          'Split the statement.',
+        );
       }
       if (name === 'ColumnRef') columns += 1;
       else if (name === 'A_Expr' && member.kind === 'AEXPR_IN') {
