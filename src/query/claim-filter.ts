@@ -51,7 +51,10 @@ export class ClaimFilter {
     this.hasClaims = hasClaims;
     this.tested = namesOf(filter.fields);
     this.claimed = namesOf(claimed);
-    this.owning = namesOf(claimed.filter((field) => field.json.replace(boundByClaim, '').includes(exampleClaim)));
+    // A negation can turn an exclusion into an equality, so every claim counts in a filter that has one.
+    const hasNegation = /"\$no[tr]":/.test(example);
+    const isOwning = (field: FieldFilter): boolean => field.json.replace(boundByClaim, '').includes(exampleClaim);
+    this.owning = namesOf(hasNegation ? claimed : claimed.filter(isOwning));
     this.pinned = namesOf(claimed.filter(isPinned));
     this.#view = view;
     this.#json = json;

@@ -32,4 +32,11 @@ describe("a view's filter with $isKey", () => {
     };
     expect(new ClaimFilter('v', JSON.stringify(where)).owning).to.deep.equal(['company']);
   });
+
+  it('takes a claim for the owner of a row if an exclusion is negated', () => {
+    const claim = { $claim: 'company' };
+    for (const where of [{ company: { $not: { $nin: ['shared', claim] } } }, { company: { $not: { $ne: claim } } }]) {
+      expect(new ClaimFilter('v', JSON.stringify(where)).owning, JSON.stringify(where)).to.deep.equal(['company']);
+    }
+  });
 });
