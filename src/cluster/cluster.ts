@@ -233,6 +233,10 @@ export class Cluster implements Service, Peers {
     return undefined;
   }
 
+  get hasOlderPeer(): boolean {
+    return this.#ownPeers.some(({ health, reach }) => (health ? !health.judgesTopics : reach === 'unknown'));
+  }
+
   hasOwnerByBytes(topic: string): boolean {
     for (const { health } of this.#peers.values()) {
       if (health !== undefined && !health.judgesRows && !health.readOnly && health.tables.has(topic)) return true;

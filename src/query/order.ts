@@ -75,7 +75,10 @@ export interface Cursor extends Place {
  */
 const topicIdMark = '\0'.repeat(8);
 const topicIdLength = 22;
-/** A cursor with a topic id has this many digits in its length field, so that a key cannot pass for the mark. */
+/**
+ * A cursor with a topic id has at least this many digits in its length field, so that a key cannot pass for the mark.
+ * Releases before 0.6.0 refuse a cursor with more.
+ */
 const markedDigits = 4;
 
 /** The order of a result: by the sort fields, and then by the bytes of the key. */
@@ -118,16 +121,19 @@ export class Order {
     return { text: text + key, first: texts[0] ?? '' };
   }
 
-  /** Encodes a position in the sort order as the cursor that clients pass in `after` to get the next page. */
-  format({ text, first }: Place, topicId?: string): string {
-    const length = String(first.length).padStart(topicId === undefined ? 0 : markedDigits, '0');
+  /**
+   * Encodes a position in the sort order as the cursor that clients pass in `after` to get the next page. Set `maySkip`
+   * if a key may continue the place's key with a zero byte. Older releases then refuse the cursor with its topic id.
+   */
+  format({ text, first }: Place, topicId?: string, maySkip = false): string {
+    const length = String(first.length).padStart(topicId === undefined ? 0 : markedDigits + Number(maySkip), '0');
     const whole = topicId === undefined ? text : text + topicIdMark + topicId;
     return `1.${this.#mark}.${length}.${Buffer.from(whole, 'latin1').toString('base64url')}`;
   }
 
   /** Decodes a text that `format` has made. Throws `parameter_invalid`. */
   parse(after: string): Place {
-    const [, mark, length, encoded = ''] = /^1\.([ad]*)\.(\d{1,4})\.([\w-]*)$/.exec(after) ?? [];
+    const [, mark, length, encoded = ''] = /^1\.([ad]*)\.(\d{1,5})\.([\w-]*)$/.exec(after) ?? [];
     if (mark !== this.#mark) throw invalid('"after" must be that of the previous page of the same query.');
     const text = Buffer.from(encoded, 'base64url').toString('latin1');
     return { text, first: this.fields[0]?.directed(text.slice(0, Number(length))) ?? '' };
@@ -137,7 +143,7 @@ export class Order {
   parseCursor(after: string): Cursor {
     const place = this.parse(after);
     const { text, first } = place;
-    const hasId = after.split('.')[2]!.length === markedDigits && text.slice(0, -topicIdLength).endsWith(topicIdMark);
+    const hasId = after.split('.')[2]!.length >= markedDigits && text.slice(0, -topicIdLength).endsWith(topicIdMark);
     if (!hasId) return place;
     return { text: text.slice(0, -topicIdLength - topicIdMark.length), first, topicId: text.slice(-topicIdLength) };
   }

@@ -32,6 +32,8 @@ export interface Peers {
   ranked(topic: string, partition: number): readonly (Peer | 'self')[];
   /** Returns the `host:port` of a node of release 0.1.0 that writes to the topic, or undefined if there is none. */
   oldNode(topic: string): string | undefined;
+  /** Whether another node may run a release before 0.6.0. */
+  readonly hasOlderPeer?: boolean;
   /** Whether a node that writes to the topic runs a release before 0.4.0, and so judges conditions by a key's bytes. */
   hasOwnerByBytes?(topic: string): boolean;
   /**

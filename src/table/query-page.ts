@@ -145,8 +145,7 @@ export function* cutPage(
   const hints = yield* hintsOf(table, query, result, options, inclusion);
   return {
     entries,
-    after:
-      after && query.order.format(after, hasZeroAfter(table, query.view, entries.at(-1)?.key) ? undefined : topicId),
+    after: after && cursorOf(table, query, after, topicId, after.text === last?.text ? entries.at(-1)!.key : undefined),
     topicId,
     count,
     groups,
@@ -161,10 +160,19 @@ export function* cutPage(
   };
 }
 
-/** Whether a stored key continues `key` with a zero byte. An older node skips it if the cursor has an id. */
-function hasZeroAfter({ store, clock }: Table, view: View, key: Buffer | undefined): boolean {
+/**
+ * Returns the cursor for a place, whose row has `key` if that is known. A node before 0.6.0 would skip a key that
+ * continues this one with a zero byte. If there may be such a key, the cursor has a form that such a node refuses, or
+ * lacks the topic id while the cluster has such a node.
+ */
+function cursorOf(table: Table, query: ViewedQuery, after: Place, topicId?: string, key?: Buffer): string {
+  const maySkip = query.grouping === undefined && mayHaveZeroAfter(table, query.view, key);
+  return query.order.format(after, maySkip && table.hasOlderPeer ? undefined : topicId, maySkip);
+}
+
+function mayHaveZeroAfter({ store, clock, shard }: Table, view: View, key: Buffer | undefined): boolean {
   // The client of a named view may not learn of such a key. A prefix that covers `key` covers it too.
-  if (key === undefined || view.hidesFields || !store.isOrdered) return false;
+  if (key === undefined || view.hidesFields || shard !== undefined || !store.isOrdered) return true;
   const page = store.scan({ prefix: Buffer.concat([key, Buffer.of(0)]), limit: 1, keysOnly: true }, clock.nowMs());
   return page.entries.length > 0 || page.after !== undefined;
 }

@@ -375,6 +375,11 @@ export class Table implements Service {
     return topicIdOf(this.replica.topic);
   }
 
+  /** Whether another node of the cluster may run a release before 0.6.0. */
+  get hasOlderPeer(): boolean {
+    return this.#parts.peers?.hasOlderPeer ?? false;
+  }
+
   get isCutByAge(): boolean {
     return this.#parts.window?.isCutByAge ?? false;
   }

@@ -13,12 +13,13 @@ describe('topic ids beside a node of release 0.5.0, which owns the partition', (
   let twins: Twins;
   let older: RunningNode;
   let newer: RunningNode;
+  let settings: Record<string, string>;
 
   before(async function () {
     const kafka = await sharedKafka(this);
     release = await released(this, 'f43fe1c7');
     twins = await Twins.create(kafka, keys);
-    const settings = { BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: twins.topic, VALUE_FORMAT: 'auto' };
+    settings = { BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: twins.topic, VALUE_FORMAT: 'auto' };
     older = await (await release.start(settings)).ready();
     await createKey(older, 'z');
     newer = await (await current.start(settings)).ready();
@@ -42,6 +43,36 @@ describe('topic ids beside a node of release 0.5.0, which owns the partition', (
       expect(expected).to.have.length(keys.length);
       expect(await pages([newer, older]), query).to.deep.equal(expected);
       expect(await pages([older, newer]), query).to.deep.equal(expected);
+    }
+  });
+
+  it('make the old node refuse a cursor with which it could skip a key, if the new one does not know it', async () => {
+    const alone = await (await current.start({ ...settings, PEERS: '', CLUSTER_SECRET: '' })).ready();
+    try {
+      const page = (node: RunningNode, after = '') => node.fetch(`/rpc/query?where={"n":1}&limit=1${after}`);
+      const after = `&after=${JSON.parse(await (await page(alone)).text()).after}`;
+      expect((await page(older, after)).status).to.equal(400);
+      expect(JSON.parse(await (await page(alone, after)).text()).entries[0].key).to.equal('a\0');
+    } finally {
+      await alone.end();
+    }
+  });
+
+  it('let the old node continue the cursor of a divided table, without skipping a key', async () => {
+    const divided = { ...settings, REPLICAS: '1', CLUSTER_NAME: `${twins.topic}-divided` };
+    const nodes = [
+      await release.start({ ...divided, SHARD: '0/2' }),
+      await current.start({ ...divided, SHARD: '1/2' }),
+    ];
+    try {
+      for (const node of nodes) await node.ready();
+      await until(async () => (await nodes[1]!.metric('bitacora_cluster_members', 'state="reachable"')) === 1);
+      const path = '/rpc/query?where={"n":1}&limit=1';
+      const { after } = JSON.parse(await (await nodes[1]!.fetch(path)).text());
+      const { entries } = JSON.parse(await (await nodes[0]!.fetch(`${path}&after=${after}`)).text());
+      expect(entries[0].key).to.equal('a\0');
+    } finally {
+      await Promise.all(nodes.map((node) => node.end()));
     }
   });
 

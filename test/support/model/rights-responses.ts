@@ -46,7 +46,7 @@ export function comparable(result: unknown, topic: string): string {
 
 /** Masks the topic id in a query's cursor, since the two tables have different topics. */
 export function withoutTopicId(cursor: string): string {
-  return cursor.replace(/^(1\.[ad]*\.\d{4}\.)([\w-]{40,})$/, (_, head: string, place: string) => {
+  return cursor.replace(/^(1\.[ad]*\.\d{4,5}\.)([\w-]{40,})$/, (_, head: string, place: string) => {
     return `${head}${Buffer.from(place, 'base64url').subarray(0, -22).toString('base64url')}.TOPIC`;
   });
 }
