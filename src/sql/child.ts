@@ -2,26 +2,19 @@
 // the cache of PGlite's files and exits. The Dockerfile runs it that way to put the cache into the image.
 import { setFlagsFromString } from 'node:v8';
 import { optimizeOnlyHotCode } from '../runtime/optimizer.ts';
+import { type Cancelable, runningJob } from './cancellation.ts';
 import { Postgres } from './catalogue/postgres.ts';
 import type { Task } from './child/duck.ts';
 import { Engine } from './child/engine.ts';
 import { startWatchdog } from './child/watchdog.ts';
-import {
-  canceled,
-  errorOf,
-  type Outcome,
-  outcomeOf,
-  type Phase,
-  type Question,
-  type ToChild,
-  type ToNode,
-} from './link.ts';
+import { canceled, errorOf, type Outcome, outcomeOf, type Question, type ToChild, type ToNode } from './link.ts';
 
 /**
  * Represents one running statement (a job) inside the SQL process. It sends the job's requests, such as for rows, to
  * the node, and matches the replies.
  */
-class ChildJob implements Task {
+class ChildJob implements Task, Cancelable {
+  isCanceled = false;
   readonly #id: number;
   readonly #ending = new AbortController();
   readonly #questions = new Map<number, (outcome: Outcome) => void>();
@@ -46,8 +39,8 @@ class ChildJob implements Task {
     });
   }
 
-  enter(phase: Phase): void {
-    send({ kind: 'phase', job: this.#id, phase });
+  onWorking(): void {
+    send({ kind: 'working', job: this.#id });
   }
 
   answer(id: number, outcome: Outcome): void {
@@ -57,6 +50,7 @@ class ChildJob implements Task {
 
   close(): void {
     const error = canceled();
+    this.isCanceled = true;
     this.#ending.abort(error);
     for (const id of this.#questions.keys()) this.answer(id, { fault: error.fault });
   }
@@ -72,7 +66,14 @@ function die(): void {
 }
 
 async function serve(bytesMax: number, parentId: number): Promise<void> {
-  startWatchdog(bytesMax, parentId);
+  const jobs = new Map<number, ChildJob>();
+  startWatchdog(bytesMax, parentId, (id) => {
+    const job = jobs.get(id);
+    if (job !== undefined) job.isCanceled = true;
+    const isBlocking = runningJob.getStore()?.isCanceled ?? false;
+    if (isBlocking) engine.interrupt();
+    return isBlocking;
+  });
   // Ctrl-C reaches all processes of a terminal. This process ignores the signal, and leaves the shutdown to the node.
   process.on('SIGINT', () => {});
   process.on('disconnect', die);
@@ -81,22 +82,17 @@ async function serve(bytesMax: number, parentId: number): Promise<void> {
   setFlagsFromString('--wasm-lazy-validation');
   optimizeOnlyHotCode();
   const engine = new Engine(bytesMax);
-  const jobs = new Map<number, ChildJob>();
-  const answering = new Set<number>();
   process.on('message', async (message: ToChild) => {
     const { job: id } = message;
     if (message.kind === 'answer') return jobs.get(id)?.answer(message.id, message.outcome);
     if (message.kind === 'close') {
-      if (answering.has(id)) send({ kind: 'phase', job: id, phase: 'stopping' });
       jobs.get(id)?.close();
       jobs.delete(id);
       return;
     }
     const job = jobs.get(id) ?? new ChildJob(id);
     jobs.set(id, job);
-    answering.add(id);
-    const outcome = await outcomeOf(() => engine.answer(message.call, job));
-    answering.delete(id);
+    const outcome = await runningJob.run(job, outcomeOf, () => engine.answer(message.call, job));
     send({ kind: 'reply', job: id, outcome, health: engine.health });
   });
   await engine.started;

@@ -93,19 +93,10 @@ export type ToChild =
  */
 export type Health = 'well' | 'full' | 'broken';
 
-/**
- * The progress of a call, as the SQL process reports it to the node.
- * - `working`: the process has finished copying the call's tables. The call's time limit, which is suspended during the
- *   copying, applies again.
- * - `blocking`: PGlite is about to run the call, and the process can handle nothing else until that is done.
- * - `translating`: the call is about to be translated for DuckDB, which blocks the process too.
- * - `stopping`: the process has seen that the call's job is closed.
- */
-export type Phase = 'working' | 'blocking' | 'translating' | 'stopping';
-
 export type ToNode =
   | { readonly kind: 'ready' }
-  | { readonly kind: 'phase'; readonly job: number; readonly phase: Phase }
+  /** The process has copied the call's tables, so the call's time limit applies again. */
+  | { readonly kind: 'working'; readonly job: number }
   | { readonly kind: 'reply'; readonly job: number; readonly outcome: Outcome; readonly health: Health }
   | { readonly kind: 'question'; readonly job: number; readonly id: number; readonly question: Question };
 

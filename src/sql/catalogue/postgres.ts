@@ -1,6 +1,7 @@
 import { PGlite, protocol } from '@electric-sql/pglite';
 import { inMiB } from '../../runtime/size-text.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
+import { runningJob, throwIfCanceled } from '../cancellation.ts';
 import { cellsAt, messageEnd } from '../encoded-rows.ts';
 import { changeableSettings } from '../settings.ts';
 import { SqlError } from '../sql-error.ts';
@@ -25,6 +26,13 @@ interface Reply {
   readonly parameterTypes: number[];
   readonly columns: ResultColumn[];
   tree: string;
+}
+
+/** PGlite's memory, and the addresses of PostgreSQL's two flags for a cancellation in it. */
+interface CancelFlags {
+  readonly HEAPU8: Uint8Array;
+  readonly _InterruptPending: number;
+  readonly _QueryCancelPending: number;
 }
 
 const { serialize } = protocol;
@@ -137,6 +145,8 @@ export class Postgres {
   readonly #database: PGlite;
   #state = '';
   #isBroken = false;
+  /** Whether PostgreSQL is running a client's statement, or a part of one. */
+  #isCancelable = false;
 
   constructor(database: PGlite, onBroken: () => void) {
     this.#database = database;
@@ -199,6 +209,23 @@ export class Postgres {
     return this.#run(text, parameterTypes, parameters, binary).rows;
   }
 
+  /** Works like `rows`, for a text with a client's expressions. It throws `Canceled` if the running job is canceled. */
+  evaluate(statement: Statement): Cell[][] {
+    this.#use('reader', statement.settings);
+    return this.#cancelable(() => this.rows(statement));
+  }
+
+  /**
+   * Makes PostgreSQL give up the work of a canceled job, by setting the flags that its own signal handler would set.
+   * The watchdog has this called in the middle of any code, so it must do nothing else.
+   */
+  interrupt(): void {
+    if (!this.#isCancelable || !runningJob.getStore()?.isCanceled) return;
+    const { HEAPU8, _InterruptPending, _QueryCancelPending } = this.#flags;
+    HEAPU8[_QueryCancelPending] = 1;
+    HEAPU8[_InterruptPending] = 1;
+  }
+
   /**
    * Runs a client's statement under the read-only database role `reader`, and returns its columns and rows. The result
    * is limited in size. Throws a `SqlError`.
@@ -206,7 +233,7 @@ export class Postgres {
   answer({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Answer {
     this.#use('reader', settings);
     const rest = [serialize.describe({ type: 'P' }), serialize.execute({ rows: rowsMax + 1 })];
-    return this.#run(text, parameterTypes, parameters, binary, rest);
+    return this.#cancelable(() => this.#run(text, parameterTypes, parameters, binary, rest));
   }
 
   /** Checks a statement, and returns the types of its parameters and columns. Throws a `SqlError`. */
@@ -240,13 +267,26 @@ export class Postgres {
     return Number(this.rows({ text, parameters: [name] })[0]![0]);
   }
 
+  get #flags(): CancelFlags {
+    return this.#database.Module as unknown as CancelFlags;
+  }
+
+  #cancelable<T>(work: () => T): T {
+    throwIfCanceled();
+    this.#isCancelable = true;
+    try {
+      return work();
+    } finally {
+      this.#isCancelable = false;
+      this.#flags.HEAPU8[this.#flags._QueryCancelPending] = 0;
+      // This replaces PostgreSQL's own error for the cancellation.
+      throwIfCanceled();
+    }
+  }
+
   #describe(text: string, types: readonly number[]): Reply {
-    return this.#send(
-      [],
-      serialize.parse({ text, types: [...types] }),
-      serialize.describe({ type: 'S' }),
-      serialize.sync(),
-    );
+    const parse = serialize.parse({ text, types: [...types] });
+    return this.#cancelable(() => this.#send([], parse, serialize.describe({ type: 'S' }), serialize.sync()));
   }
 
   #use(role: string, settings: Settings = {}): void {

@@ -7,7 +7,7 @@ import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 import type { Reach } from '../direct/plan.ts';
 import { DuckDBInstance } from '../duckdb.ts';
 import type { FormerColumns } from '../former/former-columns.ts';
-import { type Health, outOfMemory, type Phase, type Question, type ResultHead } from '../link.ts';
+import { type Health, outOfMemory, type Question, type ResultHead } from '../link.ts';
 import { KeptReads } from '../log/kept-reads.ts';
 import type { Define } from '../log/log-reading.ts';
 import { Planner } from '../log/planner.ts';
@@ -25,7 +25,8 @@ export interface Task {
   /** Aborts when the node closes the job. */
   readonly signal: AbortSignal;
   ask<T>(question: Question): Promise<T>;
-  enter(phase: Phase): void;
+  /** Tells the node that the copying is over, so that the time limit applies again. */
+  onWorking(): void;
 }
 
 export interface DuckOptions {
@@ -168,8 +169,7 @@ export class Duck {
       dialect: this.#dialect,
       postgres: this.#options.postgres,
       ask: (ask) => task.ask({ kind: 'log', ask }),
-      onWorking: () => task.enter('working'),
-      onTranslating: () => task.enter('translating'),
+      onWorking: () => task.onWorking(),
       openMemory: (tables, hasRange) => {
         const part = tables.length === 0 ? {} : hasRange ? { ...run.part, rowCount: undefined } : run.part;
         return this.#open({ ...run, tables, part }, task);
@@ -217,7 +217,6 @@ export class Duck {
     const open = await (opener?.() ?? this.#open(reading, task));
     const running = Promise.all([this.#dialect, definer]).then(([dialect, define]) => {
       task.signal.throwIfAborted();
-      task.enter('translating');
       // Do not await anything between defining the tables and `dialect.run`. Another statement could redefine their
       // columns before this one is analysed.
       for (const table of open.tables) define(table);
@@ -298,5 +297,5 @@ function copying<T>(task: Task, tables: readonly string[], work: (ask: Ask) => P
     }
     return (await replies)[index]!;
   };
-  return work(ask).finally(() => task.enter('working'));
+  return work(ask).finally(() => task.onWorking());
 }

@@ -66,6 +66,7 @@ export class Engine {
   readonly #results = new WeakMap<Task, () => Promise<Batch>>();
   readonly #transactions = new Map<string, PinnedTables>();
   readonly #samples = new Samples(systemClock);
+  #postgres: Postgres | undefined;
 
   constructor(bytesMax: number) {
     const onUnwell = (health: Health): void => {
@@ -73,6 +74,7 @@ export class Engine {
     };
     const starting = Postgres.start(() => onUnwell('broken'));
     this.#parts = starting.then((postgres) => {
+      this.#postgres = postgres;
       const catalogue = new Catalogue(postgres);
       return {
         postgres,
@@ -83,6 +85,11 @@ export class Engine {
     });
     this.#duck = new Duck({ bytesMax, postgres: starting, clock: systemClock, onUnwell });
     this.started = Promise.all([this.#parser, this.#parts, this.#duck.started]);
+  }
+
+  /** Makes PGlite stop if it is working for a canceled job. */
+  interrupt(): void {
+    this.#postgres?.interrupt();
   }
 
   async answer(call: Call, task: Task): Promise<Replies[Call['kind']]> {
@@ -174,7 +181,6 @@ export class Engine {
       if (tables.length === 0) return { text, parameterTypes, needs: [], reaches: [] };
       const { catalogue, planner } = await this.#parts;
       const define = (): void => {
-        task.enter('translating');
         for (const shape of shapes) catalogue.define(shape);
       };
       const reaches = statement.records === undefined ? [] : await this.#duck.reaches(statement, shapes, define);
@@ -316,7 +322,7 @@ export class Engine {
       ? await task.ask<Map<string, number> | undefined>({ kind: 'estimates' })
       : undefined;
     task.signal.throwIfAborted();
-    task.enter('blocking');
+    task.onWorking();
     // Nothing is awaited from here to the answer, because another statement could define other columns meanwhile.
     for (const shape of shapes) catalogue.define(shape);
     if (estimates !== undefined) catalogue.estimate(estimates);

@@ -2,6 +2,7 @@ import type { DuckDBConnection, DuckDBInstance, DuckDBPreparedStatement, DuckDBR
 import { getOrAdd } from '../../runtime/maps.ts';
 import { type Uses, usesIn } from '../advice/column-uses.ts';
 import { noticesAbout, noticesAboutNanos } from '../advice/notices.ts';
+import { type Cancelable, runningJob } from '../cancellation.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import { absentName, type CopiedTable, LacksColumns } from '../copy/shape.ts';
 import { encodedFromJson } from '../encoded-rows.ts';
@@ -99,6 +100,8 @@ export class Dialect {
   readonly #definitions: Definitions;
   readonly #zones: Session['zones'];
   readonly #bytesMax: number;
+  /** Holds the job of each open result, by the id of its connection, for the calls from DuckDB to PostgreSQL. */
+  readonly #jobs: Map<number, Cancelable>;
   /** Caches analysed statements. The most recently used one is the last entry. */
   readonly #analysed = new Map<string, Analysed>();
   /** Holds the analysis that `foresee` has last made for each run. No other run shares it. */
@@ -112,7 +115,9 @@ export class Dialect {
   /** `bytesMax` is DuckDB's memory limit. */
   static async start(postgres: Postgres, instance: DuckDBInstance, bytesMax = Infinity): Promise<Dialect> {
     const connection = await instance.connect();
-    for (const scalar of [...fallbackFunctions(postgres), pathFunction()]) connection.registerScalarFunction(scalar);
+    const jobs = new Map<number, Cancelable>();
+    for (const scalar of [...fallbackFunctions(postgres, jobs), pathFunction()])
+      connection.registerScalarFunction(scalar);
     // Havana and the System V zones are excluded, because PostgreSQL and DuckDB have different rules for them. A test
     // compares all zones.
     const names = `select name from pg_timezone_names() where contains(name, '/') and not regexp_matches(name, 'Havana|SystemV')`;
@@ -122,11 +127,13 @@ export class Dialect {
       postgres,
       new Map(zones.getRows().map(([name]) => [`${name}`.toLowerCase(), `${name}`])),
       bytesMax,
+      jobs,
     );
   }
 
-  private constructor(postgres: Postgres, zones: Session['zones'], bytesMax: number) {
+  private constructor(postgres: Postgres, zones: Session['zones'], bytesMax: number, jobs: Map<number, Cancelable>) {
     this.#bytesMax = bytesMax;
+    this.#jobs = jobs;
     this.#postgres = postgres;
     this.#definitions = new Definitions(postgres);
     this.#zones = zones;
@@ -142,7 +149,14 @@ export class Dialect {
       throw sqlErrorOf(error);
     };
     const { sql, columns, notices } = await (async () => this.translate(statement, tables))().catch(fail);
-    const result = await this.#stream(sql, connection).catch(fail);
+    const { connectionId } = connection.clientContext;
+    const job = runningJob.getStore();
+    if (job !== undefined) this.#jobs.set(connectionId, job);
+    const forget = (): boolean => this.#jobs.get(connectionId) === job && this.#jobs.delete(connectionId);
+    const result = await this.#stream(sql, connection).catch((error: unknown) => {
+      forget();
+      return fail(error);
+    });
     return {
       columns,
       notices,
@@ -151,7 +165,10 @@ export class Dialect {
         if (!chunk?.rowCount) return undefined;
         return encodedFromJson(Buffer.from(joinedTexts(chunk)), chunk.rowCount, columns.length);
       },
-      close: () => result.closeSync(),
+      close() {
+        forget();
+        result.closeSync();
+      },
     };
   }
 

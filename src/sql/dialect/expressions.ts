@@ -1,3 +1,4 @@
+import { throwIfCanceled } from '../cancellation.ts';
 import { SqlError, unsupported } from '../sql-error.ts';
 import { aggregate } from './aggregates.ts';
 import { asciiCollations, callFunction, cast, comparisonKeys, operate, relabelled } from './calls.ts';
@@ -39,6 +40,7 @@ const condition = (sql: string): Value => ({ type: 'bool', sql: `(${sql})` });
 
 /** Translates an expression. The `position` of an error that it throws counts bytes, not code points. */
 export function expression(scope: Scope, node: Node): Value {
+  throwIfCanceled();
   try {
     const value = scope.translation.fold(node);
     if (value) return value;

@@ -1,4 +1,5 @@
 import { getOrAdd } from '../../runtime/maps.ts';
+import { type Cancelable, runningJob } from '../cancellation.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import { DuckDBScalarFunction, VARCHAR } from '../duckdb.ts';
 import { SqlError } from '../sql-error.ts';
@@ -162,13 +163,14 @@ export function guarded(
  * Creates the DuckDB functions `postgres` and `postgres_volatile`, which run a `Task` in PostgreSQL once for each chunk
  * of rows.
  */
-export function fallbackFunctions(postgres: Postgres): DuckDBScalarFunction[] {
+export function fallbackFunctions(postgres: Postgres, jobs: ReadonlyMap<number, Cancelable>): DuckDBScalarFunction[] {
   return [false, true].map((isVolatile) =>
     DuckDBScalarFunction.create({
       name: isVolatile ? 'postgres_volatile' : 'postgres',
       parameterTypes: [VARCHAR, VARCHAR],
       returnType: VARCHAR,
       volatile: isVolatile,
+      bindFunction: (info) => info.setBindData({ connectionId: info.clientContext.connectionId }),
       mainFunction(info, chunk, output) {
         if (chunk.rowCount === 0) return;
         const task: Task = JSON.parse(chunk.getColumnVector(0).getItem(0) as string);
@@ -176,7 +178,8 @@ export function fallbackFunctions(postgres: Postgres): DuckDBScalarFunction[] {
         const places = new Map<string, number>();
         const indexes = inputs.map((input, row) => (isVolatile ? row : getOrAdd(places, input, () => places.size)));
         try {
-          const results = perform(postgres, task, isVolatile ? inputs : [...places.keys()]);
+          const job = jobs.get((info.bindData as { connectionId: number }).connectionId);
+          const results = runningJob.run(job, perform, postgres, task, isVolatile ? inputs : [...places.keys()]);
           for (const [row, index] of indexes.entries()) output.setItem(row, results[index] as string | null);
           output.flush();
         } catch (error) {
@@ -202,7 +205,7 @@ function perform(postgres: Postgres, task: Task, inputs: readonly string[]): (st
     const results = pairs.map(({ a0, a1 = a0 }) => (a0 === null || a1 === null ? null : calculate(operator, a0, a1)));
     if (results.every((result) => result !== undefined)) return results;
   }
-  const rows = postgres.rows({ text, settings, parameters: [json] }) as (string | null)[][];
+  const rows = postgres.evaluate({ text, settings, parameters: [json] }) as (string | null)[][];
   if (!isSet) return rows.map(([cell]) => duckText(types[0]!, cell!));
   const sets = inputs.map((): (string | null)[][] => []);
   for (const row of rows) sets[Number(row.at(-1)) - 1]!.push(types.map((type, index) => duckText(type, row[index]!)));

@@ -179,7 +179,7 @@ export class Translation {
       const tree = `(${literals.map((node) => node.print(() => undefined)).join(' ')})`;
       const text = `select unnest(array[${this.#postgres.deparse(tree, settings)}]::${typeName(type)}[])`;
       try {
-        const rows = this.#postgres.rows({ text, settings });
+        const rows = this.#postgres.evaluate({ text, settings });
         for (const [index, node] of literals.entries()) constants.set(node, constant(type, rows[index]![0] as string));
       } catch {
         // A cast has failed. `fold` finds out which one, and fails only for a row that needs it.
@@ -227,7 +227,7 @@ export class Translation {
     }
     const text = `select ${this.deparse(node, (child) => this.#varying(child)).join('')}`;
     try {
-      return constant(type, this.#postgres.rows({ text, settings: this.session.settings })[0]![0] as string | null);
+      return constant(type, this.#postgres.evaluate({ text, settings: this.session.settings })[0]![0] as string | null);
     } catch (error) {
       return failing(type, error);
     }

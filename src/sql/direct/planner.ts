@@ -106,7 +106,7 @@ export class Planner {
     const page = given ?? decline('A condition or the order does more than compare a column with a value.');
     const evaluate = (node: Node): string | null => {
       const text = `select ${this.#sqlOf(node, statement)}`;
-      return this.#postgres.rows({ text, settings: statement.settings })[0]![0] as string | null;
+      return this.#postgres.evaluate({ text, settings: statement.settings })[0]![0] as string | null;
     };
     const outputs = (summary ? [] : tree.list('targetList')).flatMap((target) => {
       const value = target.child('expr');

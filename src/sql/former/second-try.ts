@@ -88,7 +88,8 @@ export class SecondTries {
 
   /** Returns the text of a constant or a parameter, or the texts of its items. */
   #valuesOf(node: Node, isArray: boolean, { parameters }: Statement): string[] {
-    const itemsOf = (statement: Statement): string[] => this.#postgres.rows(statement).map(([item]) => `${item ?? ''}`);
+    const itemsOf = (statement: Statement): string[] =>
+      this.#postgres.evaluate(statement).map(([item]) => `${item ?? ''}`);
     if (node.kind === 'CONST') {
       if (!isArray) return [constantBytesOf(node).toString('utf8', 4)];
       return itemsOf({ text: `select unnest(${this.#postgres.deparse(node.print(() => undefined))})` });

@@ -37,7 +37,6 @@ export interface ReadingParts {
   /** Asks the node. That suspends the statement's time limit until `onWorking` is called. */
   ask<T>(ask: LogAsk): Promise<T>;
   onWorking(): void;
-  onTranslating(): void;
   /** `hasRange` says that --since or --until will hide some of the rows. */
   openMemory(tables: readonly string[], hasRange: boolean): Promise<OpenTables>;
   fork(name: string): Promise<Fork>;
@@ -201,7 +200,6 @@ export class LogReading {
     ]);
     const defining = <T>(shapes: readonly TableShape[], work: () => T): T => {
       onWorking();
-      this.#parts.onTranslating();
       try {
         for (const shape of shapes) define(shape, true);
         return work();

@@ -253,7 +253,9 @@ class Chooser {
   #range(sign: Sign, type: string, time: string): TimeRange {
     const text = `select floor(extract(epoch from ${constantInPostgres(type, time)}::timestamptz) * 1000)`;
     try {
-      const ms = Number(this.#postgres.rows({ text, settings: this.#foreseen.translation.session.settings })[0]![0]);
+      const ms = Number(
+        this.#postgres.evaluate({ text, settings: this.#foreseen.translation.session.settings })[0]![0],
+      );
       return {
         sinceMs: /^(>=?|=)$/.test(sign) ? ms : allTime.sinceMs,
         untilMs: /^(<=?|=)$/.test(sign) ? ms + 1 : allTime.untilMs,

@@ -46,36 +46,34 @@ export interface SqlProcessOptions {
 
 /**
  * At most this many statements run concurrently in one SQL process. A statement that reads the log may take minutes, so
- * up to `readingMax` of those do not count. Each statement takes one of libuv's threads, and one must stay free for
- * short calls.
+ * up to `readingMax` of those do not count. Neither do up to `straysMax` canceled calls that have not stopped at once.
+ * Each statement takes one of libuv's threads, and one must stay free for short calls.
  */
 const runningMax = 3;
 const readingMax = 4;
-const threads = runningMax + readingMax + 1;
+export const straysMax = 4;
+const threads = runningMax + readingMax + straysMax + 1;
 /**
  * The limit holds for statements and for transactions apart, so that the statement which ends a transaction has room.
  */
 const jobsMax = 100;
 /**
- * The SQL process is killed if a cancelled call is still running after this long. That happens if the call is in
- * PGlite, which cannot be interrupted, or inside one long function call in DuckDB. Otherwise DuckDB stops within
- * milliseconds.
+ * A canceled call usually stops within milliseconds. It cannot be interrupted while DuckDB plans it, or inside one long
+ * function call. If it is still running after this long, the SQL process is killed as soon as it has no other job.
  */
 export const graceMs = 5_000;
-/**
- * While the process has other jobs, a statement on tables gets a longer grace, because it cannot be interrupted while
- * it is translated or planned. Translating blocks the process, and DuckDB plans on a thread of its own.
- */
-export const translatingGraceMs = 15_000;
-export const planningGraceMs = 60_000;
+/** A process with other jobs is killed if canceled calls keep it from serving them for this long. */
+export const sharedGraceMs = 15_000;
+/** The node repeats a cancellation at this interval until the call has stopped. */
+export const remindEveryMs = 500;
 const startWithinMs = 120_000;
 const keptErrorChars = 4_000;
 
 interface SentCall {
   readonly takesTurn: boolean;
   readsLog?: true;
-  /** Set once the child has seen that the job is closed. */
-  isStopping?: true;
+  /** How long the call has gone on since it was canceled. */
+  strayMs: number;
   cancelKill?: () => void;
 }
 
@@ -89,15 +87,13 @@ export class SqlProcess {
   /** The calls that are queued to be sent to the child, by job, the oldest first. */
   readonly #waiting = new Map<number, Call>();
   /**
-   * The calls that the child process is working on, by the id of their job (one SQL statement). If a job is closed and
-   * its call does not stop within `graceMs`, a timer kills the child. `cancelKill` stops that timer.
+   * The calls that the child process is working on, by the id of their job (one SQL statement). If a job is closed, a
+   * timer watches its call, and may kill the child. `cancelKill` stops that timer.
    */
   readonly #sent = new Map<number, SentCall>();
   #lastJob = 0;
-  /** The job whose statement PGlite is running, or 0. The child handles no messages meanwhile. */
-  #blockingJob = 0;
-  /** The job that the child's last message said it would translate, or 0. */
-  #translatingJob = 0;
+  /** Counts the reports of the child's watchdog that no canceled call blocks the child. */
+  #signsOfLife = 0;
   #errorOutput = '';
   #isReady = false;
   #isFull = false;
@@ -120,7 +116,12 @@ export class SqlProcess {
         '--initial-old-space-size=128',
       ],
       serialization: 'advanced',
-      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      stdio: ['pipe', 'pipe', 'pipe', 'ipc'],
+    });
+    // Writing fails only if the child has ended, which the event "close" reports.
+    this.#child.stdin?.on('error', () => {});
+    this.#child.stdout?.on('data', () => {
+      this.#signsOfLife += 1;
     });
     this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       this.#errorOutput = (this.#errorOutput + text).slice(-keptErrorChars);
@@ -192,12 +193,14 @@ export class SqlProcess {
 
   #sendWaiting(): void {
     const sent = [...this.#sent.values()].filter(({ takesTurn }) => takesTurn);
-    let running = sent.length - Math.min(readingMax, sent.filter(({ readsLog }) => readsLog).length);
+    const reading = sent.filter(({ readsLog, strayMs }) => readsLog && strayMs === 0).length;
+    const strays = sent.filter(({ strayMs }) => strayMs > 0).length;
+    let running = sent.length - Math.min(readingMax, reading) - Math.min(straysMax, strays);
     for (const [job, call] of this.#waiting) {
       const takesTurn = call.kind === 'run' || call.kind === 'next';
       if (takesTurn && running++ >= runningMax) continue;
       this.#waiting.delete(job);
-      this.#sent.set(job, { takesTurn });
+      this.#sent.set(job, { takesTurn, strayMs: 0 });
       this.#send({ kind: 'call', job, call });
       if (this.#isReady) this.#jobs.get(job)!.onRunning();
     }
@@ -221,13 +224,8 @@ export class SqlProcess {
     }
     const { job } = message;
     const events = this.#jobs.get(job);
-    this.#blockingJob = message.kind === 'phase' && message.phase === 'blocking' ? job : 0;
-    this.#translatingJob = message.kind === 'phase' && message.phase === 'translating' ? job : 0;
-    if (message.kind === 'phase') {
-      const sent = this.#sent.get(job);
-      if (message.phase === 'working' || message.phase === 'blocking') events?.onWorking();
-      else if (message.phase === 'stopping' && sent !== undefined) sent.isStopping = true;
-    } else if (message.kind === 'reply') {
+    if (message.kind === 'working') events?.onWorking();
+    else if (message.kind === 'reply') {
       this.#sent.get(job)?.cancelKill?.();
       this.#sent.delete(job);
       this.#isFull = message.health === 'full';
@@ -247,24 +245,31 @@ export class SqlProcess {
     }
   }
 
-  #killUnlessStopped(job: number, waitedMs = graceMs): void {
+  /**
+   * Tells the child's watchdog of a canceled call until it stops, since the child reads no message while it is blocked.
+   * `hinderingMs` is how long canceled calls have kept the child from serving other jobs, without a break.
+   */
+  #killUnlessStopped(job: number, hinderingMs = 0): void {
     const sent = this.#sent.get(job);
     if (sent === undefined) return;
-    sent.cancelKill = this.#options.clock.after(graceMs, () => {
-      // Another job blocks the child, so the child has not seen the cancellation yet. Keep waiting, because that job
-      // has its own time limit.
-      const isUnseen = !sent.isStopping && this.#jobs.has(this.#translatingJob);
-      if (isUnseen) return this.#killUnlessStopped(job, 0);
-      if (this.#jobs.has(this.#blockingJob)) return this.#killUnlessStopped(job, waitedMs);
-      const sharedGraceMs = sent.isStopping ? planningGraceMs : translatingGraceMs;
-      if (this.#jobs.size > 0 && this.#blockingJob !== job && waitedMs < sharedGraceMs) {
-        return this.#killUnlessStopped(job, waitedMs + graceMs);
-      }
-      const message =
-        'The SQL process was ended, because a statement went on after it was canceled or had passed BITACORA_SQL_TIMEOUT_MS.';
-      this.#options.logger.warn(message);
-      void this.end('time', new SqlError({ state: '57P02', message, hint: 'Run your statement again.' }));
+    const signsBefore = this.#signsOfLife;
+    this.#child.stdin?.write(`${job}\n`);
+    sent.cancelKill = this.#options.clock.after(remindEveryMs, () => {
+      sent.strayMs += remindEveryMs;
+      const strays = [...this.#sent.values()].filter(({ takesTurn, strayMs }) => takesTurn && strayMs > 0).length;
+      const isHindering = this.#signsOfLife === signsBefore || strays >= straysMax + runningMax;
+      const hinderedMs = isHindering ? hinderingMs + remindEveryMs : 0;
+      if (hinderedMs >= sharedGraceMs || (this.#jobs.size === 0 && sent.strayMs >= graceMs)) return this.#killForTime();
+      this.#killUnlessStopped(job, hinderedMs);
+      this.#sendWaiting();
     });
+  }
+
+  #killForTime(): void {
+    const message =
+      'The SQL process was ended, because a statement went on after it was canceled or had passed BITACORA_SQL_TIMEOUT_MS.';
+    this.#options.logger.warn(message);
+    void this.end('time', new SqlError({ state: '57P02', message, hint: 'Run your statement again.' }));
   }
 
   #crashed(cause: string): void {

@@ -6,7 +6,7 @@ import { deferred } from '../../../src/runtime/promises.ts';
 import { UserLimits } from '../../../src/runtime/user-limits.ts';
 import { processBytesMin } from '../../../src/sql/limits.ts';
 import { messagesOf } from '../../../src/sql/notice.ts';
-import { graceMs, translatingGraceMs } from '../../../src/sql/parent/process.ts';
+import { graceMs, remindEveryMs, sharedGraceMs } from '../../../src/sql/parent/process.ts';
 import { Pins, type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
@@ -252,55 +252,83 @@ describe('the guards of SQL', function () {
     expect(await failure(result.next())).to.match(/^40001 .*other rights/);
   });
 
-  it('kill a process that does not stop, and start another for the next statement', async () => {
+  const factorials = (of: (n: number) => string): string =>
+    Array.from({ length: 1_000 }, (_, n) => `length(factorial(${of(n)})::text)`).join(' + ');
+  for (const [where, text] of [
+    ['without tables', endlessInPostgres],
+    ['while its constants are computed', `select count(*) from t where n < ${factorials((n) => `${10_000 + n}`)}`],
+    ['while it is planned as a look-up', `select n from t where _key = (${factorials((n) => `${10_000 + n}`)})::text`],
+    ['while DuckDB has it compute rows', 'select sum(length(factorial(10000 + n::int)::text)) from t'],
+  ] as const) {
+    it(`stop a canceled statement in PGlite ${where}, and spare the others`, async () => {
+      const bystander = await run(manyRows);
+      await bystander.next();
+      const processes = sqlProcessesOf(process.pid);
+      const leaving = new AbortController();
+      const canceled = failure(sql.run(client, { text }, { signal: leaving.signal }));
+      await untilBusy();
+      leaving.abort();
+      expect(await canceled).to.match(/^57014/);
+      expect(await rows('select sum(n) + length(factorial(5)::text) from t')).to.deep.equal([['499503']]);
+      expect(await failure(bystander.next())).to.equal('no failure');
+      bystander.close();
+      expect(sqlProcessesOf(process.pid)).to.deep.equal(processes);
+    });
+  }
+
+  it('keep nothing of a canceled translation for the next run of the statement', async () => {
+    const text = 'select count(*) from t where n < (select 1) + length(factorial(25000)::text) / 1000';
+    const leaving = new AbortController();
+    const canceled = failure(sql.run(client, { text }, { signal: leaving.signal }));
+    await untilBusy();
+    leaving.abort();
+    expect(await canceled).to.match(/^57014/);
+    expect(await rows(text)).to.deep.equal([['100']]);
+  });
+
+  it('kill a process that a canceled statement blocks, and start another for the next statement', async () => {
     const bystander = await run(manyRows);
     await bystander.next();
     const used = new Pins();
     const unused = new Pins();
     await countIn(used);
     await sql.run(client, { text: 'select 1' }, { signal, pins: unused });
-    expect(await outlast(run(endlessInPostgres))).to.match(/^57014/);
-    await clock.pass(graceMs);
+    const busy = failure(run(endlessInPostgres));
+    await untilBusy();
+    // A stopped process stands for a function that never checks for a cancellation.
+    process.kill(sqlProcessesOf(process.pid)[0]!, 'SIGSTOP');
+    await clock.pass(timeoutMs);
+    expect(await busy).to.match(/^57014/);
+    await clock.pass(sharedGraceMs);
     expect(await failure(bystander.next())).to.match(/^57P02 .*BITACORA_SQL_TIMEOUT_MS/);
     await until(() => sqlProcessesOf(process.pid).length === 0);
     expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);
     expect(await failure(countIn(used))).to.match(/^40001 The transaction has lost .* process was ended/);
     expect(await countIn(unused)).to.deep.equal([['1000']]);
     unused.close();
+    used.close();
   });
 
-  it('spare the statements of others while DuckDB plans one that was canceled', async () => {
+  it('serve others beside canceled statements that DuckDB cannot stop, and kill the process after them', async () => {
     const bystander = await run(manyRows);
     await bystander.next();
-    const [child] = sqlProcessesOf(process.pid);
-    const joins = Array.from({ length: 127 }, (_, n) => `join t t${n + 1} on t${n + 1}.n = t${n}.n`);
-    expect(await outlast(run(`select count(*) from t t0 ${joins.join(' ')}`))).to.match(/^57014/);
-    // The process answers this only after it has seen the cancellation.
-    expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);
-    await clock.pass(2 * translatingGraceMs);
-    expect(await failure(bystander.next())).to.equal('no failure');
-    expect(sqlProcessesOf(process.pid)).to.deep.equal([child]);
-    await sql.stop();
-    sql = serviceWith();
-  });
-
-  it('kill a process that a statement on tables keeps from answering only if that one is canceled', async () => {
-    await sql.stop();
-    sql = serviceWith({ timeoutMs: 2 * translatingGraceMs });
-    const bystander = await run(manyRows);
-    await bystander.next();
-    const terms = Array.from({ length: 40 }, (_, n) => `length(factorial(${30_000 + n})::text)`);
-    const busy = failure(run(`select count(*) from t where n < ${terms.join(' + ')}`));
-    await untilBusy();
+    const processes = sqlProcessesOf(process.pid);
     const leaving = new AbortController();
-    const canceled = failure(sql.run(client, { text: 'select 1 + 1' }, { signal: leaving.signal }));
-    await clock.pass(1);
+    const text = "select sum(strpos(repeat('a', 400000), repeat('a', 10000) || _key)) from t";
+    const canceled = [1, 2, 3].map(() => failure(sql.run(client, { text }, { signal: leaving.signal })));
+    await untilBusy();
+    await sql.describe(client, { text: 'select n + 1 from t' }, { signal });
     leaving.abort();
-    expect(await canceled).to.match(/^57014/);
-    await clock.pass(2 * translatingGraceMs);
-    expect(await busy).to.match(/^57014 The statement was canceled after/);
-    await clock.pass(translatingGraceMs);
-    expect(await failure(bystander.next())).to.match(/^57P02/);
+    for (const each of canceled) expect(await each).to.match(/^57014/);
+    for (let passedMs = 0; passedMs < 2 * sharedGraceMs; passedMs += remindEveryMs) {
+      await clock.pass(remindEveryMs);
+      expect(await rows('select sum(n) from t')).to.deep.equal([['499500']]);
+    }
+    expect(await failure(bystander.next())).to.equal('no failure');
+    expect(sqlProcessesOf(process.pid)).to.deep.equal(processes);
+    bystander.close();
+    await clock.pass(remindEveryMs);
+    await until(() => sqlProcessesOf(process.pid).length === 0);
   });
 
   it('refuse more conditions than fit into memory, unless they are one list of values', async () => {
@@ -351,21 +379,25 @@ describe('the guards of SQL', function () {
     expect(sqlProcessesOf(process.pid)).to.have.length(1).and.not.include(first);
   });
 
-  it('spare a statement that keeps PGlite busy when another one is canceled [nightly]', async () => {
+  it('spare a statement that keeps PGlite busy when another one is canceled', async () => {
     await sql.stop();
-    sql = serviceWith({ timeoutMs: 10 * graceMs });
+    sql = serviceWith({ timeoutMs: 10 * sharedGraceMs });
     await rows('select 0 + 1');
-    const busy = failure(run(endlessInPostgres));
+    const ending = new AbortController();
+    const busy = failure(sql.run(client, { text: endlessInPostgres }, { signal: ending.signal }));
     await untilBusy();
     const leaving = new AbortController();
     const canceled = failure(sql.run(client, { text: 'select 1 + 1' }, { signal: leaving.signal }));
     await clock.pass(1);
     leaving.abort();
     expect(await canceled).to.match(/^57014/);
-    await clock.pass(10 * graceMs);
-    expect(await busy).to.match(/^57014 The statement was canceled after/);
-    await clock.pass(graceMs);
-    await until(() => sqlProcessesOf(process.pid).length === 0);
+    for (let passedMs = 0; passedMs < 2 * sharedGraceMs; passedMs += graceMs) {
+      await untilBusy();
+      await clock.pass(graceMs);
+    }
+    ending.abort();
+    expect(await busy).to.match(/^57014/);
+    expect(await rows('select 0 + 2')).to.deep.equal([['2']]);
   });
 
   it('close idle results whose sorted rows leave no memory for another statement [nightly]', async () => {
