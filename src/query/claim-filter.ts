@@ -11,8 +11,6 @@ import { type FieldFilter, Filter, operatorsIn } from './filter.ts';
 const exampleClaim = '"$claim"';
 /** Matches a condition by which a field equals a claim, or one of its items. */
 const equalsClaim = /^("\$claim"|\{"\$eq":"\$claim"\}|\{"\$in":\["\$claim"(,"\$claim")*\]\})$/;
-/** Matches a comparison with a claim that many values pass, such as all levels up to the user's own. */
-const boundByClaim = /"\$([gl]te?|ne)":"\$claim"|"\$nin":\[("([^"\\]|\\.)*"|[^"\]])*\]/g;
 /** Matches `$isKey: true` beside another operator, whose matches it only narrows. */
 const keyTest = /"\$isKey":true,|,"\$isKey":true/;
 
@@ -51,10 +49,7 @@ export class ClaimFilter {
     this.hasClaims = hasClaims;
     this.tested = namesOf(filter.fields);
     this.claimed = namesOf(claimed);
-    // A negation can turn an exclusion into an equality, so every claim counts in a filter that has one.
-    const hasNegation = /"\$no[tr]":/.test(example);
-    const isOwning = (field: FieldFilter): boolean => field.json.replace(boundByClaim, '').includes(exampleClaim);
-    this.owning = namesOf(hasNegation ? claimed : claimed.filter(isOwning));
+    this.owning = namesOf(claimed.filter(({ json }) => isOwning(json)));
     this.pinned = namesOf(claimed.filter(isPinned));
     this.#view = view;
     this.#json = json;
@@ -89,6 +84,17 @@ export class ClaimFilter {
     if (filter instanceof BitacoraError) return refusal('whose claims are valid text, within the limits of a filter');
     return filter;
   }
+}
+
+/**
+ * Whether a condition ties a row to a claim. One that many values pass does not, such as all levels up to the user's
+ * own, or all roles but one. `operator` is the name of the member whose value is `json`.
+ */
+function isOwning(json: string, operator = '', isNegated = false): boolean {
+  if (json === exampleClaim) return !/^\$[gl]te?$/.test(operator) && /^\$n(e|in)$/.test(operator) === isNegated;
+  if (json.startsWith('[')) return itemsOf(json).some((item) => isOwning(item, operator, isNegated));
+  if (!json.startsWith('{')) return false;
+  return membersOf(json).some(([name, value]) => isOwning(value, name, isNegated !== (name === '$not')));
 }
 
 export function lacksClaim(view: string, need: string): BitacoraError {

@@ -33,6 +33,18 @@ describe("a view's filter with $isKey", () => {
     expect(new ClaimFilter('v', JSON.stringify(where)).owning).to.deep.equal(['company']);
   });
 
+  it('judges each claim by the negations around it', () => {
+    const role = { $claim: 'role' };
+    const where = {
+      company: { $claim: 'company' },
+      level: { $lte: role, $not: { $lt: 0 } },
+      barred: { $not: { $in: [role] } },
+      above: { $not: { $gt: role } },
+      shares: { $not: { $elemMatch: { $ne: role } } },
+    };
+    expect(new ClaimFilter('v', JSON.stringify(where)).owning).to.deep.equal(['company', 'shares']);
+  });
+
   it('takes a claim for the owner of a row if an exclusion is negated', () => {
     const claim = { $claim: 'company' };
     for (const where of [{ company: { $not: { $nin: ['shared', claim] } } }, { company: { $not: { $ne: claim } } }]) {
