@@ -49,7 +49,7 @@ export class ClaimFilter {
     this.hasClaims = hasClaims;
     this.tested = namesOf(filter.fields);
     this.claimed = namesOf(claimed);
-    this.owning = namesOf(claimed.filter(({ json }) => isOwning(json)));
+    this.owning = [...new Set(namesOf(claimed.filter(({ json, isNegated }) => isOwning(json, '', isNegated))))];
     this.pinned = namesOf(claimed.filter(isPinned));
     this.#view = view;
     this.#json = json;
@@ -94,7 +94,9 @@ function isOwning(json: string, operator = '', isNegated = false): boolean {
   if (json === exampleClaim) return !/^\$[gl]te?$/.test(operator) && /^\$n(e|in)$/.test(operator) === isNegated;
   if (json.startsWith('[')) return itemsOf(json).some((item) => isOwning(item, operator, isNegated));
   if (!json.startsWith('{')) return false;
-  return membersOf(json).some(([name, value]) => isOwning(value, name, isNegated !== (name === '$not')));
+  const members = membersOf(json);
+  if (/^\$(eq|ne|in|nin)$/.test(operator)) return members.some(([, value]) => isOwning(value, operator, isNegated));
+  return members.some(([name, value]) => isOwning(value, name, isNegated !== (name === '$not')));
 }
 
 export function lacksClaim(view: string, need: string): BitacoraError {

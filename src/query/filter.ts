@@ -28,6 +28,8 @@ import { comparedWithTime, isRelative, relativeExample, relativeMs } from './rel
 
 /** A member of a filter that names a field, with the JSON of its value or operators. */
 export interface FieldFilter {
+  /** Whether the condition lies in an `$elemMatch` that `$not` negates. */
+  readonly isNegated: boolean;
   readonly path: Path;
   readonly json: string;
   readonly expr: Expr;
@@ -79,6 +81,8 @@ export class Filter implements Clause {
   readonly #types: FieldTypes | undefined;
   /** Caches the last result of `typed`, because all facets of a query share its filter. */
   #typed: Filter | undefined;
+  /** Whether the condition that is being parsed lies inside an odd number of `$not`. */
+  #isNegated = false;
   /** The field whose `$elemMatch` is being parsed. */
   #array: Path | undefined;
   #operators = 0;
@@ -257,7 +261,7 @@ export class Filter implements Clause {
   }
 
   #recordField(path: Path, json: string, expr: Expr): Expr {
-    this.fields.push({ path, json, expr, type: path.typeIn(this.#types) });
+    this.fields.push({ path, json, expr, isNegated: this.#isNegated, type: path.typeIn(this.#types) });
     return expr;
   }
 
@@ -311,12 +315,19 @@ export class Filter implements Clause {
       case '$not':
         checkDepth(depth + 1);
         if (operatorsIn(json) === undefined) throw invalid('$not takes operators, such as {"$not":{"$gt":5}}.');
-        return not(this.#field(path, json, depth + 1));
+        return this.#negated(path, json, depth + 1);
       default:
         throw name.startsWith('$')
           ? unknown(name)
           : invalid(`${shown(name)} stands among operators. Write "${path.name}.NAME" for a field inside.`);
     }
+  }
+
+  #negated(path: Path, json: string, depth: number): Expr {
+    this.#isNegated = !this.#isNegated;
+    const expr = this.#field(path, json, depth);
+    this.#isNegated = !this.#isNegated;
+    return not(expr);
   }
 
   /** Tests whether the path reads the row's real key, and not a field of the value that has the same path. */

@@ -47,7 +47,7 @@ describe('topic ids beside a node of release 0.5.0, which owns the partition', (
   });
 
   it('make the old node refuse a cursor with which it could skip a key, if the new one does not know it', async () => {
-    const alone = await (await current.start({ ...settings, PEERS: '', CLUSTER_SECRET: '' })).ready();
+    const alone = await (await current.start({ ...settings, CLUSTER_NAME: `${twins.topic}-alone` })).ready();
     try {
       const page = (node: RunningNode, after = '') => node.fetch(`/rpc/query?where={"n":1}&limit=1${after}`);
       const after = `&after=${JSON.parse(await (await page(alone)).text()).after}`;

@@ -156,10 +156,14 @@ class OpenResult implements MemoryHolder {
     const isRead = this.#isRead;
     const timer = setInterval(() => connection.interrupt(), interruptEveryMs);
     const [, rows] = await Promise.allSettled([this.#work, this.#running]);
+    // DuckDB's threads may still be working on the result, and may be waiting for this thread to call PGlite. Closing
+    // it would wait for them here, for ever. A fetch that meets the interruption waits for them on another thread.
+    if (rows.status === 'fulfilled' && !isRead) {
+      do {
+        connection.interrupt();
+      } while (await rows.value.next().catch(() => undefined));
+    }
     clearInterval(timer);
-    // Interrupt once more. DuckDB's threads may still be working on a streaming result, and closing the result would
-    // block this thread until they finish.
-    connection.interrupt();
     if (rows.status === 'fulfilled') rows.value.close();
     await this.#tables.close(isRead);
   }

@@ -276,6 +276,19 @@ describe('the guards of SQL', function () {
     });
   }
 
+  it('close results at any moment while DuckDB has PGlite compute their rows', async () => {
+    const text = 'select length(factorial((a.n + b.n)::int % 50)::text) from t a, t b';
+    const cancelOften = async (): Promise<void> => {
+      for (let i = 0; i < 60; i += 1) {
+        await sql
+          .run(client, { text }, { signal: AbortSignal.timeout(1 + i) })
+          .then((result) => result.close(), String);
+      }
+    };
+    await Promise.all([cancelOften(), cancelOften(), cancelOften()]);
+    expect(await rows('select sum(n) from t')).to.deep.equal([['499500']]);
+  });
+
   it('keep nothing of a canceled translation for the next run of the statement', async () => {
     const text = 'select count(*) from t where n < (select 1) + length(factorial(25000)::text) / 1000';
     const leaving = new AbortController();

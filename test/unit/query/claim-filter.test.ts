@@ -40,6 +40,9 @@ describe("a view's filter with $isKey", () => {
       level: { $lte: role, $not: { $lt: 0 } },
       barred: { $not: { $in: [role] } },
       above: { $not: { $gt: role } },
+      blocked: { $not: { $elemMatch: { role } } },
+      muted: { $not: { $elemMatch: { $eq: role } } },
+      other: { $nin: [{ id: role }] },
       shares: { $not: { $elemMatch: { $ne: role } } },
     };
     expect(new ClaimFilter('v', JSON.stringify(where)).owning).to.deep.equal(['company', 'shares']);
