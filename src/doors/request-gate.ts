@@ -41,6 +41,11 @@ export class RequestGate {
     return this.#isClosed;
   }
 
+  /** Whether requests may start, and none has to be refused. */
+  get isOpen(): boolean {
+    return !this.#isClosed && this.#refusal === undefined;
+  }
+
   /** Returns whether a request may start. If it may not, the gate calls `onOpen` later. */
   admits(credentials: Credentials | undefined, bytes: number): boolean {
     if (this.#options.memory.isFull && !this.#isClosed && this.#refusal === undefined) this.#ask(credentials, bytes);

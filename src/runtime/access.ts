@@ -214,11 +214,6 @@ function bytesOf(text: string): string {
   return bytes.replace(/%(..)/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
 }
 
-/** Whether the client has the right to all keys that begin with `keys`. */
-export function allows(entry: Pick<Entry, 'grants'>, right: Right, topic: string, keys: Buffer): boolean {
-  return prefixesOf(entry, right, topic).some((prefix) => keys.toString('latin1', 0, prefix.length) === prefix);
-}
-
 /**
  * Returns the prefixes of the table's keys to which the client has the right. The list is empty if it has the right to
  * no key.

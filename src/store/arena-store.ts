@@ -10,6 +10,7 @@ import { ExpiryTimes } from './expiry-times.ts';
 import { buildIndex } from './index-build.ts';
 import type { KeyHash } from './key-hash.ts';
 import { hashesById, pageOf } from './key-pages.ts';
+import type { KeyRun } from './key-run.ts';
 import { KeyRuns } from './key-runs.ts';
 import { KeyTable } from './key-table.ts';
 import { Listeners } from './listeners.ts';
@@ -171,6 +172,10 @@ export class ArenaStore implements Store {
     const entry = this.#entries.cursor;
     if (reference === 0 || entry.isTombstone) return undefined;
     return entry.droppableAtMs === Number.POSITIVE_INFINITY || entry.isLive(nowMs()) ? entry : undefined;
+  }
+
+  find(run: KeyRun, nowMs: () => number): void {
+    run.lookUp(this.#hash, this.#table, this.#entries.arena, this.#entries.cursor, nowMs);
   }
 
   copies(key: Buffer, nowMs: number, withValues = false): readonly KeyCopy[] {

@@ -171,13 +171,8 @@ export class Entries implements KeysByReference, KeysById {
   }
 
   hasKey(reference: number, bytes: Buffer, start: number, end: number): boolean {
-    const chunk = this.arena.chunkOf(reference);
-    const cursor = this.cursor;
-    cursor.read(chunk, this.arena.positionOf(reference));
-    const own = chunk.bytes;
-    if (cursor.keyEnd - cursor.keyStart !== end - start) return false;
-    for (let i = cursor.keyStart, j = start; j < end; i += 1, j += 1) if (own[i] !== bytes[j]) return false;
-    return true;
+    this.cursor.read(this.arena.chunkOf(reference), this.arena.positionOf(reference));
+    return this.cursor.hasKey(bytes, start, end);
   }
 
   compareKey(id: number, bytes: Buffer, start: number, end: number): number {

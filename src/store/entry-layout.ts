@@ -1,4 +1,4 @@
-import { type Chunk, copyBytes, type Memory, wholeGranules } from './chunk-arena.ts';
+import { type Chunk, copyBytes, wholeGranules } from './chunk-arena.ts';
 import { hasExpired } from './expiry.ts';
 import type { RecordView, StoredValue } from './record-types.ts';
 
@@ -247,12 +247,11 @@ class CopiedValue implements StoredValue {
 
   constructor(entry: EntryCursor, withValue: boolean) {
     const { bytes } = entry.chunk;
-    const { droppableAtMs, contentTypeStart, contentTypeEnd } = entry;
     this.partition = entry.partition;
     this.offset = entry.offset;
     this.timestampMs = entry.timestampMs;
-    this.expiresAtMs = droppableAtMs === Number.POSITIVE_INFINITY ? undefined : droppableAtMs;
-    this.contentType = contentTypeStart < 0 ? undefined : bytes.toString('latin1', contentTypeStart, contentTypeEnd);
+    this.expiresAtMs = entry.expiresAtMs;
+    this.contentType = entry.contentType;
     this.hasHeaders = entry.hasHeaders;
     this.latin1 = withValue ? bytes.toString('latin1', entry.valueStart, entry.valueEnd) : '';
   }
@@ -285,6 +284,7 @@ export class EntryCursor {
   bytes = 0;
   readonly #hasId: boolean;
   readonly #headersKnownFrom: readonly number[] | undefined;
+  #lastType = '';
   #traits = 0;
   #at = 0;
 
@@ -308,8 +308,40 @@ export class EntryCursor {
     return this.partition < knownFrom.length && this.offset < knownFrom[this.partition]!;
   }
 
+  /** The content type. Entries with the same one as the last share its string. */
+  get contentType(): string | undefined {
+    if (!this.hasContentType) return undefined;
+    if (!this.isOfType(this.#lastType)) {
+      this.#lastType = this.chunk.bytes.toString('latin1', this.contentTypeStart, this.contentTypeEnd);
+    }
+    return this.#lastType;
+  }
+
+  /** The time at which the value expires, or undefined if it never does. */
+  get expiresAtMs(): number | undefined {
+    return this.droppableAtMs === Number.POSITIVE_INFINITY ? undefined : this.droppableAtMs;
+  }
+
   get hasContentType(): boolean {
     return this.contentTypeStart >= 0;
+  }
+
+  /** Whether the entry's key is `bytes[start, end)`. */
+  hasKey(bytes: Buffer, start: number, end: number): boolean {
+    const own = this.chunk.bytes;
+    if (this.keyEnd - this.keyStart !== end - start) return false;
+    for (let i = this.keyStart, j = start; j < end; i += 1, j += 1) if (own[i] !== bytes[j]) return false;
+    return true;
+  }
+
+  /** Whether the entry has this content type. Unlike `copy`, it makes no string. */
+  isOfType(contentType: string): boolean {
+    const { contentTypeStart: start, chunk } = this;
+    if (start < 0 || this.contentTypeEnd - start !== contentType.length) return false;
+    for (let i = 0; i < contentType.length; i += 1) {
+      if (chunk.bytes[start + i] !== contentType.charCodeAt(i)) return false;
+    }
+    return true;
   }
 
   get valueStart(): number {
@@ -323,10 +355,6 @@ export class EntryCursor {
   /** Copies the value and its version out of the arena. If `withValue` is false, the copied value is empty. */
   copy(withValue = true): StoredValue {
     return new CopiedValue(this, withValue);
-  }
-
-  copyValue(to: Memory, at: number): void {
-    copyBytes(to, at, this.chunk.view, this.keyEnd, this.valueBytes);
   }
 
   copyKey(): Buffer {

@@ -81,6 +81,11 @@ export class KeyTable {
     return this.#slotBytes + this.#scratch.byteLength + this.#directory.length * 8;
   }
 
+  /** Returns the slots of the segment to which the hash belongs. */
+  slotsOf(hash: number): Int32Array {
+    return this.#segmentOf(hash).slots;
+  }
+
   /** Reads the first slot of each hash, to load it into the processor's cache. */
   touch(hashes: Int32Array, count: number): void {
     let sum = 0;

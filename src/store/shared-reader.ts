@@ -1,7 +1,8 @@
 import { receiveMessageOnPort } from 'node:worker_threads';
-import { Chunk, granuleBytes } from './chunk-arena.ts';
+import { Chunk, copyBytes, granuleBytes } from './chunk-arena.ts';
 import { EntryCursor } from './entry-layout.ts';
 import { type KeyHash, keyHash } from './key-hash.ts';
+import { type EntryPlaces, type HashSlots, type KeyRun, keyStates } from './key-run.ts';
 import { type News, newsAt, openAt, type SharedStore, topicIdBytesOf, versionAt, waitingAt } from './share.ts';
 
 /**
@@ -17,14 +18,47 @@ const spinsBeforeWait = 2_000;
 const waitMs = 1;
 const nothing = new Chunk(new ArrayBuffer(0));
 
+const copiesBytes = 256 * 1024;
+
+/** Holds copies of the entries of this thread's latest run. A reference is 1 more than the copy's position. */
+class EntryCopies implements EntryPlaces {
+  readonly positions: number[] = [];
+  readonly #usual = new Chunk(new ArrayBuffer(copiesBytes));
+  #chunk = this.#usual;
+
+  chunkOf(): Chunk {
+    return this.#chunk;
+  }
+
+  positionOf(reference: number): number {
+    return reference - 1;
+  }
+
+  /** Copies the entries that fit, and the first in any case. Returns the number of keys that it has dealt with. */
+  take(run: KeyRun, places: EntryPlaces, positions: SharedStore['positions']): number {
+    const { references, states } = run;
+    this.#chunk = this.#usual;
+    for (let i = 0, at = 0; i < run.count; i += 1) {
+      if (references[i] === 0 || states[i] === keyStates.unusual) continue;
+      const { chunk, bytes, partition, offset } = run.entry(i);
+      if (at > 0 && at + bytes > this.#chunk.capacity) return i;
+      if (bytes > copiesBytes) this.#chunk = new Chunk(new ArrayBuffer(Math.min(bytes, chunk.capacity)));
+      copyBytes(this.#chunk, at, chunk.view, places.positionOf(references[i]!), bytes);
+      // The main thread stores a record before it advances the partition's shared position. So that position may not
+      // yet include the record just found.
+      this.positions[i] = Math.max(positions[partition] ?? 0, offset + 1);
+      references[i] = at + 1;
+      at += bytes;
+    }
+    return run.count;
+  }
+}
+
+const copies = new EntryCopies();
+
 /** Reads a shared store from another thread, without locks. */
-export class SharedReader {
-  /**
-   * Set by each `read` that finds a value: the position that the store had reached in the value's partition at that
-   * moment.
-   */
-  position = 0;
-  /** Set by each `read` that finds a value: the id of the topic that the value is from. */
+export class SharedReader implements EntryPlaces, HashSlots {
+  /** The id of the topic from which the last `find` has read. */
   topicId = '';
   /** The opening of the store from which `topicId` was read. */
   #opening = 0;
@@ -56,42 +90,54 @@ export class SharedReader {
   }
 
   /**
-   * Returns the result of `take` for the value of the key `bytes[start, end)`. `take` may be called several times,
-   * because the value may change meanwhile, and only its last result counts. Returns undefined if the key has no value,
-   * or if only the thread that owns the store can answer.
+   * Finds the records of a run at one moment, and copies them, so that the store may change afterwards. It gives up the
+   * keys that only the thread that owns the store can answer.
    */
-  read<T>(bytes: Buffer, start: number, end: number, nowMs: () => number, take: (entry: EntryCursor) => T) {
-    const { control, positions } = this.#store;
+  find(run: KeyRun, nowMs: () => number): void {
+    const { control } = this.#store;
     // While the store is being filled, leave the read to the thread that owns the store. A read here has to retry after
     // each concurrent change, so it would hardly ever succeed.
-    if (Atomics.load(control, openAt) === 0) return undefined;
-    for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
+    for (let attempt = 0; attempt < attemptsMax && Atomics.load(control, openAt) !== 0; attempt += 1) {
       const version = this.#steadyVersion();
       if (version === undefined) continue;
       const opening = Atomics.load(control, openAt);
-      if (opening === 0) return undefined;
+      if (opening === 0) break;
       if (opening !== this.#opening) {
         this.#opening = opening;
         this.topicId = topicIdBytesOf(control).toString('latin1').replaceAll('\0', '');
       }
       try {
         if (Atomics.load(control, newsAt) !== this.#receivedNewsCount) this.#receiveNews();
-        const entry = this.#find(bytes, start, end);
-        // Check for a concurrent change before `take` copies the value, because such a change may have garbled the
-        // value's length.
+        run.lookUp(this.#hash, this, this, this.#entry, nowMs);
+        // Check for a concurrent change before the entries are copied, because it may have garbled their lengths.
         if (this.#hasChanged(version)) continue;
-        if (entry === undefined || entry.isTombstone) return undefined;
-        if (entry.droppableAtMs !== Number.POSITIVE_INFINITY && !entry.isLive(nowMs())) return undefined;
-        // The main thread stores a record before it advances the partition's shared position. So that position may not
-        // yet include the record just found.
-        this.position = Math.max(positions[entry.partition] ?? 0, entry.offset + 1);
-        const taken = take(entry);
-        if (!this.#hasChanged(version)) return taken;
+        const copied = copies.take(run, this, this.#store.positions);
+        if (this.#hasChanged(version)) continue;
+        run.states.fill(keyStates.unusual, copied, run.count);
+        run.pointInto(copies, this.#entry);
+        return;
       } catch (error) {
         if (!this.#hasChanged(version)) throw error;
       }
     }
-    return undefined;
+    run.giveUp();
+  }
+
+  /** Returns the position that the store had reached in the partition of key i, at the moment of the last `find`. */
+  positionAt(i: number): number {
+    return copies.positions[i]!;
+  }
+
+  slotsOf(hash: number): Int32Array {
+    return this.#directory[(hash >>> 1) >>> (31 - this.#directoryBits)]!;
+  }
+
+  chunkOf(reference: number): Chunk {
+    return this.#chunks[reference >>> this.#chunkBits]!;
+  }
+
+  positionOf(reference: number): number {
+    return (reference & ((1 << this.#chunkBits) - 1)) * granuleBytes;
   }
 
   /** Whether the store is so old that an answer has to state its age, which only the store's own thread knows. */
@@ -128,31 +174,6 @@ export class SharedReader {
   #hasChanged(version: number): boolean {
     Atomics.add(this.#fence, 0, 1);
     return Atomics.load(this.#store.control, versionAt) !== version;
-  }
-
-  /**
-   * Looks up the key's entry in the hash table. The number of probes is limited, because a concurrent change could
-   * otherwise make the loop endless.
-   */
-  #find(bytes: Buffer, start: number, end: number): EntryCursor | undefined {
-    const hash = this.#hash(bytes, start, end);
-    const slots = this.#directory[(hash >>> 1) >>> (31 - this.#directoryBits)]!;
-    const mask = slots.length - 1;
-    for (let at = (hash << 1) & mask, left = slots.length; left > 0; at = (at + 2) & mask, left -= 2) {
-      const reference = slots[at + 1]! >>> 0;
-      if (reference === 0) return undefined;
-      if (slots[at] === hash && this.#hasKey(reference, bytes, start, end)) return this.#entry;
-    }
-    return undefined;
-  }
-
-  #hasKey(reference: number, bytes: Buffer, start: number, end: number): boolean {
-    const chunk = this.#chunks[reference >>> this.#chunkBits]!;
-    const entry = this.#entry;
-    entry.read(chunk, (reference & ((1 << this.#chunkBits) - 1)) * granuleBytes);
-    if (entry.keyEnd - entry.keyStart !== end - start) return false;
-    for (let i = entry.keyStart, j = start; j < end; i += 1, j += 1) if (chunk.bytes[i] !== bytes[j]) return false;
-    return true;
   }
 
   #receiveNews(): void {

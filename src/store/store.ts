@@ -1,7 +1,7 @@
-import type { Memory } from './chunk-arena.ts';
 import type { Copy } from './copies.ts';
 import type { Drops, Forgetting } from './drops.ts';
 import type { ExpiryTimes } from './expiry-times.ts';
+import type { KeyRun } from './key-run.ts';
 import type { Listeners } from './listeners.ts';
 import type { RecordView, StoredValue } from './record-types.ts';
 import type { Rows } from './rows.ts';
@@ -34,6 +34,9 @@ export interface Store {
    * the key has no value; `look` tells why. It calls `nowMs` only if the value may expire.
    */
   view(key: Buffer, nowMs: () => number): ValueView | undefined;
+
+  /** Finds the records of all keys of a run, at one moment. Clients' reads use this call. */
+  find(run: KeyRun, nowMs: () => number): void;
 
   /** Returns the last record of the key in each partition, the winning copy first. */
   copies(key: Buffer, nowMs: number, withValues?: boolean): readonly KeyCopy[];
@@ -300,8 +303,6 @@ export type { Memory } from './chunk-arena.ts';
 /** A value in the memory of the store. */
 export interface ValueView {
   readonly valueBytes: number;
-  readonly hasContentType: boolean;
-  copyValue(to: Memory, at: number): void;
   /** Copies the value and its version out of the store. If `withValue` is false, the copied value is empty. */
   copy(withValue?: boolean): StoredValue;
 }

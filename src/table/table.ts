@@ -4,11 +4,13 @@ import type { HeaderList } from '../kafka/log.ts';
 import { Relations } from '../query/include-plan.ts';
 import type { NamedView } from '../query/named-view.ts';
 import type { Clock } from '../runtime/clock.ts';
-import { BitacoraError } from '../runtime/errors.ts';
+import { BitacoraError, orError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import { getOrAdd } from '../runtime/maps.ts';
 import { type Trouble, trouble } from '../runtime/troubles.ts';
+import { nextTurn } from '../runtime/turns.ts';
 import { withCommas } from '../runtime/with-commas.ts';
+import { KeyRun, keyStates } from '../store/key-run.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import { Columns } from './columns/columns.ts';
 import { type Consistency, local, sessionAfter, timed } from './consistency.ts';
@@ -22,7 +24,7 @@ import { ViewChecks } from './execute/view-checks.ts';
 import { History } from './history/history.ts';
 import type { Partitioning } from './homes.ts';
 import { FieldIndexes, type IndexList } from './index/field-indexes.ts';
-import { checkKey } from './key-limits.ts';
+import { checkKey, keyBytesMax } from './key-limits.ts';
 import { Keys, RecordKeys } from './keys/keys.ts';
 import { KeysByValue } from './keys/keys-by-value.ts';
 import type { WatchedRows } from './keys/row-watch.ts';
@@ -54,7 +56,7 @@ import { SizeLimit } from './write/size-limit.ts';
 import { Writes, type WritesOptions } from './write/writes.ts';
 
 export type { HeaderList } from '../kafka/log.ts';
-export type { KeyRange, Memory, ScanPage, StoredValue, ValueView } from '../store/store.ts';
+export type { KeyRange, Memory, ScanPage, StoredValue } from '../store/store.ts';
 export type { Consistency } from './consistency.ts';
 export type { QueryResult } from './execute/result.ts';
 export type { IndexList } from './index/field-indexes.ts';
@@ -93,6 +95,11 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
 
 /** The results of reading many keys. Each item is a reading, or the error with which that key's read failed. */
 export type Readings = readonly (Reading | BitacoraError)[];
+
+/** The run of the methods that are given keys as Buffers. None of them calls other code while it uses the run. */
+const ownRun = new KeyRun();
+/** A read of more keys lets other requests run first. */
+const keysAtOnceMax = 1_024;
 
 /**
  * One topic as a map: keys and values in bytes, with versions. Every method throws or rejects with a `BitacoraError`.
@@ -447,9 +454,37 @@ export class Table implements Service {
     return this.replica.partitions === undefined ? undefined : this.#parts.store.view(key, this.#nowMs);
   }
 
+  /** Finds the keys of a run in memory, for a local read. A key stays unknown only if other nodes may know more. */
+  find(run: KeyRun): void {
+    const { store, replica } = this.#parts;
+    if (replica.partitions === undefined) {
+      run.giveUp();
+      return;
+    }
+    store.find(run, this.#nowMs);
+    const { states, starts, ends } = run;
+    let isAbsent: boolean | undefined;
+    for (let i = 0; i < run.count; i += 1) {
+      if (states[i] !== keyStates.unknown) continue;
+      const length = ends[i]! - starts[i]!;
+      isAbsent ??= replica.hasCaughtUp && !this.#lookups?.mayAsk;
+      if (length === 0 || length > keyBytesMax) states[i] = keyStates.unusual;
+      else if (isAbsent) states[i] = keyStates.absent;
+    }
+  }
+
+  /** Returns the partition to report for a key of a run that is found or absent. */
+  partitionAt(run: KeyRun, i: number): number {
+    return run.references[i] === 0 ? this.#partitionOf(run.keyAt(i)) : run.entry(i).partition;
+  }
+
   /** Returns the value in memory, with its version. Returns undefined if memory has no value; call `read` then. */
   recall(key: Buffer): Reading | undefined {
-    const found = this.view(key)?.copy();
+    ownRun.begin(key);
+    ownRun.add(0, key.length);
+    this.find(ownRun);
+    const found = ownRun.states[0] === keyStates.found ? ownRun.entry(0).copy() : undefined;
+    ownRun.end();
     return found && readingOf(found, 0, this.replica);
   }
 
@@ -480,17 +515,8 @@ export class Table implements Service {
     valueBytesMax: number,
     reserve?: ReserveValues,
   ): Promise<Readings> {
-    const { store, replica, clock } = this.#parts;
-    const reached = new Map<number | undefined, Promise<void>>();
-    const waiting = consistency.level === 'local' ? consistency : timed(consistency, this);
-    const askedRoom = new ValueRoom(valueBytesMax);
-    const asked = await inSlices(keys, (key) =>
-      errorAsAnswer(async () => {
-        const scope = this.#scopeOf(key, consistency);
-        if (waiting.level !== 'local') await getOrAdd(reached, scope, () => this.reads.reach(waiting, scope));
-        return this.view(key) === undefined ? askedRoom.admit(await this.#readNow(key, consistency)) : undefined;
-      }),
-    );
+    const { store, replica } = this.#parts;
+    const asked = await this.#waitFor(keys, consistency, valueBytesMax);
     await this.#catchUpWith(asked);
     const reserving = reserve?.(keys.filter((_, i) => !(asked[i] instanceof BitacoraError)));
     if (reserving !== undefined) {
@@ -499,20 +525,63 @@ export class Table implements Service {
       await reserving;
       if (positions.clearedAtMs !== clearedAtMs) throw notCaughtUp('The read could return old values.');
     }
-    const nowMs = clock.nowMs();
     const room = new ValueRoom(valueBytesMax);
-    return keys.map((key, i) => {
-      const before = asked[i];
-      if (before instanceof BitacoraError) return before;
-      if (replica.partitions === undefined) return notYet(replica, 'not_caught_up');
-      const view = store.view(key, () => nowMs);
-      if (view !== undefined) return room.take(view.valueBytes) ?? readingOf(view.copy(valueBytesMax > 0), 0, replica);
-      const gone = store.look(key, nowMs);
-      if (gone !== undefined) return readingOf(gone, 0, replica);
-      if (before !== undefined) return room.admit(before);
-      if (!replica.hasCaughtUp) return notCaughtUp('No peer was asked.');
-      return readingOf(undefined, this.#partitionOf(key), replica);
+    ownRun.beginWith(keys);
+    store.find(ownRun, this.#nowMs);
+    try {
+      return keys.map((key, i) => {
+        const before = asked[i];
+        if (before instanceof BitacoraError) return before;
+        if (replica.partitions === undefined) return notYet(replica, 'not_caught_up');
+        if (ownRun.states[i] !== keyStates.unknown) {
+          const entry = ownRun.entry(i);
+          if (ownRun.states[i] === keyStates.absent) return readingOf(entry.partition, 0, replica);
+          return room.take(entry.valueBytes) ?? readingOf(entry.copy(valueBytesMax > 0), 0, replica);
+        }
+        if (before !== undefined) return room.admit(before);
+        if (!replica.hasCaughtUp) return notCaughtUp('No peer was asked.');
+        return readingOf(undefined, this.#partitionOf(key), replica);
+      });
+    } finally {
+      ownRun.end();
+    }
+  }
+
+  /**
+   * Waits for the consistency, and asks peers for the keys of which memory has no record. Returns the error or the
+   * peers' reading of each such key.
+   */
+  async #waitFor(
+    keys: readonly Buffer[],
+    consistency: Consistency,
+    valueBytesMax: number,
+  ): Promise<(Reading | BitacoraError | undefined)[]> {
+    const asked = new Array<Reading | BitacoraError | undefined>(keys.length).fill(undefined);
+    const waiting = consistency.level === 'local' ? consistency : timed(consistency, this);
+    const scopes = new Map<number | undefined, number[]>();
+    for (const [i, key] of keys.entries()) {
+      const scope = orError(() => this.#scopeOf(key, consistency));
+      if (scope instanceof BitacoraError) asked[i] = scope;
+      else if (waiting.level !== 'local') getOrAdd(scopes, scope, () => []).push(i);
+    }
+    if (waiting.level !== 'local') {
+      const reach = async ([scope, places]: [number | undefined, number[]]): Promise<void> => {
+        const failure = await errorAsAnswer(() => this.reads.reach(waiting, scope));
+        if (failure instanceof BitacoraError) for (const i of places) asked[i] = failure;
+      };
+      await Promise.all([...scopes].map(reach));
+    }
+    if (keys.length > keysAtOnceMax) await nextTurn();
+    ownRun.beginWith(keys);
+    this.find(ownRun);
+    const missing: number[] = [];
+    for (let i = 0; i < keys.length; i += 1) if (!asked[i] && ownRun.states[i] === keyStates.unknown) missing.push(i);
+    ownRun.end();
+    const room = new ValueRoom(valueBytesMax);
+    await inSlices(missing, async (i) => {
+      asked[i] = await errorAsAnswer(async () => room.admit(await this.#readNow(keys[i]!, consistency)));
     });
+    return asked;
   }
 
   /**

@@ -8,6 +8,7 @@ import type { Filter } from '../query/filter.ts';
 import type { BoundView, InnerPath, NamedView } from '../query/named-view.ts';
 import type { Place } from '../query/order.ts';
 import type { Query } from '../query/query.ts';
+import { hasPrefixAt } from '../store/key-run.ts';
 import type { Rows } from '../store/rows.ts';
 import type { StoredValue } from '../store/store.ts';
 
@@ -295,10 +296,4 @@ export function beginsWith(key: Buffer, prefix: Buffer): boolean {
 
 export function hasPrefix({ chunk, keyStart, keyEnd }: RowBytes, prefix: Buffer): boolean {
   return hasPrefixAt(chunk.bytes, keyStart, keyEnd, prefix);
-}
-
-export function hasPrefixAt(bytes: Buffer, start: number, end: number, prefix: Buffer): boolean {
-  if (end - start < prefix.length) return false;
-  for (let i = 0; i < prefix.length; i += 1) if (bytes[start + i] !== prefix[i]) return false;
-  return true;
 }

@@ -131,6 +131,18 @@ export class FrameReader {
     }
   }
 
+  /** Returns the body of the latest frame, together with the unread input if that follows it in memory. */
+  withRest(body: Buffer): Buffer {
+    const input = this.#input;
+    const isBefore = body.buffer === input.buffer && body.byteOffset + body.length === input.byteOffset + this.#at;
+    return isBefore && body.length <= this.#at ? input.subarray(this.#at - body.length) : body;
+  }
+
+  /** Leaves out whole frames, which the caller has read in the result of `withRest`. */
+  skip(bytes: number): void {
+    this.#at += bytes;
+  }
+
   /** Drops the chunk after it has been read. Keeping it would cost an idle connection 64 KiB. */
   #releaseInput(): undefined {
     this.#input = nothing;

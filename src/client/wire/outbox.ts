@@ -71,7 +71,7 @@ export class Outbox {
       end = type.encode(value, slab.buffer, slab.filled + before);
     }
     writeFrameHead(slab.buffer, slab.filled, serial, end - slab.filled - frameOverheadBytes);
-    prefix.copy(slab.buffer, slab.filled + frameOverheadBytes);
+    slab.buffer.set(prefix, slab.filled + frameOverheadBytes);
     const bytes = end - slab.filled;
     slab.filled = end;
     return bytes;

@@ -23,6 +23,7 @@ import { certificateOf } from '../tls.ts';
 import { namedTopic, writeToOtherTopic } from '../topic-in-positions.ts';
 import { httpRefusal } from '../wrong-port.ts';
 import type { CallMemory } from './call-memory.ts';
+import { GetRuns } from './get-runs.ts';
 import type { CallMetrics, CloseReason } from './metrics.ts';
 import { PendingResponses } from './pending-responses.ts';
 import { type Handshakes, LongPoll, type Method, type Methods, StartedCall } from './protocols.ts';
@@ -132,6 +133,7 @@ export class Connection {
   readonly #options: ConnectionOptions;
   readonly #reader: FrameReader;
   readonly #outbox: Outbox;
+  readonly #gets: GetRuns;
   readonly #pendingResponses = new PendingResponses();
   /** The messages of the client's protocol. They are undefined until the handshake has succeeded. */
   #methods: Methods | undefined;
@@ -197,6 +199,7 @@ export class Connection {
     this.#options = options;
     this.#reader = new FrameReader(limits.messageBytesMax);
     this.#outbox = new Outbox(socket, slab);
+    this.#gets = new GetRuns(this.#reader, this.#outbox);
     this.#credentials = certificateOf(socket);
     this.#held = connectionHolding(options.memory, options.logger, {
       port: 'Avro',
@@ -437,6 +440,7 @@ export class Connection {
       tables = this.#enter(handler.needs);
       if (refusal !== undefined) throw refusal;
       this.#isWriting ||= handler.needs === 'write';
+      const parametersAt = walk.at;
       const parameters = method.parametersAt(walk) as { readonly table?: string | null };
       if (this.#drainingSinceMs !== undefined) {
         throw new BitacoraError('shutting_down', 'The node is shutting down; send the call to another one.');
@@ -447,6 +451,9 @@ export class Connection {
       if (this.#wantsTopicIds) heads = headsOf(named);
       const isRefused = this.#topicId !== undefined && named.isOtherTopic(this.#topicId);
       if (isRefused && handler.needs === 'write') throw writeToOtherTopic();
+      const mayRun =
+        !isRefused && handshake === undefined && method.beginsWithKey && handler.isAtOnce?.(parameters, named);
+      if (mayRun && this.#answerGets(serial, new Walk(body, parametersAt), named, heads)) return;
       const pendingOf = (result: unknown) => (result instanceof StartedCall ? result.response : result);
       value = tracedCall(
         `avro ${name}`,
@@ -484,6 +491,19 @@ export class Connection {
       (error: unknown) =>
         this.#finishCall(user, requestBytes, () => this.#respondFailure(serial, sent, known, error, table, heads)),
     );
+  }
+
+  /** Answers a call of `get`, and those like it that follow. `walk` is at its key. Returns whether it has. */
+  #answerGets(serial: number, walk: Walk, table: TableApi, { succeeded: head }: Heads): boolean {
+    const { access, metrics } = this.#options;
+    const { bytes: body, at: lengthAt } = walk;
+    const keyStart = walk.lengthPrefixed();
+    const isAlone = access?.limitsRequests(this.#credentials) ?? false;
+    const calls = this.#gets.answer({ serial, body, lengthAt, keyStart, keyEnd: walk.at, table, head, isAlone });
+    if (calls === 0) return false;
+    metrics.count('get', 'ok', calls);
+    this.#work += Math.floor(this.#gets.bytes / responseBytesPerWorkUnit);
+    return true;
   }
 
   /**

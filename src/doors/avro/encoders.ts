@@ -1,10 +1,12 @@
 import type { Encoder } from '../../client/wire/outbox.ts';
 import { shownType } from '../../formats/kept/row-note.ts';
 import { BitacoraError, errorTable } from '../../runtime/errors.ts';
-import type { RangeScan } from '../../table/api/table-api.ts';
+import { type KeyRun, keyStates } from '../../store/key-run.ts';
+import type { RangeScan, TableApi } from '../../table/api/table-api.ts';
 import {
   type ChangePage,
   formatWatchPosition,
+  type Memory,
   type Reading,
   type ScanPage,
   type StoredValue,
@@ -40,6 +42,40 @@ export const readingEncoder: Encoder<WithTopic<Reading>> = {
     return missing > 0 ? -missing : writeReading(buffer, start, reading);
   },
 };
+
+/** Encodes the Avro type `Reading` for a key of a run that is found or absent. The value is the key's index. */
+export class RunEncoder implements Encoder<number> {
+  readonly #run: KeyRun;
+  readonly #reads: TableApi['reads'];
+  readonly #topic: string | undefined;
+  #memory: Memory | undefined;
+
+  constructor(run: KeyRun, reads: TableApi['reads'], topic: string | undefined) {
+    this.#run = run;
+    this.#reads = reads;
+    this.#topic = topic;
+  }
+
+  encode(key: number, bytes: Buffer, start: number): number {
+    const run = this.#run;
+    const entry = run.states[key] === keyStates.found ? run.entry(key) : undefined;
+    const storedBytes = entry === undefined ? 0 : entry.valueBytes + utf8BytesMax * (entry.contentType?.length ?? 0);
+    const missing = overheadBytesMax + storedBytes + topicBytesMax(this.#topic) - (bytes.length - start);
+    if (missing > 0) return -missing;
+    let at = start;
+    bytes[at++] = entry === undefined ? firstBranch : secondBranch;
+    if (entry !== undefined) {
+      if (this.#memory?.bytes !== bytes) {
+        this.#memory = { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
+      }
+      at = writeLong(bytes, at, entry.valueBytes);
+      run.copyValue(key, this.#memory, at);
+      at = writeVersion(bytes, at + entry.valueBytes, entry);
+    }
+    const partition = entry?.partition ?? this.#reads.partitionAt(run, key);
+    return writePlace(bytes, at, 'log', partition, this.#reads.position(partition), this.#topic);
+  }
+}
 
 /**
  * Returns the encoder for `array<union { Reading, Failure }>`, the response of `multiGet`. To save memory, values are
@@ -195,8 +231,20 @@ function writeReading(
   let at = start;
   buffer[at++] = found === undefined ? firstBranch : secondBranch;
   if (found !== undefined) at = writeVersion(buffer, writeLatin1(buffer, at, found.latin1), found);
-  buffer[at++] = source === 'log' ? 0 : 2;
-  return writeTopic(buffer, writeLong(buffer, writeLong(buffer, at, partition), position), topic);
+  return writePlace(buffer, at, source, partition, position, topic);
+}
+
+/** Writes the fields that follow the value in the Avro type `Reading`. */
+function writePlace(
+  buffer: Buffer,
+  start: number,
+  source: Reading['source'],
+  partition: number,
+  position: number,
+  topic: string | undefined,
+): number {
+  buffer[start] = source === 'log' ? 0 : 2;
+  return writeTopic(buffer, writeLong(buffer, writeLong(buffer, start + 1, partition), position), topic);
 }
 
 function writeTopic(buffer: Buffer, start: number, topic: string | undefined): number {
@@ -248,8 +296,9 @@ function writeLong(buffer: Buffer, start: number, value: number): number {
   let rest = value < 0 ? -2 * value - 1 : 2 * value;
   // Bit operators are much faster but work on only 32 bits, so this loop divides until the rest fits.
   while (rest > 0x7fff_ffff) {
-    buffer[at++] = (rest % 128) | 0x80;
-    rest = Math.floor(rest / 128);
+    const high = Math.floor(rest / 128);
+    buffer[at++] = (rest - 128 * high) | 0x80;
+    rest = high;
   }
   while (rest > 0x7f) {
     buffer[at++] = (rest & 0x7f) | 0x80;

@@ -86,6 +86,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
     handlers: {
       get: {
         needs: 'read',
+        isAtOnce: (parameters: ReadParameters, table) => table.reads.isReached(consistencyOf(parameters, table)),
         run: (parameters: ReadParameters & { key: Buffer }, table) => {
           const reading = inSession(parameters, table, (consistency) => table.reads.read(parameters.key, consistency));
           const topic = namedTopic(table);

@@ -42,13 +42,13 @@ export class CallMetrics {
    * Counts a call. `message` must be a message name of the node's protocols, or empty. Otherwise clients could create
    * any number of metric labels.
    */
-  count(message: string, outcome: 'ok' | ErrorCode): void {
+  count(message: string, outcome: 'ok' | ErrorCode, calls = 1): void {
     let outcomes = this.#calls.get(message);
     if (outcomes === undefined) {
       outcomes = new Map();
       this.#calls.set(message, outcomes);
     }
-    outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
+    outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + calls);
   }
 
   closed(reason: CloseReason): void {

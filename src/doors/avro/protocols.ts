@@ -1,4 +1,4 @@
-import type { Type } from 'avsc';
+import type { Type, types } from 'avsc';
 import type { Encoder } from '../../client/wire/outbox.ts';
 import {
   foreignProtocol,
@@ -34,6 +34,9 @@ export interface Handler {
    * stored bytes, can allow that.
    */
   readonly takesViews?: boolean;
+  /** Whether the call reads one key and has nothing to wait for, so that it may begin a run (see `GetRuns`). */
+  // biome-ignore lint/suspicious/noExplicitAny: the parameters have been checked against the message's schema.
+  isAtOnce?(parameters: any, table: TableApi): boolean;
   /**
    * Runs one call. `table` is the table that the parameters name, with the client's rights. Returns the response or a
    * promise of it, and throws or rejects on failure.
@@ -94,6 +97,8 @@ export interface Method {
   readonly responseType: Encoder;
   readonly errorType: Type;
   readonly handler: Handler;
+  /** Whether the first parameter in the client's protocol is the key. */
+  readonly beginsWithKey: boolean;
   readonly failureOf: ServedProtocol['failureOf'];
   /** Reads the call's parameters. Throws a `BitacoraError` if the request is malformed. */
   parametersAt(walk: Walk): unknown;
@@ -161,7 +166,9 @@ export class Methods {
         throw new BitacoraError('request_malformed', `${name}: ${error.message}.`);
       }
     };
-    return { name, responseType, errorType, handler: handlers[name]!, failureOf, parametersAt };
+    const [first] = (theirs.requestType as types.RecordType).fields;
+    const beginsWithKey = first?.name === 'key' && first.type.typeName === 'bytes';
+    return { name, beginsWithKey, responseType, errorType, handler: handlers[name]!, failureOf, parametersAt };
   }
 }
 

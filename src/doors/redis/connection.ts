@@ -9,7 +9,6 @@ import { isTracing, tracedCall } from '../../runtime/tracing.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { Activity, Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { PlainWrite, TableApi } from '../../table/api/table-api.ts';
-import type { ValueView } from '../../table/table.ts';
 import { connectionHolding } from '../connection-holding.ts';
 import { RequestGate } from '../request-gate.ts';
 import { lingerMs } from '../socket-linger.ts';
@@ -22,6 +21,7 @@ import { findCommand, type Served } from './commands.ts';
 import { Refusal } from './data/keyspace.ts';
 import { refused } from './operations.ts';
 import { Pending } from './pending.ts';
+import { ReadRuns } from './read-runs.ts';
 import { ReplyWriter } from './reply-writer.ts';
 import { ProtocolError, type RequestLimits, RequestReader } from './request-reader.ts';
 import { ErrorReply, type Reply, type Version } from './resp.ts';
@@ -88,6 +88,7 @@ export class Connection implements Session {
   #credentials: Credentials | undefined;
   readonly #latestCredentials = (): Credentials | undefined => this.#credentials;
   readonly #replies: ReplyWriter;
+  readonly #reads: ReadRuns;
   readonly #tunnel: Tunnel | undefined;
   #last: { readonly name: Buffer | undefined; readonly found: Served | undefined } = {
     name: undefined,
@@ -132,6 +133,14 @@ export class Connection implements Session {
     this.id = id;
     this.#reader = new RequestReader(limits);
     this.#replies = new ReplyWriter(socket);
+    this.#reads = new ReadRuns({
+      session: this,
+      reader: this.#reader,
+      replies: this.#replies,
+      counts: options.counts,
+      table: () => this.#tableToRead(),
+      isLimited: () => options.access?.limitsRequests(this.#credentials) ?? false,
+    });
     this.#credentials = certificateOf(socket);
     this.#tunnel = Tunnel.of(socket);
     this.#held = connectionHolding(options.memory, options.logger, {
@@ -257,6 +266,25 @@ export class Connection implements Session {
     return tracking?.options.noLoop ? table.telling((record) => tracking.wrote(record)) : table;
   }
 
+  /** Returns the table for a run of reads. It logs no refusal, because the general way does. */
+  #tableToRead(): TableApi | undefined {
+    const { access, tables } = this.#options;
+    try {
+      const table = (access?.enterQuietly(this.#credentials) ?? tables).named(undefined, 'login');
+      table.checkHasBytes();
+      return table;
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** Whether the next reads have nothing to wait for or to join, so that they may be answered as a run. */
+  get #mayRunReads(): boolean {
+    const { queue, isWatching } = this.pending;
+    const isFree = this.#gate.isOpen && !this.#options.memory.isFull;
+    return isFree && this.#next === undefined && this.#changes.length === 0 && queue === undefined && !isWatching;
+  }
+
   /**
    * Whether a reader thread may answer this client's next reads by itself. It may not during writes, CLIENT TRACKING,
    * MULTI or WATCH.
@@ -293,6 +321,14 @@ export class Connection implements Session {
           this.#awaitTurn();
           break;
         }
+        const reading = this.#mayRunReads && this.#reads.answer();
+        if (reading !== false) {
+          this.#requestBeganMs = undefined;
+          if (reading !== true) this.#awaitReplies(reading);
+          else if (this.#reader.isWithinRequest && this.#isTurnOver()) this.#awaitTurn();
+          if (this.#isBusy) break;
+          continue;
+        }
         // A request that has arrived in part goes on, because only its end frees its memory.
         const isNew = this.#next === undefined && this.#requestBeganMs === undefined && this.#reader.isWithinRequest;
         const request = this.#next ?? this.#reader.next();
@@ -322,9 +358,7 @@ export class Connection implements Session {
         }
         if (key !== undefined && this.#addSet(found!, key, request)) continue;
         if (this.#sets !== undefined) this.#writeSets();
-        // Yield to other connections if the time slice is used up. GET skips this check, because reading the clock
-        // would slow it noticeably.
-        if (found?.command.name !== 'get' && this.#isTurnOver()) {
+        if (this.#isTurnOver()) {
           this.#next = request;
           this.#awaitTurn();
           break;
@@ -333,14 +367,8 @@ export class Connection implements Session {
         if (!(reply instanceof Promise)) this.#putInOrder(reply);
         else if (key !== undefined) this.#addChange(found!, key, request, reply);
         else {
-          this.#isBusy = true;
           const failed = (error: unknown): ErrorReply => this.#failureOf(found!, request, error);
-          void reply.catch(failed).then((late) => {
-            this.#isBusy = false;
-            this.#put(late);
-            this.notify();
-            this.#pump();
-          });
+          this.#awaitReplies(reply.catch(failed).then((late) => this.#put(late)));
           break;
         }
       }
@@ -382,6 +410,16 @@ export class Connection implements Session {
     const nowMs = performance.now();
     this.#turnEndMs ??= nowMs + commandsAtOnceMsMax;
     return nowMs > this.#turnEndMs;
+  }
+
+  /** Starts no further command until `written` resolves, which it does when its replies are in the buffer. */
+  #awaitReplies(written: Promise<void>): void {
+    this.#isBusy = true;
+    void written.then(() => {
+      this.#isBusy = false;
+      this.notify();
+      this.#pump();
+    });
   }
 
   #awaitTurn(): void {
@@ -458,7 +496,7 @@ export class Connection implements Session {
     this.#pump();
   }
 
-  #putInOrder(reply: Reply | ValueView): void {
+  #putInOrder(reply: Reply): void {
     if (this.#changes.length === 0) this.#put(reply);
     else this.#changes.addReply(reply);
   }
@@ -476,7 +514,7 @@ export class Connection implements Session {
   }
 
   /** Runs the current request, or queues it after MULTI. Never throws, but the promise may reject. */
-  #begin(found: Served | undefined, args: readonly Buffer[]): Reply | ValueView | Promise<Reply> {
+  #begin(found: Served | undefined, args: readonly Buffer[]): Reply | Promise<Reply> {
     const { excess } = this.#reader;
     if (excess !== undefined) return this.#notQueued(new ErrorReply(`ERR ${excess}. The command was not run`));
     if (found === undefined) return this.#notQueued(this.#unknown(args));
@@ -498,7 +536,7 @@ export class Connection implements Session {
     return reply;
   }
 
-  #run(found: Served, args: readonly Buffer[], counts = false): Reply | ValueView | Promise<Reply> {
+  #run(found: Served, args: readonly Buffer[], counts = false): Reply | Promise<Reply> {
     const { command, run } = found;
     const { tracking } = this;
     try {
@@ -517,8 +555,7 @@ export class Connection implements Session {
 
   async runNow({ command, args }: Request): Promise<Reply> {
     const found = findCommand(command.name)!;
-    // Only GET returns a `ValueView`, and GET never runs through this method.
-    const reply = this.#run(found, args) as Reply | Promise<Reply>;
+    const reply = this.#run(found, args);
     return reply instanceof Promise ? reply.catch((error: unknown) => this.#failureOf(found, args, error)) : reply;
   }
 
@@ -541,9 +578,8 @@ export class Connection implements Session {
     return new ErrorReply('ERR internal: See the log of the node.');
   }
 
-  #put(reply: Reply | ValueView): void {
-    if (typeof reply === 'object' && reply !== null && 'valueBytes' in reply) this.#replies.putValue(reply);
-    else this.#replies.put(reply, this.version);
+  #put(reply: Reply): void {
+    this.#replies.put(reply, this.version);
   }
 
   /**

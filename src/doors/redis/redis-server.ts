@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { keyBytesMax } from '../../table/table.ts';
 import { SocketServer, type SocketServerOptions } from '../socket-server.ts';
-import { getsAt, redisClientsAt } from '../threads/reader-task.ts';
+import { getsAt, manyGetsAt, redisClientsAt } from '../threads/reader-task.ts';
 import { served } from './commands.ts';
 import { Connection, type ConnectionOptions } from './connection.ts';
 import { Shared, type SharedOptions } from './shared.ts';
@@ -64,9 +64,10 @@ export class RedisServer extends SocketServer<Connection> {
 
   /** How often each command was sent. Commands that were never sent are left out. */
   get #commands(): ReadonlyMap<string, number> {
-    const early = this.#threads.reduce((sum, counts) => sum + counts[getsAt]!, 0);
+    const inThreads = (at: number): number => this.#threads.reduce((sum, counts) => sum + counts[at]!, 0);
+    const early: Partial<Record<string, number>> = { get: inThreads(getsAt), mget: inThreads(manyGetsAt) };
     const all = served.map(({ command: { name }, index }): [string, number] => {
-      return [name, this.#shared.counts[index]! + (name === 'get' ? early : 0)];
+      return [name, this.#shared.counts[index]! + (early[name] ?? 0)];
     });
     return new Map(all.filter(([, count]) => count > 0));
   }

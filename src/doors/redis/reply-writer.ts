@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import { wholeLengthMax } from '../../client/wire/pieces.ts';
-import type { Memory, ValueView } from '../../table/table.ts';
+import type { KeyRun } from '../../store/key-run.ts';
+import type { Memory } from '../../table/table.ts';
 import { encodeReply, type Reply, type Version } from './resp.ts';
 
 const bufferBytes = 64 * 1024;
@@ -51,17 +52,9 @@ export class ReplyWriter {
     this.length += text.length;
   }
 
-  /** Appends a reply that holds this value. */
-  putValue(value: ValueView): void {
-    this.length = this.write(value);
-  }
-
-  /**
-   * Writes a reply with this value into the buffer, and returns its end. The reply is sent only if the caller sets
-   * `length` to that end.
-   */
-  write(value: ValueView): number {
-    const { valueBytes } = value;
+  /** Appends a reply with the value of a key that the run has found. */
+  putValue(run: KeyRun, key: number): void {
+    const valueBytes = run.valueLengths[key]!;
     this.#reserve(valueBytes + aroundBytes);
     const { bytes } = this.#buffer;
     let at = this.length;
@@ -74,11 +67,11 @@ export class ReplyWriter {
     }
     bytes[at + 1] = carriageReturn;
     bytes[at + 2] = lineFeed;
-    value.copyValue(this.#buffer, at + 3);
+    run.copyValue(key, this.#buffer, at + 3);
     at += 3 + valueBytes;
     bytes[at] = carriageReturn;
     bytes[at + 1] = lineFeed;
-    return at + 2;
+    this.length = at + 2;
   }
 
   /**

@@ -1,4 +1,6 @@
+import { keyBytesMax } from '../../table/key-limits.ts';
 import { wordsOf } from './inline.ts';
+import type { ReadCommands } from './read-commands.ts';
 
 /** The client has sent bytes that are not a request. Nothing after them can be parsed. */
 export class ProtocolError extends Error {
@@ -194,6 +196,19 @@ export class RequestReader {
     this.#read = 0;
     this.#start = this.#at;
     return args;
+  }
+
+  /** Has `commands` parse the reads that come next, without taking them. It finds none inside a request. */
+  peekReads(commands: ReadCommands, keysMax: number): void {
+    const { argumentBytesMax, requestBytesMax } = this.#limits;
+    const end = this.#missing > 0 ? this.#at : Math.min(this.#end, this.#at + requestBytesMax);
+    commands.parse(this.#input, this.#at, end, keysMax, Math.min(argumentBytesMax, keyBytesMax));
+  }
+
+  /** Takes this many bytes of whole requests, which `peekReads` has found. */
+  skip(bytes: number): void {
+    this.#at += bytes;
+    this.#start = this.#at;
   }
 
   /** Returns the words of an inline command, or undefined if its line is not complete yet. */

@@ -1,5 +1,4 @@
 import type { TableApi } from '../../table/api/table-api.ts';
-import type { ValueView } from '../../table/table.ts';
 import type { Command, Request } from './command.ts';
 import type { Pending } from './pending.ts';
 import type { ErrorReply, Reply, Version } from './resp.ts';
@@ -41,8 +40,7 @@ export interface Call {
 export interface SessionCommand extends Command {
   /**
    * Runs the command outside a transaction or script. Without `run`, the command's entry in `shortcuts` is used, or
-   * else `runAlone`, which calls `apply`. A returned `ValueView` points into the store, so it must be used before any
-   * other code runs.
+   * else `runAlone`, which calls `apply`.
    */
-  readonly run?: (call: Call) => Reply | ValueView | Promise<Reply>;
+  readonly run?: (call: Call) => Reply | Promise<Reply>;
 }

@@ -6,7 +6,7 @@ import type { Written } from '../../table/table.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
 import { ok } from './command.ts';
 import { dataCommands } from './data/data-commands.ts';
-import { showsHash, wrongType } from './data/hash-record.ts';
+import { wrongType } from './data/hash-record.ts';
 import { type ExpiryChange, expiryChangeOf, expiryForms, persistenceOf } from './data/keys.ts';
 import { notAnInteger, overflow } from './data/numbers.ts';
 import { counters, pairsOf, type Swap, swapReply, swaps } from './data/strings.ts';
@@ -17,7 +17,6 @@ import type { Call, SessionCommand } from './session.ts';
 
 type Run = NonNullable<SessionCommand['run']>;
 
-const getCommand = dataCommands.get('get')!;
 const delCommand = dataCommands.get('del')!;
 const additionErrors = { not_integer: notAnInteger, overflow, wrong_type: wrongType } as const;
 /** Kafka's default size limit for a batch, minus room for the framing of its records. */
@@ -51,7 +50,6 @@ const refusalsOfBatch: ReadonlySet<ErrorCode> = new Set([
  * know. The shortcuts avoid these needs where they can.
  */
 export const shortcuts: ReadonlyMap<string, Run> = new Map<string, Run>([
-  ['get', get],
   ['mset', mset],
   ['del', del],
   ['unlink', del],
@@ -93,12 +91,6 @@ export const plainWrites: ReadonlyMap<string, PlainWriteOf> = new Map(
     },
   ]),
 );
-
-function get(call: Call): ReturnType<Run> {
-  const view = call.session.pending.isWatching ? undefined : call.table.reads.view(call.args[0]!);
-  if (view === undefined) return runAlone(call, getCommand);
-  return showsHash(view) ? wrongType : view;
-}
 
 async function set(table: TableApi, name: string, asked: Swap): Promise<Reply> {
   const { key, value, expiresAtMs, onlyIf, returnsOld } = asked;

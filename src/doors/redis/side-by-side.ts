@@ -1,4 +1,3 @@
-import type { ValueView } from '../../table/table.ts';
 import type { Reply } from './resp.ts';
 
 const changesMax = 1_000;
@@ -11,7 +10,7 @@ export interface Change {
    */
   readonly key: number | undefined;
   readonly bytes: number;
-  reply: Reply | ValueView | undefined;
+  reply: Reply | undefined;
 }
 
 /**
@@ -58,7 +57,7 @@ export class SideBySide {
     return change;
   }
 
-  addReply(reply: Reply | ValueView): void {
+  addReply(reply: Reply): void {
     this.#changes.push({ key: undefined, bytes: 0, reply });
   }
 
@@ -74,7 +73,7 @@ export class SideBySide {
    * Removes the finished replies from the front of the queue, and calls `put` with each in order. Stops at the first
    * write that is still running.
    */
-  takeReplies(put: (reply: Reply | ValueView) => void): void {
+  takeReplies(put: (reply: Reply) => void): void {
     const changes = this.#changes;
     this.#isWoken = false;
     let ended = 0;

@@ -80,8 +80,8 @@ async function exec(call: Call): Promise<Reply> {
   if (isWatching && topic !== topicOf(table)) return aborted[session.version];
   session.countRequest();
   const read = queue.flatMap(keysReadBy);
-  // `view` throws for a key that the client may not read, so that such a key is never tracked.
-  if (session.tracking !== undefined) for (const key of read) table.reads.view(key);
+  // A key that the client may not read must never be tracked.
+  if (session.tracking !== undefined) for (const key of read) table.reads.check(key);
   session.tracking?.begins(read);
   const resolved = queue.map((request) => shared.scripts.resolve(request));
   const requests = resolved.filter((each): each is Request => !(each instanceof ErrorReply) && !!each.command.apply);

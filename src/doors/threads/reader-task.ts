@@ -43,9 +43,10 @@ export type ToReaderThread = TunnelNews | 'end keep-alive' | 'drain' | 'stop' | 
 export type FromReaderThread = string | undefined;
 
 /**
- * The indexes of the counters for Redis GETs and Redis connections in a thread's `counts` array. They follow the HTTP
+ * The indexes of the counters for Redis GETs, MGETs and connections in a thread's `counts` array. They follow the HTTP
  * response times.
  */
 export const getsAt = durationsLength;
-export const redisClientsAt = durationsLength + 1;
-export const threadCountsLength = durationsLength + 2;
+export const manyGetsAt = durationsLength + 1;
+export const redisClientsAt = durationsLength + 2;
+export const threadCountsLength = durationsLength + 3;

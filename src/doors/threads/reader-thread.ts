@@ -3,7 +3,7 @@ import { createServer as createTlsServer } from 'node:tls';
 import { parentPort, workerData } from 'node:worker_threads';
 import { plain } from '../../formats/format.ts';
 import type { Credentials } from '../../node/access.ts';
-import { AccessList, allows } from '../../runtime/access.ts';
+import { AccessList, prefixesOf } from '../../runtime/access.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { limitConnections } from '../../runtime/descriptors.ts';
 import { collectGarbageSoon } from '../../runtime/garbage.ts';
@@ -11,19 +11,20 @@ import { loggerTo } from '../../runtime/logger.ts';
 import { listen } from '../../runtime/port.ts';
 import { tuneThread } from '../../runtime/tune-thread.ts';
 import { limitOf } from '../../runtime/user-limits.ts';
-import type { EntryCursor } from '../../store/entry-layout.ts';
+import { KeyRun, keyStates } from '../../store/key-run.ts';
 import { SharedReader } from '../../store/shared-reader.ts';
 import { addDuration } from '../http/request-metrics.ts';
 import { type PlainRead, PlainReads } from '../http/transport/plain-reads.ts';
 import { ResponseWriter } from '../http/transport/response-writer.ts';
 import { WebGuard } from '../http/web-guard.ts';
-import { PlainGets } from '../redis/plain-gets.ts';
+import { ThreadReads } from '../redis/thread-reads.ts';
 import { ServerTls } from '../tls.ts';
 import { namedTopic } from '../topic-in-positions.ts';
 import { Client } from './client.ts';
 import {
   type FromReaderThread,
   getsAt,
+  manyGetsAt,
   type ReaderTask,
   redisClientsAt,
   type ThreadTables,
@@ -44,7 +45,8 @@ const { thread, threads, path, host, counts, accessFile } = task;
 const clock = systemClock;
 // This logger discards its lines, because the main thread watches the same files and logs the same events.
 const logger = loggerTo();
-let tables = new Map<string, Omit<ThreadTables[number], 'store'> & { readonly reader: SharedReader }>();
+type ThreadTable = Omit<ThreadTables[number], 'store'> & { readonly reader: SharedReader };
+let tables = new Map<string, ThreadTable>();
 let firstName = '';
 const accessList = accessFile === undefined ? undefined : new AccessList({ path: accessFile, clock, logger });
 const tls = task.tls && new ServerTls({ ...task.tls, clock, logger });
@@ -74,24 +76,40 @@ function takeTables(list: ThreadTables): void {
 // closed tables in memory.
 takeTables((task.tables as ThreadTables[number][]).splice(0));
 
-function mayRead(credentials: Credentials | undefined, name: string, key: Buffer): boolean {
-  if (accessList === undefined) return true;
-  if (credentials === undefined || !('key' in credentials)) return false;
-  const entry = accessList.find(credentials.key, credentials.name);
-  // A user with a request limit is left to the main thread, because only that thread counts requests.
-  return entry !== undefined && limitOf(entry, 'requests') === undefined && allows(entry, 'read', name, key);
+const nowMs = () => clock.nowMs();
+
+/** Finds the keys of a run that the client may read, and gives up the others. */
+function find(run: KeyRun, { name, reader }: ThreadTable, credentials: Credentials | undefined): void {
+  try {
+    if (accessList !== undefined) {
+      const entry =
+        credentials && 'key' in credentials ? accessList.find(credentials.key, credentials.name) : undefined;
+      // A user with a request limit is left to the main thread, because only that thread counts requests.
+      if (entry === undefined || limitOf(entry, 'requests') !== undefined) {
+        run.giveUp();
+        return;
+      }
+      run.keepWithin(prefixesOf(entry, 'read', name).map((prefix) => Buffer.from(prefix, 'latin1')));
+    }
+    reader.find(run, nowMs);
+  } catch {
+    // The main thread will meet the same error, and report it.
+    run.giveUp();
+  }
 }
 
-const nowMs = () => clock.nowMs();
-const copy = (entry: EntryCursor) => entry.copy();
+const oneKey = new KeyRun();
 
 function recall({ table: name, key, include, credentials }: PlainRead) {
   const table = tables.get(name ?? firstName);
-  if (!table?.isPlain || include !== undefined || !mayRead(credentials, table.name, key)) return undefined;
+  if (!table?.isPlain || include !== undefined) return undefined;
   if (table.reader.isStale(nowMs())) return undefined;
-  const found = table.reader.read(key, 0, key.length, nowMs, copy);
+  oneKey.beginWith([key]);
+  find(oneKey, table, credentials);
+  const found = oneKey.states[0] === keyStates.found ? oneKey.entry(0).copy() : undefined;
+  oneKey.end();
   if (found === undefined) return undefined;
-  const reading = { partition: found.partition, position: table.reader.position, found, source: 'log' as const };
+  const reading = { partition: found.partition, position: table.reader.positionAt(0), found, source: 'log' as const };
   return { key, reading, format: plain, topic: namedTopic(table), topicId: table.reader.topicId };
 }
 
@@ -164,24 +182,18 @@ const redisServer = serve('redis', redisIdleTimeoutMs, (socket, client) => {
   socket.once('close', () => {
     counts[redisClientsAt]! -= 1;
   });
-  const gets = new PlainGets({
+  const reads = new ThreadReads({
     socket,
-    recall: (bytes, start, end, take) => {
-      try {
-        const { name, reader, hasSpellings } = tables.get(firstName)!;
-        if (hasSpellings) return undefined;
-        const mayRespond = accessList === undefined || mayRead(client().credentials, name, bytes.subarray(start, end));
-        return mayRespond ? reader.read(bytes, start, end, nowMs, take) : undefined;
-      } catch {
-        // Leave the request to the main thread, which will hit the same error and report it.
-        return undefined;
-      }
+    find: (run) => {
+      const table = tables.get(firstName)!;
+      if (table.hasSpellings) run.giveUp();
+      else find(run, table, client().credentials);
     },
-    count: () => {
-      counts[getsAt]! += 1;
+    count: (isMany) => {
+      counts[isMany ? manyGetsAt : getsAt]! += 1;
     },
   });
-  return (bytes, mayRespond) => gets.respond(bytes, mayRespond);
+  return (bytes, mayRespond) => reads.respond(bytes, mayRespond);
 });
 
 const port = parentPort!;

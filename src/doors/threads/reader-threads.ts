@@ -18,6 +18,7 @@ import type { RedisServer } from '../redis/redis-server.ts';
 import {
   type FromReaderThread,
   getsAt,
+  manyGetsAt,
   type ReaderTask,
   redisClientsAt,
   type ThreadTables,
@@ -87,7 +88,7 @@ export class ReaderThreads implements Service {
           ? []
           : [
               { labels: { protocol: 'http' }, value: sum(0) },
-              { labels: { protocol: 'redis' }, value: sum(getsAt) },
+              { labels: { protocol: 'redis' }, value: sum(getsAt) + sum(manyGetsAt) },
             ],
       'protocol',
     );

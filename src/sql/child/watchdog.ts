@@ -33,8 +33,8 @@ const program = `
  * needs its own thread, because PGlite blocks the main thread.
  *
  * The thread also reads the ids of canceled jobs from standard input, one on each line. For each, V8's inspector calls
- * `onCancel` on the main thread, in the middle of whatever that is doing. No port is opened for this. `onCancel` returns
- * whether a canceled job is blocking the main thread. If none is, the thread writes a dot to standard output.
+ * `onCancel` on the main thread, in the middle of whatever that is doing. That opens no port. `onCancel`
+ * returns whether a canceled job is blocking the main thread. If none is, the thread writes a dot to standard output.
  */
 export function startWatchdog(bytesMax: number, parentId: number, onCancel: (job: number) => boolean): void {
   Object.assign(globalThis, { [cancelName]: onCancel });

@@ -116,8 +116,9 @@ export class Dialect {
   static async start(postgres: Postgres, instance: DuckDBInstance, bytesMax = Infinity): Promise<Dialect> {
     const connection = await instance.connect();
     const jobs = new Map<number, Cancelable>();
-    for (const scalar of [...fallbackFunctions(postgres, jobs), pathFunction()])
+    for (const scalar of [...fallbackFunctions(postgres, jobs), pathFunction()]) {
       connection.registerScalarFunction(scalar);
+    }
     // Havana and the System V zones are excluded, because PostgreSQL and DuckDB have different rules for them. A test
     // compares all zones.
     const names = `select name from pg_timezone_names() where contains(name, '/') and not regexp_matches(name, 'Havana|SystemV')`;

@@ -1,7 +1,8 @@
+import { plain } from '../../formats/format.ts';
 import type { HeaderList } from '../../kafka/log.ts';
 import type { Hint } from '../../query/hints/field-check.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
-import type { ValueView } from '../../store/store.ts';
+import { BitacoraError, orError } from '../../runtime/errors.ts';
+import { type KeyRun, keyStates } from '../../store/key-run.ts';
 import { type Consistency, linearizable, local, timed } from '../consistency.ts';
 import type { HistoryPage, HistoryRequest } from '../history/history.ts';
 import { Includes } from '../include/includes.ts';
@@ -18,6 +19,7 @@ import { ApiGroup } from './api-group.ts';
 
 /** The estimated memory of a parsed key and its row. */
 const waitingKeyBytes = 400;
+const noKey = Buffer.alloc(0);
 
 /** The result of reading a key, together with the key bytes that were read. */
 export interface Found {
@@ -46,6 +48,52 @@ export interface EachFound {
 
 /** Reads keys for one client. A record outside the client's view is treated as if it did not exist. */
 export class ReadApi extends ApiGroup {
+  /**
+   * Finds the keys of a run in memory, for a local read. It neither waits nor logs, and a key that the client may not
+   * read is only given up. With `text`, the keys are as a client writes them, and the run gets their stored bytes.
+   */
+  find(run: KeyRun, form: 'bytes' | 'text' = 'bytes'): void {
+    const { table, rights } = this;
+    if (rights.named !== undefined || (form === 'text' && table.kind.hasRecords)) {
+      run.giveUp();
+      return;
+    }
+    const view = rights.view('read');
+    const isSpelled = form === 'text' && table.format.key !== plain.key;
+    if (isSpelled) this.#spell(run, view);
+    if (view.granted !== undefined) run.keepWithin(view.granted);
+    table.find(run);
+    if (table.keys.areBytes || !(isSpelled || table.keys.haveSpellings)) return;
+    // The row of a key without a value may be stored under other bytes.
+    for (let i = 0; i < run.count; i += 1) {
+      const isRow = run.states[i] === keyStates.found && (isSpelled || table.keys.isCurrent(run.keyAt(i)));
+      if (!isRow) run.states[i] = keyStates.unusual;
+    }
+  }
+
+  /** Returns the partition to report for a key of a run that is found or absent. */
+  partitionAt(run: KeyRun, i: number): number {
+    return this.table.partitionAt(run, i);
+  }
+
+  /** Returns the next offset that this node applies in the partition. */
+  position(partition: number): number {
+    return this.table.replica.position(partition);
+  }
+
+  /** Whether a read with this consistency has nothing to wait for, so that `find` can answer it. */
+  isReached(consistency: Consistency): boolean {
+    const { level } = consistency;
+    return level === 'local' || (level === 'session' && this.table.reads.isReached(consistency));
+  }
+
+  /** Replaces the texts in a run by the stored bytes of their keys, and gives up those that memory cannot tell. */
+  #spell(run: KeyRun, view: View): void {
+    const keys = Array.from({ length: run.count }, (_, i) => orError(() => this.table.keys.recall(run.keyAt(i), view)));
+    run.beginWith(keys.map((key) => (Buffer.isBuffer(key) ? key : noKey)));
+    for (const [i, key] of keys.entries()) if (!Buffer.isBuffer(key)) run.states[i] = keyStates.unusual;
+  }
+
   /** Reads a row by its key text. Returns a promise only if it has to wait. */
   get(text: Buffer, consistency: Consistency): Found | Promise<Found> {
     const { table } = this;
@@ -203,13 +251,9 @@ export class ReadApi extends ApiGroup {
     });
   }
 
-  /**
-   * Returns the value in memory without copying it, so it is valid only until other code runs. Returns undefined if
-   * memory has no value; call `read` then.
-   */
-  view(key: Buffer): ValueView | undefined {
+  /** Throws `access_denied` unless the client may read the key. */
+  check(key: Buffer): void {
     this.rights.check('read', key);
-    return this.table.keys.isCurrent(key) ? this.table.view(key) : undefined;
   }
 
   /**

@@ -41,7 +41,7 @@ export class ViewReadApi extends ReadApi {
     const { table, rights } = this;
     if (!rights.mayRead || table.kind.hasRecords || !table.replica.hasCaughtUp) return undefined;
     const key = table.keys.recall(text, rights.readable);
-    const stored = key !== undefined && rights.readable.hasKey(key) ? table.view(key)?.copy() : undefined;
+    const stored = key !== undefined && rights.readable.hasKey(key) ? table.recall(key)?.found : undefined;
     if (stored === undefined) return undefined;
     const includes = include === undefined ? undefined : new Includes(include, rights, this.others, true);
     return atOnce(this.#shown(key!, stored, includes && new Inclusion(includes)));

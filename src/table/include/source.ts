@@ -73,7 +73,7 @@ export class Source implements Includable {
     this.checkWhole();
     const key = table.keys.recall(text, view) ?? (yield* awaited(() => this.#keyOf(text, deadline)));
     this.checkWhole();
-    const value = key !== undefined && view.hasKey(key) ? table.view(key)?.copy() : undefined;
+    const value = key !== undefined && view.hasKey(key) ? table.recall(key)?.found : undefined;
     return value && [key!, value];
   }
 

@@ -2,13 +2,14 @@ import type { PartitionEnds, RecordSlices, TopicDescription } from '../../kafka/
 import type { ReadLog } from '../../kafka/read/patience.ts';
 import { BitacoraError, invalidParameters } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
+import { hasPrefixAt } from '../../store/key-run.ts';
 import { asApplied } from '../history/as-applied.ts';
 import { type LogLimits, Meter } from '../log/limits.ts';
 import { describeTopic } from '../log/plan.ts';
 import type { Reservation } from '../memory/allowance.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Table } from '../table.ts';
-import { hasPrefixAt, type View } from '../view.ts';
+import type { View } from '../view.ts';
 import { Cut, type Moment } from './cut.ts';
 import { Histogram } from './histogram.ts';
 import type { Outbox } from './outbox.ts';

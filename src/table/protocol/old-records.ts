@@ -1,6 +1,6 @@
 import type { Appended, RecordSlices } from '../../kafka/log.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
-import { hasPrefixAt } from '../view.ts';
+import { hasPrefixAt } from '../../store/key-run.ts';
 
 // Nodes of release 0.1.0 keep their agreement in the table's own topic, as "old records". Later releases read these
 // records too. They write them only while a node of 0.1.0 is in the cluster, or the side topic cannot be used.

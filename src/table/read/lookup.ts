@@ -352,14 +352,23 @@ export class Lookups {
     );
   }
 
+  /** Whether `find` may ask a peer now. */
+  get mayAsk(): boolean {
+    return this.#isWanted && (this.#current.size > 0 || this.#options.peers.reachable().length > 0);
+  }
+
+  get #isWanted(): boolean {
+    const { policy, replica } = this.#options;
+    return policy === 'always' || (policy === 'behind' && (!replica.hasCaughtUp || replica.isFromSnapshot));
+  }
+
   /**
    * Asks the peers for the key. Returns undefined if no peer is to be asked; this node's memory then decides. Rejects
    * with `not_caught_up` if no usable answer came in time.
    */
   find(key: Buffer, home: number): Promise<Reading> | undefined {
-    const { policy, peers, replica } = this.#options;
-    const isBehind = !replica.hasCaughtUp || replica.isFromSnapshot;
-    if (policy === 'never' || (policy === 'behind' && !isBehind)) return undefined;
+    const { peers } = this.#options;
+    if (!this.#isWanted) return undefined;
     let reading = this.#current.size === 0 ? undefined : this.#current.get(key.toString('latin1'));
     if (reading === undefined) {
       const asked = peers.reachable();

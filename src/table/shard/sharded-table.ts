@@ -1,4 +1,5 @@
 import { BitacoraError, knownError, orThrow } from '../../runtime/errors.ts';
+import type { KeyRun } from '../../store/key-run.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import type { ReserveValues } from '../memory/page-memory.ts';
@@ -77,6 +78,10 @@ export class ShardedTable extends Table {
    */
   override view(): undefined {
     return undefined;
+  }
+
+  override find(run: KeyRun): void {
+    run.giveUp();
   }
 
   /** Reads many keys. Each node answers for up to a thousand keys from one state of its memory. */

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { KeyRun, keyStates } from '../../../src/store/key-run.ts';
 import type { RecordView, Store, StoredValue, StoreSize } from '../../../src/store/store.ts';
 
 export interface RecordMeta {
@@ -15,6 +16,7 @@ export interface RecordMeta {
  * which the next record overwrites: a store that keeps a reference to it is found out.
  */
 export class PlainStore {
+  readonly #run = new KeyRun();
   readonly #store: Store;
   #buffer = Buffer.alloc(4096);
   #start = 0;
@@ -33,11 +35,15 @@ export class PlainStore {
 
   /** Also checks that the store gives the same value without a copy of its own. */
   get(key: Buffer, nowMs: number): StoredValue | undefined {
-    const view = this.#store.view(key, () => nowMs);
-    const bytes = Buffer.alloc(view?.valueBytes ?? 0);
-    view?.copyValue({ bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) }, 0);
+    const run = this.#run;
+    run.beginWith([Buffer.from('another key'), key]);
+    this.#store.find(run, () => nowMs);
+    const isFound = run.states[1] === keyStates.found;
+    const bytes = Buffer.alloc(isFound ? run.valueLengths[1]! : 0);
+    if (isFound) run.copyValue(1, { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) }, 0);
     const found = this.#store.get(key, nowMs);
-    expect(view && bytes.toString('latin1')).to.equal(found?.latin1);
+    expect(isFound ? bytes.toString('latin1') : undefined).to.equal(found?.latin1);
+    expect(this.#store.view(key, () => nowMs)?.copy().latin1).to.equal(found?.latin1);
     return found;
   }
 

@@ -1,5 +1,5 @@
 import { parentPort, workerData } from 'node:worker_threads';
-import type { EntryCursor } from '../../../src/store/entry-layout.ts';
+import { KeyRun, keyStates } from '../../../src/store/key-run.ts';
 import type { SharedStore } from '../../../src/store/share.ts';
 import { SharedReader } from '../../../src/store/shared-reader.ts';
 import {
@@ -49,9 +49,13 @@ const bytes = Buffer.alloc(1024 * 1024);
 const value = { bytes, view: new DataView(bytes.buffer, bytes.byteOffset) };
 const seen: Seen = { right: 0, none: 0, torn: 0, stale: 0, early: 0, half: 0, dangling: 0, thrown: 0 };
 let isTorn = false;
-const take = (entry: EntryCursor): number => {
-  const length = entry.valueBytes;
-  if (length <= valueBytesMax) entry.copyValue(value, 0);
+const run = new KeyRun();
+const take = (): number | undefined => {
+  run.beginWith([key]);
+  reader.find(run, () => 1);
+  if (run.states[0] !== keyStates.found) return undefined;
+  const length = run.valueLengths[0]!;
+  if (length <= valueBytesMax) run.copyValue(0, value, 0);
   return length;
 };
 
@@ -60,7 +64,7 @@ function read(number: number): number | undefined {
   writeKey(key, number);
   let length: number | undefined;
   try {
-    length = reader.read(key, 0, key.length, () => 1, take);
+    length = take();
   } catch (error) {
     const isDangling = error instanceof TypeError && error.message.startsWith('Cannot read properties of undefined');
     seen[isDangling ? 'dangling' : 'thrown'] += 1;

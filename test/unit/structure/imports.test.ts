@@ -75,6 +75,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'expiry.ts',
     'snapshot/',
     'share.ts',
+    'key-run.ts',
     'shared-reader.ts',
     'sorted-texts.ts',
     'rows.ts',

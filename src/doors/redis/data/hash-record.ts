@@ -1,7 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { documentOf, isValid } from '../../../formats/json/bytes.ts';
 import { closingQuote, isJson, itemsOf } from '../../../formats/json/text.ts';
-import type { ValueView } from '../../../table/table.ts';
 import { hashType } from '../../../table/write/write-checks.ts';
 import { ErrorReply } from '../resp.ts';
 import type { Item } from './item.ts';
@@ -29,10 +28,6 @@ const misleadingName = /^(?:[:,]$|base64:)|"/;
 
 export function isHash(item: Pick<Item, 'contentType'> | undefined): boolean {
   return item?.contentType === hashType;
-}
-
-export function showsHash(view: ValueView): boolean {
-  return view.hasContentType && isHash(view.copy(false));
 }
 
 /**

@@ -59,6 +59,7 @@ describe('CLIENT TRACKING', () => {
     const held = new Promise<void>((resolve) => {
       letGo = resolve;
     });
+    rig.table.find = (run) => run.giveUp();
     rig.table.read = async (key, consistency) => {
       const reading = await read.call(rig.table, key, consistency);
       await held;

@@ -298,7 +298,7 @@ describe('a view', () => {
     expect((await send('PUT', '/rpc?table=mine&key=a1', {}, root)).json.code).to.equal('read_only');
     const api = new TableApi(orders.table, undefined, undefined, undefined, orders.table.views.get('mine'));
     const key = Buffer.from('a1');
-    for (const use of [() => api.reads.read(key), () => api.reads.view(key), () => api.checkHasBytes()]) {
+    for (const use of [() => api.reads.read(key), () => api.reads.check(key), () => api.checkHasBytes()]) {
       expect(use).to.throw('is a view');
     }
     expect(await api.reads.readMany([key], local, 1).catch(String)).to.include('is a view');

@@ -3,6 +3,7 @@ import { addOperation, swapOperation } from '../../../../src/doors/redis/operati
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { partitioners } from '../../../../src/kafka/partitioner.ts';
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
+import { KeyRun, keyStates } from '../../../../src/store/key-run.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { topicName } from '../../../../src/table/peers.ts';
 import type { Condition } from '../../../../src/table/table.ts';
@@ -130,7 +131,10 @@ describe('a condition on a row with several spellings', () => {
         produce(agreed, 'old');
         produce(other, null, 1);
         await catchUp();
-        expect([owner.reads.view(bytes(agreed)), await read(agreed)]).to.deep.equal([undefined, undefined]);
+        const run = new KeyRun();
+        run.beginWith([bytes(agreed)]);
+        owner.reads.find(run);
+        expect([run.states[0], await read(agreed)]).to.deep.equal([keyStates.unusual, undefined]);
         expect(await owner.reads.readMany([bytes(agreed)], { level: 'local' }, 100)).to.have.nested.property(
           '[0].found',
           undefined,

@@ -1,44 +1,62 @@
 import type { Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
-import { PlainGets, type PlainGetsOptions } from '../../../../src/doors/redis/plain-gets.ts';
-import type { ValueView } from '../../../../src/table/table.ts';
+import { ThreadReads } from '../../../../src/doors/redis/thread-reads.ts';
+import { ArenaStore } from '../../../../src/store/arena-store.ts';
+import { keyHash } from '../../../../src/store/key-hash.ts';
 
 const command = (...words: string[]) =>
   `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 
-/** Responds to GET of all keys but "none"; the value is the key twice. */
+function readsOf(socket: PassThrough, values: Record<string, string>): ThreadReads {
+  const store = new ArenaStore({ tombstoneRetentionMs: 0, hash: keyHash([1, 2]), ordered: false });
+  for (const [offset, [key, value]] of Object.entries(values).entries()) {
+    const buffer = Buffer.from(key + value);
+    const places = { keyStart: 0, keyEnd: key.length, valueStart: key.length, valueEnd: buffer.length };
+    store.put({
+      buffer,
+      ...places,
+      partition: 0,
+      offset,
+      timestampMs: 0,
+      expiresAtMs: undefined,
+      contentType: undefined,
+    });
+  }
+  return new ThreadReads({ socket: socket as unknown as Socket, find: (run) => store.find(run, () => 0), count() {} });
+}
+
+/** Responds to reads of some keys, whose value is the key twice. */
 function rig() {
   const socket = new PassThrough();
   let replies = '';
   socket.on('data', (bytes: Buffer) => {
     replies += bytes.toString('latin1');
   });
-  const recall: PlainGetsOptions['recall'] = (all, start, end, take) => {
-    const key = all.subarray(start, end);
-    if (key.equals(Buffer.from('none'))) return undefined;
-    const bytes = Buffer.concat([key, key]);
-    const copyValue: ValueView['copyValue'] = (to, at) => void bytes.copy(to.bytes, at);
-    return take({ valueBytes: bytes.length, copyValue } as ValueView);
-  };
-  const gets = new PlainGets({ socket: socket as unknown as Socket, recall, count: () => {} });
+  const gets = readsOf(socket, Object.fromEntries(['a', 'b', 'bcd', 'e\r\nf'].map((key) => [key, key + key])));
   const settled = () => new Promise((resolve) => setImmediate(resolve));
   return { gets, replies: async () => settled().then(() => replies) };
 }
 
 describe('GET in a reader thread', () => {
   it('is found wherever the bytes are cut', async () => {
-    const bytes = Buffer.from(command('GET', 'a') + command('get', 'bcd') + command('GET', 'e\r\nf'));
+    const bytes = Buffer.from(
+      command('GET', 'a') + command('get', 'bcd') + command('mGet', 'a', 'b') + command('GET', 'e\r\nf'),
+    );
     for (let cut = 0; cut <= bytes.length; cut += 1) {
       const { gets, replies } = rig();
       expect(gets.respond(bytes.subarray(0, cut), true)).to.equal(undefined);
       expect(gets.respond(bytes.subarray(cut), true)).to.equal(undefined);
-      expect(await replies()).to.equal('$2\r\naa\r\n$6\r\nbcdbcd\r\n$8\r\ne\r\nfe\r\nf\r\n');
+      expect(await replies()).to.equal(
+        '$2\r\naa\r\n$6\r\nbcdbcd\r\n*2\r\n$2\r\naa\r\n$2\r\nbb\r\n$8\r\ne\r\nfe\r\nf\r\n',
+      );
     }
   });
 
   const others: Readonly<Record<string, string>> = {
     'a key that is not in memory': command('GET', 'none'),
+    'an MGET with such a key': command('MGET', 'a', 'none'),
+    'a GET of two keys': command('GET', 'a', 'b'),
     'another command': command('SET', 'a', '1'),
     'another command of two words': command('TTL', 'a'),
     'an empty key': command('GET', ''),
@@ -68,15 +86,7 @@ describe('GET in a reader thread', () => {
   });
 
   it('ends with a client that does not take its replies', () => {
-    const socket = new PassThrough();
-    const value = Buffer.alloc(1024 * 1024);
-    const copyValue: ValueView['copyValue'] = (to, at) => void value.copy(to.bytes, at);
-    const view = { valueBytes: value.length, copyValue } as ValueView;
-    const gets = new PlainGets({
-      socket: socket as unknown as Socket,
-      recall: (...call) => call[3](view),
-      count: () => {},
-    });
+    const gets = readsOf(new PassThrough(), { a: 'x'.repeat(1024 * 1024) });
     const rest = gets.respond(Buffer.from(command('GET', 'a').repeat(1_000)), true);
     expect(rest!.length).to.be.above(900 * command('GET', 'a').length);
   });

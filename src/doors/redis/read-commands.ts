@@ -1,0 +1,177 @@
+import { KeyRun, keyStates } from '../../store/key-run.ts';
+import { keyBytesMax } from '../../table/key-limits.ts';
+import { hashType } from './data/hash-record.ts';
+import type { ReplyWriter } from './reply-writer.ts';
+import type { Version } from './resp.ts';
+
+/** The most keys in a run, unless its first command alone has more. */
+export const runKeysMax = 1_024;
+/** A run's replies end after this many bytes of values. An MGET with more takes the general way. */
+export const runBytesMax = 1024 * 1024;
+const commandKeysMax = 4_096;
+const digitsMax = 5;
+const lowerCase = 0x20;
+const [asterisk, dollar, carriageReturn, lineFeed, zero] = [0x2a, 0x24, 0x0d, 0x0a, 0x30];
+const [letterM, letterG, letterE, letterT] = [0x6d, 0x67, 0x65, 0x74];
+const { found, absent, unusual } = keyStates;
+
+/** The results of parsing that are no place in the input. */
+const [other, incomplete] = [-1, -2];
+
+/**
+ * The GETs and MGETs at the start of some input, as a run of keys. Whatever is unusual ends the run, and is left to the
+ * general parser and the general way of a command, which also make all errors.
+ */
+export class ReadCommands {
+  readonly keys = new KeyRun();
+  count = 0;
+  /** Whether the input behind the commands is empty, or may be the beginning of another such command. */
+  isOpen = false;
+  /** Has, for each command, the number of bytes and of keys from the start of the run to the command's end. */
+  readonly byteEnds = new Int32Array(runKeysMax);
+  readonly keyEnds = new Int32Array(runKeysMax);
+  /** Has 1 for each MGET, and 0 for each GET. */
+  readonly areMany = new Uint8Array(runKeysMax);
+  #number = 0;
+
+  /** Parses commands from `bytes[start, end)` until they have `keysMax` keys. No key is longer than `lengthMax`. */
+  parse(bytes: Buffer, start: number, end: number, keysMax = runKeysMax, lengthMax = keyBytesMax): void {
+    const { keys } = this;
+    keys.begin(bytes);
+    this.count = 0;
+    this.isOpen = false;
+    for (let at = start, before = 0; before < keysMax; before = keys.count) {
+      at = this.#command(bytes, at, end, lengthMax);
+      if (at < 0) {
+        keys.count = before;
+        this.isOpen = at === incomplete;
+        return;
+      }
+      this.byteEnds[this.count] = at - start;
+      this.keyEnds[this.count++] = keys.count;
+    }
+  }
+
+  /** Returns the index of a command's first key, which is also the number of keys before it. */
+  firstKeyOf(command: number): number {
+    return command === 0 ? 0 : this.keyEnds[command - 1]!;
+  }
+
+  /** Returns the number of bytes that the first `count` commands take. */
+  bytesOf(count: number): number {
+    return count === 0 ? 0 : this.byteEnds[count - 1]!;
+  }
+
+  /** Returns the end of the commands from `from` on that have no unusual key. */
+  usualEnd(from: number): number {
+    const { states, count } = this.keys;
+    const key = states.subarray(0, count).indexOf(unusual, this.firstKeyOf(from));
+    let end = from;
+    while (end < this.count && (key < 0 || this.keyEnds[end]! <= key)) end += 1;
+    return end;
+  }
+
+  /**
+   * Writes the replies of the first commands, as far as the look-up of `keys` has settled them, and returns their
+   * number. Without a `version`, only values are written. `around` is called for each command, and must call `write`
+   * or return false.
+   */
+  answer(
+    replies: ReplyWriter,
+    version: Version | undefined,
+    around?: (command: number, write: () => void) => boolean,
+  ): number {
+    let valueBytes = 0;
+    for (let command = 0; command < this.count; command += 1) {
+      const bytes = this.#valueBytesOf(command, version !== undefined);
+      if (bytes < 0 || (valueBytes + bytes > runBytesMax && (command > 0 || this.areMany[0] === 1))) return command;
+      valueBytes += bytes;
+      if (around === undefined) this.#write(command, replies, version!);
+      else if (!this.#writeIn(around, command, replies, version!)) return command;
+    }
+    return this.count;
+  }
+
+  /** This is a method of its own, because a closure in a loop allocates for each round even if it is not made. */
+  #writeIn(
+    around: (command: number, write: () => void) => boolean,
+    command: number,
+    replies: ReplyWriter,
+    version: Version,
+  ): boolean {
+    return around(command, () => this.#write(command, replies, version));
+  }
+
+  /** Returns the size of a command's values, or -1 if the run cannot answer it. */
+  #valueBytesOf(command: number, mayLack: boolean): number {
+    const { states, valueLengths, areTyped } = this.keys;
+    let bytes = 0;
+    for (let i = this.firstKeyOf(command); i < this.keyEnds[command]!; i += 1) {
+      const isString = states[i] === found && !(areTyped[i] === 1 && this.keys.entry(i).isOfType(hashType));
+      if (isString) bytes += valueLengths[i]!;
+      else if (!mayLack || states[i] !== absent) return -1;
+    }
+    return bytes;
+  }
+
+  #write(command: number, replies: ReplyWriter, version: Version): void {
+    const { keys } = this;
+    const first = this.firstKeyOf(command);
+    const end = this.keyEnds[command]!;
+    if (this.areMany[command] === 1) replies.putText(`*${end - first}\r\n`);
+    for (let i = first; i < end; i += 1) {
+      if (keys.states[i] === found) replies.putValue(keys, i);
+      else replies.put(null, version);
+    }
+  }
+
+  /** Adds the keys of the command at `start` to the run, and returns its end. */
+  #command(bytes: Buffer, start: number, end: number, lengthMax: number): number {
+    let at = this.#line(bytes, start, end, asterisk);
+    const count = this.#number - 1;
+    if (at >= 0) at = count < 1 || count > commandKeysMax ? other : this.#line(bytes, at, end, dollar);
+    if (at < 0) return at;
+    const isMany = this.#number === 4;
+    if (!isMany && (this.#number !== 3 || count > 1)) return other;
+    if (at + this.#number + 2 > end) return incomplete;
+    if (isMany && (bytes[at++]! | lowerCase) !== letterM) return other;
+    const isGet =
+      (bytes[at]! | lowerCase) === letterG &&
+      (bytes[at + 1]! | lowerCase) === letterE &&
+      (bytes[at + 2]! | lowerCase) === letterT;
+    if (!isGet || !isLineEnd(bytes, at + 3)) return other;
+    at += 5;
+    for (let i = 0; i < count; i += 1) {
+      at = this.#line(bytes, at, end, dollar);
+      if (at < 0) return at;
+      const keyEnd = at + this.#number;
+      if (keyEnd === at || this.#number > lengthMax) return other;
+      if (keyEnd + 2 > end) return incomplete;
+      if (!isLineEnd(bytes, keyEnd)) return other;
+      this.keys.add(at, keyEnd);
+      at = keyEnd + 2;
+    }
+    this.areMany[this.count] = Number(isMany);
+    return at;
+  }
+
+  /** Reads a line such as `$12` into `#number`, and returns its end. */
+  #line(bytes: Buffer, start: number, end: number, type: number): number {
+    if (start === end) return incomplete;
+    if (bytes[start] !== type) return other;
+    let number = 0;
+    let at = start + 1;
+    for (; at < end && bytes[at] !== carriageReturn; at += 1) {
+      const digit = bytes[at]! - zero;
+      if (digit < 0 || digit > 9 || at - start > digitsMax) return other;
+      number = number * 10 + digit;
+    }
+    if (at + 2 > end) return incomplete;
+    this.#number = number;
+    return bytes[at + 1] === lineFeed ? at + 2 : other;
+  }
+}
+
+function isLineEnd(bytes: Buffer, at: number): boolean {
+  return bytes[at] === carriageReturn && bytes[at + 1] === lineFeed;
+}

@@ -1,0 +1,222 @@
+import { type Chunk, copyBytes, type Memory } from './chunk-arena.ts';
+import type { EntryCursor } from './entry-layout.ts';
+import type { KeyHash } from './key-hash.ts';
+
+/** The states of a key in a run. */
+export const keyStates = {
+  /** Memory has no record of the key. Other nodes may have one, so the caller must read it with `readMany`. */
+  unknown: 0,
+  /** The key has a value, which `entry` shows. */
+  found: 1,
+  /** The key has no value. */
+  absent: 2,
+  /** The run cannot tell, for example because the client may not read the key. A read that can wait or fail decides. */
+  unusual: 3,
+} as const;
+
+const { unknown, found, absent, unusual } = keyStates;
+
+/** The memory in which entries lie. A reference is the address of an entry. */
+export interface EntryPlaces {
+  chunkOf(reference: number): Chunk;
+  positionOf(reference: number): number;
+}
+
+/** A hash table, in which slot i has a hash at index 2i and a reference at 2i + 1. */
+export interface HashSlots {
+  slotsOf(hash: number): Int32Array;
+}
+
+const firstCapacity = 256;
+/** The keys of one step of a look-up. Their slots and entries stay in the processor's first cache. */
+const stepKeys = 32;
+const cacheLineBytes = 64;
+const nothing = Buffer.alloc(0);
+
+/**
+ * Keys that lie in one buffer, and what a store has for each. A door fills the run with the keys that one read of its
+ * socket has brought, and reuses it, so a key allocates nothing. The results are valid only until other code runs.
+ */
+export class KeyRun {
+  /** Key i is `bytes[starts[i], ends[i])`. */
+  bytes: Buffer = nothing;
+  count = 0;
+  starts = new Int32Array(firstCapacity);
+  ends = new Int32Array(firstCapacity);
+  /** Has one of `keyStates` for each key. */
+  states = new Uint8Array(firstCapacity);
+  /** Has the reference of each key's latest record, or 0 if the store has none. */
+  references = new Int32Array(firstCapacity);
+  /** Has the size of each value that was found. */
+  valueLengths = new Int32Array(firstCapacity);
+  /** Has 1 for each value that has a content type. */
+  areTyped = new Uint8Array(firstCapacity);
+  /** Has the distance from the start of each value's entry to the value. */
+  #valueOffsets = new Int32Array(firstCapacity);
+  readonly #hashes = new Int32Array(stepKeys + 1);
+  #places: EntryPlaces | undefined;
+  #cursor: EntryCursor | undefined;
+
+  /** Begins a run of the keys, which it copies into one buffer. */
+  beginWith(keys: readonly Buffer[]): void {
+    this.begin(keys.length === 1 ? keys[0]! : Buffer.concat(keys));
+    for (let i = 0, at = 0; i < keys.length; at += keys[i++]!.length) this.add(at, at + keys[i]!.length);
+  }
+
+  begin(bytes: Buffer): void {
+    this.bytes = bytes;
+    this.count = 0;
+  }
+
+  add(start: number, end: number): void {
+    const i = this.count++;
+    if (i === this.starts.length) this.#grow();
+    this.starts[i] = start;
+    this.ends[i] = end;
+    this.states[i] = unknown;
+    this.references[i] = 0;
+  }
+
+  /** Lets go of the input and the store. A run that is kept for reuse would otherwise keep them in memory. */
+  end(): void {
+    this.begin(nothing);
+    this.#places = undefined;
+    this.#cursor = undefined;
+  }
+
+  keyAt(i: number): Buffer {
+    return this.bytes.subarray(this.starts[i], this.ends[i]);
+  }
+
+  /** Returns the record of a key whose reference is not 0. The result is valid only until the next call. */
+  entry(i: number): EntryCursor {
+    const reference = this.references[i]!;
+    const cursor = this.#cursor!;
+    cursor.read(this.#places!.chunkOf(reference), this.#places!.positionOf(reference));
+    return cursor;
+  }
+
+  /** Copies the value of a key that was found. */
+  copyValue(i: number, to: Memory, at: number): void {
+    const reference = this.references[i]!;
+    const start = this.#places!.positionOf(reference) + this.#valueOffsets[i]!;
+    copyBytes(to, at, this.#places!.chunkOf(reference).view, start, this.valueLengths[i]!);
+  }
+
+  /** Leaves all keys to a read that can wait or fail. */
+  giveUp(): void {
+    this.states.fill(unusual, 0, this.count);
+  }
+
+  /** Gives up the keys that begin with none of the prefixes. Call it before the look-up. */
+  keepWithin(prefixes: readonly Buffer[]): void {
+    const { bytes, starts, ends } = this;
+    for (let i = 0; i < this.count; i += 1) {
+      let at = 0;
+      while (at < prefixes.length && !hasPrefixAt(bytes, starts[i]!, ends[i]!, prefixes[at]!)) at += 1;
+      if (at === prefixes.length) this.states[i] = unusual;
+    }
+  }
+
+  /** Says where the entries lie to which `references` point. */
+  pointInto(places: EntryPlaces, cursor: EntryCursor): void {
+    this.#places = places;
+    this.#cursor = cursor;
+  }
+
+  /**
+   * Finds the records of all keys that were not given up. It ends even if another thread changes the store meanwhile,
+   * but may then throw or find nonsense. It calls `nowMs` at most once, and only if a value may expire.
+   */
+  lookUp(hash: KeyHash, table: HashSlots, places: EntryPlaces, cursor: EntryCursor, nowMs: () => number): void {
+    const { bytes, starts, ends, states, references, count } = this;
+    const hashes = this.#hashes;
+    let timeMs: number | undefined;
+    this.pointInto(places, cursor);
+    for (let from = 0; from < count; from += stepKeys) {
+      const to = Math.min(count, from + stepKeys);
+      for (let i = from; i < to; i += 1) hashes[i - from] = hash(bytes, starts[i]!, ends[i]!);
+      if (to - from > 1) this.#prefetch(table, places, to - from);
+      for (let i = from; i < to; i += 1) {
+        if (states[i] === unusual) continue;
+        references[i] = this.#referenceOf(i, hashes[i - from]!, table);
+        if (references[i] === 0) states[i] = unknown;
+        else if (cursor.isTombstone) states[i] = absent;
+        else {
+          const mayExpire = cursor.droppableAtMs !== Number.POSITIVE_INFINITY;
+          if (mayExpire) timeMs ??= nowMs();
+          states[i] = !mayExpire || cursor.isLive(timeMs!) ? found : absent;
+          this.valueLengths[i] = cursor.valueBytes;
+          this.areTyped[i] = Number(cursor.hasContentType);
+          this.#valueOffsets[i] = cursor.valueStart - places.positionOf(references[i]!);
+        }
+      }
+    }
+  }
+
+  /**
+   * Loads the slots, and then the entries, of the first `count` hashes into the processor's cache. The reads of
+   * one loop do not depend on each other, so the processor waits for all of them together.
+   */
+  #prefetch(table: HashSlots, places: EntryPlaces, count: number): void {
+    const hashes = this.#hashes;
+    let sum = 0;
+    for (let i = 0; i < count; i += 1) {
+      const slots = table.slotsOf(hashes[i]!);
+      sum |= slots[(hashes[i]! << 1) & (slots.length - 1)]!;
+    }
+    for (let i = 0; i < count; i += 1) {
+      const hash = hashes[i]!;
+      const slots = table.slotsOf(hash);
+      const mask = slots.length - 1;
+      let at = (hash << 1) & mask;
+      for (let left = 8; left > 0 && slots[at] !== hash && slots[at + 1] !== 0; left -= 1) at = (at + 2) & mask;
+      if (slots[at] !== hash || slots[at + 1] === 0) continue;
+      const { bytes } = places.chunkOf(slots[at + 1]!);
+      const position = places.positionOf(slots[at + 1]!);
+      if (position + 2 * cacheLineBytes >= bytes.length) continue;
+      sum |= bytes[position]! | bytes[position + cacheLineBytes]! | bytes[position + 2 * cacheLineBytes]!;
+    }
+    // The sum is stored, so that the compiler cannot remove the reads.
+    hashes[stepKeys] = sum;
+  }
+
+  /** Returns the reference of key i, and leaves the cursor on its entry. Returns 0 if the table lacks the key. */
+  #referenceOf(i: number, hash: number, table: HashSlots): number {
+    const { bytes } = this;
+    const start = this.starts[i]!;
+    const end = this.ends[i]!;
+    const cursor = this.#cursor!;
+    const slots = table.slotsOf(hash);
+    const mask = slots.length - 1;
+    for (let at = (hash << 1) & mask, left = slots.length; left > 0; at = (at + 2) & mask, left -= 2) {
+      const reference = slots[at + 1]!;
+      if (reference === 0) return 0;
+      if (slots[at] !== hash) continue;
+      cursor.read(this.#places!.chunkOf(reference), this.#places!.positionOf(reference));
+      if (cursor.hasKey(bytes, start, end)) return reference;
+    }
+    return 0;
+  }
+
+  #grow(): void {
+    const grown = <T extends Int32Array | Uint8Array>(old: T, next: T): T => {
+      next.set(old);
+      return next;
+    };
+    const capacity = 2 * this.starts.length;
+    this.starts = grown(this.starts, new Int32Array(capacity));
+    this.ends = grown(this.ends, new Int32Array(capacity));
+    this.references = grown(this.references, new Int32Array(capacity));
+    this.valueLengths = new Int32Array(capacity);
+    this.areTyped = new Uint8Array(capacity);
+    this.#valueOffsets = new Int32Array(capacity);
+    this.states = grown(this.states, new Uint8Array(capacity));
+  }
+}
+
+export function hasPrefixAt(bytes: Buffer, start: number, end: number, prefix: Buffer): boolean {
+  if (end - start < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i += 1) if (bytes[start + i] !== prefix[i]) return false;
+  return true;
+}
