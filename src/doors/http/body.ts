@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import { nextTurn } from '../../runtime/turns.ts';
+import type { RequestHead } from './request-head.ts';
 
 /**
  * After this many chunks of a body, the node concatenates them to save memory, and lets other requests run. A client
@@ -38,7 +39,7 @@ export function noBody(method: string | undefined): BodyLimit {
   return { bytesMax: 0, code: 'body_unexpected', detail };
 }
 
-export function mayHaveBody({ headers }: IncomingMessage): boolean {
+export function mayHaveBody({ headers }: RequestHead): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
 }
 

@@ -9,7 +9,7 @@ import type { RequestHead } from './request-head.ts';
  * or the scheme is unknown.
  */
 export function credentialsOf(
-  { headers, url = '', socket }: RequestHead,
+  { headers, url = '', socket }: Pick<RequestHead, 'headers' | 'url' | 'socket'>,
   authorization = headers.authorization,
 ): Credentials | undefined {
   if (authorization === undefined) return certificateOf(socket);

@@ -4,27 +4,20 @@ import type { Exchange } from './exchange.ts';
 import type { ApiContext, Route } from './operation.ts';
 import { basicChallenge, problemOf } from './problem.ts';
 import { bearerChallenge } from './protected-resource.ts';
-import type { RequestHead } from './request-head.ts';
 import { tableProblem } from './table-problem.ts';
 import { closeAfter } from './transport/malformed.ts';
-import { PlainResponse, type Reply } from './transport/plain-response.ts';
+import { PlainResponse } from './transport/plain-response.ts';
 import { nameTopics } from './transport/response-writer.ts';
 
 /** The error for a method that the route does not have. Its response lists the route's methods in `Allow`. */
 export class MethodNotAllowedError extends BitacoraError {
   readonly allowed: readonly string[];
 
-  constructor(method: string | undefined, path: string, route: Route) {
+  constructor(method: string | undefined, path: string, route: Route<unknown>) {
     const allowed = Object.keys(route).flatMap((each) => (each === 'GET' ? ['GET', 'HEAD'] : each));
     super('method_not_allowed', `${method} is not allowed at ${path}; use ${allowed.join(' or ')}.`);
     this.allowed = allowed;
   }
-}
-
-/** A request on either way, as far as its error response needs it. */
-interface Refused extends Pick<Exchange, 'path' | 'table' | 'methodLabel' | 'webSocket'> {
-  readonly request: RequestHead;
-  readonly response: Reply;
 }
 
 /** Turns the error of any step of a request into the response, and logs it if an operator has to know. */
@@ -36,7 +29,7 @@ export class ErrorResponses {
     this.#api = api;
   }
 
-  send(exchange: Refused, error: unknown): void {
+  send(exchange: Exchange, error: unknown): void {
     const { request, response, path, table, webSocket } = exchange;
     const known = error instanceof BitacoraError ? error : undefined;
     if (known === undefined) {
@@ -70,7 +63,7 @@ export class ErrorResponses {
    * Logs a request that was refused for its origin, because the browser hides the reason from the web page. Any web
    * page can cause such a request, so at most one is logged per minute.
    */
-  #logOrigin({ request }: Refused, { detail }: BitacoraError): void {
+  #logOrigin({ request }: Exchange, { detail }: BitacoraError): void {
     const { clock, logger } = this.#api;
     if (clock.monotonicMs() < this.#nextOriginLineMs) return;
     this.#nextOriginLineMs = clock.monotonicMs() + 60_000;

@@ -1,39 +1,47 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { RequestSpan } from '../../runtime/tracing.ts';
 import type { Holding, User } from '../../runtime/working-memory.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
+import { mayHaveBody } from './body.ts';
 import type { Operation, Route } from './operation.ts';
-import { asksForWebSocket, type LiveSocket } from './transport/live-socket.ts';
+import type { RequestHead } from './request-head.ts';
+import type { LiveSocket } from './transport/live-socket.ts';
+import type { Reply } from './transport/plain-response.ts';
+
+/** The part of an operation that every thread knows. */
+export type Routed = Pick<Operation, 'query' | 'acceptsWebSocket'>;
 
 /** A request on its way through the steps, with what its error response and its metrics need to know. */
-export class Exchange {
-  readonly request: IncomingMessage;
-  readonly response: ServerResponse;
+export class Exchange<Op extends Routed = Operation, Table = TableApi> {
+  readonly request: RequestHead;
+  readonly response: Reply;
+  readonly startedMs: number;
   /** The path and the query, with one character for each byte. */
   readonly url: string;
   /** The URL without its query. */
   readonly path: string;
   /** The route at `path`, or undefined if nothing is served there. */
-  readonly route: Route | undefined;
+  readonly route: Route<Op> | undefined;
   /** The operation that the request asks for, or undefined if the route has none for its method. */
-  readonly operation: Operation | undefined;
+  readonly operation: Op | undefined;
   /** Whether the request is the handshake of a WebSocket that `operation` accepts. */
   readonly isHandshake: boolean;
   /** The client's WebSocket, once its handshake is complete. */
   webSocket: LiveSocket | undefined;
   /** The request's table, once it is found. After a swap, a new look-up by name could find another table. */
-  table: TableApi | undefined;
+  table: Table | undefined;
   /** The client's user, once it has logged in. */
   user: User;
   /** Counts a large body in working memory until the request is over. */
   heldBody: Holding | undefined;
+  span: RequestSpan | undefined;
   isAbandoned = false;
 
-  constructor(request: IncomingMessage, response: ServerResponse, routes: ReadonlyMap<string, Route>) {
+  constructor(request: RequestHead, response: Reply, routes: ReadonlyMap<string, Route<Op>>, startedMs: number) {
     this.request = request;
     this.response = response;
+    this.startedMs = startedMs;
     this.url = urlOf(request);
-    const queryAt = this.url.indexOf('?');
-    this.path = queryAt < 0 ? this.url : this.url.slice(0, queryAt);
+    this.path = request.path ?? this.url.split('?', 1)[0]!;
     this.route = routes.get(this.path);
     this.isHandshake = this.route?.POST?.acceptsWebSocket === true && asksForWebSocket(request);
     const method = request.method === 'HEAD' ? 'GET' : (request.method as keyof Route);
@@ -55,15 +63,19 @@ export class Exchange {
  * Returns the request's URL. If the target has the absolute form `http://host/path`, the host is moved from
  * the URL into the `Host` header (RFC 9112, 3.2.2).
  */
-function urlOf(request: IncomingMessage): string {
+function urlOf(request: RequestHead): string {
   let { url = '' } = request;
   if (!url.startsWith('/')) {
     const [, host, rest = ''] = /^[a-z]+:\/\/(?:[^/?#@]*@)?([^/?#]*)(.*)$/is.exec(url) ?? [];
     if (host !== undefined) {
       url = rest.startsWith('/') ? rest : `/${rest}`;
-      request.url = url;
-      request.headers.host = host;
+      Object.assign(request, { url });
+      Object.assign(request.headers, { host });
     }
   }
   return url;
+}
+
+function asksForWebSocket(request: RequestHead): boolean {
+  return request.method === 'GET' && /^websocket$/i.test(request.headers.upgrade ?? '') && !mayHaveBody(request);
 }

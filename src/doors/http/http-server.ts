@@ -7,15 +7,13 @@ import { onDemand } from '../../runtime/on-demand.ts';
 import type { SqlService } from '../../sql/service.ts';
 import { LiveResults } from '../../table/api/table-api.ts';
 import { Watchers } from './handlers/watchers.ts';
+import { NodeSteps } from './node-steps.ts';
 import { openApi } from './openapi.ts';
 import type { ApiContext, NodeIdentity, OwnFacts, Routes } from './operation.ts';
-import { plainAnswers } from './plain-answers.ts';
 import { type Durations, RequestMetrics } from './request-metrics.ts';
-import { RequestSteps } from './request-steps.ts';
 import { bodyLimitsFor, routes as nodeRoutes } from './routes.ts';
 import { ConnectionMemory } from './transport/connection-memory.ts';
 import { Connections, type ListenOptions } from './transport/connections.ts';
-import { PlainReads } from './transport/plain-reads.ts';
 import { keepAliveTimeoutMs, ResponseWriter } from './transport/response-writer.ts';
 import { WebGuard } from './web-guard.ts';
 
@@ -25,7 +23,7 @@ export interface Variant {
   readonly routes: Routes;
   /** The largest value. A node takes this limit from its first table, but `explore` starts without tables. */
   readonly valueBytesMax: number;
-  /** Whether plain requests may skip node:http. Reads then also skip `routes`. */
+  /** Whether plain requests may skip node:http. */
   readonly hasShortWay: boolean;
 }
 
@@ -90,7 +88,7 @@ export class HttpServer implements Service {
     const guard = new WebGuard({ nodeId: identity.id, anyHost, allowedOrigins });
     const requestMetrics = new RequestMetrics(metrics);
     this.#requestMetrics = requestMetrics;
-    const handler = new RequestSteps({
+    const handler = new NodeSteps({
       api,
       routes: new Map(Object.entries(routes)),
       bodyLimits: bodyLimitsFor(valueBytesMax),
@@ -98,8 +96,7 @@ export class HttpServer implements Service {
       access,
       requestMetrics,
     });
-    const plainReads = hasShortWay ? new PlainReads({ guard, responses, ...plainAnswers(api, access) }) : undefined;
-    this.#connections = new Connections({ ...options, idleTimeoutMs, handler, plainReads, requestMetrics });
+    this.#connections = new Connections({ ...options, idleTimeoutMs, handler, hasShortWay, requestMetrics });
   }
 
   /** Starts the server. Rejects with a `FatalError` if it cannot listen on its port. */

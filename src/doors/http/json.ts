@@ -8,18 +8,10 @@ import { paced } from '../../runtime/turns.ts';
 import type { HeaderList, StoredValue } from '../../table/table.ts';
 import { headersJson } from './record-headers.ts';
 
+export const jsonField = 'Content-Type: application/json; charset=utf-8\r\n';
+
 export function isJson(contentType: string | undefined): boolean {
   return contentType !== undefined && /^application\/json *(;|$)/i.test(contentType);
-}
-
-/**
- * The partition, offset and timestamp as text. A response needs them several times, and V8 converts numbers to text
- * slowly.
- */
-export type VersionText = readonly [partition: string, offset: string, timestamp: string];
-
-export function versionText({ partition, offset, timestampMs }: StoredValue): VersionText {
-  return [digitsOf(partition), digitsOf(offset), digitsOf(timestampMs)];
 }
 
 const firstDigits = Array.from({ length: 1_000 }, (_, i) => String(i));
@@ -42,7 +34,6 @@ export function digitsOf(number: number): string {
 }
 
 export interface EntryOptions {
-  readonly version?: VersionText;
   /** Where the value came from. Scans leave it out, because they only read this node's memory. */
   readonly source?: 'log' | 'peer';
   /** The topic to show with the version. It is undefined if the topic has the same name as the table. */
@@ -56,13 +47,12 @@ export interface EntryOptions {
 }
 
 /**
- * Returns the JSON of an entry. It concatenates the text by hand, because this is the API's hottest function, and most
- * members are numbers.
+ * Returns the JSON of an entry. It concatenates the text by hand, because scans and queries call it for each row, and
+ * most members are numbers. `putEntry` must give the same.
  */
 export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue, options: EntryOptions): string {
-  const { version: [partition, offset, timestamp] = versionText(stored), source, keysOnly = false, headers } = options;
-  const { expiresAtMs, contentType } = stored;
-  const type = shownType(contentType);
+  const { source, keysOnly = false, headers } = options;
+  const { partition, offset, timestampMs, expiresAtMs, contentType } = stored;
   const { valueJson } = options;
   const value = keysOnly
     ? ''
@@ -73,10 +63,10 @@ export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue,
     `{${format.key.members(key.toString('latin1'))}` +
     (keysOnly ? '' : `,${value}`) +
     (format.deletions === undefined ? '' : unavailableMember(value)) +
-    `,"partition":${partition},"offset":${offset},"timestamp":${timestamp}` +
+    `,"partition":${digitsOf(partition)},"offset":${digitsOf(offset)},"timestamp":${digitsOf(timestampMs)}` +
     topicMember(options.topic) +
     (expiresAtMs === undefined ? '' : `,"expiresAt":${expiresAtMs}`) +
-    (type === undefined ? '' : `,"contentType":${JSON.stringify(type)}`) +
+    typeMember(contentType) +
     (headers === undefined ? '' : `,"headers":${headersJson(headers)}`) +
     (options.more ?? '') +
     (source === undefined ? '}' : `,"source":"${source}"}`)
@@ -88,6 +78,12 @@ export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue,
  */
 export function topicMember(topic: string | undefined): string {
   return topic === undefined ? '' : `,"topic":"${topic}"`;
+}
+
+/** Returns the member `contentType` with a comma before it, or nothing if clients see no type for the stored one. */
+export function typeMember(stored: string | undefined): string {
+  const type = shownType(stored);
+  return type === undefined ? '' : `,"contentType":${JSON.stringify(type)}`;
 }
 
 /** Returns the member `hints` with a comma before it, or nothing if there are none. */

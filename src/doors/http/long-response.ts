@@ -1,8 +1,10 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { PageMemory } from '../../table/api/table-api.ts';
-import { LongList } from './json.ts';
-import type { Call } from './operation.ts';
+import { jsonField, LongList } from './json.ts';
+import type { PlainCall } from './operation.ts';
 import type { FieldText } from './transport/response-writer.ts';
+
+type Call = Pick<PlainCall, 'api' | 'tables' | 'request' | 'response'>;
 
 /** A response up to this size is sent whole, with its length. */
 const wholeBytesMax = 8 * 1024 * 1024;
@@ -24,7 +26,7 @@ export class LongResponse extends LongList {
     super(opening, ',');
     this.#call = call;
     this.#memory = memory;
-    this.#fields = `Content-Type: application/json; charset=utf-8\r\n${fields}`;
+    this.#fields = jsonField + fields;
   }
 
   send(closing: string): void {

@@ -77,6 +77,8 @@ export interface Call<Values = unknown> {
    * The WebSocket on which the request has arrived, if the operation has `acceptsWebSocket`. The response goes there.
    */
   readonly webSocket: LiveSocket | undefined;
+  /** Ends a request whose handler has returned `later`. With an error, it sends that as the response. */
+  end(error?: unknown): void;
 }
 
 /** A request to a `tableOperation`. */
@@ -85,13 +87,18 @@ export interface TableCall<Values = unknown> extends Call<Values> {
   readonly table: TableApi;
 }
 
-/** A request for one key, which may have taken the short way. */
-export interface KeyCall<Values = unknown> extends Pick<TableCall<Values>, 'api' | 'table' | 'values' | 'body'> {
+/** A request to a `plainOperation`, which may have taken the short way. */
+export interface PlainCall<Values = unknown> extends Omit<TableCall<Values>, 'request' | 'response' | 'webSocket'> {
   readonly request: RequestHead;
   readonly response: Reply;
-  /** Sends an error. If it is given, the handler may respond later without returning a promise. */
-  readonly refuse?: (error: unknown) => void;
 }
+
+/** A handler returns this if it will call `end` of its call, which costs less than a promise. */
+export const later = Symbol('later');
+
+/** The result of a handler, and of the steps before it. */
+// biome-ignore lint/suspicious/noConfusingVoidType: most handlers are declared to return void.
+export type Handled = void | typeof later | Promise<unknown>;
 
 export type BodyKind =
   | 'value'
@@ -164,20 +171,20 @@ export interface Operation {
   /** Looks up the request's table, and checks `needs` for it. Only a `tableOperation` has this method. */
   findTable?(tables: ClientTables, values: unknown): TableApi;
   /** Sends the response. If it throws or rejects instead, it must not have sent anything. */
-  handle(call: Call | TableCall): void | Promise<void>;
-  /** Only a `keyOperation` has this method, which is its `handle`. */
-  handlePlain?(call: KeyCall): void | Promise<void>;
+  handle(call: Call | TableCall): Handled;
+  /** Whether requests may take the short way. */
+  readonly isPlain?: true;
 }
 
-export type Route = Readonly<Partial<Record<'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE', Operation>>>;
+export type Route<Op = Operation> = Readonly<Partial<Record<'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE', Op>>>;
 
 /** Routes by their paths. */
 export type Routes = Readonly<Record<string, Route>>;
 
 /** An operation whose handler TypeScript checks against the parameters in `query`. */
-interface Description<P extends Parameters, HandlerCall> extends Omit<Operation, 'findTable' | 'handle'> {
+interface Description<P extends Parameters, HandlerCall> extends Omit<Operation, 'findTable' | 'handle' | 'isPlain'> {
   readonly query: Query<P>;
-  readonly handle: (call: HandlerCall) => void | Promise<void>;
+  readonly handle: (call: HandlerCall) => Handled;
 }
 
 /** Makes an operation that has no table of its own. If its handler uses tables, it must check the rights to them. */
@@ -196,8 +203,8 @@ export function tableOperation<P extends Parameters & { readonly table: Paramete
 }
 
 /** Makes a `tableOperation` whose requests may take the short way. */
-export function keyOperation<P extends Parameters & { readonly table: Parameter<string | undefined> }>(
-  description: Description<P, KeyCall<ValuesOf<P>>>,
+export function plainOperation<P extends Parameters & { readonly table: Parameter<string | undefined> }>(
+  description: Description<P, PlainCall<ValuesOf<P>>>,
 ): Operation {
-  return { ...tableOperation<P>(description), handlePlain: description.handle };
+  return { ...tableOperation<P>(description), isPlain: true };
 }

@@ -1,11 +1,13 @@
 import type { Socket } from 'node:net';
+import type { Credentials } from '../../node/access.ts';
 
-/** These header fields can affect a request for one key. The short way skips others, so its steps cannot name them. */
+/** These header fields can affect a plain request. The short way skips others, so the steps cannot name them. */
 export const keyFieldNames = [
   'host',
   'connection',
   'upgrade',
   'content-length',
+  'transfer-encoding',
   'content-type',
   'content-range',
   'accept',
@@ -22,6 +24,9 @@ export const keyFieldNames = [
   'sec-fetch-dest',
   'x-forwarded-proto',
   'x-forwarded-prefix',
+  'traceparent',
+  'tracestate',
+  'baggage',
 ] as const;
 
 export type KeyFields = { [Name in (typeof keyFieldNames)[number]]?: string | undefined };
@@ -32,6 +37,14 @@ export interface RequestHead {
   readonly url?: string | undefined;
   readonly headers: Readonly<KeyFields>;
   readonly socket: Socket;
+  /** Whether the whole body has arrived. */
+  readonly complete: boolean;
+  /** Only node:http sets this member. */
+  readonly httpVersionMinor?: number;
+  /** Only the short way sets these three members, which node:http's requests leave to the steps. */
+  readonly path?: string;
+  readonly credentials?: Credentials | undefined;
+  readonly body?: Buffer | undefined;
 }
 
 /** Returns the ids of the topics for which the client means its request, or undefined if it names none. */

@@ -17,7 +17,7 @@ import { listSqlTables, runSql, sqlBodyLimit } from './handlers/sql.ts';
 import { pages } from './handlers/status-pages.ts';
 import { watchKeys } from './handlers/watch.ts';
 import { deleteKey, insertRow, patchKey, putKey } from './handlers/write.ts';
-import { type BodyKind, keyOperation, operation, type Routes, tableOperation } from './operation.ts';
+import { type BodyKind, operation, plainOperation, type Routes, tableOperation } from './operation.ts';
 import {
   after,
   asOf,
@@ -114,7 +114,7 @@ const sqlErrors = [
  */
 export const routes: Routes = {
   '/rpc': {
-    GET: keyOperation({
+    GET: plainOperation({
       id: 'get',
       headId: 'head',
       summary: 'Reads a key.',
@@ -132,8 +132,8 @@ export const routes: Routes = {
       ],
       handle: readKey,
     }),
-    PUT: keyOperation({ id: 'put', ...put }),
-    POST: keyOperation({
+    PUT: plainOperation({ id: 'put', ...put }),
+    POST: plainOperation({
       id: 'putBytes',
       ...put,
       summary: 'Sets a key, as PUT does. Generated clients use it to send raw bytes.',
@@ -156,7 +156,7 @@ export const routes: Routes = {
       ],
       handle: patchKey,
     }),
-    DELETE: keyOperation({
+    DELETE: plainOperation({
       id: 'delete',
       summary: 'Deletes a key. Deleting a key that does not exist is an error only through a view.',
       needs: 'write',
@@ -226,7 +226,7 @@ export const routes: Routes = {
     }),
   },
   '/rpc/batch': {
-    POST: tableOperation({
+    POST: plainOperation({
       id: 'batch',
       summary: 'Reads and writes many keys.',
       needs: 'login',
@@ -263,7 +263,7 @@ export const routes: Routes = {
     }),
   },
   '/rpc/query': {
-    GET: tableOperation({
+    GET: plainOperation({
       ...query,
       id: 'find',
       query: new Query({
@@ -283,7 +283,7 @@ export const routes: Routes = {
       }),
       handle: queryByParameters,
     }),
-    POST: tableOperation({
+    POST: plainOperation({
       ...query,
       id: 'query',
       query: new Query({ table, prefix, consistency, maxStaleMs }),

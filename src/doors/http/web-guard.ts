@@ -2,6 +2,7 @@ import type { ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { RequestHead } from './request-head.ts';
+import type { Reply } from './transport/plain-response.ts';
 
 export interface WebGuardOptions {
   /** `host:port` under which other nodes reach this one. */
@@ -40,18 +41,14 @@ export class WebGuard {
    * Checks a request's host and origin, and throws `host_not_allowed` or `origin_not_allowed`. For programs other than
    * browsers, only `Host` is checked. An allowed origin gets the CORS headers. Returns `preflight` if the request is
    * the CORS preflight of such an origin. With `mayBeLink`, any site may lead the user to the node by a link.
-   * Only a request with `Origin` needs `response`.
+   * Only a request with `Origin` needs `response`, and the short way takes no such request.
    */
-  admit(
-    { method, headers }: RequestHead,
-    response?: ServerResponse,
-    mayBeLink = method === 'GET',
-  ): 'preflight' | undefined {
+  admit({ method, headers }: RequestHead, response?: Reply, mayBeLink = method === 'GET'): 'preflight' | undefined {
     const { host, origin, 'sec-fetch-site': site } = headers;
     if (host !== undefined) this.#checkHost(host);
     if (origin !== undefined && this.#allowedOrigins.includes(origin)) {
-      for (const [name, value] of Object.entries(corsFields)) response!.setHeader(name, value);
-      response!.setHeader('Access-Control-Allow-Origin', origin);
+      for (const [name, value] of Object.entries(corsFields)) (response as ServerResponse).setHeader(name, value);
+      (response as ServerResponse).setHeader('Access-Control-Allow-Origin', origin);
       return method === 'OPTIONS' && headers['access-control-request-method'] !== undefined ? 'preflight' : undefined;
     }
     if (site === undefined) {

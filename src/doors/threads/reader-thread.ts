@@ -1,7 +1,6 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { parentPort, workerData } from 'node:worker_threads';
-import { plain } from '../../formats/format.ts';
 import type { Credentials } from '../../node/access.ts';
 import { AccessList, prefixesOf } from '../../runtime/access.ts';
 import { systemClock } from '../../runtime/clock.ts';
@@ -11,16 +10,14 @@ import { loggerTo } from '../../runtime/logger.ts';
 import { listen } from '../../runtime/port.ts';
 import { tuneThread } from '../../runtime/tune-thread.ts';
 import { limitOf } from '../../runtime/user-limits.ts';
-import { KeyRun, keyStates } from '../../store/key-run.ts';
+import type { KeyRun } from '../../store/key-run.ts';
 import { SharedReader } from '../../store/shared-reader.ts';
-import { addDuration } from '../http/request-metrics.ts';
-import { type PlainRead, PlainReads } from '../http/transport/plain-reads.ts';
 import { ResponseWriter } from '../http/transport/response-writer.ts';
 import { WebGuard } from '../http/web-guard.ts';
 import { ThreadReads } from '../redis/thread-reads.ts';
 import { ServerTls } from '../tls.ts';
-import { namedTopic } from '../topic-in-positions.ts';
 import { Client } from './client.ts';
+import { ReaderSteps, type ThreadTable } from './reader-steps.ts';
 import {
   type FromReaderThread,
   getsAt,
@@ -45,7 +42,6 @@ const { thread, threads, path, host, counts, accessFile } = task;
 const clock = systemClock;
 // This logger discards its lines, because the main thread watches the same files and logs the same events.
 const logger = loggerTo();
-type ThreadTable = Omit<ThreadTables[number], 'store'> & { readonly reader: SharedReader };
 let tables = new Map<string, ThreadTable>();
 let firstName = '';
 const accessList = accessFile === undefined ? undefined : new AccessList({ path: accessFile, clock, logger });
@@ -98,25 +94,13 @@ function find(run: KeyRun, { name, reader }: ThreadTable, credentials: Credentia
   }
 }
 
-const oneKey = new KeyRun();
-
-function recall({ table: name, key, include, credentials }: PlainRead) {
-  const table = tables.get(name ?? firstName);
-  if (!table?.isPlain || include !== undefined) return undefined;
-  if (table.reader.isStale(nowMs())) return undefined;
-  oneKey.beginWith([key]);
-  find(oneKey, table, credentials);
-  const found = oneKey.states[0] === keyStates.found ? oneKey.entry(0).copy() : undefined;
-  oneKey.end();
-  if (found === undefined) return undefined;
-  const reading = { partition: found.partition, position: table.reader.positionAt(0), found, source: 'log' as const };
-  return { key, reading, format: plain, topic: namedTopic(table), topicId: table.reader.topicId };
-}
-
-const plainReads = new PlainReads({
+const steps = new ReaderSteps({
   guard: new WebGuard(task.guard),
   responses: new ResponseWriter({ clock, keepAliveTimeoutMs: task.httpIdleTimeoutMs }),
-  recall,
+  clock,
+  durations: counts,
+  tableNamed: (name) => tables.get(name ?? firstName),
+  find,
 });
 
 type Respond = ConstructorParameters<typeof Client>[0]['respond'];
@@ -168,13 +152,8 @@ function serve(
 }
 
 const httpServer = serve('http', task.httpIdleTimeoutMs, (socket) => {
-  const respond = plainReads.responder(socket);
-  return (bytes, mayRespond) => {
-    const startedMs = clock.monotonicMs();
-    if (!mayRespond || !keepsAlive || !respond(bytes)) return bytes;
-    addDuration(counts, (clock.monotonicMs() - startedMs) / 1_000);
-    return undefined;
-  };
+  const respond = steps.responder(socket);
+  return (bytes, mayRespond) => (mayRespond && keepsAlive && respond(bytes) ? undefined : bytes);
 });
 
 const redisServer = serve('redis', redisIdleTimeoutMs, (socket, client) => {

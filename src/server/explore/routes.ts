@@ -46,7 +46,6 @@ export function exploreVariant(parts: RouteParts, valueBytesMax: number): Varian
     Object.fromEntries(Object.entries(route).map(([method, each]) => [method, adapt(path, each, parts.open)])),
   ]);
   const routes = { ...Object.fromEntries(adapted), ...exploreRoutes(parts) };
-  // Plain reads are off, because they would use a table without telling `open`.
   return { mode: 'explore', routes, valueBytesMax, hasShortWay: false };
 }
 

@@ -8,7 +8,7 @@ class ConnectionEnd extends Duplex {
   override _read(): void {}
 
   override _write(chunk: Buffer, _encoding: string, done: () => void): void {
-    if (!this.other.destroyed) this.other.push(chunk);
+    if (!this.other.destroyed) this.other.push(Buffer.from(chunk));
     done();
   }
 
@@ -25,6 +25,11 @@ class ConnectionEnd extends Duplex {
   /** As `net.Socket` has it. */
   destroySoon(): void {
     this.end(() => this.destroy());
+  }
+
+  /** Does nothing, because a connection without a network is never idle for long. */
+  setTimeout(): this {
+    return this;
   }
 
   #sayEnd(): void {

@@ -46,6 +46,12 @@ const malformedFields = [
 const bodies = [
   ...['', 'v', '{"n":1,"secret":2}', '{"n":1}', '{"n":2}', '\xe2\x82\xac', '\xff\0', '\r\n\r\n', 'x'.repeat(1_024)],
 ];
+const batches = [
+  ...['{"keys":["a1"]}', '{"keys":["a1","b1","a2","a9"]}', ' { "keys" : [ "a2" , "a\xe2\x82\xac" ] }\n', '{"keys":[]}'],
+  ...['{"keys":["a1",""]}', '{"keys":["a\\u0031"]}', '{"keys":["a\xff"]}', '{"keys":["a1",]}', '{"keys":["a1"]}}'],
+  '{"writes":[{"key":"a2","value":"w"}],"keys":["a2"]}',
+];
+const queries = ['{"where":{"n":1}}', '{"count":true}', '{"where":{"n":{"$near":1}}}', ''];
 
 /** `logins` are values of `Authorization`. The first one must have all rights. */
 export function conversation(random: Random, logins: readonly string[]): Piece[] {
@@ -70,6 +76,8 @@ function request(random: Random, logins: readonly string[]): { head: string; bod
   const oneIn = (count: number): boolean => random.below(count) === 0;
   const method = random.pick(oneIn(20) ? ['HEAD', 'PATCH', 'OPTIONS', 'put'] : ['GET', 'GET', 'PUT', 'POST', 'DELETE']);
   let target = oneIn(15) ? random.pick(oddTargets) : `/rpc?key=${random.pick(keys)}`;
+  const jsons = method === 'POST' && oneIn(2) ? random.pick([batches, batches, queries]) : undefined;
+  if (jsons !== undefined) target = jsons === batches ? '/rpc/batch?' : '/rpc/query?';
   while (oneIn(5)) target += `&${random.pick(parameters)}`;
   const version = oneIn(20) ? random.pick(['1.0', '1.0', '1.0', '1.2', '1.1 ']) : '1.1';
 
@@ -84,7 +92,7 @@ function request(random: Random, logins: readonly string[]): { head: string; bod
   let body = '';
   if (method.startsWith('P') !== oneIn(15)) {
     const inner = `PUT /rpc?key=${keyInBodies}&value=1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: ${logins[0]}\r\n\r\n`;
-    body = oneIn(4) ? inner : random.pick(bodies);
+    body = oneIn(4) ? inner : random.pick(jsons ?? bodies);
     if (oneIn(30)) body = body.padEnd(1_025);
     if (oneIn(15)) {
       add('Transfer-Encoding: chunked');

@@ -11,8 +11,10 @@ export function longWayCount(metrics: string): number {
   return totalOf(metrics, name);
 }
 
-/** Returns the share of the requests at /rpc that took the short way. Requests that are still running lower it. */
+/** Returns the share of requests for keys, batches and queries that took the short way. Running ones lower it. */
 export function shortWayShare(metrics: string): number {
   const name = 'bitacora_http_requests_total';
-  return (totalOf(metrics, name) - longWayCount(metrics)) / totalOf(metrics, `${name}(?=\\{route="/rpc",)`);
+  return (
+    (totalOf(metrics, name) - longWayCount(metrics)) / totalOf(metrics, `${name}(?=\\{route="/rpc(?:/batch|/query)?",)`)
+  );
 }

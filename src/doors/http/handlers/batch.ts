@@ -2,26 +2,36 @@ import { bytesMember, type TableFormat } from '../../../formats/format.ts';
 import { BitacoraError, errorTable } from '../../../runtime/errors.ts';
 import { raisePosition } from '../../../runtime/positions.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
+import type { Memory } from '../../../store/chunk-arena.ts';
+import { keyStates } from '../../../store/key-run.ts';
 import type { EachFound, Failed, Key, Measured, PageMemory, TableApi, Write } from '../../../table/api/table-api.ts';
 import { type Consistency, type Reading, ValueRoom, type Wait, type Written } from '../../../table/table.ts';
 import { explainVersion, foreignVersion, namedTopic, withinTopic } from '../../topic-in-positions.ts';
+import { pieceOf } from '../body-bytes.ts';
 import { refuseCondition } from '../conditions.ts';
-import { inflates, isJson, jsonEntry, prepareEntries } from '../json.ts';
+import { inflates, isJson, jsonEntry, jsonField, prepareEntries } from '../json.ts';
 import { LongResponse } from '../long-response.ts';
-import type { TableCall } from '../operation.ts';
+import type { PlainCall } from '../operation.ts';
 import { topicIdsOf } from '../request-head.ts';
+import { keyRun, putEntry, runBody, runBytesMax, storedFormOf } from '../run-entries.ts';
 import { ageFields, formatPositions, positionField } from '../session-position.ts';
 import { explained } from '../table-problem.ts';
-import { parseBatch } from './batch-body.ts';
+import { batchKeysMax, parseBatch } from './batch-body.ts';
 import { measuredOf } from './read.ts';
+import { simpleKeys } from './simple-batch.ts';
 import { writtenJson } from './write.ts';
 
 /** The most keys that are converted to JSON in one turn of the event loop. */
 const stepKeys = 128;
 /** A response holds up to this many bytes of values, or one value that is larger. */
 export const batchValueBytesMax = 4 * 1024 * 1024;
+const runJsonBytesMax = 4 * runBytesMax;
 
 const notFound = new BitacoraError('key_not_found', 'No value is stored under this key.');
+const beforeValues = pieceOf('{"values":[');
+const comma = pieceOf(',');
+const beforeMissingKey = pieceOf('{"key":"');
+const afterMissingKey = pieceOf(`",${problemMembers(notFound)}}`);
 
 interface BatchValues {
   readonly consistency: Consistency['level'];
@@ -42,11 +52,72 @@ interface WrittenBatch {
  * Serves `POST /rpc/batch`. It performs the writes, and then reads the keys. Each write and each read succeeds or fails
  * by itself, unless the writes are atomic.
  */
-export async function runBatch(call: TableCall<BatchValues>): Promise<void> {
-  const { table, values, body, request } = call;
+export function runBatch(call: PlainCall<BatchValues>): void | Promise<void> {
+  const { table, values, request } = call;
   const consistency = measuredOf(values, request, table);
   checkType(request.headers['content-type']);
   refuseCondition(request);
+  try {
+    if (findsAtOnce(call, consistency) && sendsRun(call, consistency)) return;
+  } finally {
+    keyRun.end();
+  }
+  return writeAndRead(call, consistency);
+}
+
+/** Whether the batch only reads, and a run has the answer for each key. Decoding may be slow, and has to yield. */
+function findsAtOnce({ table, body, request }: PlainCall, consistency: Consistency): boolean {
+  const { reads, format } = table;
+  if (storedFormOf(format) === undefined || body === undefined || body.length > runBytesMax) return false;
+  if (!simpleKeys(body, batchKeysMax, keyRun)) return false;
+  if (table.isOtherTopic(topicIdsOf(request)) || !reads.isReached(consistency)) return false;
+  reads.find(keyRun, 'text');
+  const { states, count } = keyRun;
+  for (let i = 0; i < count; i += 1) if (states[i] !== keyStates.found && states[i] !== keyStates.absent) return false;
+  return true;
+}
+
+/** Returns false, and sends nothing, if the values or their JSON are too large for one turn. */
+function sendsRun({ api, table, request, response }: PlainCall, { age }: Measured): boolean {
+  const { format, reads } = table;
+  const topic = namedTopic(table);
+  const positions = new Map<number, number>();
+  const keys = memoryOf(keyRun.bytes);
+  const form = storedFormOf(format);
+  runBody.clear();
+  for (let i = 0, last = -1, valueBytes = 0; i < keyRun.count; i += 1) {
+    runBody.piece(i === 0 ? beforeValues : comma);
+    const entry = keyRun.states[i] === keyStates.found ? keyRun.entry(i) : undefined;
+    valueBytes += entry?.valueBytes ?? 0;
+    if (valueBytes > runBytesMax || runBody.length > runJsonBytesMax) return false;
+    const partition = entry?.partition ?? reads.partitionAt(keyRun, i);
+    if (partition !== last && !positions.has(partition)) positions.set(partition, reads.position(partition));
+    last = partition;
+    if (entry !== undefined) putEntry(runBody, format, entry, topic, form);
+    else {
+      // The key is still the JSON that the client has sent.
+      runBody.piece(beforeMissingKey);
+      runBody.copy(keys, keyRun.starts[i]!, keyRun.ends[i]!);
+      runBody.piece(afterMissingKey);
+    }
+  }
+  const position = formatPositions(positions, topic);
+  runBody.text(closingOf(position));
+  const fields = jsonField + positionField(position) + ageFields(table.facts, age.staleMs);
+  api.responses.send(request, response, 200, fields, runBody);
+  return true;
+}
+
+function memoryOf(bytes: Buffer): Memory {
+  return { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
+}
+
+function closingOf(position: string): string {
+  return `],"position":"${position}"}\n`;
+}
+
+async function writeAndRead(call: PlainCall<BatchValues>, consistency: Measured): Promise<void> {
+  const { table, values, body, request } = call;
   const { keys, writes: given, dryRun } = parseBatch(body, table);
   const topicIds = topicIdsOf(request);
   if (keys.length > 0 && table.isOtherTopic(topicIds)) return table.refuseOtherTopic();
@@ -64,7 +135,7 @@ export async function runBatch(call: TableCall<BatchValues>): Promise<void> {
 }
 
 async function readAndRespond(
-  call: TableCall,
+  call: PlainCall,
   { keys, writes, written, consistency }: WrittenBatch,
   memory: PageMemory,
 ): Promise<void> {
@@ -130,7 +201,7 @@ async function readAndRespond(
     );
     await json.add(step, (each, i) => resultJson(each, keys[from + i]!));
   }
-  json.send(`],"position":"${position}"}\n`);
+  json.send(closingOf(position));
 }
 
 /** Performs the writes of a batch, and returns one outcome for each. Rejects if the writes are atomic and fail. */
@@ -148,16 +219,15 @@ function write(
 /**
  * Returns the JSON of one key's error. If the key's bytes are unknown, the JSON shows the key as the client sent it.
  */
-function jsonProblem(
-  format: TableFormat,
-  key: Buffer | undefined,
-  given: Key,
-  { code, detail }: BitacoraError,
-): string {
+function jsonProblem(format: TableFormat, key: Buffer | undefined, given: Key, error: BitacoraError): string {
   const text = 'text' in given ? given.text : given;
   const shownKey =
     key === undefined ? bytesMember('key', text.toString('latin1')) : format.key.members(key.toString('latin1'));
-  return `{${shownKey},"status":${errorTable[code].status},"code":"${code}","detail":${JSON.stringify(detail)}}`;
+  return `{${shownKey},${problemMembers(error)}}`;
+}
+
+function problemMembers({ code, detail }: BitacoraError): string {
+  return `"status":${errorTable[code].status},"code":"${code}","detail":${JSON.stringify(detail)}`;
 }
 
 function checkType(contentType: string | undefined): void {

@@ -1,6 +1,6 @@
 import { documentOf, isValid, openBrace } from '../../../formats/json/bytes.ts';
-import { parseQuery, type QueryTexts } from '../../../query/query.ts';
-import { BitacoraError } from '../../../runtime/errors.ts';
+import { parseQuery, type Query, type QueryTexts } from '../../../query/query.ts';
+import { BitacoraError, orError } from '../../../runtime/errors.ts';
 import { getOrAdd } from '../../../runtime/maps.ts';
 import type { QueryPage, TableApi } from '../../../table/api/table-api.ts';
 import type { Consistency } from '../../../table/table.ts';
@@ -9,7 +9,7 @@ import type { BodyLimit } from '../body.ts';
 import { includedMembers, positionsMember } from '../included.ts';
 import { hintsMember, jsonEntry } from '../json.ts';
 import { invalid, memberTexts, text } from '../json-members.ts';
-import type { TableCall } from '../operation.ts';
+import type { PlainCall } from '../operation.ts';
 import { ageFields, formatAllPositions, positionField, sinceMember, viewField } from '../session-position.ts';
 import type { FieldText } from '../transport/response-writer.ts';
 import { bodyInUtf8 } from './batch-body.ts';
@@ -19,7 +19,6 @@ type Match = QueryPage['entries'][number];
 
 const bodyBytesMax = 256 * 1024;
 export const pageOptions = { lengthMax: 16 * 1024 * 1024, showsKeys: true, explains: true };
-export const queryPath = '/rpc/query';
 const members = ['where', 'group', 'sort', 'fields', 'limit', 'after', 'prefix', 'count', 'include'];
 
 export const queryBodyLimit: BodyLimit = {
@@ -35,12 +34,12 @@ export interface QueryValues extends QueryTexts {
 }
 
 /** Serves `GET /rpc/query`. */
-export function queryByParameters(call: TableCall<QueryValues>): Promise<void> {
+export function queryByParameters(call: PlainCall<QueryValues>): void | Promise<void> {
   return respond(call, call.values);
 }
 
 /** Serves `POST /rpc/query`. Any content type is taken, because the body can only be JSON. */
-export function queryByBody(call: TableCall<QueryValues>): Promise<void> {
+export function queryByBody(call: PlainCall<QueryValues>): void | Promise<void> {
   return respond(call, textsInBody(call.body ?? Buffer.alloc(0), call.values.prefix));
 }
 
@@ -116,11 +115,19 @@ function namesIn(value: unknown, place: string): readonly string[] | undefined {
   throw invalid(`"${place}" must be an array of names, such as ["${place === 'sort' ? '-' : ''}price"].`);
 }
 
-async function respond(
-  { api, table, values, request, response }: TableCall<QueryValues>,
-  texts: QueryTexts,
-): Promise<void> {
+/** Answers at once if the query is local, takes little work, and has nothing to wait for. */
+function respond(call: PlainCall<QueryValues>, texts: QueryTexts): void | Promise<void> {
+  const { api, table, values, request, response } = call;
   const query = parseQuery(texts);
+  const mayBeShort = values.consistency === 'local' && values.maxStaleMs === undefined && !values.types;
+  // `pageAtOnce` logs no refusal, so `page` has to meet its error again.
+  const page = mayBeShort ? orError(() => table.queries.pageAtOnce(query, pageOptions)) : undefined;
+  if (page === undefined || page instanceof BitacoraError) return respondLater(call, query);
+  const { fields, body } = responseOf(table, page, table.facts.staleMs);
+  api.responses.send(request, response, 200, fields, body);
+}
+
+async function respondLater({ api, table, values, request, response }: PlainCall<QueryValues>, query: Query) {
   const consistency = measuredOf(values, request, table);
   const page = await table.queries.page(query, consistency, pageOptions);
   const types = values.types ? await typesMember(table, page) : '';
@@ -142,23 +149,6 @@ async function typesMember(table: TableApi, page: QueryPage): Promise<string> {
 export interface QueryResponse {
   readonly fields: FieldText;
   readonly body: string;
-}
-
-/**
- * Answers a query synchronously, for the fast path. Returns undefined if the query asks for more than local consistency
- * or for `types`, takes much work, or has to wait.
- */
-export function responseAtOnce(
-  table: TableApi,
-  values: QueryValues,
-  body: Buffer | undefined,
-): QueryResponse | undefined {
-  if (values.consistency !== 'local' || values.maxStaleMs !== undefined || values.types) return undefined;
-  const page = table.queries.pageAtOnce(
-    parseQuery(body === undefined ? values : textsInBody(body, values.prefix)),
-    pageOptions,
-  );
-  return page && responseOf(table, page, table.facts.staleMs);
 }
 
 export function responseOf(table: TableApi, page: QueryPage, staleMs?: number, moreMembers = ''): QueryResponse {

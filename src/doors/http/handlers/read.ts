@@ -5,20 +5,25 @@ import { plain, type TableFormat } from '../../../formats/format.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { getOrAdd } from '../../../runtime/maps.ts';
 import { packageOnDemand } from '../../../runtime/on-demand.ts';
+import type { EntryCursor } from '../../../store/entry-layout.ts';
+import { keyStates } from '../../../store/key-run.ts';
 import type { FoundIncluding, Measured, TableApi } from '../../../table/api/table-api.ts';
 import type { Consistency, HeaderList, Reading, StoredValue } from '../../../table/table.ts';
 import { namedTopic, type TableNames } from '../../topic-in-positions.ts';
+import { BodyBytes, pieceOf } from '../body-bytes.ts';
 import { includedMembers, positionsMember } from '../included.ts';
-import { hintsMember, jsonEntry, prepareEntries, versionText } from '../json.ts';
-import type { KeyCall } from '../operation.ts';
+import { digitsOf, hintsMember, jsonEntry, prepareEntries } from '../json.ts';
+import type { ApiContext, PlainCall } from '../operation.ts';
 import { problemOf } from '../problem.ts';
 import type { RequestHead } from '../request-head.ts';
+import { keyRun, putEntry, runBody, runBytesMax } from '../run-entries.ts';
 import { ageFields, formatPosition, parsePositions, topicSuffix, viewField } from '../session-position.ts';
-import type { FieldText } from '../transport/response-writer.ts';
+import type { Body, FieldText } from '../transport/response-writer.ts';
 
 export type Representation = 'json' | 'bytes' | 'text';
 
-interface ReadValues {
+export interface ReadValues {
+  readonly table: string | undefined;
   readonly key: Buffer;
   readonly consistency: Consistency['level'];
   readonly maxStaleMs: number | undefined;
@@ -39,13 +44,21 @@ interface Showing {
   readonly more?: string | undefined;
 }
 
+/** The part of a call that sending a response needs. A reader thread has no more. */
+interface Sending extends Pick<PlainCall, 'request' | 'response'> {
+  readonly api: Pick<ApiContext, 'responses'>;
+}
+
+const lineEnd = pieceOf('\n');
+
 /**
  * Serves `GET /rpc`, which reads a key. If the value is in memory, the response is usually sent synchronously, without
  * a promise.
  */
-export function readKey(call: KeyCall<ReadValues>): void | Promise<void> {
+export function readKey(call: PlainCall<ReadValues>): void | Promise<void> {
   const { table, request, values } = call;
   const { key, headers, include } = values;
+  if (isLocalRead(values) && sendAtOnce(call)) return;
   const consistency = measuredOf(values, request, table);
   if ((headers || include !== undefined) && representationOf(request) !== 'json') {
     const [what, name] = headers ? ['headers', 'headers'] : ['included rows', 'include'];
@@ -61,8 +74,61 @@ export function readKey(call: KeyCall<ReadValues>): void | Promise<void> {
     : showReading(call, found, consistency);
 }
 
+/** Whether a read asks only for what the node's memory has. */
+export function isLocalRead({ consistency, maxStaleMs, headers, include, asWritten }: ReadValues): boolean {
+  return consistency === 'local' && maxStaleMs === undefined && !headers && include === undefined && !asWritten;
+}
+
+/** Reads the key as a run of one. Returns false, and has had no effect, if the run cannot answer. */
+function sendAtOnce(call: PlainCall<ReadValues>): boolean {
+  const { table, values } = call;
+  const { format, facts, reads } = table;
+  // Such a format may have to fetch a schema.
+  if (format.key.prepare !== undefined || format.value.prepare !== undefined) return false;
+  try {
+    keyRun.begin(values.key);
+    keyRun.add(0, values.key.length);
+    reads.find(keyRun, 'text');
+    const entry = keyRun.states[0] === keyStates.found ? keyRun.entry(0) : undefined;
+    if (entry === undefined && keyRun.states[0] !== keyStates.absent) return false;
+    const partition = entry?.partition ?? reads.partitionAt(keyRun, 0);
+    const position = reads.position(partition);
+    const topic = namedTopic(table);
+    const fields = ageFields(facts, facts.staleMs);
+    if (entry !== undefined) sendEntry(call, entry, { format, topic, position, fields });
+    else sendMissing(call, fieldsOf({ partition, position, found: undefined, source: 'log' }, topic) + fields);
+    return true;
+  } finally {
+    keyRun.end();
+  }
+}
+
+/** Sends an entry that a run has found. `position` is that of its partition, and `fields` are further headers. */
+export function sendEntry(
+  call: Sending,
+  entry: EntryCursor,
+  { format, topic, position, fields }: Pick<Showing, 'format' | 'topic' | 'fields'> & { readonly position: number },
+): void {
+  const representation = representationOf(call.request);
+  // A large value would swell `runBody`, and the ETag of a kept row needs the value as text.
+  const isCopied = entry.valueBytes > runBytesMax || format.keep !== undefined;
+  const found = entry.copy(isCopied);
+  const reading = { partition: entry.partition, position, found, source: 'log' as const };
+  const showing = { fields: fieldsOf(reading, topic) + fields, representation, format, topic };
+  if (isCopied) {
+    sendReading(call, entry.copyKey(), reading, showing);
+    return;
+  }
+  runBody.clear();
+  if (representation === 'json') {
+    putEntry(runBody, format, entry, topic);
+    runBody.piece(lineEnd);
+  } else runBody.copy(entry.chunk, entry.valueStart, entry.valueEnd);
+  sendValue(call, found, 'log', showing, runBody);
+}
+
 async function readWithHeaders(
-  call: KeyCall<ReadValues>,
+  call: PlainCall<ReadValues>,
   read: (wanted: Consistency) => FoundIncluding | Promise<FoundIncluding>,
   consistency: Measured,
 ): Promise<void> {
@@ -80,7 +146,7 @@ async function readWithHeaders(
 }
 
 function showReading(
-  call: KeyCall<ReadValues>,
+  call: PlainCall<ReadValues>,
   found: FoundIncluding,
   { age }: Measured,
   headers?: HeaderList,
@@ -106,7 +172,7 @@ export function moreOf({ included, tables, hints }: FoundIncluding): string | un
  * `GET /rpc/cluster`: returns this node's value of a key to a peer, with headers that say how current it is. Keys and
  * values are raw bytes.
  */
-export function peekKey(call: KeyCall<{ key: Buffer }>): void {
+export function peekKey(call: PlainCall<{ key: Buffer }>): void {
   const { key } = call.values;
   const reading = call.table.peers.peek(key);
   const representation = representationOf(call.request);
@@ -142,73 +208,50 @@ export function consistencyOf(level: Consistency['level'], { headers }: RequestH
  */
 const notFound = problemOf('key_not_found', 'No value is stored under this key.');
 
-function sendReading(
-  { api, request, response }: KeyCall,
-  key: Buffer,
-  { found, source }: Reading,
-  showing: Showing,
-): void {
-  const { fields, representation } = showing;
-  const { responses } = api;
+function sendMissing({ api, request, response }: Sending, fields: FieldText): void {
+  api.responses.send(request, response, notFound.status, notFound.fields + fields, notFound.body);
+}
+
+function sendReading(call: Sending, key: Buffer, { found, source }: Reading, showing: Showing): void {
+  const { fields, representation, format, topic, headers, more } = showing;
   if (found === undefined) {
-    responses.send(request, response, notFound.status, notFound.fields + fields, notFound.body);
+    sendMissing(call, fields);
     return;
   }
-  const shown = showValue(key, found, source, showing);
-  const condition = request.headers['if-none-match'];
-  if (condition !== undefined && matches(condition, shown.etag)) {
-    responses.send(request, response, 304, shown.fields, undefined);
-    return;
-  }
-  responses.send(request, response, 200, shown.fields + typeFields[representation], shown.body());
+  const body =
+    representation === 'json'
+      ? `${jsonEntry(format, key, found, { topic, source, headers, more })}\n`
+      : (format.value.rawOf?.(found.value) ?? found.value);
+  sendValue(call, found, source, showing, body);
 }
 
-/** Returns the header fields and the body of the response to a successful read that has no `If-None-Match`. */
-export function plainResponse(
-  key: Buffer,
-  reading: Reading & { readonly found: StoredValue },
-  as: Representation,
-  format: TableFormat,
-  topic: string | undefined,
-  more?: string,
-) {
-  const shown = showValue(key, reading.found, reading.source, {
-    fields: fieldsOf(reading, topic),
-    representation: as,
-    format,
-    topic,
-    more,
-  });
-  return { fields: shown.fields + typeFields[as], body: shown.body() };
-}
-
-/** Returns the ETag, the header fields and the body of a response with a value. */
-function showValue(
-  key: Buffer,
+/** Sends a value with its ETag, or the status 304 if the client has it. */
+function sendValue(
+  { api, request, response }: Sending,
   found: StoredValue,
   source: Reading['source'],
   { fields, representation, format, topic, headers, more }: Showing,
-): { readonly etag: string; readonly fields: FieldText; readonly body: () => string | Buffer } {
-  const version = versionText(found);
-  const entryOf = (): string => `${jsonEntry(format, key, found, { version, topic, source, headers, more })}\n`;
+  body: Body,
+): void {
   // Build the part of the ETag that names the body's form, because a strong ETag must differ whenever the body does.
   // The form is the representation, and whether the JSON has the record's headers. The JSON also has a member `source`,
   // so a value from a peer gets the suffix `-peer`.
   const form = headers === undefined ? representation : 'json-headers';
   const tagged = representation === 'json' && source === 'peer' ? `${form}-peer` : form;
-  const json = representation === 'json' && (!format.isPlain || more !== undefined) ? entryOf() : undefined;
   // Add a checksum to the ETag if the same version of a value can give different bodies:
-  // - `json` is set if the body is decoded, or has joined rows of other tables. A schema may arrive later, other nodes
-  //   may use other formats, and the joined rows may change.
+  // - The JSON is decoded, or has joined rows of other tables. A schema may arrive later, other nodes may use other
+  //   formats, and the joined rows may change.
   // - With `keep: rows` or a view, even the raw value is derived from the record by settings that may change.
+  const isDecoded = representation === 'json' && (!format.isPlain || more !== undefined);
+  const json = isDecoded ? (body instanceof BodyBytes ? body.whole : body) : undefined;
   const varying = json ?? ((format.keep ?? format.isOfView) && found.latin1);
   const checksum = varying === undefined ? '' : `-${crc32(varying).toString(36)}`;
-  const etag = `"${version.join('-')}-${tagged}${checksum}${topicSuffix(topic)}"`;
-  return {
-    etag,
-    fields: `${fields}Bitacora-Source: ${source}\r\nETag: ${etag}\r\nVary: Accept, Origin\r\n`,
-    body: () => (representation === 'json' ? (json ?? entryOf()) : (format.value.rawOf?.(found.value) ?? found.value)),
-  };
+  const version = `${digitsOf(found.partition)}-${digitsOf(found.offset)}-${digitsOf(found.timestampMs)}`;
+  const etag = `"${version}-${tagged}${checksum}${topicSuffix(topic)}"`;
+  const all = `${fields}Bitacora-Source: ${source}\r\nETag: ${etag}\r\nVary: Accept, Origin\r\n`;
+  const condition = request.headers['if-none-match'];
+  if (condition !== undefined && matches(condition, etag)) api.responses.send(request, response, 304, all, undefined);
+  else api.responses.send(request, response, 200, all + typeFields[representation], body);
 }
 
 /**

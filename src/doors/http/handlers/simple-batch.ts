@@ -1,4 +1,6 @@
+import { isUtf8 } from 'node:buffer';
 import { skipSpace, skipString } from '../../../formats/json/bytes.ts';
+import type { KeyRun } from '../../../store/key-run.ts';
 import type { Write } from '../../../table/api/table-api.ts';
 
 const tokensOf = (text: string): readonly Buffer[] => text.split(' ').map((token) => Buffer.from(token));
@@ -7,6 +9,24 @@ const beforeKey = tokensOf('{ "key" : "');
 const beforeValue = tokensOf(', "value" : "');
 const between = tokensOf('} ,');
 const closing = tokensOf('} ] }');
+const beforeKeys = tokensOf('{ "keys" : [');
+const afterKeys = tokensOf('] }');
+
+/**
+ * Notes in the run where the keys lie in a body that only reads: `{"keys":["K", ...]}`. Returns false for any other
+ * body, and if a key has an escape. `parseBatch` then handles it.
+ */
+export function simpleKeys(body: Buffer, keysMax: number, run: KeyRun): boolean {
+  const reader = new BodyReader(body);
+  run.begin(body);
+  return (
+    reader.passes(beforeKeys) &&
+    reader.notesKeys(run, keysMax) &&
+    reader.passes(afterKeys) &&
+    reader.isAtEnd &&
+    isUtf8(body)
+  );
+}
 
 /**
  * Parses a UTF-8 body that only sets keys to texts, as loads do: `{"writes":[{"key":"K","value":"V"}, ...]}`. It copies
@@ -57,6 +77,28 @@ class BodyReader {
     }
     this.#at = at;
     return true;
+  }
+
+  /** Consumes strings without escapes that commas separate, and adds them to the run. Returns false for other input. */
+  notesKeys(run: KeyRun, keysMax: number): boolean {
+    const body = this.#body;
+    const { length } = body;
+    for (let at = this.#at; run.count < keysMax; at += 1) {
+      at = skipSpace(body, at, length);
+      if (at === length || body[at] !== 0x22) return false;
+      const start = ++at;
+      for (; at < length; at += 1) {
+        const byte = body[at]!;
+        if (byte === 0x22) break;
+        if (byte < 0x20 || byte === 0x5c) return false;
+      }
+      if (at === length) return false;
+      run.add(start, at);
+      at = skipSpace(body, at + 1, length);
+      this.#at = at;
+      if (at === length || body[at] !== 0x2c) return true;
+    }
+    return false;
   }
 
   /**

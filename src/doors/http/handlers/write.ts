@@ -4,7 +4,7 @@ import type { HeaderList, Wait, Written } from '../../../table/table.ts';
 import { namedTopic } from '../../topic-in-positions.ts';
 import { conditionOf, versionTag } from '../conditions.ts';
 import { isJson, topicMember } from '../json.ts';
-import type { KeyCall, TableCall } from '../operation.ts';
+import { type Handled, later, type PlainCall, type TableCall } from '../operation.ts';
 import { formatPosition } from '../session-position.ts';
 
 /** curl's default Content-Type. It says nothing about the value, so the node does not store it. */
@@ -25,7 +25,7 @@ interface PutValues extends DeleteValues {
 }
 
 /** Serves `PUT` and `POST /rpc`. */
-export function putKey(call: KeyCall<PutValues>): void | Promise<void> {
+export function putKey(call: PlainCall<PutValues>): Handled {
   const { value: parameter, wait, ttlMs, headers, keepHeaders } = call.values;
   const { body, table, request } = call;
   if (parameter !== undefined && body !== undefined && body.length > 0) {
@@ -60,17 +60,17 @@ export function putKey(call: KeyCall<PutValues>): void | Promise<void> {
   return writeOne(call, write, wait);
 }
 
-function writeOne(call: KeyCall, write: Write, wait: Wait): void | Promise<void> {
-  const { table, refuse } = call;
-  if (refuse === undefined) return table.writes.one(write, wait).then((written) => sendWritten(call, written));
-  table.writes.start(write, wait, (outcome) => {
+function writeOne(call: PlainCall, write: Write, wait: Wait): Handled {
+  call.table.writes.start(write, wait, (outcome) => {
+    if (outcome instanceof Error) return call.end(outcome);
     try {
-      if (outcome instanceof Error) refuse(outcome);
-      else sendWritten(call, outcome);
+      sendWritten(call, outcome);
     } catch (error) {
-      refuse(error);
+      return call.end(error);
     }
+    call.end();
   });
+  return later;
 }
 
 /**
@@ -106,7 +106,7 @@ function checkedPatch(body: Buffer, { request }: TableCall): Buffer {
 }
 
 /** Serves `DELETE /rpc`. */
-export function deleteKey(call: KeyCall<DeleteValues>): void | Promise<void> {
+export function deleteKey(call: PlainCall<DeleteValues>): Handled {
   const { key: text, wait, headers, keepHeaders: keepsHeaders } = call.values;
   const write = { key: { text }, value: null, onlyIf: conditionOf(call.request, call.table), headers, keepsHeaders };
   const { table } = call;
@@ -122,7 +122,7 @@ function isRaw(contentType: string | undefined): boolean {
 /**
  * Sends the response to a write. `Bitacora-Topic` tells a client that names no table which views must show the write.
  */
-function sendWritten({ api, table, request, response }: KeyCall, written: Written, more = ''): void {
+function sendWritten({ api, table, request, response }: PlainCall, written: Written, more = ''): void {
   const { partition, offset, timestampMs } = written;
   const topic = namedTopic(table);
   const fields =

@@ -1,12 +1,13 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../../runtime/clock.ts';
+import type { RequestHead } from '../request-head.ts';
 
 /** The duration of each request's wait for the node, which is known once the wait has ended. */
-const waitsMs = new WeakMap<IncomingMessage, Promise<number>>();
+const waitsMs = new WeakMap<RequestHead, Promise<number>>();
 
 /** Notes that the node does not read the request's body until `wait` has settled. */
-export function excuseWait(request: IncomingMessage, wait: Promise<void>, clock: Clock): void {
+export function excuseWait(request: RequestHead, wait: Promise<void>, clock: Clock): void {
   const sinceMs = clock.monotonicMs();
   const waitedMs = (): number => clock.monotonicMs() - sinceMs;
   waitsMs.set(request, wait.then(waitedMs, waitedMs));

@@ -2,8 +2,6 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../../runtime/clock.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
-import type { RequestMetrics } from '../request-metrics.ts';
-import type { PlainReads } from './plain-reads.ts';
 import { PlainResponse } from './plain-response.ts';
 import { type PlainRequest, Recognizer } from './recognizer.ts';
 import { RequestBorder } from './request-border.ts';
@@ -12,15 +10,13 @@ import { RequestBorder } from './request-border.ts';
 export interface PlainHandler {
   /** Returns false if the request needs node:http now. It has no effects. */
   takes(request: PlainRequest): boolean;
-  respondPlainly(request: PlainRequest, body: Buffer | undefined, response: PlainResponse): void;
+  respondPlainly(request: PlainRequest, response: PlainResponse, startedMs: number): void;
 }
 
 export interface InputOptions {
   readonly idleTimeoutMs: number;
   readonly handler: PlainHandler;
-  /** If it is undefined, there is no short way. */
-  readonly plainReads: PlainReads | undefined;
-  readonly requestMetrics: RequestMetrics;
+  readonly hasShortWay: boolean;
   readonly clock: Clock;
 }
 
@@ -49,8 +45,7 @@ export class ConnectionInput {
   /** It is undefined if the short way takes no more requests. */
   #recognizer: Recognizer | undefined;
   #begun: Begun | undefined;
-  #running: PlainRequest | undefined;
-  #startedMs = 0;
+  #isRunning = false;
   #hasPaused = false;
   #hasRecognized = false;
 
@@ -63,7 +58,7 @@ export class ConnectionInput {
     this.#border = new RequestBorder(socket);
     this.#tunnel = Tunnel.of(socket);
     this.#parse = parse.bind(socket);
-    this.#recognizer = options.plainReads && new Recognizer(socket);
+    this.#recognizer = options.hasShortWay ? new Recognizer(socket) : undefined;
     socket.off('data', parse).on('data', (bytes: Buffer) => this.#take(bytes));
     socket.off('end', parseEnd).on('end', () => {
       this.#handOnBegun();
@@ -114,7 +109,7 @@ export class ConnectionInput {
   #take(bytes: Buffer): void {
     const socket = this.#socket;
     if (!socket.writable) return;
-    if (this.#running !== undefined) {
+    if (this.#isRunning) {
       this.#hasPaused = true;
       socket.pause().unshift(bytes);
     } else if (this.#begun !== undefined) {
@@ -163,32 +158,25 @@ export class ConnectionInput {
 
   /** `bytes` are exactly the request. */
   #run(request: PlainRequest, bytes: Buffer, startedMs: number): void {
-    const { plainReads, handler } = this.#options;
-    const body = request.headers['content-length'] === undefined ? undefined : bytes.subarray(request.headBytes);
-    this.#startedMs = startedMs;
-    if (plainReads!.answer(request, body)) {
-      this.#end(request, 200);
-    } else if (handler.takes(request)) {
-      this.#running = request;
-      handler.respondPlainly(request, body, new PlainResponse(this.#socket, request.closes, this.#onSent));
-    } else {
+    const { handler } = this.#options;
+    if (!handler.takes(request)) {
       this.#handOn(bytes);
+      return;
     }
+    if (request.headers['content-length'] !== undefined) request.body = bytes.subarray(request.headBytes);
+    this.#isRunning = true;
+    handler.respondPlainly(request, new PlainResponse(this.#socket, request.closes, this.#onSent), startedMs);
   }
 
-  readonly #onSent = (status: number): void => this.#end(this.#running!, status);
-
-  #end({ path, method }: PlainRequest, status: number): void {
-    const { requestMetrics, clock } = this.#options;
+  readonly #onSent = (): void => {
     const socket = this.#socket;
-    this.#running = undefined;
-    requestMetrics.count(path, method, status, clock.monotonicMs() - this.#startedMs);
+    this.#isRunning = false;
     if (this.#hasPaused) socket.resume();
     this.#hasPaused = false;
     if (this.#tunnel === undefined || !socket.writable) return;
     if (socket.writableLength === 0) this.returnToReaderThread();
     else socket.write('', () => this.returnToReaderThread());
-  }
+  };
 
   #handOnBegun(): void {
     if (this.#begun !== undefined) this.#handOn(this.#release(this.#begun));

@@ -1,4 +1,3 @@
-import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Logger } from '../../../runtime/logger.ts';
 import type { Activity, Holding, User, WorkingMemory } from '../../../runtime/working-memory.ts';
@@ -52,12 +51,12 @@ export class ConnectionMemory {
   }
 
   /** Makes the request's connection give way last, from the arrival of its body until its response is sent. */
-  noteWrite(request: IncomingMessage): void {
+  noteWrite(request: RequestHead): void {
     this.#writes.add(request);
   }
 
   /** Returns a holding for a request's body. The caller must release it. */
-  openBody(request: IncomingMessage, user: User): Holding {
+  openBody(request: RequestHead, user: User): Holding {
     const isWriting = (): boolean => request.complete && this.#writes.has(request);
     const activity = (): Activity => {
       if (!request.complete) return progressOf(request.socket);

@@ -10,6 +10,7 @@ import { closeLingering } from '../../socket-linger.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
 import type { ServerTls } from '../../tls.ts';
 import { announcesTooMuch, type BodyLimit, BodyTooLargeError } from '../body.ts';
+import type { RequestMetrics } from '../request-metrics.ts';
 import { refuseIfLate } from './arrival-time.ts';
 import { ConnectionInput, type InputOptions, type PlainHandler } from './connection-input.ts';
 import { headerBytesMax, headersMax, refuseMalformed } from './malformed.ts';
@@ -38,6 +39,7 @@ export interface RequestHandler extends PlainHandler {
 
 export interface ConnectionsOptions extends ListenOptions, InputOptions {
   readonly handler: RequestHandler;
+  readonly requestMetrics: RequestMetrics;
 }
 
 export const headersTimeoutMs = 10_000;

@@ -4,7 +4,7 @@ import type { ClientTables } from '../../../node/tables.ts';
 import type { Clock } from '../../../runtime/clock.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { packageOnDemand } from '../../../runtime/on-demand.ts';
-import { type BodyLimit, BodyTooLargeError, mayHaveBody } from '../body.ts';
+import { type BodyLimit, BodyTooLargeError } from '../body.ts';
 import type { Problem } from '../problem.ts';
 import type { Chunk } from './streams.ts';
 
@@ -35,10 +35,6 @@ const messageTooBig = 1009;
 
 /** Takes the login step of a request again, and returns the tables with the client's present rights. */
 type LogIn = () => ClientTables | Promise<ClientTables | 'client left'>;
-
-export function asksForWebSocket(request: IncomingMessage): boolean {
-  return request.method === 'GET' && /^websocket$/i.test(request.headers.upgrade ?? '') && !mayHaveBody(request);
-}
 
 /**
  * A WebSocket that carries a request for live results, later changes to its queries, and the results. Browsers do not

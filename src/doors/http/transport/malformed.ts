@@ -4,6 +4,7 @@ import type { TLSSocket } from 'node:tls';
 import { BitacoraError, type ErrorCode } from '../../../runtime/errors.ts';
 import { keyBytesMax } from '../../../table/table.ts';
 import { problemOf } from '../problem.ts';
+import type { RequestHead } from '../request-head.ts';
 import { noCache } from './response-writer.ts';
 
 // This file refuses requests that are not valid HTTP, or whose head is too large.
@@ -35,7 +36,7 @@ export function closeAfter(response: ServerResponse): void {
 }
 
 /** Throws if the request's target is invalid, or its Host header is missing. */
-export function checkTarget(url: string, request: IncomingMessage): void {
+export function checkTarget(url: string, request: RequestHead): void {
   if (url.length > urlBytesMax) {
     throw new BitacoraError('uri_too_long', `The request target may have up to ${urlBytesMax} bytes.`);
   }
@@ -54,7 +55,7 @@ const refused = new WeakSet<Socket>();
 const logins = new WeakMap<object, Promise<unknown>>();
 
 /** Lets the errors of a request's head come before that of a malformed body, however long its login takes. */
-export function refuseBodyOnlyAfter(login: Promise<unknown>, request: IncomingMessage): void {
+export function refuseBodyOnlyAfter(login: Promise<unknown>, request: RequestHead): void {
   const forget = (): boolean => logins.delete(request);
   logins.set(request, login.then(forget, forget));
 }

@@ -15,6 +15,7 @@ const wholeRequest = { complete: true } as const;
 export class PlainResponse {
   readonly closes: boolean;
   headersSent = false;
+  statusCode = 200;
   /** See `nameTopics`. */
   topicIds: string | undefined = undefined;
   /** node:http and `refuseMalformed` read these two members. */
@@ -23,9 +24,9 @@ export class PlainResponse {
   /** node:http sets this member when the client has finished sending. */
   _last = false;
   readonly #socket: WithResponse;
-  readonly #onSent: (status: number) => void;
+  readonly #onSent: () => void;
 
-  constructor(socket: Socket, closes: boolean, onSent: (status: number) => void) {
+  constructor(socket: Socket, closes: boolean, onSent: () => void) {
     this.closes = closes;
     this.#socket = socket;
     this.#onSent = onSent;
@@ -38,11 +39,47 @@ export class PlainResponse {
   }
 
   /** Frees the connection. The response must have been written to the socket. */
-  finish(status: number): void {
+  finish(): void {
     this.headersSent = true;
     this.#socket._httpMessage = null;
     if (this.closes || this._last) this.#socket.destroySoon();
-    this.#onSent(status);
+    this.#onSent();
+  }
+
+  /** Begins a response whose body follows in chunks. */
+  open(status: number, head: string): void {
+    this.statusCode = status;
+    this.headersSent = true;
+    if (this.#socket.writable) this.#socket.write(head, 'latin1');
+  }
+
+  /** Writes a chunk. Returns false if the socket is full. */
+  write(piece: Buffer): boolean {
+    const socket = this.#socket;
+    if (!socket.writable) return false;
+    socket.cork();
+    socket.write(`${piece.length.toString(16)}\r\n`);
+    socket.write(piece);
+    socket.write('\r\n');
+    socket.uncork();
+    return !socket.writableNeedDrain;
+  }
+
+  /** Writes the last chunk, which must not be empty. */
+  end(piece: Buffer): void {
+    this.write(piece);
+    if (this.#socket.writable) this.#socket.write('0\r\n\r\n');
+    this.finish();
+  }
+
+  on(event: 'drain' | 'close', listener: () => void): this {
+    this.#socket.on(event, listener);
+    return this;
+  }
+
+  off(event: 'drain' | 'close', listener: () => void): this {
+    this.#socket.off(event, listener);
+    return this;
   }
 
   destroy(): void {

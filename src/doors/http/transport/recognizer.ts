@@ -6,9 +6,11 @@ import { type KeyFields, keyFieldNames, type RequestHead } from '../request-head
 /** The head of a request that needs no node:http. */
 export interface PlainRequest extends RequestHead {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  readonly path: '/rpc' | '/rpc/query';
+  readonly path: '/rpc' | '/rpc/batch' | '/rpc/query';
   readonly url: string;
   readonly credentials: Credentials | undefined;
+  /** The connection sets the body once all of it has arrived. */
+  body: Buffer | undefined;
   /** Whether the connection closes after the response. */
   readonly closes: boolean;
   readonly headBytes: number;
@@ -28,7 +30,7 @@ interface Fields {
 /** A larger body would have to count in working memory. */
 const requestBytesMax = 16 * 1024;
 const blankLine = '\r\n\r\n';
-const requestLine = /^(?:GET|PUT|POST|DELETE) (\/rpc(?:\/query)?(?:\?[!$-~]+)?) HTTP\/1\./;
+const requestLine = /^(?:GET|PUT|POST|DELETE) (\/rpc(?:\/batch|\/query)?(?:\?[!$-~]+)?) HTTP\/1\./;
 const wellFormed = /^[01](?:\r\n[\w-]+:[ -~]*){1,100}$/;
 /** These fields change how a request is framed or read, or ask for the headers of CORS. */
 const handedOn = ['transfer-encoding', 'content-encoding', 'expect', 'proxy-connection', 'origin'];
@@ -66,9 +68,24 @@ export class Recognizer {
     const size = text.length + bodyBytes;
     if (size < bytes.length || size > requestBytesMax) return undefined;
     const url = line[1]!;
-    const path = url[4] === '/' ? '/rpc/query' : '/rpc';
+    const path = url[4] !== '/' ? '/rpc' : url[5] === 'b' ? '/rpc/batch' : '/rpc/query';
+    // The response to a batch may need chunks, which HTTP/1.0 lacks.
+    if (closes && path === '/rpc/batch') return undefined;
     const socket = this.#socket;
-    return { method, path, url, headers, socket, credentials, closes, headBytes: text.length, bytes: size };
+    const headBytes = text.length;
+    return {
+      method,
+      path,
+      url,
+      headers,
+      socket,
+      credentials,
+      closes,
+      headBytes,
+      bytes: size,
+      body: undefined,
+      complete: true,
+    };
   }
 
   #parse(text: string): Fields | undefined {

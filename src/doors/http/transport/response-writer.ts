@@ -4,7 +4,9 @@ import { piecesOf, wholeLengthMax } from '../../../client/wire/pieces.ts';
 import type { Clock } from '../../../runtime/clock.ts';
 import { resetOnDestroy } from '../../socket-reset.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
+import { BodyBytes } from '../body-bytes.ts';
 import type { RequestHead } from '../request-head.ts';
+import { Outbox, outboxBytesMax } from './outbox.ts';
 import { PlainResponse, type Reply } from './plain-response.ts';
 
 /**
@@ -12,6 +14,9 @@ import { PlainResponse, type Reply } from './plain-response.ts';
  * callers must remove unprintable characters from untrusted text.
  */
 export type FieldText = string;
+
+/** A response's body. Text is sent as UTF-8. `BodyBytes` are copied at once, so the caller may use them again. */
+export type Body = string | Buffer | BodyBytes;
 
 export interface ResponseWriterOptions {
   readonly clock: Clock;
@@ -53,7 +58,7 @@ export function nameTopics(response: Reply, topicIds: string | undefined): void 
   response.topicIds = topicIds;
 }
 
-export function topicIdField(topicIds: string | undefined): FieldText {
+function topicIdField(topicIds: string | undefined): FieldText {
   return topicIds ? `${topicIdName}: ${topicIds}\r\n` : '';
 }
 
@@ -61,7 +66,7 @@ export function topicIdField(topicIds: string | undefined): FieldText {
  * Sends a response with a single write to the socket, bypassing node:http where that is safe.
  *
  * node:http's `writeHead` and `end` check every field and write in three pieces. That takes a quarter of the processor
- * time of a read from memory. This class writes the same bytes as one string, and then emits `finish` on the response,
+ * time of a read from memory. This class writes the same bytes in one piece, and then emits `finish` on the response,
  * so that node:http goes on to the next request. It emits `finish` only when the operating system has all the bytes,
  * because node:http may close the connection as idle from then on.
  *
@@ -76,6 +81,7 @@ export function topicIdField(topicIds: string | undefined): FieldText {
 export class ResponseWriter {
   readonly #clock: Clock;
   readonly #keepAlive: FieldText;
+  readonly #outbox = new Outbox();
   #second = Number.NaN;
   #date: FieldText = '';
   #lastFields: FieldText = '';
@@ -85,55 +91,57 @@ export class ResponseWriter {
     this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(keepAliveTimeoutMs / 1_000)}\r\n`;
   }
 
-  /**
-   * Sends a response. `body` is text (sent as UTF-8), bytes, or undefined for a status without a body. A HEAD request
-   * gets only the body's length.
-   */
-  send(
-    request: RequestHead,
-    response: Reply,
-    status: number,
-    given: FieldText,
-    body: string | Buffer | undefined,
-  ): void {
-    const fields = given + topicIdField(response.topicIds);
+  /** Sends a response. `body` is undefined for a status without one. A HEAD request gets only the body's length. */
+  send(request: RequestHead, response: Reply, status: number, given: FieldText, body: Body | undefined): void {
+    const length = typeof body === 'string' ? Buffer.byteLength(body) : (body?.length ?? 0);
+    const lengthField = body === undefined ? '' : `Content-Length: ${length}\r\n`;
+    const fields = given + topicIdField(response.topicIds) + cachingOf(response) + lengthField;
+    response.statusCode = status;
     if (response instanceof PlainResponse) {
-      if (request.socket.writable) this.sendTo(request.socket, status, fields, body, response.closes);
-      response.finish(status);
+      const { socket } = request;
+      if (socket.writable) this.#write(socket, this.#headOf(status, fields, response.closes), body, length, true);
+      response.finish();
       return;
     }
-    const isHead = request.method === 'HEAD';
-    const length = body === undefined ? 0 : Buffer.byteLength(body);
-    const caching = cachingOf(response);
-    const all = body === undefined ? fields + caching : `${fields}${caching}Content-Length: ${length}\r\n`;
+    const sent = request.method === 'HEAD' ? undefined : body;
     const socket = freeSocket(response.req, response);
     if (socket === undefined || length > lengthMax) {
-      response.writeHead(status, pairsOf(all));
-      if (isHead || body === undefined) response.end();
-      else endWith(response, body, length);
+      response.writeHead(status, pairsOf(fields));
+      if (sent === undefined) response.end();
+      else endWith(response, lasting(sent), length);
       return;
     }
-    response.statusCode = status;
-    write(socket, this.#headOf(status, all, false), isHead ? undefined : body, length);
+    this.#write(socket, this.#headOf(status, fields, false), sent, sent === undefined ? 0 : length, false);
     if (socket.writableLength === 0) response.emit('finish');
     else finishWhenWritten(socket, response);
   }
 
   /** Begins a response whose length is not known. The caller writes the body. */
-  open(response: ServerResponse, status: number, fields: FieldText): void {
-    beginStreaming(response, status, pairsOf(fields + cachingOf(response)));
+  open(response: Reply, status: number, fields: FieldText): void {
+    if (!(response instanceof PlainResponse)) {
+      beginStreaming(response, status, pairsOf(fields + cachingOf(response)));
+      return;
+    }
+    const head = this.#headOf(status, fields + noCache + topicIdField(response.topicIds), false);
+    response.open(status, `${head.slice(0, -2)}Transfer-Encoding: chunked\r\n\r\n`);
   }
 
-  /** Writes a response straight to the socket, for a request that bypassed node:http. */
-  sendTo(socket: Socket, status: number, fields: FieldText, body: string | Buffer | undefined, closes = false): void {
-    const length = body === undefined ? 0 : Buffer.byteLength(body);
-    const all = body === undefined ? fields + noCache : `${fields}${noCache}Content-Length: ${length}\r\n`;
-    const isLarge = length > wholeLengthMax;
-    write(socket, this.#headOf(status, all, closes), isLarge ? undefined : body, length);
-    if (!isLarge) return;
-    socket.cork();
-    for (const piece of piecesOf(body!)) socket.write(piece);
-    socket.uncork();
+  #write(socket: Socket, head: string, body: Body | undefined, length: number, mayHold: boolean): void {
+    const outbox = this.#outbox;
+    if (head.length + length > outboxBytesMax) {
+      socket.cork();
+      socket.write(head, 'latin1');
+      if (length > wholeLengthMax) for (const piece of piecesOf(lasting(body!))) socket.write(piece);
+      else if (body !== undefined) socket.write(typeof body === 'string' ? Buffer.from(body) : lasting(body));
+      socket.uncork();
+      return;
+    }
+    const start = outbox.reserve(head.length + length);
+    const { bytes } = outbox;
+    const at = start + bytes.write(head, start, 'latin1');
+    if (typeof body === 'string') bytes.write(body, at, length, length === body.length ? 'latin1' : 'utf8');
+    else if (body !== undefined) bytes.set(body instanceof BodyBytes ? body.whole : body, at);
+    outbox.send(socket, head.length + length, mayHold);
   }
 
   /** Adds the fields that node:http gives every response. */
@@ -149,10 +157,9 @@ export class ResponseWriter {
   }
 }
 
-function write(socket: Socket, head: string, body: string | Buffer | undefined, length: number): void {
-  if (body === undefined) socket.write(head, 'latin1');
-  else if (typeof body !== 'string') socket.write(head + body.toString('latin1'), 'latin1');
-  else socket.write(head + body, length === body.length ? 'latin1' : 'utf8');
+/** Returns the body in a form that stays valid while a socket waits for its client. */
+function lasting(body: Body): string | Buffer {
+  return body instanceof BodyBytes ? Buffer.from(body.whole) : body;
 }
 
 /**
@@ -185,8 +192,8 @@ function endWith(response: ServerResponse, body: string | Buffer, length: number
   response.end(typeof body === 'string' && length > lengthMax ? Buffer.from(body) : body);
 }
 
-function cachingOf(response: ServerResponse): FieldText {
-  return response.hasHeader('Access-Control-Allow-Origin') ? noStore : noCache;
+function cachingOf(response: Reply): FieldText {
+  return response instanceof PlainResponse || !response.hasHeader('Access-Control-Allow-Origin') ? noCache : noStore;
 }
 
 /**

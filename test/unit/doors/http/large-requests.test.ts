@@ -26,8 +26,8 @@ describe('a large request', () => {
   let turns: TurnCounter;
   const streams: EventStream[] = [];
 
-  async function start(key: FormatName = 'auto'): Promise<void> {
-    const format = tableFormat({ topic: 'test', key, value: 'json', registry: undefined });
+  async function start(key: FormatName = 'auto', value: FormatName = 'json'): Promise<void> {
+    const format = tableFormat({ topic: 'test', key, value, registry: undefined });
     node = await startReadyNode({ format, valueBytesMax: 1_000_000 });
     await until(() => node.table.store.isOrdered);
     turns = new TurnCounter();
@@ -70,7 +70,7 @@ describe('a large request', () => {
     watch: async () => keysOf(await watch('initial=true')),
   })) {
     it(`gives others a turn while a ${name} decodes values that take long`, async () => {
-      await start();
+      await start('auto', name === 'batch' ? 'json-last' : 'json');
       await fill();
       turns.count(node.table.format.value, 'members');
       expect(await read()).to.have.length(keys.length);

@@ -1,15 +1,8 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import type { Socket } from 'node:net';
-import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
-import { PlainReads } from '../../../../../src/doors/http/transport/plain-reads.ts';
-import { keepAliveTimeoutMs, ResponseWriter } from '../../../../../src/doors/http/transport/response-writer.ts';
-import { WebGuard } from '../../../../../src/doors/http/web-guard.ts';
 import { tableFormat } from '../../../../../src/formats/formats.ts';
-import { isTurnDue, nextTurn } from '../../../../../src/runtime/turns.ts';
 import { ask } from '../../../../support/clients/http-client.ts';
 import { HttpSocket } from '../../../../support/clients/http-socket.ts';
-import { FakeClock, settled } from '../../../../support/fakes/fake-clock.ts';
 import { AccessFile, basic } from '../../../../support/nodes/access-file.ts';
 import { startReadyNode, type TestNode } from '../../../../support/nodes/http-node.ts';
 import { idle, until } from '../../../../support/until.ts';
@@ -34,8 +27,8 @@ const plain: Readonly<Record<string, string>> = {
   'a proxy': get('/rpc?key=k', 'X-Forwarded-For: 192.0.2.1\r\nX-Request-Id: 7\r\n'),
 };
 
-/** These take the short way too, but with all steps. */
-const withSteps: Readonly<Record<string, string>> = {
+/** These take the short way too. */
+const lessUsual: Readonly<Record<string, string>> = {
   'a key without a value': get('/rpc?key=none'),
   'an empty key': get('/rpc?key='),
   'a key twice': get('/rpc?key=k&key=k'),
@@ -102,7 +95,7 @@ describe('a plain read over HTTP', () => {
     return { text: socket.rest.toString('latin1').replaceAll(/^Date: .*$/gm, 'Date'), seen: seenByNodeHttp };
   };
 
-  for (const [what, request] of Object.entries({ ...plain, ...withSteps, ...others })) {
+  for (const [what, request] of Object.entries({ ...plain, ...lessUsual, ...others })) {
     const isPlain = !(what in others);
     it(`returns the same ${isPlain ? 'without' : 'as'} node:http for ${what}`, async () => {
       const whole = await responseTo(request, false);
@@ -124,11 +117,11 @@ describe('a plain read over HTTP', () => {
       ['parameters', get(`${where}&fields=name&limit=1`, login('all')), 200, true],
       ['a body', post(body, `Content-Type: application/json\r\n${login('all')}`), 200, true],
       ['a count', post('{"where":{"n":1},"count":true}'), 200, true],
-      ['a filter without an index', post('{"where":{"m":1}}'), 200],
-      ['a linearizable query', get(`${where}&consistency=linearizable`, login('all')), 200],
+      ['a filter without an index', post('{"where":{"m":1}}'), 200, true],
+      ['a linearizable query', get(`${where}&consistency=linearizable`, login('all')), 200, true],
       ['a token for some keys', post(body, login('some')), 200, true],
-      ['no token', post(body, ''), 401],
-      ['an unknown operator', post('{"where":{"n":{"$near":1}}}'), 400],
+      ['no token', post(body, ''), 401, true],
+      ['an unknown operator', post('{"where":{"n":{"$near":1}}}'), 400, true],
       ['two lengths', post(body, `Content-Length: 3\r\n${login('all')}`), 400],
       ['two requests', post(body) + post(body), 200],
       ['a compressed body', post(body, `Content-Encoding: gzip\r\n${login('all')}`), 415],
@@ -160,9 +153,17 @@ describe('a plain read over HTTP', () => {
       expect(seenByNodeHttp).to.equal(0);
     });
 
-    it('is left to node:http by its work, and not by the time that passes', async () => {
-      const request = get(where, login('all'));
-      const seenUsually = (await responseTo(request, true, own)).seen;
+    it('is answered at once or in slices by its work, and not by the time that passes', async () => {
+      const { query } = own.table;
+      let slicedQueries = 0;
+      own.table.query = (...given) => {
+        slicedQueries += 1;
+        return query.apply(own.table, given);
+      };
+      const slicedAfterOneMore = async (): Promise<number> => {
+        expect((await responseTo(get(where, login('all')), true, own)).text).to.include('HTTP/1.1 200 ');
+        return slicedQueries;
+      };
       const { monotonicMs, workMs } = own.clock;
       let stalledMs = 0;
       const stalling = (): number => {
@@ -171,11 +172,12 @@ describe('a plain read over HTTP', () => {
       };
       try {
         own.clock.monotonicMs = stalling;
-        expect((await responseTo(request, true, own)).seen).to.equal(seenUsually);
+        expect(await slicedAfterOneMore()).to.equal(0);
         own.clock.workMs = stalling;
-        expect((await responseTo(request, true, own)).seen).to.equal(seenUsually + 1);
+        expect(await slicedAfterOneMore()).to.equal(1);
       } finally {
         Object.assign(own.clock, { monotonicMs, workMs });
+        own.table.query = query;
       }
     });
 
@@ -301,42 +303,12 @@ describe('a plain read over HTTP', () => {
         expect([key, await statusFor(key, 'none')]).to.deep.equal([key, 403]);
         expect([key, await statusFor(key)]).to.deep.equal([key, 401]);
       }
-      // Once each, although two parts of the server have looked at them.
+      // A run gives a forbidden key up without a log line, so each refusal is logged once.
       expect(own.complaints.filter((text) => text.includes('refused a request'))).to.have.length(5);
     } finally {
       socket.destroy();
       await own.stop();
       file.remove();
     }
-  });
-});
-
-describe('the response to a short query', () => {
-  const reads = new PlainReads({
-    guard: new WebGuard({ nodeId: 'x:1', anyHost: true, allowedOrigins: [] }),
-    responses: new ResponseWriter({ clock: new FakeClock(), keepAliveTimeoutMs }),
-    recall: () => undefined,
-    query: () => ({ fields: '', body: '{}' }),
-  });
-
-  /** Returns the connection, from which what has left can be read. */
-  function asked(): PassThrough {
-    const socket = new PassThrough({ encoding: 'latin1' });
-    reads.responder(socket as unknown as Socket)(Buffer.from(get('/rpc/query')));
-    return socket;
-  }
-
-  it('leaves at the end of the turn', async () => {
-    await until(() => !isTurnDue(), { pause: nextTurn });
-    const socket = asked();
-    expect(socket.read()).to.equal(null);
-    await settled();
-    expect(socket.read()).to.match(/^HTTP\/1\.1 200 /);
-  });
-
-  it('leaves at once if long work would run before that', async () => {
-    const turn = nextTurn();
-    expect(asked().read()).to.match(/^HTTP\/1\.1 200 /);
-    await turn;
   });
 });

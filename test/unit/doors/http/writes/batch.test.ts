@@ -135,12 +135,13 @@ describe('POST /rpc/batch', () => {
     expect(((await strict).json() as unknown as Batch).values[0]).to.include({ value: 'one' });
   });
 
-  it('lets others have their turn between its keys', async () => {
+  it('lets others have their turn between the keys that it formats one by one', async () => {
     const turns = new TurnCounter(0);
     const { key: format } = node.table.format;
     const { members } = format;
     turns.count(format, 'members');
-    await valuesOf(node, { keys: Array(batchKeysMax).fill('none') }).finally(() => {
+    // A run takes no key with an escape.
+    await valuesOf(node, { keys: Array(batchKeysMax).fill('no\ne') }).finally(() => {
       format.members = members;
       turns.stop();
     });

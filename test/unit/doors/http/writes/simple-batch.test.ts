@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { simpleWrites } from '../../../../../src/doors/http/handlers/simple-batch.ts';
+import { simpleKeys, simpleWrites } from '../../../../../src/doors/http/handlers/simple-batch.ts';
+import { KeyRun } from '../../../../../src/store/key-run.ts';
 import { testCount } from '../../../../support/generators/counts.ts';
 import { Random } from '../../../../support/protocol/mutations.ts';
 
@@ -39,5 +40,34 @@ describe('the reader of batches that only set texts', () => {
 
   it('takes no more writes than the limit', () => {
     expect([read(body(3), 3)?.writes.length, read(body(4), 3)]).to.deep.equal([3, undefined]);
+  });
+});
+
+describe('the reader of batches that only read', () => {
+  const random = new Random(1);
+  const run = new KeyRun();
+  const read = (json: string, keysMax = 10) =>
+    simpleKeys(Buffer.from(json), keysMax, run)
+      ? { keys: Array.from({ length: run.count }, (_, i) => String(run.keyAt(i))) }
+      : undefined;
+  const body = (count = 1 + random.below(3)) =>
+    `_{_"keys"_:_[${Array.from({ length: count }, () => `_"${random.pick(['', 'a', 'ž😀', '] }', ', '])}"_`)}]_}_`.replace(
+      /_/g,
+      () => random.pick(['', '', ' ', '\r\n\t']),
+    );
+
+  it('reads what JSON.parse reads, and leaves a changed body alone unless it still means that', () => {
+    for (let i = 0; i < testCount(10_000); i += 1) {
+      const characters = [...body()];
+      expect(read(characters.join(''))).to.deep.equal(JSON.parse(characters.join('')));
+      characters.splice(random.below(characters.length + 1), random.pick([0, 1, 1_000]), random.pick(faults));
+      const json = characters.join('');
+      if (read(json) !== undefined) expect(read(json), json).to.deep.equal(JSON.parse(json));
+    }
+  });
+
+  it('takes no more keys than the limit, and only UTF-8', () => {
+    expect([read(body(3), 3)?.keys.length, read(body(4), 3)]).to.deep.equal([3, undefined]);
+    expect(simpleKeys(Buffer.from('{"keys":["\xff"]}', 'latin1'), 3, run)).to.equal(false);
   });
 });

@@ -1,0 +1,130 @@
+import { isUtf8 } from 'node:buffer';
+import { copyBytes, type Memory } from '../../store/chunk-arena.ts';
+
+/** A constant text, as `BodyBytes.piece` copies it: in words of four bytes, of which the last is padded. */
+export interface Piece {
+  readonly words: Int32Array;
+  readonly length: number;
+}
+
+export function pieceOf(text: string): Piece {
+  const length = Buffer.byteLength(text);
+  const bytes = Buffer.from(`${text}\0\0\0`);
+  return { words: Int32Array.from({ length: Math.ceil(length / 4) }, (_, i) => bytes.readInt32LE(4 * i)), length };
+}
+
+/** Has the JSON of each control character. */
+const escapes = Array.from({ length: 0x20 }, (_, byte) =>
+  pieceOf(JSON.stringify(String.fromCharCode(byte)).slice(1, -1)),
+);
+/** The longest escape is like `\u0000`. */
+const escapeBytesMax = 6;
+const numberBytesMax = 32;
+const wordBytes = 4;
+const firstBytes = 4 * 1024;
+const keptBytesMax = 2 * 1024 * 1024;
+
+/**
+ * A buffer in which the body of a response is put together, and which is used again for the next one. Its methods
+ * allocate nothing unless it has to grow.
+ */
+export class BodyBytes implements Memory {
+  bytes = Buffer.allocUnsafeSlow(firstBytes);
+  view = new DataView(this.bytes.buffer);
+  length = 0;
+
+  /** Returns the body, which is valid until it is changed. */
+  get whole(): Buffer {
+    return this.bytes.subarray(0, this.length);
+  }
+
+  /** Begins a new body, and frees the memory of a very long one. */
+  clear(): void {
+    this.length = 0;
+    if (this.bytes.length > keptBytesMax) this.#grow(firstBytes);
+  }
+
+  piece({ words, length }: Piece): void {
+    this.#reserve(length);
+    const { view, length: at } = this;
+    for (let i = 0; i < words.length; i += 1) view.setInt32(at + wordBytes * i, words[i]!, true);
+    this.length = at + length;
+  }
+
+  text(text: string): void {
+    this.#reserve(3 * text.length);
+    this.length += this.bytes.write(text, this.length);
+  }
+
+  copy(from: Memory, start: number, end: number): void {
+    this.#reserve(end - start);
+    copyBytes(this, this.length, from.view, start, end - start);
+    this.length += end - start;
+  }
+
+  /** Appends the same text as `String` gives. */
+  number(number: number): void {
+    this.#reserve(numberBytesMax);
+    if ((number | 0) === number && number >= 0) this.#digits(number | 0, 1);
+    else if (number > 0 && Number.isSafeInteger(number)) {
+      const low = number % 1e9;
+      this.#digits(((number - low) / 1e9) | 0, 1);
+      this.#digits(low | 0, 9);
+    } else this.text(String(number));
+  }
+
+  /** Appends bytes as the contents of a JSON string, as `JSON.stringify` would. Returns false if they are not UTF-8. */
+  escaped(from: Memory, start: number, end: number): boolean {
+    this.#reserve(escapeBytesMax * (end - start));
+    const { bytes, view } = this;
+    const { bytes: source, view: sourceView } = from;
+    let at = this.length;
+    let all = 0;
+    let i = start;
+    for (; i + wordBytes <= end; i += wordBytes, at += wordBytes) {
+      const word = sourceView.getInt32(i, true);
+      // One of these terms sets the top bit of some byte if the word has a high byte, a control, `"` or `\`.
+      const marks =
+        word | (word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101);
+      if ((marks & 0x80808080) !== 0) break;
+      view.setInt32(at, word, true);
+    }
+    for (; i < end; i += 1) {
+      const byte = source[i]!;
+      all |= byte;
+      if (byte === 0x22 || byte === 0x5c) bytes[at++] = 0x5c;
+      if (byte >= 0x20) bytes[at++] = byte;
+      else {
+        this.length = at;
+        this.piece(escapes[byte]!);
+        at = this.length;
+      }
+    }
+    this.length = at;
+    return all < 0x80 || isUtf8(source.subarray(start, end));
+  }
+
+  #digits(number: number, widthMin: number): void {
+    const { bytes, length: start } = this;
+    let width = 1;
+    for (let unit = 10; unit <= number; unit *= 10) width += 1;
+    this.length += Math.max(width, widthMin);
+    for (let at = this.length - 1, rest = number; at >= start; at -= 1) {
+      const higher = (rest / 10) | 0;
+      bytes[at] = 0x30 + rest - 10 * higher;
+      rest = higher;
+    }
+  }
+
+  /** Makes room for `count` more bytes, and for the padding of a piece. */
+  #reserve(count: number): void {
+    if (this.length + count + wordBytes > this.bytes.length) this.#grow(count);
+  }
+
+  #grow(count: number): void {
+    const { whole } = this;
+    this.bytes = Buffer.allocUnsafeSlow(2 * (this.length + count + wordBytes));
+    this.view = new DataView(this.bytes.buffer);
+    this.bytes.set(whole);
+  }
+}

@@ -1,0 +1,103 @@
+import { type Form, plain, type TableFormat } from '../../formats/format.ts';
+import { documentOf, isValid, skipSpace } from '../../formats/json/bytes.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import { KeyRun } from '../../store/key-run.ts';
+import { BodyBytes, type Piece, pieceOf } from './body-bytes.ts';
+import { jsonEntry, topicMember, typeMember } from './json.ts';
+
+// This file turns the entries that a run of reads has found into JSON, straight from the bytes in the store.
+
+/** The run and the body of this thread's current request. A handler fills and sends both before other code runs. */
+export const keyRun = new KeyRun();
+export const runBody = new BodyBytes();
+/** A run with more bytes of keys or of values takes the general way, which yields and counts in working memory. */
+export const runBytesMax = 128 * 1024;
+
+const beforeKey = pieceOf('{"key":"');
+const beforeText = pieceOf('","value":"');
+const beforeJson = pieceOf('","value":');
+const afterText = pieceOf('","partition":');
+const afterJson = pieceOf(',"partition":');
+const beforeOffset = pieceOf(',"offset":');
+const beforeTimestamp = pieceOf(',"timestamp":');
+const beforeExpiry = pieceOf(',"expiresAt":');
+const closing = pieceOf(',"source":"log"}');
+
+/** Caches the members of the last few content types, and that of the last topic. */
+const types: { readonly name: string; readonly member: Piece }[] = [];
+const typesMax = 8;
+let lastTopic = { name: '', member: pieceOf('') };
+const document = documentOf('');
+const { bytes: noBytes } = document;
+
+/** Says how responses show the stored bytes of values. Returns undefined if keys or values have to be decoded. */
+export function storedFormOf({ key, value, names, keep }: TableFormat): Form | undefined {
+  if (key !== plain.key || keep !== undefined) return undefined;
+  if (value.members === plain.value.members) return 'text';
+  return names.value === 'json' ? 'json' : undefined;
+}
+
+/** Appends the same JSON as `jsonEntry` gives. That function makes it if the key or the value has to be decoded. */
+export function putEntry(
+  body: BodyBytes,
+  format: TableFormat,
+  entry: EntryCursor,
+  topic: string | undefined,
+  form = storedFormOf(format),
+): void {
+  const { length } = body;
+  if (form === undefined || !putKeyAndValue(body, form, entry)) {
+    body.length = length;
+    body.text(jsonEntry(format, entry.copyKey(), entry.copy(), { source: 'log', topic }));
+    return;
+  }
+  body.number(entry.partition);
+  body.piece(beforeOffset);
+  body.number(entry.offset);
+  body.piece(beforeTimestamp);
+  body.number(entry.timestampMs);
+  if (topic !== undefined) {
+    if (topic !== lastTopic.name) lastTopic = { name: topic, member: pieceOf(topicMember(topic)) };
+    body.piece(lastTopic.member);
+  }
+  if (entry.droppableAtMs !== Number.POSITIVE_INFINITY) {
+    body.piece(beforeExpiry);
+    body.number(entry.droppableAtMs);
+  }
+  if (entry.hasContentType) body.piece(typeMemberOf(entry));
+  body.piece(closing);
+}
+
+/** Returns false if the key or the value does not fit its form. */
+function putKeyAndValue(body: BodyBytes, form: Form, entry: EntryCursor): boolean {
+  const { chunk, keyStart, keyEnd, valueEnd } = entry;
+  body.piece(beforeKey);
+  if (!body.escaped(chunk, keyStart, keyEnd)) return false;
+  if (form === 'text') {
+    body.piece(beforeText);
+    if (!body.escaped(chunk, keyEnd, valueEnd)) return false;
+    body.piece(afterText);
+    return true;
+  }
+  if (!hasJson(entry)) return false;
+  body.piece(beforeJson);
+  body.copy(chunk, keyEnd, valueEnd);
+  body.piece(afterJson);
+  return true;
+}
+
+function hasJson({ chunk: { bytes }, keyEnd, valueEnd }: EntryCursor): boolean {
+  document.bytes = bytes;
+  document.start = skipSpace(bytes, keyEnd, valueEnd);
+  document.end = valueEnd;
+  const result = isValid(document);
+  document.bytes = noBytes;
+  return result;
+}
+
+function typeMemberOf(entry: EntryCursor): Piece {
+  for (let i = 0; i < types.length; i += 1) if (entry.isOfType(types[i]!.name)) return types[i]!.member;
+  const name = entry.copy(false).contentType!;
+  if (types.unshift({ name, member: pieceOf(typeMember(name)) }) > typesMax) types.pop();
+  return types[0]!.member;
+}
