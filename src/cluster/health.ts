@@ -1,6 +1,7 @@
 import type { PartitionStatus } from '../kafka/follow/follower.ts';
 import { getOrAdd } from '../runtime/maps.ts';
 import { Shard } from '../table/shard.ts';
+import { isCount } from './json-checks.ts';
 
 /** The state that a node reports at `/health/ready`. */
 export interface Health {
@@ -137,8 +138,4 @@ function shardOf(shard: unknown, replicas: unknown): Shard {
 /** Names must be short and printable, because they are kept in memory and written to log lines. */
 function isName(value: unknown): value is string {
   return typeof value === 'string' && value.length <= nameLengthMax && /^[\x21-\x7e]+$/.test(value);
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
 }

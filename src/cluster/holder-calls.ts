@@ -1,6 +1,7 @@
 import { BitacoraError, type ErrorCode, errorTable } from '../runtime/errors.ts';
 import { bounded, type Consistency, sessionOf } from '../table/consistency.ts';
 import type { HolderAnswer, HolderQuestion } from '../table/peers.ts';
+import { isCount, isList, isOptional, isText } from './json-checks.ts';
 import { isFromOtherTopic, partitionsMax, type RawAnswer } from './peer-answer.ts';
 
 // Encodes and parses the messages of `POST /rpc/cluster/keys`, by which a node reads from partitions that only other
@@ -256,27 +257,11 @@ function isNames(value: unknown): value is readonly string[] {
   return isList(value, isText);
 }
 
-function isText(value: unknown): value is string {
-  return typeof value === 'string';
-}
-
 /** Whether the value is a node's id, or null, which stands for a partition without an owner. */
 function isOwner(value: unknown): value is string | null {
   return value === null || (isText(value) && value.length <= 300);
 }
 
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
-}
-
 function isPair(value: unknown): value is [number, number] {
   return isList(value, isCount) && value.length === 2;
-}
-
-function isOptional<T>(value: unknown, is: (value: unknown) => value is T): value is T | undefined {
-  return value === undefined || is(value);
-}
-
-function isList<T>(value: unknown, isItem: (item: unknown) => item is T): value is readonly T[] {
-  return Array.isArray(value) && value.every(isItem);
 }

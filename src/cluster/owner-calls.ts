@@ -21,6 +21,7 @@ import {
   writeName,
 } from '../table/protocol/operation.ts';
 import { isContentType } from '../table/write/write-checks.ts';
+import { isCount } from './json-checks.ts';
 import type { RawAnswer } from './peer-answer.ts';
 import { fromJson, toJson } from './plain-data.ts';
 
@@ -282,8 +283,4 @@ function outcomeOf(outcome: unknown, partition: number, { name, args }: NamedCal
     return { partition, offset, timestampMs, key, isDeletion: group ? group[i]!.value === null : isDeletion === true };
   });
   return records.every((record) => record !== undefined) ? { result: fromJson(result), records } : undefined;
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
 }

@@ -4,6 +4,7 @@ import {
   type Peeked,
   type PeerAnswer,
   type PeerQuestion,
+  type Progress,
   type Reading,
   type StoredValue,
   shownType,
@@ -33,9 +34,20 @@ export function readingFields({ partition, position, found }: Reading, positions
  * the peer can tell how current the answer is.
  */
 export function answerFields(peeked: Peeked): string {
-  const { positions, caughtUp, topic } = peeked;
-  const all = positions.map((position, partition) => `${partition}:${position}`).join();
-  return `${readingFields(peeked, all)}${noteField(peeked.found?.contentType)}Bitacora-Caught-Up: ${caughtUp}\r\nBitacora-Topic: ${printable(topic)}\r\n`;
+  return readingFields(peeked, positionsText(peeked)) + noteField(peeked.found?.contentType) + topicFields(peeked);
+}
+
+/** Returns the headers of a response to `POST /rpc/cluster/look-ups`, which hold for all of its keys. */
+export function progressFields(progress: Progress): string {
+  return `Bitacora-Position: ${positionsText(progress)}\r\n${topicFields(progress)}`;
+}
+
+function positionsText({ positions }: Progress): string {
+  return positions.map((position, partition) => `${partition}:${position}`).join();
+}
+
+function topicFields({ caughtUp, topic }: Progress): string {
+  return `Bitacora-Caught-Up: ${caughtUp}\r\nBitacora-Topic: ${printable(topic)}\r\n`;
 }
 
 /**
@@ -88,9 +100,24 @@ export type Refusal =
  * Parses a response to `GET /rpc/cluster?key=`, or returns why it is unusable. It validates every field, because the
  * server may not be a node at all.
  */
-export function parseAnswer(raw: RawAnswer, asked: Omit<PeerQuestion, 'key'>): PeerAnswer | Refusal {
+export function parseAnswer(raw: RawAnswer, asked: Omit<PeerQuestion, 'keys'>): PeerAnswer | Refusal {
   const { status, headers, body } = raw;
-  if (status >= 500 || isUnknownTable(raw)) return 'unavailable';
+  const absence = parseProgress(raw, asked);
+  if (typeof absence === 'string') return absence;
+  if (status === 404) return mediaType(headers) === 'application/problem+json' ? absence : 'malformed';
+  const value = parseValue(headers, body);
+  return value !== undefined && hasRead(absence, value) ? { ...absence, value } : 'malformed';
+}
+
+/** Whether the peer has read the value's record. A node reports no other value. */
+export function hasRead({ positions }: PeerAnswer, { partition, offset }: StoredValue): boolean {
+  return offset < (positions[partition] ?? 0);
+}
+
+/** Parses the headers that say how much of which topic the peer has read. Returns them as an answer without a value. */
+export function parseProgress(raw: RawAnswer, asked: Omit<PeerQuestion, 'keys'>): PeerAnswer | Refusal {
+  const { status, headers } = raw;
+  if (status >= 500 || isNotFound(raw, 'table_unknown')) return 'unavailable';
   if (status === 401) return 'unauthorized';
   if (status !== 200 && status !== 404) return 'malformed';
   const positions = parsePositions(field(headers, 'bitacora-position'));
@@ -99,13 +126,7 @@ export function parseAnswer(raw: RawAnswer, asked: Omit<PeerQuestion, 'key'>): P
   const topic = field(headers, 'bitacora-topic');
   if (topic !== asked.topic) return topicIn(topic) === topicIn(asked.topic) ? 'unavailable' : 'foreign';
   if (isFromOtherTopic(raw, asked.topicId)) return 'unavailable';
-  const common = { positions, caughtUp: caughtUp === 'true' };
-  if (status === 404) {
-    return mediaType(headers) === 'application/problem+json' ? { ...common, value: undefined } : 'malformed';
-  }
-  const value = parseValue(headers, body);
-  if (value === undefined || value.offset >= (positions[value.partition] ?? 0)) return 'malformed';
-  return { ...common, value };
+  return { positions, caughtUp: caughtUp === 'true', value: undefined };
 }
 
 /** Whether a response is from another topic of the same name, because one node has yet to notice the new topic. */
@@ -113,8 +134,9 @@ export function isFromOtherTopic({ headers }: RawAnswer, topicId: string | undef
   return provesRecreation(topicId, field(headers, 'bitacora-topic-id') || undefined);
 }
 
-function isUnknownTable({ status, headers, body }: RawAnswer): boolean {
-  return status === 404 && headers['bitacora-position'] === undefined && body.includes('"code":"table_unknown"');
+/** Whether the response says that the peer lacks the table or the route. */
+export function isNotFound({ status, headers, body }: RawAnswer, code: 'table_unknown' | 'path_not_found'): boolean {
+  return status === 404 && headers['bitacora-position'] === undefined && body.includes(`"code":"${code}"`);
 }
 
 /** Parses the positions of all partitions, which must be in order. Returns undefined for any other text. */
@@ -140,12 +162,18 @@ function parseValue(headers: RawAnswer['headers'], bytes: Buffer): StoredValue |
   if (!isCount(partition) || !isCount(offset) || !isCount(timestamp.replace(/^-/, ''))) return undefined;
   if (expiresAt !== undefined && !isCount(expiresAt)) return undefined;
   if (contentType !== undefined && typeof contentType !== 'string') return undefined;
-  return {
+  const version = {
     partition: Number(partition),
     offset: Number(offset),
     timestampMs: Number(timestamp),
     expiresAtMs: expiresAt === undefined ? undefined : Number(expiresAt),
-    contentType,
+  };
+  return receivedValue({ ...version, contentType }, bytes);
+}
+
+export function receivedValue(version: Omit<StoredValue, 'value' | 'latin1'>, bytes: Buffer): StoredValue {
+  return {
+    ...version,
     // Return a copy, so that callers do not share a buffer.
     get value() {
       return Buffer.from(bytes);

@@ -10,18 +10,19 @@ import type {
   HolderAnswer,
   HolderQuestion,
   OwnerCall,
-  PeerAnswer,
   PeerCopy,
   PeerQuestion,
+  ReportAnswer,
   SentQuestion,
 } from '../table/peers.ts';
 import { Shard } from '../table/shard.ts';
 import { Breaker } from './breaker.ts';
 import { type Health, type NamedTable, parseHealth } from './health.ts';
 import { encodeQuestion, parseHeld } from './holder-calls.ts';
+import { answersBytesMax, encodeKeys, inRequests, parseAnswers } from './lookup-calls.ts';
 import { encodeCalls, noOutcomes, outcomesBytesMax, parseOutcomes, sha256 } from './owner-calls.ts';
-import { parseAnswer, type RawAnswer, type Refusal } from './peer-answer.ts';
-import { PeerHttp, PeerRequestError, type RequestFault, urlOf } from './peer-http.ts';
+import { isNotFound, parseAnswer, type RawAnswer, type Refusal } from './peer-answer.ts';
+import { PeerHttp, type PeerRequest, PeerRequestError, type RequestFault, urlOf } from './peer-http.ts';
 import { signatureOf, signatureScheme } from './signature.ts';
 
 /**
@@ -218,22 +219,65 @@ export class Peer implements AskedPeer, Holder {
     return this.#breaker.isOpen;
   }
 
-  async ask({ key, topic, topicId }: PeerQuestion): Promise<PeerAnswer | undefined> {
-    const { timeoutMs, valueBytesMax, secret, clock, onOutcome } = this.#options;
+  /**
+   * A single key, and each key for a peer of a release before 0.6.0, goes in a request of its own. `judgesTopics` marks
+   * the later releases.
+   */
+  ask(question: PeerQuestion, report: ReportAnswer): void {
+    for (const places of inRequests(question.keys)) {
+      if (places.length > 1 && this.judgesTopics) void this.#askTogether(question, places, report);
+      else this.#askEach(question, places, report);
+    }
+  }
+
+  #askEach(question: PeerQuestion, places: readonly number[], report: ReportAnswer): void {
+    const { topic, keys } = question;
+    const bodyBytesMax = Math.max(this.#options.valueBytesMax, problemBytesMax);
+    for (const place of places) {
+      const target = this.#signed('/rpc/cluster', topic, `key=${percentEncode(keys[place]!)}`);
+      const request = { ...target, accept: 'application/octet-stream', bodyBytesMax };
+      void this.#lookUp(request, topic, (raw) => parseAnswer(raw, question)).then((answer) => report(answer, [place]));
+    }
+  }
+
+  async #askTogether(whole: PeerQuestion, places: readonly number[], report: ReportAnswer): Promise<void> {
+    const question = { ...whole, keys: places.map((place) => whole.keys[place]!) };
+    const request = this.#post('/rpc/cluster/look-ups', question.topic, encodeKeys(question.keys), answersBytesMax);
+    let lacksRoute = false;
+    const answers = await this.#lookUp(request, question.topic, (raw) => {
+      // An older release may have replaced the peer since its last health report.
+      lacksRoute = isNotFound(raw, 'path_not_found');
+      return lacksRoute ? 'unavailable' : parseAnswers(raw, question);
+    });
+    if (lacksRoute) return this.#askEach(whole, places, report);
+    if (answers === undefined) return report(undefined, places);
+    const { absence, values } = answers;
+    const skipped = new Set(answers.skipped);
+    for (const [i, value] of values) report({ ...absence, value }, [places[i]!]);
+    const absent = places.filter((_, i) => !values.has(i) && !skipped.has(i));
+    report(absence, absent);
+    const alone = answers.skipped.map((i) => places[i]!);
+    this.#askEach(whole, alone, report);
+  }
+
+  /**
+   * Sends a request for keys, and tells the circuit breaker and the metrics how it went. Resolves with undefined if
+   * there is no usable answer.
+   */
+  async #lookUp<Answer extends object>(
+    request: Omit<PeerRequest, 'timeoutMs'>,
+    topic: string,
+    parse: (raw: RawAnswer) => Answer | Refusal,
+  ): Promise<Answer | undefined> {
+    const { timeoutMs, clock, onOutcome } = this.#options;
     const breaker = this.#breaker;
     const sentAtMs = clock.monotonicMs();
     if (!breaker.begins(sentAtMs)) {
       onOutcome('breaker_open');
       return undefined;
     }
-    const table = topic.slice(topic.indexOf('/') + 1);
-    const path = `/rpc/cluster?table=${table}&key=${percentEncode(key)}`;
-    const bodyBytesMax = Math.max(valueBytesMax, problemBytesMax);
-    const authorization = secret && `${signatureScheme} ${signatureOf({ to: this.id, path }, secret, clock.nowMs())}`;
     try {
-      const accept = 'application/octet-stream';
-      const raw = await this.#lanes.lookups.send({ path, accept, authorization, timeoutMs, bodyBytesMax });
-      const answer = parseAnswer(raw, { topic, topicId });
+      const answer = parse(await this.#lanes.lookups.send({ ...request, timeoutMs }));
       const isRefusal = typeof answer === 'string';
       onOutcome(isRefusal ? answer : 'answered');
       // A peer that answers "unavailable" still works, so the breaker counts no failure.
@@ -323,11 +367,15 @@ export class Peer implements AskedPeer, Holder {
   }
 
   #post(at: string, topic: string, body: Buffer, bodyBytesMax: number) {
-    const { secret, clock } = this.#options;
     // The signature covers only the path, so the path includes a hash of the body.
-    const path = `${at}?table=${topic.slice(topic.indexOf('/') + 1)}&sha256=${sha256(body)}`;
+    return { ...this.#signed(at, topic, `sha256=${sha256(body)}`), accept: 'application/json', body, bodyBytesMax };
+  }
+
+  #signed(at: string, topic: string, parameter: string): Pick<PeerRequest, 'path' | 'authorization'> {
+    const { secret, clock } = this.#options;
+    const path = `${at}?table=${topic.slice(topic.indexOf('/') + 1)}&${parameter}`;
     const authorization = secret && `${signatureScheme} ${signatureOf({ to: this.id, path }, secret, clock.nowMs())}`;
-    return { path, accept: 'application/json', authorization, body, bodyBytesMax };
+    return { path, authorization };
   }
 
   /** Starts to check the peer's health every two seconds. */
@@ -442,9 +490,11 @@ function laneOf({ query, range, keys, meant }: HolderQuestion): Lane {
 
 const empty = Buffer.alloc(0);
 
-/** Encodes bytes for the query of a URL. Only unreserved characters (RFC 3986, 2.3) stay as they are. */
-export function percentEncode(bytes: Buffer): string {
-  const text = bytes.toString('latin1');
+/**
+ * Encodes a text with one character for each byte for the query of a URL. Only unreserved characters (RFC 3986, 2.3)
+ * stay as they are.
+ */
+export function percentEncode(text: string): string {
   if (/^[\w.~-]*$/.test(text)) return text;
   return text.replace(/[^\w.~-]/g, (character) => `%${character.charCodeAt(0).toString(16).padStart(2, '0')}`);
 }

@@ -226,10 +226,9 @@ export interface Peer {
   /** The peer's `host:port`. */
   readonly id: string;
   /**
-   * Asks what the peer has in memory under a key. Resolves with undefined if the peer does not know, or sends no valid
-   * answer in time.
+   * Asks what the peer has in memory under some keys. Each key is reported once, and never during this call.
    */
-  ask(question: PeerQuestion): Promise<PeerAnswer | undefined>;
+  ask(question: PeerQuestion, report: ReportAnswer): void;
   /**
    * Whether the peer runs release 0.1.0. As an owner, such a peer accepts only writes and deletions, with or without a
    * condition. It cannot set or keep record headers, or run other operations such as `INCR`.
@@ -261,8 +260,22 @@ export interface OwnerCall {
   readonly timeoutMs: number;
 }
 
+/** The most keys that one request asks a peer for. */
+export const askedKeysMax = 1_000;
+/** The most bytes of values and content types in the response to such a request. */
+export const peekedBytesMax = 2 * 1024 * 1024;
+/** A larger value gets a request of its own, so that it cannot make the answers for other keys late. */
+export const peekedValueBytesMax = 16 * 1024;
+
+/**
+ * Takes a peer's answer that holds for several keys of a question, which `places` gives by their indexes. The answer is
+ * undefined if the peer does not know, or has sent no valid answer in time.
+ */
+export type ReportAnswer = (answer: PeerAnswer | undefined, places: readonly number[]) => void;
+
 export interface PeerQuestion {
-  readonly key: Buffer;
+  /** The keys, with one character for each byte. */
+  readonly keys: readonly string[];
   /**
    * Identifies the topic by its Kafka cluster id, its name and a hash of any `keep` settings (see
    * `Replica.memoryName`). An answer about another topic is ignored.
@@ -293,16 +306,24 @@ export interface Reading {
   readonly source: 'log' | 'peer';
 }
 
-/**
- * The result of reading one key from this node's memory for a peer. It includes this node's positions, so that the peer
- * can judge how current the result is.
- */
-export interface Peeked extends Reading, Omit<PeerAnswer, 'value'> {
+/** Says how much of which topic this node has read, so that a peer can judge how current an answer is. */
+export interface Progress extends Omit<PeerAnswer, 'value'> {
   /**
    * Identifies the topic by its Kafka cluster id and its name. If the table has `keep` settings, a hash of them comes
    * first (see `Replica.memoryName`).
    */
   readonly topic: string;
+}
+
+/** The result of reading one key from this node's memory for a peer. */
+export interface Peeked extends Reading, Progress {}
+
+/** The result of reading many keys from this node's memory for a peer. A key that it does not list has no value. */
+export interface PeekedMany extends Progress {
+  /** The values, by the indexes of their keys. */
+  readonly values: ReadonlyMap<number, StoredValue>;
+  /** The indexes of the keys that the peer must ask for one by one, because they are refused or their values large. */
+  readonly skipped: readonly number[];
 }
 
 export const fillsMark = 'newestSchema';

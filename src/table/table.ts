@@ -33,7 +33,16 @@ import type { TableLog } from './log/source.ts';
 import { type Allowances, allowancesOf } from './memory/allowance.ts';
 import type { ReserveValues } from './memory/page-memory.ts';
 import type { Basics } from './parts.ts';
-import type { HolderAnswer, HolderQuestion, Peeked, Reading } from './peers.ts';
+import {
+  type HolderAnswer,
+  type HolderQuestion,
+  type Peeked,
+  type PeekedMany,
+  type Progress,
+  peekedBytesMax,
+  peekedValueBytesMax,
+  type Reading,
+} from './peers.ts';
 import { isOwnHeader } from './protocol/records.ts';
 import { ConsistentReads, notYet } from './read/consistent-reads.ts';
 import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/lookup.ts';
@@ -45,7 +54,7 @@ import type { Replica, ReplicaStatus } from './replica/replica.ts';
 import { emptiness } from './replica/skipped.ts';
 import { Samples } from './samples.ts';
 import type { Shard } from './shard.ts';
-import { errorAsAnswer, inSlices } from './slices.ts';
+import { errorAsAnswer } from './slices.ts';
 import { SplitKeys } from './split-keys.ts';
 import { topicIdOf } from './topic-id.ts';
 import type { View, ViewedQuery } from './view.ts';
@@ -454,8 +463,11 @@ export class Table implements Service {
     return this.replica.partitions === undefined ? undefined : this.#parts.store.view(key, this.#nowMs);
   }
 
-  /** Finds the keys of a run in memory, for a local read. A key stays unknown only if other nodes may know more. */
-  find(run: KeyRun): void {
+  /**
+   * Finds the keys of a run in memory, for a local read. A key stays unknown only if other nodes may know more, and
+   * never if a peer asks.
+   */
+  find(run: KeyRun, isForPeer = false): void {
     const { store, replica } = this.#parts;
     if (replica.partitions === undefined) {
       run.giveUp();
@@ -463,7 +475,7 @@ export class Table implements Service {
     }
     store.find(run, this.#nowMs);
     const { states, starts, ends } = run;
-    let isAbsent: boolean | undefined;
+    let isAbsent: boolean | undefined = isForPeer || undefined;
     for (let i = 0; i < run.count; i += 1) {
       if (states[i] !== keyStates.unknown) continue;
       const length = ends[i]! - starts[i]!;
@@ -495,12 +507,34 @@ export class Table implements Service {
   peek(key: Buffer): Peeked {
     const { store, replica, homes, clock } = this.#parts;
     const home = homes.of(key, this.check(key));
-    return {
-      ...readingOf(store.look(key, clock.nowMs()), home, replica),
-      positions: replica.positions,
-      caughtUp: replica.hasCaughtUp && !replica.isFromSnapshot,
-      topic: replica.memoryName!,
-    };
+    return { ...readingOf(store.look(key, clock.nowMs()), home, replica), ...this.#progress };
+  }
+
+  /** Answers a peer's look-up of many keys from one state of memory, as `peek` does for one. */
+  peekMany(run: KeyRun): PeekedMany {
+    if (this.replica.partitions === undefined) throw notYet(this.replica, 'not_caught_up');
+    this.find(run, true);
+    const values = new Map<number, StoredValue>();
+    const skipped: number[] = [];
+    let leftBytes = peekedBytesMax;
+    for (let i = 0; i < run.count; i += 1) {
+      if (run.states[i] === keyStates.absent) continue;
+      const bytesMax = Math.min(leftBytes, peekedValueBytesMax);
+      const mayFit = run.states[i] === keyStates.found && run.valueLengths[i]! <= bytesMax;
+      const value = mayFit ? run.entry(i).copy() : undefined;
+      const bytes = run.valueLengths[i]! + (value?.contentType?.length ?? 0);
+      if (value === undefined || bytes > bytesMax) skipped.push(i);
+      else {
+        values.set(i, value);
+        leftBytes -= bytes;
+      }
+    }
+    return { values, skipped, ...this.#progress };
+  }
+
+  get #progress(): Progress {
+    const { positions, hasCaughtUp, isFromSnapshot, memoryName } = this.replica;
+    return { positions, caughtUp: hasCaughtUp && !isFromSnapshot, topic: memoryName! };
   }
 
   /**
@@ -572,16 +606,34 @@ export class Table implements Service {
       await Promise.all([...scopes].map(reach));
     }
     if (keys.length > keysAtOnceMax) await nextTurn();
-    ownRun.beginWith(keys);
-    this.find(ownRun);
-    const missing: number[] = [];
-    for (let i = 0; i < keys.length; i += 1) if (!asked[i] && ownRun.states[i] === keyStates.unknown) missing.push(i);
-    ownRun.end();
+    const lookups = this.#lookupsAfter(consistency);
+    if (lookups === undefined) return asked;
+    const open = this.#unknownAmong(keys, [...keys.keys()]).filter((i) => asked[i] === undefined);
     const room = new ValueRoom(valueBytesMax);
-    await inSlices(missing, async (i) => {
-      asked[i] = await errorAsAnswer(async () => room.admit(await this.#readNow(keys[i]!, consistency)));
-    });
+    for (let from = 0; from < open.length; ) {
+      const slice = open.slice(from, from + lookups.keysAtOnce);
+      // Records may have arrived while the earlier slices waited.
+      const places = from === 0 ? slice : this.#unknownAmong(keys, slice);
+      from += slice.length;
+      const missing = places.map((i) => keys[i]!);
+      const readings = missing.length === 0 ? undefined : await lookups.findMany(missing, this.#partitionOf);
+      for (const [at, reading] of readings?.entries() ?? []) asked[places[at]!] = room.admit(reading);
+    }
     return asked;
+  }
+
+  /** Returns those of the indexes in `places` for whose keys other nodes may know more than memory. */
+  #unknownAmong(keys: readonly Buffer[], places: readonly number[]): number[] {
+    ownRun.beginWith(places.map((i) => keys[i]!));
+    this.find(ownRun);
+    const unknown = places.filter((_, at) => ownRun.states[at] === keyStates.unknown);
+    ownRun.end();
+    return unknown;
+  }
+
+  /** A linearizable read asks no peers, because after its wait no peer can have anything that the read must see. */
+  #lookupsAfter({ level }: Consistency): Lookups | undefined {
+    return level === 'linearizable' ? undefined : this.#lookups;
   }
 
   /**
@@ -687,19 +739,17 @@ export class Table implements Service {
     const { store, replica, clock } = this.#parts;
     const known = store.look(key, clock.nowMs());
     if (known !== undefined) return readingOf(known, 0, replica);
-    const home = this.#partitionOf(key);
-    // A linearizable read asks no peers, because after its wait no peer can have anything that the read must see.
-    const reading = reached.level === 'linearizable' ? undefined : this.#lookups?.find(key, home);
+    const reading = this.#lookupsAfter(reached)?.find(key, this.#partitionOf);
     if (reading !== undefined) return reading;
     if (!replica.hasCaughtUp) throw notCaughtUp('No peer was asked.');
-    return readingOf(undefined, home, replica);
+    return readingOf(undefined, this.#partitionOf(key), replica);
   }
 
   /** Returns the partition to report for a key that has no record. */
-  #partitionOf(key: Buffer): number {
+  readonly #partitionOf = (key: Buffer): number => {
     const named = this.keys.partitionOf(key);
     return named === undefined ? this.homeOf(key) : Math.min(named, this.check(key) - 1);
-  }
+  };
 
   /**
    * Returns the key's home if the read is linearizable and the key can be in no other partition, so that the read needs

@@ -7,7 +7,7 @@ import { streamResults } from './handlers/live.ts';
 import { logBodyLimit, streamLog } from './handlers/log.ts';
 import { mcpBodyLimit, serveMcp } from './handlers/mcp.ts';
 import { showPast, streamDiff, streamUndo } from './handlers/past.ts';
-import { groupsLimit, holdKeys, writeAsOwner } from './handlers/peers.ts';
+import { groupsLimit, holdKeys, peekKeys, writeAsOwner } from './handlers/peers.ts';
 import { queryBodyLimit, queryByBody, queryByParameters } from './handlers/query.ts';
 import { peekKey, readKey } from './handlers/read.ts';
 import { rehomeKeys } from './handlers/rehome.ts';
@@ -223,6 +223,19 @@ export const routes: Routes = {
       returns: 'held',
       errors: ['request_malformed', 'not_caught_up', 'partition_unavailable'],
       handle: holdKeys,
+    }),
+  },
+  '/rpc/cluster/look-ups': {
+    POST: tableOperation({
+      id: 'lookUpManyForPeer',
+      isForPeers: true,
+      summary: 'Reads many keys from this node’s memory only; for its peers.',
+      needs: 'read',
+      query: new Query({ table, sha256 }),
+      body: 'question',
+      returns: 'held',
+      errors: ['request_malformed', 'not_caught_up'],
+      handle: peekKeys,
     }),
   },
   '/rpc/batch': {

@@ -1,13 +1,29 @@
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Peeked } from '../peers.ts';
+import { KeyRun } from '../../store/key-run.ts';
+import type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Peeked, PeekedMany } from '../peers.ts';
 import type { Rehomed, RehomeRequest } from '../write/rehome.ts';
 import { ApiGroup } from './api-group.ts';
+
+const run = new KeyRun();
 
 /** Serves the requests of other nodes and administrators. Any client with the rights may send these requests too. */
 export class PeerApi extends ApiGroup {
   peek(key: Buffer): Peeked {
     this.rights.check('read', key);
     return this.table.peek(key);
+  }
+
+  /** The keys lie in `bytes` one after the other. A key that the client may not read is skipped. */
+  peekMany(bytes: Buffer, lengths: readonly number[]): PeekedMany {
+    const { granted } = this.rights.view('read');
+    run.begin(bytes);
+    for (let i = 0, at = 0; i < lengths.length; at += lengths[i++]!) run.add(at, at + lengths[i]!);
+    if (granted !== undefined) run.keepWithin(granted);
+    try {
+      return this.table.peekMany(run);
+    } finally {
+      run.end();
+    }
   }
 
   async hold(question: HolderQuestion): Promise<HolderAnswer> {

@@ -1,312 +1,11 @@
-import { BitacoraError } from '../../runtime/errors.ts';
-import { raisePosition } from '../../runtime/positions.ts';
-import { deferred } from '../../runtime/promises.ts';
-import { beats } from '../../store/copies.ts';
+import { BitacoraError, orThrow } from '../../runtime/errors.ts';
+import { groupBy } from '../../runtime/maps.ts';
 import { hasExpired } from '../../store/expiry.ts';
-import type { Store, StoredValue } from '../../store/store.ts';
-import type { Peer, PeerAnswer, Peers, Reading } from '../peers.ts';
+import type { Store } from '../../store/store.ts';
+import { askedKeysMax, type Peer, type Peers, type Reading } from '../peers.ts';
 import type { Replica, ReplicaParts } from '../replica/replica.ts';
 import { topicIdOf } from '../topic-id.ts';
-
-/** This node's knowledge of the topic at one moment. */
-export interface LocalView {
-  readonly partitions: number;
-  /** Returns the next offset that this node will apply in the partition. */
-  readonly position: (partition: number) => number;
-  /** Returns the partition's last known end, which is never below the applied position. */
-  readonly end: (partition: number) => number;
-  readonly isCaughtUp: (partition: number) => boolean;
-  /** The time by which values count as expired, in milliseconds since the epoch. */
-  readonly nowMs: number;
-}
-
-export type LookupOutcome =
-  /** A record of the key (a value or a tombstone) arrived from Kafka, so the store has the answer. */
-  | { readonly kind: 'log' }
-  /** A peer reported that the key had this value at `position` of the value's partition. */
-  | { readonly kind: 'found'; readonly position: number; readonly value: StoredValue }
-  /**
-   * The key has no value, according to a peer or to this node itself, which had read the key's home partition up to
-   * `position`.
-   */
-  | { readonly kind: 'absent'; readonly position: number; readonly source: 'peer' | 'log' }
-  /**
-   * No peer gave a usable answer in time, so this node cannot tell whether the key exists. `shown` is true if a peer
-   * did report a value, but from beyond the partition's last known end, and Kafka did not confirm that the partition is
-   * that long.
-   */
-  | { readonly kind: 'unknown'; readonly shown: boolean };
-
-/** Counts the answers of peers that were not used, by reason. */
-class DroppedAnswers {
-  /** The number of answers that were dropped because the peer had read less of the topic than this node. */
-  stale = 0;
-  /**
-   * The number of peers' answers that were dropped because they named a position beyond the end of the partition, as
-   * Kafka reported it.
-   */
-  forged = 0;
-  /**
-   * The number of peers' answers that were dropped because they named a position beyond the partition's last known end,
-   * and Kafka did not confirm in time that the partition is that long.
-   */
-  unverified = 0;
-  /**
-   * The number of peers' values that were dropped as outdated. This node had read past the value's offset without
-   * seeing it, so compaction had replaced it by a later record.
-   */
-  contradicted = 0;
-  /** The number of "not found" answers that were dropped because the peer had not caught up yet. */
-  unread = 0;
-}
-
-/**
- * A peer's answer that is not accepted yet, because the peer claims to have read beyond the last end of the partition
- * that this node knows.
- */
-interface Ahead {
-  readonly answer: PeerAnswer;
-  /** The state of the request to Kafka for the partition's end: not sent yet, under way, or failed. */
-  inquiry: 'none' | 'open' | 'failed';
-}
-
-/**
- * A peer's answer that this node has accepted as plausible, because the peer's position is not beyond the known end of
- * the partition. It gives the key's value, or its absence, as of `positions`.
- */
-type State = Omit<PeerAnswer, 'caughtUp'>;
-
-/**
- * Decides the outcome of asking peers for one key that is not in this node's memory. Peers' answers, records from Kafka
- * and the deadline may come in any order. This is a pure state machine: the caller reports each event, with what this
- * node knows at that moment, and then checks `outcome`, which never changes once it is set.
- *
- * Each answer is a value or "not found", and says how far the peer had read each partition. An answer's partition is
- * that of the value or, for "not found", the key's home. The rules are those of ADR 5:
- *
- * - If this node reads a record of the key from Kafka, that record wins over all answers.
- * - Of two answers, the one whose peer had read further in the answer's partition wins. Between values in different
- *   partitions, the later timestamp wins.
- * - An answer is dropped if this node has read further than the peer in the answer's partition.
- * - "Not found" is also dropped if the peer is behind this node in any partition in which this node is still catching
- *   up.
- * - A value is also dropped if this node has passed the value's offset and found no record there. Compaction must then
- *   have replaced that record.
- * - A peer that has not caught up may have missed a record that compaction replaced by a later one. So its "not found"
- *   is ignored, and its value counts as if the peer had stopped reading just after the value's record.
- * - If a peer's position is beyond the partition's known end, its answer counts only once Kafka confirms that the
- *   partition is that long. The peer may still hold a deleted topic of the same name.
- * - While a value waits for that confirmation, the outcome can be "not found" only on the word of a node that has read
- *   past the value's offset.
- * - The wait ends early if the best answer covers all partitions up to their known ends.
- */
-export class LookupRace {
-  outcome: LookupOutcome | undefined;
-  readonly dropped = new DroppedAnswers();
-  readonly #home: number;
-  readonly #pending: Set<string>;
-  /** The ends that Kafka has reported, by partition. */
-  readonly #ends = new Map<number, number>();
-  /** The partition whose end is being requested from Kafka, or undefined if no request is under way. */
-  #asked: number | undefined;
-  #states: State[] = [];
-  #ahead: Ahead[] = [];
-
-  /**
-   * `home` is the key's home partition. If several peers answer "not found", the one that has read furthest in that
-   * partition counts.
-   */
-  constructor(peers: Iterable<string>, home: number, here: LocalView) {
-    this.#pending = new Set(peers);
-    this.#home = home;
-    this.#decide(here, false);
-  }
-
-  /**
-   * The partition whose end the caller should now request from Kafka. A peer claims to have read this partition beyond
-   * the end that this node knows, and Kafka's reply shows whether that can be true. It is undefined if no such claim is
-   * waiting, or if a request is under way.
-   *
-   * The caller calls `endAsked` when it sends the request, and later `endIs` or `endUnknown`.
-   */
-  get wantedEnd(): number | undefined {
-    if (this.outcome !== undefined || this.#asked !== undefined) return undefined;
-    const waiting = this.#ahead.find(({ inquiry }) => inquiry === 'none');
-    return waiting && this.#partitionOf(waiting.answer);
-  }
-
-  answered(peer: string, answer: PeerAnswer, here: LocalView): void {
-    if (this.outcome !== undefined || !this.#pending.delete(peer)) return;
-    const isLive = answer.value !== undefined && !hasExpired(answer.value.expiresAtMs, here.nowMs);
-    if (isLive || answer.caughtUp) {
-      this.#ahead.push({ answer: isLive ? answer : { ...answer, value: undefined }, inquiry: 'none' });
-    } else this.dropped.unread += 1;
-    this.#decide(here, false);
-  }
-
-  /** Notes that the peer returned no usable answer. */
-  failed(peer: string, here: LocalView): void {
-    if (this.outcome === undefined && this.#pending.delete(peer)) this.#decide(here, false);
-  }
-
-  /**
-   * Call this when asking Kafka where a partition ends, to check peers that claim to have read beyond its known end.
-   * The partition is the one in `wantedEnd`. Kafka's reply can refute only the answers that have arrived so far, so
-   * this method marks them. Later answers need a new request, because the partition may grow meanwhile.
-   */
-  endAsked(): void {
-    this.#asked = this.wantedEnd;
-    for (const waiting of this.#ahead) if (this.#partitionOf(waiting.answer) === this.#asked) waiting.inquiry = 'open';
-  }
-
-  /**
-   * Call this with Kafka's reply to the request for a partition's end. Peers' answers with a position up to `end` are
-   * then accepted. An answer with a higher position is dropped if it arrived before the request was sent, because no
-   * peer can have read beyond an end that Kafka reported later.
-   */
-  endIs(end: number, here: LocalView): void {
-    const partition = this.#asked!;
-    this.#asked = undefined;
-    if (this.outcome !== undefined) return;
-    raisePosition(this.#ends, partition, end);
-    this.#admit(here);
-    this.#ahead = this.#ahead.filter(({ inquiry }) => {
-      if (inquiry === 'open') this.dropped.forged += 1;
-      return inquiry !== 'open';
-    });
-    this.#decide(here, false);
-  }
-
-  /** Notes that Kafka did not report the end of the partition. */
-  endUnknown(here: LocalView): void {
-    this.#asked = undefined;
-    if (this.outcome !== undefined) return;
-    for (const waiting of this.#ahead) if (waiting.inquiry === 'open') waiting.inquiry = 'failed';
-    this.#decide(here, false);
-  }
-
-  /** Notes that a record of the key was applied, which ends the look-up. */
-  logDelivered(): void {
-    this.outcome ??= { kind: 'log' };
-  }
-
-  /** Ends the look-up at its deadline, and decides the outcome from the answers so far. */
-  deadline(here: LocalView): void {
-    if (this.outcome === undefined) this.#decide(here, true);
-  }
-
-  /**
-   * Ends the look-up without a result, because this node is clearing its memory and positions can no longer be
-   * compared.
-   */
-  abandon(): void {
-    this.outcome ??= { kind: 'unknown', shown: false };
-  }
-
-  #partitionOf({ value }: State): number {
-    return value?.partition ?? this.#home;
-  }
-
-  #endOf(partition: number, here: LocalView): number {
-    return Math.max(this.#ends.get(partition) ?? 0, here.end(partition));
-  }
-
-  /**
-   * Accepts or drops the peers' answers. An answer waits in `#ahead` while the peer's position is beyond the
-   * partition's known end, and moves to `#states` once that end has reached it. An answer is dropped from either list
-   * if it is outdated, because this node has meanwhile read further than the peer.
-   */
-  #admit(here: LocalView): void {
-    this.#ahead = this.#ahead.filter(({ answer }) => {
-      if (this.#isPassed(answer, here)) return false;
-      const partition = this.#partitionOf(answer);
-      if (positionIn(answer, partition) > this.#endOf(partition, here)) return true;
-      this.#states.push(stateOf(answer));
-      return false;
-    });
-    this.#states = this.#states.filter((state) => !this.#isPassed(state, here));
-  }
-
-  /**
-   * Whether a peer's answer is outdated, because this node has already read further. If so, it also counts the answer
-   * in `dropped`.
-   */
-  #isPassed(state: State, here: LocalView): boolean {
-    const { value } = state;
-    const isBehind = (partition: number): boolean => positionIn(state, partition) < here.position(partition);
-    const isStale =
-      isBehind(this.#partitionOf(state)) ||
-      (value === undefined && !isInEvery(here, (each) => here.isCaughtUp(each) || !isBehind(each)));
-    const isContradicted = !isStale && value !== undefined && value.offset < here.position(value.partition);
-    if (isStale) this.dropped.stale += 1;
-    if (isContradicted) this.dropped.contradicted += 1;
-    return isStale || isContradicted;
-  }
-
-  #decide(here: LocalView, timeIsUp: boolean): void {
-    this.#admit(here);
-    let best: State | undefined;
-    for (const state of this.#states) if (best === undefined || this.#outweighs(state, best)) best = state;
-    const shown = this.#ahead.flatMap(({ answer }) => answer.value ?? []);
-    const hasRead = (position: (partition: number) => number): boolean =>
-      shown.every(({ partition, offset }) => position(partition) > offset);
-    const isAbsent =
-      best !== undefined && best.value === undefined && hasRead((partition) => positionIn(best, partition));
-    const isDefinite = best !== undefined && (best.value !== undefined || isAbsent) && this.#isAtEnds(best, here);
-    const isOver = timeIsUp || (this.#pending.size === 0 && this.#ahead.every(({ inquiry }) => inquiry === 'failed'));
-    if (!isDefinite && !isOver) return;
-    this.dropped.unverified += this.#ahead.filter(({ inquiry }) => timeIsUp || inquiry === 'failed').length;
-    const home = this.#home;
-    if (best?.value !== undefined) {
-      this.outcome = { kind: 'found', position: positionIn(best, best.value.partition), value: best.value };
-    } else if (isAbsent) this.outcome = { kind: 'absent', position: positionIn(best!, home), source: 'peer' };
-    else if (best === undefined && isInEvery(here, here.isCaughtUp) && hasRead(here.position)) {
-      this.outcome = { kind: 'absent', position: here.position(home), source: 'log' };
-    } else this.outcome = { kind: 'unknown', shown: shown.length > 0 };
-  }
-
-  /**
-   * Whether no newer answer is possible, so that the look-up can end. That is so if each partition has been read to its
-   * known end, by the answering peer or by this node.
-   */
-  #isAtEnds(state: State, here: LocalView): boolean {
-    const own = this.#partitionOf(state);
-    return isInEvery(here, (partition) => {
-      const isRead = partition !== own && here.isCaughtUp(partition);
-      const position = Math.max(positionIn(state, partition), isRead ? here.position(partition) : 0);
-      return position >= this.#endOf(partition, here);
-    });
-  }
-
-  #outweighs(a: State, b: State): boolean {
-    if (a.value !== undefined && b.value !== undefined && a.value.partition !== b.value.partition) {
-      return beats(a.value, b.value);
-    }
-    const partition = this.#partitionOf(a.value === undefined ? b : a);
-    const inA = positionIn(a, partition);
-    const inB = positionIn(b, partition);
-    if (inA !== inB) return inA > inB;
-    // Both peers have read equally far. A value then beats "not found", because a peer can miss a record but cannot
-    // invent one. Of two values, the later record wins.
-    return (a.value?.offset ?? -1) > (b.value?.offset ?? -1);
-  }
-}
-
-function isInEvery({ partitions }: LocalView, test: (partition: number) => boolean): boolean {
-  for (let partition = 0; partition < partitions; partition += 1) if (!test(partition)) return false;
-  return true;
-}
-
-function positionIn({ positions }: State, partition: number): number {
-  return positions[partition] ?? 0;
-}
-
-function stateOf({ positions, caughtUp, value }: PeerAnswer): State {
-  if (value === undefined || caughtUp) return { positions, value };
-  const behind: number[] = [];
-  behind[value.partition] = value.offset + 1;
-  return { positions: behind, value };
-}
+import { DroppedAnswers, type LocalView, type LookupOutcome, LookupRace } from './lookup-race.ts';
 
 /** Says when peers are asked for a key that is not in memory. `behind` asks them only until this node has caught up. */
 export type MissLookupPolicy = 'always' | 'behind' | 'never';
@@ -325,17 +24,70 @@ export function readingOf(known: ReturnType<Store['look']>, home: number, replic
   return { partition, position: replica.position(partition), found, source: 'log' };
 }
 
-/** Asks peers for keys that are not in memory. Concurrent reads of the same key share one look-up. */
+/** One read asks for this many keys at a time if each may cost a request or bring a value. */
+const costlyKeysMax = 128;
+
+/** The look-ups that begin in one turn of the event loop. They share a question to each peer, and a deadline. */
+interface Round {
+  readonly peers: readonly Peer[];
+  readonly misses: Miss[];
+  /** The group that a new key joins, by its home. */
+  readonly groups: Map<number, Group>;
+  /** The number of misses that have no result yet. */
+  open: number;
+  cancelDeadline?: () => void;
+}
+
+/** The keys of one round that have the same home and have had the same events, so that one race decides for all. */
+interface Group {
+  readonly round: Round;
+  readonly home: number;
+  readonly race: LookupRace;
+  /** Lists the group's keys, and also those that have left it since. `size` counts only the present ones. */
+  readonly misses: Miss[];
+  size: number;
+  /** Kafka's coming reply to the race's request for a partition's end. */
+  end?: Promise<number | undefined> | undefined;
+}
+
+/** The look-up of one key in one round. */
+interface Miss {
+  /** The key, with one character for each byte. */
+  readonly key: string;
+  /** Each read that waits for the key has a function here, which is called once `result` is set. */
+  readonly readers: (() => void)[];
+  group: Group;
+  result: Reading | BitacoraError | undefined;
+}
+
+type RaceEvent = (race: LookupRace, here: LocalView) => void;
+
+/**
+ * Asks peers for keys that are not in memory. A read joins only a round that has not been sent yet, because a peer may
+ * have answered an earlier question before a write that the reader knows of.
+ */
 export class Lookups {
   readonly #options: LookupsOptions;
-  readonly #current = new Map<string, Promise<Reading>>();
+  readonly #here: () => LocalView;
+  /** The open look-ups of each key, the oldest first. */
+  readonly #misses = new Map<string, Miss[]>();
   readonly #outcomes = { hit: 0, not_found: 0, log_won: 0, unknown: 0 };
   readonly #dropped = new DroppedAnswers();
   #callers = 0;
+  /** The round that is sent at the end of this turn. */
+  #unsent: Round | undefined;
+  #stopListening: (() => void) | undefined;
 
   constructor(options: LookupsOptions) {
     this.#options = options;
-    const { metrics } = options;
+    const { metrics, replica, clock } = options;
+    this.#here = () => ({
+      partitions: replica.partitions ?? 0,
+      position: (partition) => replica.position(partition),
+      end: (partition) => replica.end(partition),
+      isCaughtUp: (partition) => replica.isCaughtUp(partition),
+      nowMs: clock.nowMs(),
+    });
     metrics.counter('bitacora_lookup_callers_total', 'Reads that waited for peers.', () => this.#callers);
     metrics.counter(
       'bitacora_lookups_total',
@@ -352,83 +104,185 @@ export class Lookups {
     );
   }
 
-  /** Whether `find` may ask a peer now. */
-  get mayAsk(): boolean {
-    return this.#isWanted && (this.#current.size > 0 || this.#options.peers.reachable().length > 0);
+  /**
+   * How many keys one read may pass to `findMany` at a time. More could overfill the queue of an older peer, or the
+   * memory of a node that gets its values from peers.
+   */
+  get keysAtOnce(): number {
+    return this.#isBehind || this.#options.peers.hasOlderPeer ? costlyKeysMax : askedKeysMax;
   }
 
-  get #isWanted(): boolean {
-    const { policy, replica } = this.#options;
-    return policy === 'always' || (policy === 'behind' && (!replica.hasCaughtUp || replica.isFromSnapshot));
+  /** Whether `find` would ask a peer now. */
+  get mayAsk(): boolean {
+    return this.#nextRound() !== undefined;
+  }
+
+  get #isBehind(): boolean {
+    const { replica } = this.#options;
+    return !replica.hasCaughtUp || replica.isFromSnapshot;
+  }
+
+  /** Asks the peers for one key, as `findMany` does. Rejects with `not_caught_up` if no usable answer came in time. */
+  find(key: Buffer, homeOf: (key: Buffer) => number): Promise<Reading> | undefined {
+    return this.findMany([key], homeOf)?.then(([result]) => orThrow(result!));
   }
 
   /**
-   * Asks the peers for the key. Returns undefined if no peer is to be asked; this node's memory then decides. Rejects
-   * with `not_caught_up` if no usable answer came in time.
+   * Asks the peers for at least one key. Returns undefined if no peer is to be asked; this node's memory then decides.
+   * A key's result is `not_caught_up` if no usable answer came in time.
    */
-  find(key: Buffer, home: number): Promise<Reading> | undefined {
-    const { peers } = this.#options;
-    if (!this.#isWanted) return undefined;
-    let reading = this.#current.size === 0 ? undefined : this.#current.get(key.toString('latin1'));
-    if (reading === undefined) {
-      const asked = peers.reachable();
-      if (asked.length === 0) return undefined;
-      const name = key.toString('latin1');
-      reading = this.#lookUp(key, home, asked).finally(() => this.#current.delete(name));
-      this.#current.set(name, reading);
-    }
-    this.#callers += 1;
-    return reading;
-  }
-
-  async #lookUp(key: Buffer, home: number, asked: readonly Peer[]): Promise<Reading> {
-    const { log, peers, replica, clock } = this.#options;
-    const topic = replica.memoryName!;
-    const here = (): LocalView => ({
-      partitions: replica.partitions ?? 0,
-      position: (partition) => replica.position(partition),
-      end: (partition) => replica.end(partition),
-      isCaughtUp: (partition) => replica.isCaughtUp(partition),
-      nowMs: clock.nowMs(),
+  findMany(keys: readonly Buffer[], homeOf: (key: Buffer) => number): Promise<(Reading | BitacoraError)[]> | undefined {
+    const round = this.#nextRound();
+    if (round === undefined) return undefined;
+    this.#callers += keys.length;
+    return new Promise((resolve) => {
+      let open = keys.length;
+      const reader = (): void => {
+        open -= 1;
+        if (open === 0) resolve(misses.map(({ result }) => result!));
+      };
+      const misses = keys.map((key) => this.#join(round, key, homeOf(key), reader));
     });
-    const ids = asked.map(({ id }) => id);
-    const race = new LookupRace(ids, home, here());
-    const { promise: settled, resolve: settle } = deferred<LookupOutcome>();
-    const on = (event: (here: LocalView) => void): void => {
-      event(here());
-      if (race.outcome !== undefined) settle(race.outcome);
-      const partition = race.wantedEnd;
-      if (partition === undefined) return;
-      race.endAsked();
-      const told = (end?: number) => on((here) => (end === undefined ? race.endUnknown(here) : race.endIs(end, here)));
-      log.latestEnds(partition).then(
-        (ends) => told(ends[partition]),
-        () => told(),
-      );
-    };
-    const cancel = clock.after(peers.timeoutMs, () => on((here) => race.deadline(here)));
-    const listener = { arrived: () => on(() => race.logDelivered()), cleared: () => on(() => race.abandon()) };
-    const unwatch = this.#options.store.listeners.add(listener, [key.toString('latin1')]);
-    for (const peer of asked) {
-      void peer
-        .ask({ key, topic, topicId: topicIdOf(replica.topic) })
-        .then((answer) =>
-          on((here) => (answer === undefined ? race.failed(peer.id, here) : race.answered(peer.id, answer, here))),
-        );
-    }
-    const outcome = await settled;
-    cancel();
-    unwatch();
-    this.#outcomes[outcomeNames[outcome.kind]] += 1;
-    for (const [reason, count] of Object.entries(race.dropped)) this.#dropped[reason as keyof DroppedAnswers] += count;
-    return this.#readingOf(key, home, outcome);
   }
 
-  #readingOf(key: Buffer, home: number, outcome: LookupOutcome): Reading {
+  /** Returns the round of this turn, or undefined if no peer is to be asked. */
+  #nextRound(): Round | undefined {
+    const { policy } = this.#options;
+    if (policy === 'never' || (policy === 'behind' && !this.#isBehind)) return undefined;
+    if (this.#unsent !== undefined) return this.#unsent;
+    const peers = this.#options.peers.reachable();
+    if (peers.length === 0) return undefined;
+    const round: Round = { peers, misses: [], groups: new Map(), open: 0 };
+    this.#unsent = round;
+    setImmediate(() => this.#send(round));
+    return round;
+  }
+
+  #join(round: Round, bytes: Buffer, home: number, reader: () => void): Miss {
+    const key = bytes.toString('latin1');
+    const earlier = this.#misses.get(key);
+    const last = earlier?.at(-1);
+    if (last?.group.round === round) {
+      last.readers.push(reader);
+      return last;
+    }
+    let group = round.groups.get(home);
+    if (group === undefined || group.race.outcome !== undefined) {
+      const ids = round.peers.map(({ id }) => id);
+      group = { round, home, race: new LookupRace(ids, home, this.#here()), misses: [], size: 0 };
+      round.groups.set(home, group);
+    }
+    const miss: Miss = { key, readers: [reader], group, result: undefined };
+    group.misses.push(miss);
+    group.size += 1;
+    round.misses.push(miss);
+    round.open += 1;
+    if (earlier === undefined) this.#misses.set(key, [miss]);
+    else earlier.push(miss);
+    this.#stopListening ??= this.#listen();
+    return miss;
+  }
+
+  #listen(): () => void {
+    return this.#options.store.listeners.add({
+      arrived: (buffer, keyStart, keyEnd) => {
+        const misses = this.#misses.get(buffer.toString('latin1', keyStart, keyEnd));
+        if (misses !== undefined) this.#tell(misses, (race) => race.logDelivered());
+      },
+      cleared: () => this.#tell([...this.#misses.values()].flat(), (race) => race.abandon()),
+    });
+  }
+
+  #send(round: Round): void {
+    const { peers, replica, clock } = this.#options;
+    this.#unsent = undefined;
+    if (round.open === 0) return;
+    const { misses } = round;
+    round.cancelDeadline = clock.after(peers.timeoutMs, () => this.#tell(misses, (race, here) => race.deadline(here)));
+    const question = {
+      keys: misses.map(({ key }) => key),
+      topic: replica.memoryName!,
+      topicId: topicIdOf(replica.topic),
+    };
+    for (const peer of round.peers) {
+      peer.ask(question, (answer, places) =>
+        this.#tell(
+          places.map((place) => misses[place]!),
+          (race, here) => (answer === undefined ? race.failed(peer.id, here) : race.answered(peer.id, answer, here)),
+        ),
+      );
+    }
+  }
+
+  /** Reports an event to the races of these keys. If it concerns only a part of a group, that part leaves the group. */
+  #tell(misses: readonly Miss[], event: RaceEvent): void {
+    for (const [group, part] of groupBy(misses, ({ group }) => group)) {
+      if (group.race.outcome !== undefined) continue;
+      this.#advance(part.length === group.size ? group : this.#split(group, part), event);
+    }
+  }
+
+  #split(group: Group, misses: Miss[]): Group {
+    const part: Group = { ...group, race: group.race.fork(), misses, size: misses.length };
+    group.size -= part.size;
+    for (const miss of misses) miss.group = part;
+    if (group.end !== undefined) this.#awaitEnd(part, group.end);
+    return part;
+  }
+
+  #advance(group: Group, event: RaceEvent): void {
+    const { race } = group;
+    if (race.outcome !== undefined) return;
+    event(race, this.#here());
+    // A record arrives in the middle of its batch, and the store must be read only after that.
+    if (race.outcome !== undefined) queueMicrotask(() => this.#settle(group, race.outcome!));
+    const partition = race.wantedEnd;
+    if (partition === undefined) return;
+    race.endAsked();
+    const end = this.#options.log.latestEnds(partition).then(
+      (ends) => ends[partition],
+      () => undefined,
+    );
+    this.#awaitEnd(group, end);
+  }
+
+  #awaitEnd(group: Group, reply: Promise<number | undefined>): void {
+    group.end = reply;
+    void reply.then((end) => {
+      group.end = undefined;
+      this.#advance(group, (race, here) => (end === undefined ? race.endUnknown(here) : race.endIs(end, here)));
+    });
+  }
+
+  #settle(group: Group, outcome: LookupOutcome): void {
+    const { round, race, size } = group;
+    this.#outcomes[outcomeNames[outcome.kind]] += size;
+    for (const [reason, count] of Object.entries(race.dropped)) {
+      this.#dropped[reason as keyof DroppedAnswers] += count * size;
+    }
+    let result: Reading | BitacoraError | undefined;
+    for (const miss of group.misses) {
+      if (miss.group !== group) continue;
+      // The outcome `log` is about one key, so its group has no other.
+      result ??= this.#resultOf(miss.key, group.home, outcome);
+      miss.result = result;
+      const ofKey = this.#misses.get(miss.key)!;
+      if (ofKey.length === 1) this.#misses.delete(miss.key);
+      else ofKey.splice(ofKey.indexOf(miss), 1);
+      for (const reader of miss.readers) reader();
+    }
+    round.open -= size;
+    if (round.open === 0) round.cancelDeadline?.();
+    if (this.#misses.size > 0) return;
+    this.#stopListening?.();
+    this.#stopListening = undefined;
+  }
+
+  #resultOf(key: string, home: number, outcome: LookupOutcome): Reading | BitacoraError {
     const { store, replica, clock } = this.#options;
     switch (outcome.kind) {
       case 'log':
-        return readingOf(store.look(key, clock.nowMs()), home, replica);
+        return readingOf(store.look(Buffer.from(key, 'latin1'), clock.nowMs()), home, replica);
       case 'found': {
         const { position, value } = outcome;
         const found = hasExpired(value.expiresAtMs, clock.nowMs()) ? undefined : value;
@@ -437,8 +291,8 @@ export class Lookups {
       case 'absent':
         return { partition: home, position: outcome.position, found: undefined, source: outcome.source };
       case 'unknown':
-        if (!outcome.shown) throw notCaughtUp('No peer that knows the key answered in time.');
-        throw new BitacoraError(
+        if (!outcome.shown) return notCaughtUp('No peer that knows the key answered in time.');
+        return new BitacoraError(
           'not_caught_up',
           'A peer has a newer value than this node has heard of, and Kafka did not confirm it in time. Try again later.',
         );

@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
-import { Pipeline } from '../../support/clients/pipeline.ts';
 import { heldBytes, holdConsumer } from '../../support/kafka/hold-consumer.ts';
 import { type Kafka, sharedKafka } from '../../support/kafka/kafka.ts';
 import { freePort } from '../../support/kafka/ports.ts';
@@ -56,6 +55,14 @@ describe('look-ups at other nodes', function () {
     node.fetch(`/rpc?key=${key}&value=${value}`, { method: 'POST' });
   const read = async (node: RunningNode, key: string) =>
     (await (await node.fetch(`/rpc?key=${key}`)).json()) as Record<string, unknown>;
+  const readAll = async (node: RunningNode, keys: readonly string[]) => {
+    const response = await node.fetch('/rpc/batch', {
+      method: 'POST',
+      headers: { 'Content-Type': 'application/json' },
+      body: JSON.stringify({ keys }),
+    });
+    return ((await response.json()) as { values: Record<string, unknown>[] }).values;
+  };
   const fill = (node: RunningNode) => node.fetch('/rpc?key=filler', { method: 'PUT', body: randomBytes(heldBytes) });
   /** Until the node knows how many partitions there are. */
   const connected = (node: RunningNode) => node.until(async () => (await node.status()).partitions.length > 0);
@@ -83,6 +90,11 @@ describe('look-ups at other nodes', function () {
     expect(await read(empty, 'gone')).to.include({ status: 404 });
     expect(await read(empty, 'never')).to.include({ status: 404 });
     expect((await empty.fetch('/rpc/cluster?key=one')).status).to.equal(404);
+    await reaches(empty, 2);
+    // A node that is behind asks for a long list in slices.
+    const values = await readAll(empty, [...Array.from({ length: 200 }, (_, i) => `never${i}`), 'gone', 'one']);
+    expect(values.pop()).to.include({ value: '1', offset: 1, source: 'peer' });
+    expect(new Set(values.map(({ code }) => code))).to.deep.equal(new Set(['key_not_found']));
 
     await release();
     await empty.ready();
@@ -156,29 +168,22 @@ describe('look-ups at other nodes', function () {
     expect(await later.metric('bitacora_peer_answers_dropped_total', 'reason="stale"')).to.equal(1);
   });
 
-  it('are one a key and peer, however many callers wait', async () => {
-    const topic = freshTopicName('one-flight');
+  it('take one request to each peer for all keys of a batch', async () => {
+    const topic = freshTopicName('together');
     const { ports, PEERS } = await portsOf(3);
-    const others = await Promise.all([
-      startProcess(topic, ports[1]!, { PEERS }),
-      startProcess(topic, ports[2]!, { PEERS }),
-    ]);
-    const node = await startProcess(topic, ports[0]!, { PEERS, ...patient });
-    await Promise.all([...others, node].map((each) => each.ready()));
-    for (const other of others) other.pause();
-    const callers = Array.from({ length: 1_000 }, () => Pipeline.get(node, '/rpc?key=missing', 1));
-    await node.until(async () => (await node.metric('bitacora_lookup_callers_total')) === 1_000);
-    for (const other of others) other.resume();
-    const statuses = (await Promise.all(callers)).flat();
-    expect(statuses).to.have.length(1_000);
-    expect(new Set(statuses)).to.deep.equal(new Set([404]));
+    const all = await Promise.all(ports.map((port) => start(topic, port, { PEERS, ...patient })));
+    await Promise.all(all.map((each) => each.ready()));
+    const [node, ...others] = all as [InProcessNode, ...InProcessNode[]];
+    await reaches(node, 2);
+    await set(node, 'key0', '1');
+    const keys = Array.from({ length: 1_000 }, (_, i) => `key${i}`);
+    const values = await readAll(node, keys);
+    expect(values.map(({ value }) => value)).to.deep.equal(['1', ...Array(999).fill(undefined)]);
+    expect(await node.metric('bitacora_lookups_total', 'outcome="not_found"')).to.equal(999);
+    await node.until(async () => (await node.metric('bitacora_peer_requests_total', 'outcome="answered"')) === 2);
     for (const other of others) {
-      await other.until(async () => (await asked(other)) > 0);
-      expect(await asked(other)).to.equal(1);
-    }
-
-    function asked(other: NodeProcess): Promise<number> {
-      return other.metric('bitacora_http_requests_total', 'route="/rpc/cluster",method="GET",status="404"');
+      const route = 'route="/rpc/cluster/look-ups",method="POST",status="200"';
+      expect(await other.metric('bitacora_http_requests_total', route)).to.equal(1);
     }
   });
 

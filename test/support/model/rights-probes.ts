@@ -1,3 +1,5 @@
+import { encodeKeys } from '../../../src/cluster/lookup-calls.ts';
+import { sha256 } from '../../../src/cluster/owner-calls.ts';
 import type { LogAnswer } from '../clients/log-lines.ts';
 import type { Random } from '../protocol/mutations.ts';
 import type { Doors, Request } from './doors.ts';
@@ -118,6 +120,21 @@ export function keyReads(keys: KeySpace): Probe[] {
   ];
 }
 
+/** Asks for keys as a node asks its peers. The result lists the keys that have a value, and those that were skipped. */
+export function lookUpsAsPeer(keys: readonly Buffer[], table?: string): Probe {
+  const bytes = encodeKeys(keys.map((key) => key.toString('latin1')));
+  const request = { query: { sha256: sha256(bytes), ...(table && { table }) }, body: JSON.parse(String(bytes)) };
+  return {
+    name: 'the look-ups of a peer',
+    send: async (doors) => {
+      const { status, text } = await doors.http('POST', '/rpc/cluster/look-ups', request);
+      if (status !== 200) return { status, body: JSON.parse(text) };
+      const { values, skipped } = JSON.parse(text.slice(0, text.indexOf('\n')));
+      return { status, found: values.map(([place]: number[]) => place), skipped };
+    },
+  };
+}
+
 /** Reads of all keys that a run uses. */
 export function batchReads(keys: KeySpace): Probe[] {
   const own = [...items.stored, ...items.taken, ...items.unused].map(keys.own);
@@ -133,6 +150,7 @@ export function batchReads(keys: KeySpace): Probe[] {
       name: 'a batch in base64',
     },
     avro('getMany', (client) => client.getMany(bytes)),
+    lookUpsAsPeer(bytes),
     { ...redis('MGET', ...own.map((key) => key.bytes)), name: 'Redis MGET of its own keys' },
   ];
 }

@@ -3,7 +3,7 @@ import { McpClient, type ToolResult } from '../clients/mcp.ts';
 import type { Random } from '../protocol/mutations.ts';
 import type { Doors, Query } from './doors.ts';
 import { collected } from './readers.ts';
-import { expecting, http, type Probe, paged } from './rights-probes.ts';
+import { expecting, http, lookUpsAsPeer, type Probe, paged } from './rights-probes.ts';
 import type { Response } from './rights-responses.ts';
 import { shuffled } from './seeds.ts';
 import {
@@ -144,6 +144,7 @@ export function closedDoors(table: string, key: string): Probe[] {
   const requests = [
     http('GET', '/rpc', { query: { ...query, headers: true } }),
     ...['/rpc/history', '/rpc/cluster', '/rpc/watch'].map((path) => http('GET', path, { query })),
+    lookUpsAsPeer([Buffer.from(key)], table),
     http('GET', '/rpc/scan', { query: { table } }),
     http('PUT', '/rpc', { query, body: {} }),
     http('PATCH', '/rpc', { query, headers: patch, body: { total: 1 } }),

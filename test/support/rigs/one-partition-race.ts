@@ -1,5 +1,5 @@
 import type { StoredValue } from '../../../src/store/store.ts';
-import { type LocalView, LookupRace } from '../../../src/table/read/lookup.ts';
+import { type LocalView, LookupRace } from '../../../src/table/read/lookup-race.ts';
 
 /** What a node knows of the only partition. */
 export interface PartitionView {

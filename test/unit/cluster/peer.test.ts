@@ -72,8 +72,11 @@ describe('asking peers for a key', () => {
 
   /** What each peer has under the key; empty where none is to be asked. */
   async function ask(key = 'k'): Promise<string> {
-    const question = { key: Buffer.from(key, 'latin1'), topic: '-/test' };
-    return (await Promise.all(cluster.reachable().map((peer) => peer.ask(question)))).map(told).sort().join(', ');
+    const question = { keys: [key], topic: '-/test' };
+    const answers = cluster
+      .reachable()
+      .map((peer) => new Promise<PeerAnswer | undefined>((report) => peer.ask(question, report)));
+    return (await Promise.all(answers)).map(told).sort().join(', ');
   }
 
   /** One metric's values by label, those that are 0 left out. */
@@ -355,8 +358,8 @@ describe('asking peers for a key', () => {
 describe('a key in a query', () => {
   it('is taken apart again to the same bytes, whatever they are', () => {
     const all = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
-    expect(percentEncode(all)).to.match(/^[\w.~%-]*$/);
-    expect(unescape(percentEncode(all))).to.equal(all.toString('latin1'));
-    expect(percentEncode(Buffer.from('a b+c/é'))).to.equal('a%20b%2bc%2f%c3%a9');
+    expect(percentEncode(all.toString('latin1'))).to.match(/^[\w.~%-]*$/);
+    expect(unescape(percentEncode(all.toString('latin1')))).to.equal(all.toString('latin1'));
+    expect(percentEncode('a b+c/\xc3\xa9')).to.equal('a%20b%2bc%2f%c3%a9');
   });
 });

@@ -158,6 +158,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'node-facts.ts',
     'owner-calls.ts',
     'holder-calls.ts',
+    'lookup-calls.ts',
     'signature.ts',
     'membership/',
   ],

@@ -1,5 +1,7 @@
 import { encodeHeld, parseQuestion } from '../../../cluster/holder-calls.ts';
+import { encodeAnswers, parseKeys } from '../../../cluster/lookup-calls.ts';
 import { encodeOutcomes, parseCalls, sha256 } from '../../../cluster/owner-calls.ts';
+import { progressFields } from '../../../cluster/peer-answer.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import type { BodyLimit } from '../body.ts';
 import { parseObject } from '../json.ts';
@@ -31,6 +33,15 @@ export async function holdKeys(call: TableCall<{ sha256: string }>): Promise<voi
   const { api, table, request, response } = call;
   const answer = await table.peers.hold(parsedBody(call, parseQuestion));
   api.responses.send(request, response, 200, 'Content-Type: application/octet-stream\r\n', encodeHeld(answer));
+}
+
+/** `POST /rpc/cluster/look-ups`: returns this node's values of many keys to a peer that has no record of them. */
+export function peekKeys(call: TableCall<{ sha256: string }>): void {
+  const { api, table, request, response } = call;
+  const { bytes, lengths } = parsedBody(call, parseKeys);
+  const peeked = table.peers.peekMany(bytes, lengths);
+  const fields = `${progressFields(peeked)}Content-Type: application/octet-stream\r\n`;
+  api.responses.send(request, response, 200, fields, encodeAnswers(peeked));
 }
 
 function parsedBody<T>(

@@ -1,7 +1,7 @@
 import { strict as assert } from 'node:assert';
 import { beats } from '../../../../src/store/copies.ts';
 import type { StoredValue } from '../../../../src/store/store.ts';
-import { type LocalView, type LookupOutcome, LookupRace } from '../../../../src/table/read/lookup.ts';
+import { type LocalView, type LookupOutcome, LookupRace } from '../../../../src/table/read/lookup-race.ts';
 import { testCount } from '../../../support/generators/counts.ts';
 import { fc } from '../../../support/generators/fast-check.ts';
 import {

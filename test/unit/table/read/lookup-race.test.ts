@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { StoredValue } from '../../../../src/store/store.ts';
-import { type LocalView, LookupRace } from '../../../../src/table/read/lookup.ts';
+import { type LocalView, LookupRace } from '../../../../src/table/read/lookup-race.ts';
 import {
   OnePartitionRace,
   type PartitionAnswer,
