@@ -55,6 +55,8 @@ export class NodeError extends FatalError {
   override readonly exitCode: number;
   /** An error code of docs/reference/OPERATIONS.md, or undefined if the error has no response of a node. */
   readonly code: string | undefined;
+  /** The status of the response, or 503 if there was none. */
+  readonly status: number;
   /** Whether the same request may succeed later. */
   readonly isPassing: boolean;
   /** The problem document of the response, if it had one. */
@@ -66,6 +68,7 @@ export class NodeError extends FatalError {
   ) {
     super(message, { cause });
     this.code = code;
+    this.status = status;
     this.problem = problem;
     this.isPassing = status >= 502 || status === 429;
     // The exit codes differ so that scripts do not mistake a node that is down for a key that does not exist.

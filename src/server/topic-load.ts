@@ -1,10 +1,11 @@
 import type { TableFormat } from '../formats/format.ts';
 import { type SchemaFiles, tableFormat, textOfJson } from '../formats/formats.ts';
+import { unpackRows } from '../formats/packed-rows.ts';
 import { type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
 import { KafkaClient } from '../kafka/client.ts';
 import { keptPastFault } from '../kafka/follow/kept-past.ts';
 import { unfit } from '../kafka/follow/topic-guard.ts';
-import type { Log, TopicDescription } from '../kafka/log.ts';
+import type { AppendRecord, Log, TopicDescription } from '../kafka/log.ts';
 import type { KafkaConnection } from '../kafka/options.ts';
 import { partitioners } from '../kafka/partitioner.ts';
 import { loadRecord } from '../kafka/side-topic.ts';
@@ -196,6 +197,24 @@ export class TopicLoad {
     return failures;
   }
 
+  /** Writes packed rows whose values are stored as they are. Returns undefined if they need a format or the table. */
+  async writeBlock({ bytes }: { readonly bytes: Buffer }): Promise<readonly Failure[] | undefined> {
+    if (this.#table !== undefined || this.hasKeyFormat || this.hasValueFormat) return undefined;
+    const nowMs = clock.nowMs();
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const records = unpackRows(bytes, Number.POSITIVE_INFINITY, (key, value) => this.#recordOf(key, value, nowMs))!;
+    const failures: Failure[] = [];
+    let left = records.length;
+    return new Promise((resolve) => {
+      records.forEach((record, index) => {
+        this.#log.beginAppend(record, deadlineMs, (outcome) => {
+          if (outcome instanceof BitacoraError) failures.push({ index, code: outcome.code, detail: outcome.detail });
+          if (--left === 0) resolve(failures.sort((a, b) => a.index - b.index));
+        });
+      });
+    });
+  }
+
   finish(): Promise<void> {
     return this.#mark('finished');
   }
@@ -302,16 +321,17 @@ export class TopicLoad {
     const format = this.#format;
     const key = this.hasKeyFormat ? format.key.bytesOf(Buffer.from(text), 'text') : Buffer.from(text);
     const value = this.hasValueFormat ? format.value.bytesOf(this.#textOf(json!), 'text') : this.#textOf(json!);
-    if (!(key instanceof Promise || value instanceof Promise)) return this.#appendBytes(key, value, nowMs);
-    return Promise.all([key, value]).then((bytes) => this.#appendBytes(...bytes, nowMs));
+    if (!(key instanceof Promise || value instanceof Promise))
+      return this.#log.append(this.#recordOf(key, value, nowMs));
+    return Promise.all([key, value]).then((bytes) => this.#log.append(this.#recordOf(...bytes, nowMs)));
   }
 
-  #appendBytes(key: Buffer, value: Buffer, timestampMs: number): Promise<unknown> {
+  #recordOf(key: Buffer, value: Buffer, timestampMs: number): AppendRecord {
     const { partitions } = this.#description!;
     const { partitioner } = this.#options;
     const partition =
       partitions === 1 ? 0 : partitioners[partitioner === 'auto' ? 'murmur2' : partitioner](key, partitions);
-    return this.#log.append({ partition, key, value, timestampMs });
+    return { partition, key, value, timestampMs };
   }
 
   /** Checks a row's key and value when the load has not read the topic into memory. Returns the bytes of the key. */

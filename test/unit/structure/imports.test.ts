@@ -60,6 +60,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'records/',
     'guess/',
     'csv.ts',
+    'packed-rows.ts',
     'times/',
     'connect/advice.ts',
     'versions/seen-schemas.ts',

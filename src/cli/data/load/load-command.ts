@@ -177,7 +177,7 @@ async function write(
   const rowsProgress = (): string => `${withCommas(rows.written)} of ${counted(file.count, 'row')} written`;
   const deletionsProgress = (): string => `${withCommas(deletions.written)} of ${counted(stale.size, 'key')} deleted`;
   try {
-    await rows.writeAll(file.rows(), () => progress(rowsProgress()));
+    await rows.writeFile(file, () => progress(rowsProgress()));
     await deletions.writeAll(deletionsOf(stale), () => progress(deletionsProgress()));
     if (hidden?.size) await new EntryWriter(target, signal).writeAll(rowsWith(hidden, file), () => {});
     await target.finish();

@@ -1,8 +1,10 @@
 import { textOfJson } from '../../../formats/formats.ts';
+import { type PackedRowsAnswer, packedRowsType } from '../../../formats/packed-rows.ts';
 import { FatalError } from '../../../runtime/errors.ts';
 import { suggestion, type ValuesOf } from '../../../runtime/options/read-options.ts';
 import { askNode, NodeError, type nodeFlags } from '../../node-request.ts';
-import { patiently } from './retries.ts';
+import type { RowBlock } from '../row-files/row-block.ts';
+import { passingCodes, patiently } from './retries.ts';
 import type { Entry, Failure, LoadTarget } from './target.ts';
 
 type NodeFlags = ValuesOf<typeof nodeFlags>;
@@ -28,7 +30,6 @@ interface ScanJson {
 }
 
 const bodyBytesMax = 1024 * 1024;
-const headers = { 'content-type': 'application/json' };
 /**
  * Marks a binary key, which the node shows in base64, among the keys that are text. The mark is half of a surrogate
  * pair, so no valid text key can begin with it.
@@ -51,6 +52,7 @@ export class NodeTarget implements LoadTarget {
   readonly #table: TableJson;
   readonly #format: NonNullable<TableJson['format']>;
   #stored: ReadonlySet<string> = new Set();
+  #takesBlocks = true;
 
   static async open(flags: NodeFlags): Promise<NodeTarget> {
     const table = await tableOf(flags);
@@ -123,10 +125,20 @@ export class NodeTarget implements LoadTarget {
       const { written } = JSON.parse(response) as { written: readonly ResultJson[] };
       return written.flatMap(({ code, detail = '' }, index) => (code === undefined ? [] : { index, code, detail }));
     } catch (error) {
-      if (!(error instanceof NodeError)) throw error;
-      const isUnknown = error.code === undefined || error.code === 'internal';
-      const code = isUnknown ? 'write_outcome_unknown' : error.code;
-      return entries.map((_, index) => ({ index, code, detail: error.message }));
+      return failuresOf(error, entries.length);
+    }
+  }
+
+  async writeBlock({ bytes: body, length }: RowBlock): Promise<readonly Failure[] | undefined> {
+    if (!this.#takesBlocks || body.length > bodyBytesMax) return undefined;
+    try {
+      return (JSON.parse(await this.#batch(body, packedRowsType)) as PackedRowsAnswer).failed;
+    } catch (error) {
+      const isRefused = error instanceof NodeError && error.status < 500 && !passingCodes.has(error.code ?? '');
+      if (!isRefused) return failuresOf(error, length);
+      // A node before 0.6.0 takes only JSON, and so may a proxy. Any other refusal will come again.
+      this.#takesBlocks = false;
+      return undefined;
     }
   }
 
@@ -204,7 +216,8 @@ export class NodeTarget implements LoadTarget {
     );
   }
 
-  #batch(body: Buffer<ArrayBuffer>): Promise<string> {
+  #batch(body: Buffer<ArrayBuffer>, type = 'application/json'): Promise<string> {
+    const headers = { 'content-type': type };
     return askNode(this.#flags, { method: 'POST', path: '/batch', query: {}, headers, body });
   }
 
@@ -213,6 +226,14 @@ export class NodeTarget implements LoadTarget {
     await askNode(this.#flags, { method: 'PUT', query: { key }, body });
     return [];
   }
+}
+
+/** Returns the same failure for each write of a request that has failed as a whole. */
+function failuresOf(error: unknown, length: number): Failure[] {
+  if (!(error instanceof NodeError)) throw error;
+  const isUnknown = error.code === undefined || error.code === 'internal';
+  const code = isUnknown ? 'write_outcome_unknown' : error.code;
+  return Array.from({ length }, (_, index) => ({ index, code, detail: error.message }));
 }
 
 function idOf({ key, keyEncoding }: ResultJson): string {

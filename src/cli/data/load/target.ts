@@ -1,3 +1,5 @@
+import type { RowBlock } from '../row-files/row-block.ts';
+
 /** A row to write. */
 export interface Entry {
   /**
@@ -63,6 +65,11 @@ export interface LoadTarget {
   check(rows: readonly Entry[]): Promise<readonly string[]>;
   begin(): Promise<void>;
   write(entries: readonly Entry[]): Promise<readonly Failure[]>;
+  /**
+   * Writes rows whose values are not JSON strings. Returns undefined if it has written nothing, and the rows have to go
+   * to `write`.
+   */
+  writeBlock(block: RowBlock): Promise<readonly Failure[] | undefined>;
   /** Completes the load. Call it after all entries have been written. */
   finish(): Promise<void>;
   close(): Promise<void>;

@@ -1,12 +1,13 @@
 import { FatalError } from '../../../runtime/errors.ts';
+import { blockBytes, blockRowsMax, RowBlock } from '../row-files/row-block.ts';
+import type { RowFile } from '../row-files/row-file.ts';
 import { passingCodes, Retries } from './retries.ts';
 import type { Entry, LoadTarget } from './target.ts';
 
 type Chunks<T> = AsyncIterable<readonly T[]> | Iterable<readonly T[]>;
 
-/** The largest number of writes that a node takes in one batch. */
-const chunkEntriesMax = 1_000;
-const chunkLengthMax = 512 * 1024;
+type Chunk = readonly (Entry & { readonly line?: number })[];
+
 const chunksInFlight = 4;
 
 /** Regroups entries into chunks that fit into one request. */
@@ -16,7 +17,7 @@ export async function* chunksOf<T extends Entry>(groups: Chunks<T>): AsyncGenera
   for await (const group of groups) {
     for (const entry of group) {
       const own = entry.key.length + (entry.json?.length ?? 0);
-      if (chunk.length === chunkEntriesMax || (chunk.length > 0 && length + own > chunkLengthMax)) {
+      if (chunk.length === blockRowsMax || (chunk.length > 0 && length + own > blockBytes)) {
         yield chunk;
         chunk = [];
         length = 0;
@@ -49,10 +50,19 @@ export class EntryWriter {
    * Writes all entries. After a fault, it waits for the writes that are under way, and then rejects with the first
    * fault.
    */
-  async writeAll(groups: Chunks<Entry & { readonly line?: number }>, onProgress: () => void): Promise<void> {
+  writeAll(groups: Chunks<Chunk[number]>, onProgress: () => void): Promise<void> {
+    return this.#writeChunks(chunksOf(groups), onProgress);
+  }
+
+  /** Writes the rows of a file, as `writeAll` does. */
+  writeFile({ blocks, rows }: RowFile, onProgress: () => void): Promise<void> {
+    return this.#writeChunks(blocks?.() ?? chunksOf(rows()), onProgress);
+  }
+
+  async #writeChunks(chunks: AsyncIterable<Chunk | RowBlock>, onProgress: () => void): Promise<void> {
     const flying: Promise<void>[] = [];
     try {
-      for await (const chunk of chunksOf(groups)) {
+      for await (const chunk of chunks) {
         if (flying.length === chunksInFlight) await flying.shift();
         if (this.#signal.aborted) this.#fault ??= new FatalError('the load was interrupted');
         if (this.#fault !== undefined) break;
@@ -68,12 +78,17 @@ export class EntryWriter {
     if (this.#fault !== undefined) throw this.#fault;
   }
 
-  async #write(chunk: readonly (Entry & { readonly line?: number })[]): Promise<void> {
+  async #write(chunk: Chunk | RowBlock): Promise<void> {
     const retries = new Retries();
     const doubtful = new Set<Entry>();
     for (let left = chunk; ; ) {
-      const sent = left;
-      const failures = await this.#target.write(sent);
+      const ofBlock = left instanceof RowBlock && !left.hasStrings ? await this.#target.writeBlock(left) : undefined;
+      if (ofBlock?.length === 0) {
+        this.written += left.length;
+        return;
+      }
+      const sent: Chunk = left instanceof RowBlock ? left.rows() : left;
+      const failures = ofBlock ?? (await this.#target.write(sent));
       this.written += sent.length - failures.length;
       if (failures.length === 0) return;
       left = failures.map(({ index }) => sent[index]!);

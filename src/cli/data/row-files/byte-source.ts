@@ -7,6 +7,8 @@ import { createGunzip } from 'node:zlib';
 import { RowError } from './row.ts';
 
 const chunkBytes = 64 * 1024;
+/** One read of a file brings several chunks, because each read is a trip to another thread. */
+const readBytes = 8 * chunkBytes;
 /** A stream stays in memory up to this size. */
 const smallBytesMax = 4 * 2 ** 20;
 /** A stream stays in memory up to this size if no temporary file can be made. */
@@ -51,14 +53,15 @@ async function fileChunks(file: FileHandle): Promise<() => AsyncIterable<Buffer>
   return async function* () {
     for (let position = 0; position < size; ) {
       const [{ buffer, bytesRead }, now] = await Promise.all([
-        file.read(Buffer.allocUnsafe(chunkBytes), 0, chunkBytes, position),
+        file.read(Buffer.allocUnsafe(readBytes), 0, readBytes, position),
         file.stat(),
       ]);
       if (bytesRead === 0 || now.size !== size || now.mtimeMs !== mtimeMs) {
         throw new RowError('the file changed while it was read: load it again when it is complete');
       }
       position += bytesRead;
-      yield buffer.subarray(0, bytesRead);
+      for (let at = 0; at < bytesRead; at += chunkBytes)
+        yield buffer.subarray(at, Math.min(at + chunkBytes, bytesRead));
     }
   };
 }

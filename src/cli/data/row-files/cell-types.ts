@@ -64,6 +64,41 @@ function survivesDouble(json: string): boolean {
   return Number.isFinite(number) && plainNumber(String(number)) === plainNumber(json);
 }
 
+/**
+ * Has a 1 for each byte that belongs neither to a number nor to white space. Beyond ASCII, these are the first bytes of
+ * most letters.
+ */
+const wordBytes = new Uint8Array(256).fill(1, 0x21, 0x7f).fill(1, 0xc3, 0xe1).fill(1, 0xe4, 0xef).fill(1, 0xf0);
+for (const byte of Buffer.from("0123456789+-.,'eE")) wordBytes[byte] = 0;
+
+/** Whether the character that begins with this byte may be white space. */
+function mayBeSpace(byte: number): boolean {
+  return byte <= 0x20 || (byte >= 0x80 && wordBytes[byte] === 0);
+}
+
+function isDigit(byte: number): boolean {
+  return byte >= 0x30 && byte <= 0x39;
+}
+
+/** Tells from the bytes of most cells that they are no null marker. */
+export class MarkerSieve {
+  readonly #isFirstByte = new Uint8Array(256);
+  readonly #bytesMax: number;
+
+  constructor(markers: ReadonlySet<string>) {
+    const all = [...markers].map((marker) => Buffer.from(marker));
+    for (const marker of all) this.#isFirstByte[marker[0]!] = 1;
+    this.#bytesMax = Math.max(0, ...all.map(({ length }) => length));
+  }
+
+  /** Whether a cell that is not empty may be a marker once it is trimmed. */
+  passes(bytes: Buffer, start: number, end: number): boolean {
+    const first = bytes[start]!;
+    if (mayBeSpace(first)) return true;
+    return this.#isFirstByte[first] === 1 && (end - start <= this.#bytesMax || mayBeSpace(bytes[end - 1]!));
+  }
+}
+
 export interface Example {
   readonly cell: string;
   readonly line: number;
@@ -108,6 +143,7 @@ export class ColumnEvidence {
   readonly #markerTexts: ReadonlySet<string>;
   /** The length of the longest null marker. Most cells are longer, and so need no look-up among the markers. */
   readonly #markerLengthMax: number;
+  readonly #markerSieve: MarkerSieve;
   #kind: Kind = 'empty';
   #numberCount = 0;
   #wordCount = 0;
@@ -121,6 +157,7 @@ export class ColumnEvidence {
   constructor(rules: NumberRules = 'exact', markers: ReadonlySet<string> = new Set()) {
     this.rules = rules;
     this.#markerTexts = markers;
+    this.#markerSieve = new MarkerSieve(markers);
     this.#markerLengthMax = Math.max(0, ...[...markers].map(({ length }) => length));
   }
 
@@ -189,6 +226,46 @@ export class ColumnEvidence {
     if (kind === this.#kind) return;
     if (this.#kind === 'empty') this.#beginsWithNumber = kind === 'number';
     this.#kind = this.#kind === 'empty' ? kind : 'text';
+  }
+
+  /**
+   * Counts a cell that is like earlier ones, so that `add` would learn nothing else from it. Returns false for any other
+   * cell, which the caller must then pass to `add`.
+   */
+  addUsual(bytes: Buffer, start: number, end: number): boolean {
+    if (start === end) return true;
+    if (this.#markerSieve.passes(bytes, start, end)) return false;
+    if (this.#kind === 'number') {
+      if (!this.#isUsualNumber(bytes, start, end)) return false;
+      this.#numberCount += 1;
+      return true;
+    }
+    if (this.#kind !== 'text' || this.word === undefined) return false;
+    for (let at = start; at < end; at += 1) {
+      const byte = bytes[at]!;
+      // No number has a minus after a digit, but dates do.
+      if (wordBytes[byte] === 0 && !(byte === 0x2d && at > start && isDigit(bytes[at - 1]!))) continue;
+      this.#wordCount += 1;
+      return true;
+    }
+    return false;
+  }
+
+  /** Whether the cell is a short number in JSON's syntax, of a form that the column is known to have. */
+  #isUsualNumber(bytes: Buffer, start: number, end: number): boolean {
+    const first = bytes[start] === 0x2d ? start + 1 : start;
+    let point = first;
+    while (point < end && isDigit(bytes[point]!)) point += 1;
+    const isZero = bytes[first] === 0x30;
+    if (point === first || end - start > 15 || (isZero && point > first + 1) || this.#hasOnlyCents) return false;
+    if (point === end) return !isZero || first === start;
+    if (bytes[point] !== 0x2e || this.only.point === undefined) return false;
+    for (let at = point + 1; at < end; at += 1) if (!isDigit(bytes[at]!)) return false;
+    const decimals = end - point - 1;
+    if (decimals < 2) return decimals === 1 && this.#hasTenths;
+    if (decimals === 3 && this.doubt === undefined && !isZero && point - first <= 3) return false;
+    const mayBeVersion = decimals <= 3 && bytes[end - 1] === 0x30 && bytes[point + 1] !== 0x30 && first === start;
+    return !mayBeVersion || this.#trailingZero !== undefined;
   }
 
   #kindOf(cell: string, line: number): Kind {

@@ -1,5 +1,6 @@
 import type { KeySet } from './key-set.ts';
 import type { FileColumn, Row } from './row.ts';
+import type { RowBlock } from './row-block.ts';
 
 /** The result of checking a file of rows, in any format. */
 export interface CheckedRows {
@@ -17,4 +18,6 @@ export interface CheckedRows {
   readonly keys: KeySet;
   /** Reads the file again. Throws a `RowError` if it has changed since the check. */
   rows(): AsyncIterable<readonly Row[]>;
+  /** Reads the same rows as bytes. An unusual file lacks this function. */
+  readonly blocks?: (() => AsyncIterable<RowBlock>) | undefined;
 }

@@ -1,7 +1,10 @@
 import { compact } from '../../../formats/json/text.ts';
+import { unlessUnusual } from './byte-window.ts';
 import { booleanOf, ColumnEvidence, type Decimal, numberOf } from './cell-types.ts';
 import type { CheckedRows } from './checked-rows.ts';
+import { csvBlocks, type RowRules } from './csv-blocks.ts';
 import { markersOf, noMarkers, type SurveyedColumn, type TypedColumn, typedColumns } from './csv-columns.ts';
+import { type BodyRules, CsvCursor, hasDoubledQuotes, isOrdinary } from './csv-cursor.ts';
 import type { QuoteStyle } from './csv-parsers.ts';
 import {
   bare,
@@ -18,6 +21,7 @@ import { type Heading, headingOf, unguarded, valueColumn } from './dump-cells.ts
 import type { FileText } from './file-text.ts';
 import { KeySet } from './key-set.ts';
 import { columnsMax, indexOfColumn, type Row, RowError, ShapeError, shown, shownList } from './row.ts';
+import { rowsOfBlocks } from './row-block.ts';
 import type { RowOptions } from './row-flags.ts';
 
 /** The columns of a file, as its header and the flags describe them. */
@@ -47,6 +51,10 @@ interface Reading {
  */
 export async function checkCsv(text: FileText, start: string, options: RowOptions): Promise<CheckedRows> {
   const layout = layoutOf(await findHeader(start, options), options);
+  if (isOrdinary(layout.header) && !layout.isDump && !layout.isKeyValue && !options.isReadAsText) {
+    const ordinary = await unlessUnusual(read(text, start, layout, options, bodyRulesOf(start, layout)));
+    if (ordinary !== undefined) return ordinary.rows;
+  }
   const usual = await read(text, start, layout, options).catch(shapeFault);
   const isFault = usual instanceof ShapeError;
   if (isFault && layout.header.isSpaced && layout.header.quotes === 'double') {
@@ -99,7 +107,14 @@ async function readThrough(batches: AsyncIterable<unknown>): Promise<undefined> 
   for await (const _ of batches);
 }
 
-async function read(text: FileText, start: string, layout: Layout, options: RowOptions): Promise<Reading> {
+/** Checks all rows. With `inBytes`, it reads the file as bytes, and makes strings only of unusual cells. */
+async function read(
+  text: FileText,
+  start: string,
+  layout: Layout,
+  options: RowOptions,
+  inBytes?: BodyRules,
+): Promise<Reading> {
   const { header, headings, keyIndexes, isDump } = layout;
   const surveyed = headings.map(({ name, type, isOptional }, index): SurveyedColumn => {
     const isKey = keyIndexes.includes(index);
@@ -108,33 +123,22 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
     const evidence = type === undefined || type === 'number' ? new ColumnEvidence(rules, markers) : undefined;
     return { name, type, isOptional, index, isKey, markers, evidence };
   });
-  const toVerify = surveyed.filter(({ type }) => type !== undefined && type !== 'text');
-  const [keyIndex] = keyIndexes;
-  const isComposite = keyIndexes.length > 1;
-  let keys = new KeySet(isComposite);
-  let count = 0;
-  let lengthMax = 0;
-  let joinedLine: number | undefined;
-  for await (const records of bodyOf(text, layout)) {
-    for (const { line, cells } of records) {
-      count += 1;
-      for (const index of keyIndexes) {
-        if (!isBlankCell(cells[index]!) && !(isDump && cells[index] === "'")) continue;
-        throw new RowError(`line ${line} has no key: fill in its ${shown(headings[index]!.name)}, or remove the row`);
-      }
-      const key = keyIndex === undefined ? String(count) : textOf(cells[keyIndex]!, isDump);
-      if (!isComposite) keys.add(key, line);
-      let length = key.includes('\0') ? Number.POSITIVE_INFINITY : 0;
-      for (let index = 0; index < surveyed.length; index += 1) {
-        surveyed[index]!.evidence?.add(cells[index]!, line);
-        length += cells[index]!.length;
-      }
-      if (length > lengthMax) lengthMax = length;
-      for (const column of toVerify) verify(column, cells[column.index]!, line, options.decimal);
-      if (header.delimiter === '\t' && cells.some((cell) => cell.includes('\n'))) joinedLine ??= line;
+  const survey = new Survey(layout, surveyed, options.decimal);
+  if (inBytes === undefined) {
+    for await (const records of bodyOf(text, layout)) {
+      for (const record of records) survey.add(record);
+      options.onProgress?.(survey.count);
     }
-    options.onProgress?.(count);
+  } else {
+    const cursor = new CsvCursor(inBytes);
+    for await (const _ of cursor.window.moves(text, false)) {
+      survey.addAll(cursor);
+      options.onProgress?.(survey.count);
+    }
   }
+  const { lengthMax, joinedLine } = survey;
+  const isComposite = keyIndexes.length > 1;
+  let { keys } = survey;
 
   const columns = typedColumns(surveyed, header.delimiter, options);
   const keyColumns = keyIndexes.map((index) => columns[index]!);
@@ -150,8 +154,15 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
   // of such keys depends on the column types, which were not known during the first reading.
   if (keyOf !== undefined && (isComposite || (keyColumns[0]!.type === 'number' && !keyColumns[0]!.evidence!.isPlain))) {
     keys = new KeySet(isComposite);
-    for await (const records of bodyOf(text, layout)) {
-      for (const record of records) keys.add(keyOf(record), record.line);
+    if (inBytes === undefined) {
+      for await (const records of bodyOf(text, layout)) {
+        for (const record of records) keys.add(keyOf(record), record.line);
+      }
+    } else {
+      const cursor = new CsvCursor(inBytes);
+      for await (const _ of cursor.window.moves(text, true)) {
+        while (cursor.next()) keys.add(keyOf(cursor.record(keyIndexes)), cursor.line);
+      }
     }
   }
   const hasTitle = /[^\s,;]/.test(start.slice(0, header.offset));
@@ -191,7 +202,90 @@ async function read(text: FileText, start: string, layout: Layout, options: RowO
       }
     },
   };
-  return { rows, joinedLine };
+  if (inBytes === undefined) return { rows, joinedLine };
+  const rules: RowRules = {
+    keyColumns,
+    valueColumns,
+    keyOf: (cursor, number) => keyOf?.(cursor.record(keyIndexes)) ?? String(number),
+    jsonOf: (column, cell, line) => cellJson(column, cell, line, false),
+  };
+  const blocks = () => csvBlocks(text, new CsvCursor(inBytes), rules);
+  return { rows: { ...rows, blocks, rows: () => rowsOfBlocks(blocks()) }, joinedLine };
+}
+
+/** The first reading of a file. It checks the keys and the declared types, and collects evidence for the other types. */
+class Survey {
+  readonly keys: KeySet;
+  count = 0;
+  /** No row has more characters. It is Infinity if a key has a zero byte. */
+  lengthMax = 0;
+  joinedLine: number | undefined;
+  readonly #layout: Layout;
+  readonly #columns: readonly SurveyedColumn[];
+  readonly #toVerify: readonly SurveyedColumn[];
+  readonly #decimal: Decimal | undefined;
+
+  constructor(layout: Layout, columns: readonly SurveyedColumn[], decimal: Decimal | undefined) {
+    this.keys = new KeySet(layout.keyIndexes.length > 1);
+    this.#layout = layout;
+    this.#columns = columns;
+    this.#toVerify = columns.filter(({ type }) => type !== undefined && type !== 'text');
+    this.#decimal = decimal;
+  }
+
+  add(record: CsvRecord): void {
+    const { line, cells } = record;
+    const columns = this.#columns;
+    this.count += 1;
+    this.#addKey(record);
+    let length = 0;
+    for (let index = 0; index < columns.length; index += 1) {
+      columns[index]!.evidence?.add(cells[index]!, line);
+      length += cells[index]!.length;
+    }
+    if (length > this.lengthMax) this.lengthMax = length;
+    for (const column of this.#toVerify) verify(column, cells[column.index]!, line, this.#decimal);
+    if (this.#layout.header.delimiter === '\t' && cells.some((cell) => cell.includes('\n'))) this.joinedLine ??= line;
+  }
+
+  /** Adds the rows of the cursor's window. */
+  addAll(cursor: CsvCursor): void {
+    const { starts, ends, flags } = cursor;
+    const { bytes } = cursor.window;
+    const columns = this.#columns;
+    const { keyIndexes } = this.#layout;
+    const key = keyIndexes.length === 1 ? keyIndexes[0]! : -1;
+    while (cursor.next()) {
+      const { line } = cursor;
+      this.count += 1;
+      if (key >= 0 && flags[key] === 0 && cursor.isFilled(key))
+        this.keys.addAscii(bytes, starts[key]!, ends[key]!, line);
+      else this.#addKey(cursor.record(keyIndexes));
+      let length = 0;
+      for (let index = 0; index < columns.length; index += 1) {
+        const { evidence } = columns[index]!;
+        const start = starts[index]!;
+        const end = ends[index]!;
+        length += end - start;
+        if (evidence === undefined) continue;
+        if (flags[index]! & hasDoubledQuotes || !evidence.addUsual(bytes, start, end))
+          evidence.add(cursor.cell(index), line);
+      }
+      if (length > this.lengthMax) this.lengthMax = length;
+      for (const column of this.#toVerify) verify(column, cursor.cell(column.index), line, this.#decimal);
+    }
+  }
+
+  #addKey({ line, cells }: CsvRecord): void {
+    const { keyIndexes, headings, isDump } = this.#layout;
+    for (const index of keyIndexes) {
+      if (!isBlankCell(cells[index]!) && !(isDump && cells[index] === "'")) continue;
+      throw new RowError(`line ${line} has no key: fill in its ${shown(headings[index]!.name)}, or remove the row`);
+    }
+    const key = keyIndexes.length === 0 ? String(this.count) : textOf(cells[keyIndexes[0]!]!, isDump);
+    if (keyIndexes.length <= 1) this.keys.add(key, line);
+    if (key.includes('\0')) this.lengthMax = Number.POSITIVE_INFINITY;
+  }
 }
 
 function layoutOf(header: Header, options: RowOptions): Layout {
@@ -236,6 +330,26 @@ function layoutOf(header: Header, options: RowOptions): Layout {
 
 /** Yields the records below the header, each with a cell for every column. */
 async function* bodyOf(text: FileText, layout: Layout): AsyncIterable<CsvRecord[]> {
+  const isRow = rowTestOf(layout);
+  for await (const records of csvRecords(text, layout.header)) yield records.filter(isRow);
+}
+
+function bodyRulesOf(start: string, layout: Layout): BodyRules {
+  const { header, headings } = layout;
+  const isRow = rowTestOf(layout);
+  return {
+    header,
+    startByte: Buffer.byteLength(start.slice(0, header.offset)),
+    width: headings.length,
+    isRow: (record) => !record.cells.every(isBlankCell) && isRow(record),
+  };
+}
+
+/**
+ * Returns a function that says whether a record is a row, and not a header. It gives a row a cell for every column, and
+ * throws if the row has too few or too many.
+ */
+function rowTestOf(layout: Layout): (record: CsvRecord) => boolean {
   const { header, hasHeader, isDump } = layout;
   const { isSpaced } = header;
   const width = layout.headings.length;
@@ -249,22 +363,21 @@ async function* bodyOf(text: FileText, layout: Layout): AsyncIterable<CsvRecord[
     (!isDump && widthMin > 1 && names.every((name, index) => bare(cells[index] ?? '') === name));
   const mayBeHeader = ({ line, cells: [, second] }: CsvRecord): boolean =>
     line === header.line || (isSpaced ? bare(second ?? '') === names[1] : second === header.cells[1]);
-  for await (const all of csvRecords(text, header)) {
-    const records = all.filter((record) => !(hasHeader && mayBeHeader(record) && isHeader(record)));
-    for (const { line, cells } of records) {
-      if (cells.length !== width && (cells.length < widthMin || !cells.slice(width).every(isBlankCell))) {
-        const advice =
-          cells.length < width
-            ? 'complete or remove the row'
-            : `put cells that have ${shown(header.delimiter)} in quotes`;
-        const count = cells.length === 1 ? 'one cell' : `${cells.length} cells`;
-        throw new ShapeError(line, `line ${line} has ${count}, but the file has ${width} columns: ${advice}`);
-      }
-      while (cells.length < width) cells.push('');
-      if (isSpaced) for (let index = 0; index < width; index += 1) cells[index] = bare(cells[index]!);
+  return (record) => {
+    if (hasHeader && mayBeHeader(record) && isHeader(record)) return false;
+    const { line, cells } = record;
+    if (cells.length !== width && (cells.length < widthMin || !cells.slice(width).every(isBlankCell))) {
+      const advice =
+        cells.length < width
+          ? 'complete or remove the row'
+          : `put cells that have ${shown(header.delimiter)} in quotes`;
+      const count = cells.length === 1 ? 'one cell' : `${cells.length} cells`;
+      throw new ShapeError(line, `line ${line} has ${count}, but the file has ${width} columns: ${advice}`);
     }
-    yield records;
-  }
+    while (cells.length < width) cells.push('');
+    if (isSpaced) for (let index = 0; index < width; index += 1) cells[index] = bare(cells[index]!);
+    return true;
+  };
 }
 
 /** Throws a `RowError` unless the cell is valid for its column's declared type. */

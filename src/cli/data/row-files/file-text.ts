@@ -20,8 +20,11 @@ const otherFiles: ReadonlyArray<readonly [RegExp, string]> = [
   [/^(28b52ffd|fd377a585a|425a683.314159)/, 'compressed, but not with gzip: unpack it into a pipe'],
 ];
 
-/** Decodes the next chunk of a file. Throws a `NotTextError` if the bytes do not fit the encoding. */
-type Decode = (chunk: Buffer, isLast: boolean) => string;
+/**
+ * Decodes the next chunk of a file, or returns its bytes if they are UTF-8. Throws a `NotTextError` if the bytes do not
+ * fit the encoding.
+ */
+type Decode = (chunk: Buffer, isLast: boolean) => string | Buffer;
 
 class NotTextError extends Error {
   /** How many lines of the chunk come before the fault. */
@@ -63,18 +66,34 @@ export class FileText {
   }
 
   /** Yields the whole text in pieces, and adds a line feed at the end. */
-  async *pieces(): AsyncIterable<string> {
+  pieces(): AsyncIterable<string> {
+    return this.#pieces(false) as AsyncIterable<string>;
+  }
+
+  /**
+   * Yields the text of `pieces` in UTF-8, and decodes only the pieces that have to change. It counts no lines, so its
+   * errors are not for the user.
+   */
+  async *utf8Pieces(): AsyncIterable<Buffer> {
+    for await (const piece of this.#pieces(true)) yield typeof piece === 'string' ? Buffer.from(piece) : piece;
+  }
+
+  async *#pieces(keepsBytes: boolean): AsyncIterable<string | Buffer> {
     let decode: Decode | undefined;
     let line = 1;
     let endsInReturn = false;
-    const textOf = (chunk: Buffer, isLast: boolean): string => {
+    const textOf = (chunk: Buffer, isLast: boolean): string | Buffer => {
       const isFirst = decode === undefined;
       decode ??= this.#decoderFor(chunk);
-      let text: string;
+      let text: string | Buffer;
       try {
         text = decode(chunk, isLast);
       } catch (error) {
         throw error instanceof NotTextError ? new RowError(`line ${line + error.lines} ${error.message}`) : error;
+      }
+      if (typeof text !== 'string') {
+        if (keepsBytes && !isFirst && !endsInReturn && !text.includes(0x0d)) return text;
+        text = text.toString(isAscii(text) ? 'latin1' : 'utf8');
       }
       if (isFirst && text.slice(0, 200).includes('\0')) {
         throw new RowError('the file has NUL bytes, so it is not text: save it as CSV or JSON lines, in UTF-8');
@@ -82,7 +101,7 @@ export class FileText {
       if (isFirst ? text.startsWith('\ufeff') : endsInReturn && text.startsWith('\n')) text = text.slice(1);
       endsInReturn = text.endsWith('\r');
       if (text.includes('\r')) text = text.replace(/\r\n?/g, '\n');
-      line += lineFeedsIn(text);
+      if (!keepsBytes) line += lineFeedsIn(text);
       return text;
     };
     for await (const chunk of this.#bytes.chunks()) yield textOf(chunk, false);
@@ -152,10 +171,10 @@ function utf8Decoder(isCertain: boolean, onWindows1252: () => void): Decode {
     }
     const bytes = all.subarray(0, end);
     held = all.subarray(end);
-    if (isAscii(bytes)) return bytes.toString('latin1');
+    if (isAscii(bytes)) return bytes;
     if (isUnicode !== false && isUtf8(bytes)) {
       isUnicode = true;
-      return bytes.toString('utf8');
+      return bytes;
     }
     for (let start = 0, lines = 0; start < bytes.length; lines += 1) {
       const line = bytes.subarray(start, bytes.indexOf(0x0a, start) + 1 || bytes.length);

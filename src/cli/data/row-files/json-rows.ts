@@ -18,39 +18,66 @@ const types: Readonly<Record<string, ColumnType>> = { string: 'text', number: 'n
  * `{"key":...,"value":...}`.
  */
 export async function checkJson(read: () => AsyncIterable<JsonRecord[]>, options: RowOptions): Promise<CheckedRows> {
-  const { rowNumbers } = options;
-  const isEntries = options.keys.length === 0 && !rowNumbers;
-  const keys = new KeySet(options.keys.length > 1);
-  const columns = new Map<string, ColumnType | undefined>();
-  let keyColumns: readonly string[] | undefined;
+  const survey = new JsonSurvey(options);
   for await (const records of read()) {
-    for (const record of records) {
-      const members = parsed(record);
-      keyColumns ??= keyColumnsOf(members, record.line, options);
-      if (isEntries) checkEntry(members, record.line);
-      keys.add(rowNumbers ? String(keys.size + 1) : keyOf(record, members, keyColumns), record.line);
-      addColumns(columns, isEntries ? { value: members.value } : members);
-    }
-    options.onProgress?.(keys.size);
+    for (const record of records) survey.add(record);
+    options.onProgress?.(survey.keys.size);
   }
-  const names = keyColumns ?? options.keys;
   return {
-    columns: [...columns].map(([name, type = 'json']) => ({ name, type })),
-    keyColumns: names,
-    notes: [],
-    keys,
+    ...survey.findings,
     async *rows(): AsyncIterable<readonly Row[]> {
       let count = 0;
       for await (const records of read()) {
-        if (records.length === 0) continue;
-        yield records.map((record) => ({
-          line: record.line,
-          key: rowNumbers ? String(++count) : keyOf(record, parsed(record), names),
-          json: compacted(isEntries ? memberOf(record.text, 'value') : record.text),
-        }));
+        if (records.length > 0) yield records.map((record) => survey.rowOf(record, ++count));
       }
     },
   };
+}
+
+/** Checks the rows of a JSON file, and collects their keys and columns. */
+export class JsonSurvey {
+  readonly keys: KeySet;
+  /** Whether each row has the form `{"key":...,"value":...}`. */
+  readonly isEntries: boolean;
+  /** The names of the key columns, as the first row spells them. */
+  keyColumns: readonly string[] | undefined;
+  readonly #options: RowOptions;
+  readonly #columns = new Map<string, ColumnType | undefined>();
+
+  constructor(options: RowOptions) {
+    this.keys = new KeySet(options.keys.length > 1);
+    this.isEntries = options.keys.length === 0 && !options.rowNumbers;
+    this.#options = options;
+  }
+
+  get findings(): Omit<CheckedRows, 'rows'> {
+    const columns = [...this.#columns].map(([name, type = 'json']) => ({ name, type }));
+    return { columns, keyColumns: this.keyColumns ?? this.#options.keys, notes: [], keys: this.keys };
+  }
+
+  /** Checks the next row, and returns its key. */
+  add(record: JsonRecord): string {
+    const members = parsed(record);
+    this.keyColumns ??= keyColumnsOf(members, record.line, this.#options);
+    if (this.isEntries) checkEntry(members, record.line);
+    const key = this.#options.rowNumbers ? String(this.keys.size + 1) : keyOf(record, members, this.keyColumns);
+    this.keys.add(key, record.line);
+    addColumns(this.#columns, this.isEntries ? { value: members.value } : members);
+    return key;
+  }
+
+  /** Converts a checked record, which is the row with this number. */
+  rowOf(record: JsonRecord, number: number): Row {
+    return {
+      line: record.line,
+      key: this.keyOf(record, number),
+      json: compacted(this.isEntries ? memberOf(record.text, 'value') : record.text),
+    };
+  }
+
+  keyOf(record: JsonRecord, number: number): string {
+    return this.#options.rowNumbers ? String(number) : keyOf(record, parsed(record), this.keyColumns!);
+  }
 }
 
 /**

@@ -9,10 +9,19 @@ const keysMax = 100_000_000;
  * free slot.
  */
 const slotWords = 4;
+/** A smaller table grows fourfold, which saves time and costs little memory. */
+const quickGrowthWords = 2 ** 22;
+
+const seedA = 0x811c9dc5 | 0;
+const seedB = 0x1b873593;
+const folded = (hash: number, bits: number): number => hash ^ (hash >>> bits);
+const mixedA = (hash: number, unit: number): number => folded(Math.imul(hash ^ unit, 0x9e3779b1), 15);
+const mixedB = (hash: number, unit: number): number => folded(Math.imul(hash ^ unit, 0x85ebca6b), 13);
+const mixedC = (hash: number, unit: number): number => folded(Math.imul(hash ^ unit, 0xc2b2ae35), 16);
 
 /**
- * The set of a file's keys, for finding duplicates. It stores 96-bit hashes outside the JavaScript heap, so a key takes
- * 21 to 43 bytes, however long it is.
+ * The set of a file's keys, for finding duplicates. It stores 96-bit hashes outside the JavaScript heap, so a key of a
+ * large file takes 21 to 43 bytes, however long it is.
  */
 export class KeySet {
   readonly #isComposite: boolean;
@@ -42,6 +51,28 @@ export class KeySet {
       const advice = 'remove one of the rows, add another --key column that tells them apart, or use --row-numbers';
       throw new RowError(`line ${line} repeats the key ${shown(key)} of line ${slots[at + 3]}: ${advice}`);
     }
+    this.#fill(at, line);
+  }
+
+  /** Adds a key that is not composite and has only ASCII, as `add` does. */
+  addAscii(bytes: Buffer, start: number, end: number, line: number): void {
+    let a = seedA;
+    let b = seedB;
+    let c = end - start;
+    for (let at = start; at < end; at += 1) {
+      const unit = bytes[at]!;
+      a = mixedA(a, unit);
+      b = mixedB(b, unit);
+      c = mixedC(c, unit);
+    }
+    const at = this.#slotOfHash(a, b, c);
+    if (this.#slots[at + 3] === 0 && end - start <= keyBytesMax) this.#fill(at, line);
+    else this.add(bytes.toString('latin1', start, end), line);
+  }
+
+  /** Puts the last hash into a free slot. */
+  #fill(at: number, line: number): void {
+    const slots = this.#slots;
     if (this.#size === keysMax) throw new RowError(`the file has more than ${keysMax} rows: split it`);
     for (let word = 0; word < 3; word += 1) slots[at + word] = this.#hash[word]!;
     slots[at + 3] = line;
@@ -56,18 +87,19 @@ export class KeySet {
 
   #slotOfKey(key: string): number {
     const text = this.#isComposite ? comparable(key) : key;
-    let a = 0x811c9dc5 | 0;
-    let b = 0x1b873593;
+    let a = seedA;
+    let b = seedB;
     let c = text.length;
     for (let at = 0; at < text.length; at += 1) {
       const unit = text.charCodeAt(at);
-      a = Math.imul(a ^ unit, 0x9e3779b1);
-      a ^= a >>> 15;
-      b = Math.imul(b ^ unit, 0x85ebca6b);
-      b ^= b >>> 13;
-      c = Math.imul(c ^ unit, 0xc2b2ae35);
-      c ^= c >>> 16;
+      a = mixedA(a, unit);
+      b = mixedB(b, unit);
+      c = mixedC(c, unit);
     }
+    return this.#slotOfHash(a, b, c);
+  }
+
+  #slotOfHash(a: number, b: number, c: number): number {
     this.#hash[0] = a;
     this.#hash[1] = b;
     this.#hash[2] = c;
@@ -76,7 +108,7 @@ export class KeySet {
 
   #grow(): void {
     const old = this.#slots;
-    const slots = new Int32Array(old.length * 2);
+    const slots = new Int32Array(old.length * (old.length < quickGrowthWords ? 4 : 2));
     for (let from = 0; from < old.length; from += slotWords) {
       if (old[from + 3] === 0) continue;
       const to = slotOf(slots, old[from]!, old[from + 1]!, old[from + 2]!);

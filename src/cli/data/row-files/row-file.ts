@@ -1,9 +1,11 @@
 import type { Readable } from 'node:stream';
 import { UsageError } from '../../../runtime/options/read-options.ts';
 import { openBytes } from './byte-source.ts';
+import { unlessUnusual } from './byte-window.ts';
 import type { CheckedRows } from './checked-rows.ts';
 import { checkCsv } from './csv-rows.ts';
 import { FileText } from './file-text.ts';
+import { checkJsonBytes } from './json-bytes.ts';
 import { jsonLines, jsonObjects } from './json-records.ts';
 import { checkJson } from './json-rows.ts';
 import { RowError } from './row.ts';
@@ -34,7 +36,7 @@ export async function checkRowFile(source: string | Readable, options: RowOption
   const bytes = await openBytes(source);
   try {
     const text = new FileText(bytes, options.encoding);
-    const { columns, keyColumns, notes, bytesMax, keys, rows } = await check(text, options);
+    const { columns, keyColumns, notes, bytesMax, keys, rows, blocks } = await check(text, options);
     const encodingNote = 'The file is not UTF-8, and is read as Windows-1252. If letters look wrong, set --encoding.';
     return {
       columns,
@@ -44,6 +46,7 @@ export async function checkRowFile(source: string | Readable, options: RowOption
       count: keys.size,
       hasKey: (key) => keys.has(key),
       rows,
+      blocks,
       close: bytes.close,
     };
   } catch (error) {
@@ -74,5 +77,7 @@ async function check(text: FileText, options: RowOptions): Promise<CheckedRows> 
   const [flag] = csvOnly.find(([, value]) => value !== undefined) ?? [];
   if (flag !== undefined) throw new UsageError(`--${flag} is for CSV, and the file is JSON: leave it out`);
   const isLines = /^\s*\{.*\}[ \t]*\n/.test(start);
-  return checkJson(() => (isLines ? jsonLines(text) : jsonObjects(text)), options);
+  const mayStayInBytes = isLines && options.keys.length <= 1 && !options.isReadAsText;
+  const ordinary = mayStayInBytes ? await unlessUnusual(checkJsonBytes(text, options)) : undefined;
+  return ordinary ?? checkJson(() => (isLines ? jsonLines(text) : jsonObjects(text)), options);
 }

@@ -77,6 +77,8 @@ export interface RowOptions {
   readonly decimal?: 'point' | 'comma' | undefined;
   readonly encoding?: string | undefined;
   readonly columns?: readonly string[] | undefined;
+  /** Whether even an ordinary file is read as text. Tests compare that reading with the faster one in bytes. */
+  readonly isReadAsText?: boolean | undefined;
   /** Called to report progress, with the number of rows that have been checked so far. */
   readonly onProgress?: ((rows: number) => void) | undefined;
 }

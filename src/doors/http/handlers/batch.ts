@@ -1,4 +1,5 @@
 import { bytesMember, type TableFormat } from '../../../formats/format.ts';
+import { packedRowsType } from '../../../formats/packed-rows.ts';
 import { BitacoraError, errorTable } from '../../../runtime/errors.ts';
 import { raisePosition } from '../../../runtime/positions.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
@@ -17,6 +18,7 @@ import { keyRun, putEntry, runBody, runBytesMax, storedFormOf } from '../run-ent
 import { ageFields, formatPositions, positionField } from '../session-position.ts';
 import { explained } from '../table-problem.ts';
 import { batchKeysMax, parseBatch } from './batch-body.ts';
+import { packedWrites, respondToPacked } from './packed-batch.ts';
 import { measuredOf } from './read.ts';
 import { simpleKeys } from './simple-batch.ts';
 import { writtenJson } from './write.ts';
@@ -55,8 +57,10 @@ interface WrittenBatch {
 export function runBatch(call: PlainCall<BatchValues>): void | Promise<void> {
   const { table, values, request } = call;
   const consistency = measuredOf(values, request, table);
-  checkType(request.headers['content-type']);
+  const isPacked = request.headers['content-type'] === packedRowsType;
+  if (!isPacked) checkType(request.headers['content-type']);
   refuseCondition(request);
+  if (isPacked) return write(table, packedWrites(call.body), values).then((all) => respondToPacked(call, all));
   try {
     if (findsAtOnce(call, consistency) && sendsRun(call, consistency)) return;
   } finally {
