@@ -1,9 +1,8 @@
 #!/usr/bin/env node
-import { dispatch, withDefault } from './cli/dispatch.ts';
+import { commandsFor } from './cli/command-loaders.ts';
+import { dispatch, isVersionAlone, withDefault } from './cli/dispatch.ts';
 import { Output } from './cli/print/output.ts';
 import { FatalError } from './runtime/errors.ts';
-import { collectSeldom } from './runtime/garbage.ts';
-import { optimizeOnlyHotCode, trustKernels } from './runtime/optimizer.ts';
 import { stopSignals } from './runtime/process-end.ts';
 import { printableLines } from './runtime/terminal-text.ts';
 
@@ -22,36 +21,22 @@ function interrupted(): AbortSignal {
   return controller.signal;
 }
 
-/**
- * Loads the commands among which the first word chooses. Those that do not use kafkajs are loaded without the others,
- * because loading kafkajs takes longer than a whole `bitacora get`.
- */
-async function commandsFor(word: string | undefined) {
-  if (word === 'demo') return [(await import('./cli/demo/demo-command.ts')).demoCommand];
-  if (word === 'search') return asReader((await import('./cli/data/search/search-command.ts')).searchCommand);
-  if (word === 'query') return asReader((await import('./cli/data/query/query-command.ts')).queryCommand);
-  if (word === 'sql') return asReader((await import('./cli/data/sql/sql-command.ts')).sqlCommand);
-  if (word === 'explore') {
-    const { exploreCommand } = await import('./cli/data/explore-command.ts');
-    optimizeOnlyHotCode();
-    return [exploreCommand];
-  }
-  const { lightCommands } = await import('./cli/light-commands.ts');
-  if (lightCommands.some(({ path }) => path[0] === word)) return lightCommands;
-  return (await import('./cli/commands.ts')).commands;
-}
-
 /** Prepares the process for a command that may read a whole topic. Its modules must have been loaded. */
-function asReader<Command>(command: Command): Command[] {
-  collectSeldom();
+async function tuneFor(word: string): Promise<void> {
+  if (!['search', 'query', 'sql', 'explore'].includes(word)) return;
+  const { collectSeldom } = await import('./runtime/garbage.ts');
+  const { optimizeOnlyHotCode, trustKernels } = await import('./runtime/optimizer.ts');
   optimizeOnlyHotCode();
+  if (word === 'explore') return;
+  collectSeldom();
   trustKernels();
-  return [command];
 }
 
 try {
   const words = withDefault(process.argv.slice(2));
-  const code = await dispatch(await commandsFor(words[0]), words, {
+  const commands = isVersionAlone(words) ? [] : await commandsFor(words[0]!);
+  await tuneFor(words[0]!);
+  const code = await dispatch(commands, words, {
     environment: process.env,
     stdin: process.stdin,
     output,

@@ -4,16 +4,10 @@ import { kafkaConnection } from '../kafka/settings/kafka-connection.ts';
 import { kafkaOptions } from '../kafka/settings/kafka-options.ts';
 import { withRenewal } from '../kafka/settings/renewal.ts';
 import { type Options, readOptions, takesValue, type ValuesOf } from '../runtime/options/read-options.ts';
-import { type ConfigFile, fileOptions } from '../server/config/config-file.ts';
+import { type ConfigFile, fileOptions, readWithFile } from '../server/config/config-file.ts';
 import { options } from '../server/config/options.ts';
 import type { Output } from './print/output.ts';
 import type { Terminal } from './print/progress-bar.ts';
-
-/**
- * The value of `takes` for a command whose optional argument is the path of a configuration file. The argument then
- * counts as --config-file.
- */
-export const configFileArgument = '[CONFIG_FILE]';
 
 export interface CliContext {
   /**
@@ -66,6 +60,8 @@ export interface Command<O = Options, Input = CommandInput<O>> {
   /** Paragraphs of the help that a user should read before using the command. */
   readonly notes?: readonly string[];
   readonly examples?: readonly string[];
+  /** Reads the options, and the configuration file if there is one. Without it, only flags and variables are read. */
+  readonly read?: typeof readWithFile;
   run(input: Input, context: CliContext): Promise<void>;
 }
 
@@ -83,7 +79,7 @@ const fileVariables = new Set([...fileOptions.values()].map(({ env }) => env));
 export function command<const O extends Options>(definition: Command<O>): Command {
   const takesFile = Object.values(definition.flags).some((flag) => takesValue(flag) && fileVariables.has(flag.env));
   const flags = takesFile ? { configFile: toolConfigFile, ...definition.flags } : definition.flags;
-  return { ...definition, flags } as unknown as Command;
+  return { ...definition, flags, read: readWithFile } as unknown as Command;
 }
 
 /** Defines a command that connects to Kafka, and adds the options of the connection to its flags. */

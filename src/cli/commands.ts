@@ -3,7 +3,7 @@ import { completionCommand } from './completion-command.ts';
 import { dumpCommand } from './data/dump-command.ts';
 import { exploreCommand } from './data/explore-command.ts';
 import { historyCommand } from './data/history-command.ts';
-import { dataCommands } from './data/key-commands.ts';
+import { keyCommands } from './data/key-commands.ts';
 import { loadCommand } from './data/load/load-command.ts';
 import { mcpCommand } from './data/mcp-command.ts';
 import { diffCommand } from './data/past/diff-command.ts';
@@ -12,6 +12,7 @@ import { queryCommand } from './data/query/query-command.ts';
 import { searchCommand } from './data/search/search-command.ts';
 import { sqlCommand } from './data/sql/sql-command.ts';
 import { typesCommand } from './data/types-command.ts';
+import { watchCommand } from './data/watch-command.ts';
 import { demoCommand } from './demo/demo-command.ts';
 import { consumeCommand } from './kafka/consume-command.ts';
 import { exportCommand } from './kafka/export-command.ts';
@@ -35,7 +36,7 @@ import { suggestCommand } from './operate/suggest-command.ts';
 /** Every command, under the task that it serves. The help and the documentation have this order. */
 const tasks: Readonly<Record<string, readonly Command[]>> = {
   'Get started': [demoCommand, startCommand, exploreCommand],
-  'Read and write keys': dataCommands,
+  'Read and write keys': [...keyCommands, watchCommand],
   'Ask questions': [queryCommand, searchCommand, sqlCommand, mcpCommand],
   'See what has changed, and undo it': [historyCommand, diffCommand, undoCommand],
   'Move data in and out': [loadCommand, dumpCommand, exportCommand, importCommand],

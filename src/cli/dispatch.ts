@@ -1,6 +1,7 @@
 import { FatalError } from '../runtime/errors.ts';
 import {
   givenFlags,
+  readOptions,
   readPositionals,
   suggestion,
   UsageError,
@@ -8,9 +9,13 @@ import {
 } from '../runtime/options/read-options.ts';
 import { printable } from '../runtime/terminal-text.ts';
 import { packageVersion } from '../runtime/version.ts';
-import { readWithFile } from '../server/config/config-file.ts';
-import { type CliContext, type Command, configFileArgument } from './command.ts';
-import { commandHelp, overview } from './help.ts';
+import type { CliContext, Command } from './command.ts';
+
+/**
+ * The value of `takes` for a command whose optional argument is the path of a configuration file. The argument then
+ * counts as --config-file.
+ */
+export const configFileArgument = '[CONFIG_FILE]';
 
 const helpWords = ['--help', '-h'];
 const versionWords = ['--version', '-v'];
@@ -22,6 +27,11 @@ export function withDefault(argv: readonly string[]): readonly string[] {
   const [first] = argv;
   const isBare = first === undefined || (first.startsWith('-') && ![...helpWords, ...versionWords].includes(first));
   return isBare ? ['start', ...argv] : argv;
+}
+
+/** Whether the arguments ask only for the version, which needs no command. */
+export function isVersionAlone(words: readonly string[]): boolean {
+  return words.length === 1 && versionWords.includes(words[0]!);
 }
 
 /**
@@ -48,6 +58,7 @@ export async function dispatch(
   );
   try {
     if (flags.some((word) => helpWords.includes(word)) || (command === undefined && rest[0] === 'help')) {
+      const { commandHelp, overview } = await import('./help.ts');
       await output.write(command === undefined ? overview(commands, group) : commandHelp(command));
     } else if (flags.some((word) => versionWords.includes(word))) await output.line(packageVersion());
     else if (command === undefined) throw unknownCommand(commands, group, rest[0]);
@@ -76,7 +87,11 @@ async function run(command: Command, argv: readonly string[], context: CliContex
   const words = path === undefined ? argv : [`--config-file=${path}`, ...argv];
   const unused = command.unusedFlags?.(givenFlags(command.flags, words)) ?? [];
   const used = Object.fromEntries(Object.entries(command.flags).filter(([name]) => !unused.includes(name)));
-  const read = readWithFile(used, words, context.environment);
+  const { environment } = context;
+  const read = command.read?.(used, words, environment) ?? {
+    ...readOptions(used, words, environment),
+    file: undefined,
+  };
   const { values: flags, positionals, warnings, variables, file, sources } = read;
   for (const warning of warnings) context.note(`bitacora: warning: ${warning}`);
   const { takes = '' } = command;

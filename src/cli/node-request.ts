@@ -1,6 +1,7 @@
 import { FatalError, rootMessage } from '../runtime/errors.ts';
 import { text } from '../runtime/options/option-types.ts';
 import type { ValuesOf } from '../runtime/options/read-options.ts';
+import { exchange } from './http-exchange.ts';
 import { nodeUrl } from './value-types.ts';
 
 /** Options of every command that asks a node for data. */
@@ -48,7 +49,9 @@ export interface NodeRequest {
 /** The timeout is longer than a node waits for Kafka by default, so that the node can report the outcome of a write. */
 const timeoutMs = 30_000;
 /** Matches the network errors which prove that the request did not reach the node. */
-const notSent = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT)$/;
+const notSent = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|(UND_ERR_)?CONNECT_TIMEOUT)$/;
+const redirects = [301, 302, 303, 307, 308];
+const topicIdHeader = 'bitacora-topic-id';
 
 /** The error for a request that the node has refused, or whose outcome is unknown. */
 export class NodeError extends FatalError {
@@ -78,31 +81,40 @@ export class NodeError extends FatalError {
 
 /** Sends a request to a node, and returns the JSON text of the response. Throws a `NodeError` if the request fails. */
 export async function askNode(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest): Promise<string> {
-  const response = await openResponse(flags, { signal: AbortSignal.timeout(timeoutMs), ...request });
-  return (await response.text().catch((error) => fail(flags.node, error, request))).trimEnd();
+  const timed = { signal: AbortSignal.timeout(timeoutMs), ...request };
+  const failed = (error: Error): never => fail(flags.node, error, request);
+  // Only `fetch` follows redirects, and in some versions of Node.js only it uses a proxy.
+  const response = process.env.NODE_USE_ENV_PROXY ? undefined : await exchange(...httpOf(flags, timed)).catch(failed);
+  if (response === undefined || redirects.includes(response.status)) {
+    return (await (await openResponse(flags, timed)).text().catch(failed)).trimEnd();
+  }
+  const { status, headers, text } = response;
+  if (status >= 300) throw errorOf(flags.node, status, text);
+  if (request.sameTopic) request.sameTopic.topicId ??= headers[topicIdHeader] as string | undefined;
+  return text.trimEnd();
 }
 
 /**
  * Sends a request, and returns the response with its body unread. Throws a `NodeError` unless the request has
  * succeeded.
  */
-export async function openResponse(
-  { node, table, token }: ValuesOf<typeof nodeFlags>,
-  request: NodeRequest,
-): Promise<Response> {
+export async function openResponse(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest): Promise<Response> {
+  const response = await fetch(...httpOf(flags, request)).catch((error) => fail(flags.node, error, request));
+  if (!response.ok) throw errorOf(flags.node, response.status, await response.text().catch(() => ''));
+  if (request.sameTopic) request.sameTopic.topicId ??= response.headers.get(topicIdHeader) ?? undefined;
+  return response;
+}
+
+/** Returns the URL of a request, and its method, headers, body and signal. */
+function httpOf({ node, table, token }: ValuesOf<typeof nodeFlags>, request: NodeRequest) {
   const { path = '', page = `/rpc${path}`, query, headers, sameTopic = {}, isRead: _, ...init } = request;
   const parameters = Object.entries({ ...query, table }).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}=${percentEncoded(value)}`,
   );
   const login = token === undefined ? {} : { authorization: `Bearer ${token}` };
-  const topic = sameTopic.topicId === undefined ? {} : { 'bitacora-topic-id': sameTopic.topicId };
-  const url = `${node}${page}?${parameters.join('&')}`;
-  const response = await fetch(url, { ...init, headers: { ...login, ...topic, ...headers } }).catch((error) =>
-    fail(node, error, request),
-  );
-  if (!response.ok) throw errorOf(node, response.status, await response.text().catch(() => ''));
-  sameTopic.topicId ??= response.headers.get('bitacora-topic-id') ?? undefined;
-  return response;
+  const topic = sameTopic.topicId === undefined ? {} : { [topicIdHeader]: sameTopic.topicId };
+  const allHeaders: Record<string, string> = { accept: '*/*', ...login, ...topic, ...headers };
+  return [`${node}${page}?${parameters.join('&')}`, { ...init, headers: allHeaders }] as const;
 }
 
 /** Returns the error for a node that is too old to have the feature `lacking`. */
@@ -117,7 +129,7 @@ export function percentEncoded(value: string | Uint8Array): string {
 }
 
 function fail(node: string, error: Error, { method, isRead }: NodeRequest): never {
-  const code = (error.cause as NodeJS.ErrnoException | undefined)?.code ?? '';
+  const code = ((error.cause ?? error) as NodeJS.ErrnoException).code ?? '';
   const [reason] = rootMessage(error).split('\n');
   const message = `no response from ${node} (${reason}); ${adviceFor(code, isRead ? undefined : method)}`;
   throw new NodeError(message, { cause: error });

@@ -16,9 +16,9 @@ import { BitacoraError, FatalError } from '../runtime/errors.ts';
 import { createLogger } from '../runtime/logger.ts';
 import { Metrics } from '../runtime/metrics.ts';
 import { rankMs } from '../store/copies.ts';
-import { TableApi, type Write } from '../table/api/table-api.ts';
-import { maxMessageBytesFor, openTable } from '../table/open-table.ts';
-import { keyBytesMax, type Table } from '../table/table.ts';
+import type { TableApi, Write } from '../table/api/table-api.ts';
+import { maxMessageBytesFor } from '../table/key-limits.ts';
+import type { Table } from '../table/table.ts';
 import { SideTopic } from '../table/write/side-topic.ts';
 import { checkValueSize, checkWrittenKey } from '../table/write/write-checks.ts';
 
@@ -62,17 +62,6 @@ const recordOverheadBytes = 128;
 const logger = createLogger('silent', { terminal: false });
 const bytesFormats: readonly string[] = ['auto', 'bytes', 'string'];
 
-/** Returns a sentence that says why no table accepts this key, or undefined if the key is acceptable. */
-export function keyProblem(key: string): string | undefined {
-  if (key.length * 3 <= keyBytesMax && key.charCodeAt(0) > 0) return undefined;
-  try {
-    checkWrittenKey(Buffer.from(key), undefined);
-    return undefined;
-  } catch (error) {
-    return (error as BitacoraError).detail;
-  }
-}
-
 /**
  * Writes rows straight to a topic for `bitacora load --topic`, as a node with these settings would. It reads the topic
  * into memory only when necessary: existing records may decide the partition and the bytes of a key, and the schema of
@@ -95,6 +84,7 @@ export class TopicLoad {
   readonly #keepAliveTimer = setInterval(() => {}, 2 ** 30);
   #description: TopicDescription | undefined;
   #table: Table | undefined;
+  #api: TableApi | undefined;
 
   /** Inspects the topic and prepares the load. It neither creates the topic nor writes to it. */
   static async open(options: TopicLoadOptions): Promise<TopicLoad> {
@@ -134,17 +124,17 @@ export class TopicLoad {
 
   async storedKeys(): Promise<Set<string>> {
     const ids = new Set<string>();
-    if (this.#table === undefined) return ids;
-    const scan = await new TableApi(this.#table).scans.rows({ keysOnly: true }, { level: 'linearizable' });
+    if (this.#api === undefined) return ids;
+    const scan = await this.#api.scans.rows({ keysOnly: true }, { level: 'linearizable' });
     for await (const entries of scan.all()) for (const [key] of entries) ids.add(key.toString('latin1'));
     return ids;
   }
 
   async check(rows: readonly Entry[]): Promise<readonly string[]> {
-    const table = this.#table;
+    const table = this.#api;
     const keys = await (table === undefined
       ? Promise.all(rows.map((row) => this.#checkWithoutTable(row)))
-      : new TableApi(table).writes.plan(rows.map((row) => this.#writeOf(row))));
+      : table.writes.plan(rows.map((row) => this.#writeOf(row))));
     return keys.map((key) => key.toString('latin1'));
   }
 
@@ -177,7 +167,7 @@ export class TopicLoad {
   }
 
   async write(entries: readonly Entry[]): Promise<readonly Failure[]> {
-    const table = this.#table && new TableApi(this.#table);
+    const table = this.#api;
     const nowMs = clock.nowMs();
     const outcomes = await Promise.allSettled(
       entries.map((entry) => {
@@ -264,6 +254,9 @@ export class TopicLoad {
 
   async #readTopic(): Promise<void> {
     const { topic, kafkaPartitions: partitions, partitioner, allowRetention, listsKeys } = this.#options;
+    // Most loads need no table, whose code takes long to load.
+    const { openTable } = await import('../table/open-table.ts');
+    const { TableApi } = await import('../table/api/table-api.ts');
     let fault: FatalError | undefined;
     const table = openTable({
       topic,
@@ -296,6 +289,7 @@ export class TopicLoad {
       if (clock.monotonicMs() - answeredAtMs > timeoutMs) throw new FatalError(`cannot read ${this.name}: ${reason}`);
     }
     await table.keys.finder?.ready(true);
+    this.#api = new TableApi(table);
   }
 
   async #mark(state: 'started' | 'finished'): Promise<void> {

@@ -4,6 +4,17 @@ import { BitacoraError } from '../runtime/errors.ts';
 /** Longer keys are neither written nor served. */
 export const keyBytesMax = 65_536;
 
+/**
+ * The bytes that a record batch needs besides the value: for the batch header, the longest key, and the record's other
+ * fields.
+ */
+const batchOverheadBytes = keyBytesMax + 4096;
+
+/** Returns the `max.message.bytes` that a topic needs for values of this size. */
+export function maxMessageBytesFor(valueBytesMax: number): number {
+  return valueBytesMax + batchOverheadBytes;
+}
+
 export type KeyRules = Pick<TableFormat, 'names'> | undefined;
 
 /**

@@ -5,7 +5,7 @@ import type { SnapshotPaths } from '../store/snapshot/kept-snapshots.ts';
 import { SnapshotFile } from '../store/snapshot/snapshot-file.ts';
 import { Homes, type PartitionerChoice } from './homes.ts';
 import { IndexKeeper } from './index/index-keeper.ts';
-import { keyBytesMax } from './key-limits.ts';
+import { maxMessageBytesFor } from './key-limits.ts';
 import { Holders } from './read/holders.ts';
 import type { MissLookupPolicy } from './read/lookup.ts';
 import { RecordWindow, type WindowLimits } from './records/record-window.ts';
@@ -36,17 +36,6 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
   /** Where and how often to write snapshots. Without them, every start reads the whole topic. */
   readonly snapshots?: (SnapshotPaths & { readonly intervalMs: number }) | undefined;
   readonly missLookup?: MissLookupPolicy;
-}
-
-/**
- * The bytes that a record batch needs besides the value: for the batch header, the longest key, and the record's other
- * fields.
- */
-const batchOverheadBytes = keyBytesMax + 4096;
-
-/** Returns the `max.message.bytes` that a topic needs for values of this size. */
-export function maxMessageBytesFor(valueBytesMax: number): number {
-  return valueBytesMax + batchOverheadBytes;
 }
 
 /** Creates a table with all its parts. The table does nothing until `run` is called. */

@@ -3,9 +3,9 @@ import { FatalError } from '../../runtime/errors.ts';
 import { oneOf } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
-import { command } from '../command.ts';
 import { zoneFlag } from '../moments.ts';
 import { askNode, NodeError, nodeFlags, olderNode, type SameTopic } from '../node-request.ts';
+import { plainCommand } from '../plain-command.ts';
 import { escaped } from '../print/escapes.ts';
 import { nodeFilterOf } from './query/zoned.ts';
 import { csvDump, type DumpEntry } from './row-files/csv-dump.ts';
@@ -26,7 +26,7 @@ interface TablesJson {
 const pageEntries = '10000';
 const { node, table, token } = nodeFlags;
 
-export const dumpCommand = command({
+export const dumpCommand = plainCommand({
   path: ['dump'],
   summary: 'print a table as JSON lines or CSV, which "load" reads back',
   flags: {

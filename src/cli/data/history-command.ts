@@ -2,8 +2,8 @@ import { itemsOf } from '../../formats/json/text.ts';
 import { integer } from '../../runtime/options/option-types.ts';
 import { printable } from '../../runtime/terminal-text.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import { command } from '../command.ts';
 import { askNode, NodeError, nodeFlags, olderNode } from '../node-request.ts';
+import { plainCommand } from '../plain-command.ts';
 import { memberOf, valueBytes } from '../print/entry-text.ts';
 import { type Destination, escaped, printableJson } from '../print/escapes.ts';
 import { progressTo } from '../print/output.ts';
@@ -31,7 +31,7 @@ const pageVersions = 100;
 const headerLengthMax = 200;
 const allHeadersLengthMax = 2_000;
 
-export const historyCommand = command({
+export const historyCommand = plainCommand({
   path: ['history'],
   summary: 'print the versions of a key that Kafka still has, the newest first',
   takes: 'KEY',

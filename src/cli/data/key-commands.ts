@@ -3,16 +3,16 @@ import type { ReadStream } from 'node:tty';
 import { itemsOf } from '../../formats/json/text.ts';
 import { oneOf, text } from '../../runtime/options/option-types.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
-import { type Command, command } from '../command.ts';
+import type { Command } from '../command.ts';
 import { fixedTime } from '../moments.ts';
 import { askNode, NodeError, nodeFlags } from '../node-request.ts';
+import { plainCommand } from '../plain-command.ts';
 import { destinationOf, entryLine, memberOf, rawFlag, valueBytes } from '../print/entry-text.ts';
 import { escaped, printableJson } from '../print/escapes.ts';
 import { duration } from '../value-types.ts';
 import { cutLists, cutNotes, explainInclude, includeFlag, includeOf } from './includes.ts';
 import { readAsOf } from './past/as-of.ts';
 import { moment, momentForms, momentZone } from './past/request.ts';
-import { watchCommand } from './watch-command.ts';
 
 interface ScanPageJson {
   readonly after?: string;
@@ -31,7 +31,7 @@ const ifVersion = {
 };
 const exitNote = 'Exit code 1 means that the condition is false, so nothing was written; 3 means any other failure.';
 
-const getCommand = command({
+const getCommand = plainCommand({
   path: ['get'],
   summary: 'print the value of a key',
   takes: 'KEY',
@@ -76,7 +76,7 @@ const getCommand = command({
   },
 });
 
-const setCommand = command({
+const setCommand = plainCommand({
   path: ['set'],
   summary: 'set a key to a value, or to standard input',
   takes: 'KEY [VALUE]',
@@ -105,7 +105,7 @@ const setCommand = command({
   },
 });
 
-const deleteCommand = command({
+const deleteCommand = plainCommand({
   path: ['delete'],
   summary: 'delete a key',
   takes: 'KEY',
@@ -118,7 +118,7 @@ const deleteCommand = command({
   },
 });
 
-const scanCommand = command({
+const scanCommand = plainCommand({
   path: ['scan'],
   summary: 'print all keys, or those that begin with a prefix',
   takes: '[PREFIX]',
@@ -160,4 +160,4 @@ function conditionOf(version: string | undefined): Record<string, string> {
   return version === undefined ? {} : { 'if-match': `"${version}"` };
 }
 
-export const dataCommands: readonly Command[] = [getCommand, setCommand, deleteCommand, scanCommand, watchCommand];
+export const keyCommands: readonly Command[] = [getCommand, setCommand, deleteCommand, scanCommand];

@@ -2,8 +2,8 @@ import { integer } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { printable } from '../../runtime/terminal-text.ts';
 import { counted } from '../../runtime/with-commas.ts';
-import { command } from '../command.ts';
 import { askNode, NodeError, nodeFlags, olderNode } from '../node-request.ts';
+import { plainCommand } from '../plain-command.ts';
 import { printableJson } from '../print/escapes.ts';
 import { type RowSchema, schemaOf, typeScriptOf } from './row-types.ts';
 
@@ -18,7 +18,7 @@ interface PageJson {
 
 const pageRows = 1_000;
 
-export const typesCommand = command({
+export const typesCommand = plainCommand({
   path: ['types'],
   summary: "print the row types of a node's tables and views, as TypeScript or JSON Schema",
   flags: {

@@ -1,9 +1,9 @@
 import { styleText } from 'node:util';
 import { UsageError, type ValuesOf } from '../../runtime/options/read-options.ts';
-import { command } from '../command.ts';
 import { zoneFlag } from '../moments.ts';
 import { NodeError, nodeFlags } from '../node-request.ts';
 import { NodeStream } from '../node-stream.ts';
+import { plainCommand } from '../plain-command.ts';
 import { destinationOf, entryLine, rawFlag } from '../print/entry-text.ts';
 import { printableJson } from '../print/escapes.ts';
 import { queryFlags } from './query/flags.ts';
@@ -17,7 +17,7 @@ interface WatchEvent {
 
 const colors = { put: 'green', delete: 'red', reset: 'yellow' } as const;
 
-export const watchCommand = command({
+export const watchCommand = plainCommand({
   path: ['watch'],
   summary: 'print changes to keys as they happen',
   takes: '[PREFIX]',

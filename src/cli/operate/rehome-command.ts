@@ -1,7 +1,7 @@
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { oneOf } from '../../runtime/options/option-types.ts';
-import { command } from '../command.ts';
 import { askNode, nodeFlags } from '../node-request.ts';
+import { plainCommand } from '../plain-command.ts';
 import { escaped, printableJson } from '../print/escapes.ts';
 import { count } from './status-words.ts';
 
@@ -20,7 +20,7 @@ interface RehomedJson {
 /** The timeout is long because the node takes over every partition, and a topic may have thousands. */
 const timeoutMs = 300_000;
 
-export const rehomeCommand = command({
+export const rehomeCommand = plainCommand({
   path: ['rehome'],
   summary: 'have all nodes write to partitions that were added, or by another partitioner',
   flags: {

@@ -4,7 +4,7 @@ import { PostgresServer } from '../../doors/postgres/postgres-server.ts';
 import { Access } from '../../node/access.ts';
 import { type Entry, hashOf, newToken } from '../../runtime/access.ts';
 import { packageVersion } from '../../runtime/version.ts';
-import { maxMessageBytesFor } from '../../table/open-table.ts';
+import { maxMessageBytesFor } from '../../table/key-limits.ts';
 import { prepareSqlPort } from '../sql-service.ts';
 import { explorerParts, type PartsOptions } from './parts.ts';
 import { enterPath, exploreVariant } from './routes.ts';

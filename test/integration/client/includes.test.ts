@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
-import { dataCommands } from '../../../src/cli/data/key-commands.ts';
+import { keyCommands } from '../../../src/cli/data/key-commands.ts';
 import { queryCommand } from '../../../src/cli/data/query/query-command.ts';
 import { dispatch } from '../../../src/cli/dispatch.ts';
 import { Output } from '../../../src/cli/print/output.ts';
@@ -74,7 +74,7 @@ describe(`includes at the Avro port and in commands, with ${kafkaName}`, functio
     const stream = new PassThrough().on('data', (chunk) => {
       seen.stdout += chunk;
     });
-    const ended = dispatch([queryCommand, ...dataCommands], [...line.split(' '), '--table', 'orders'], {
+    const ended = dispatch([queryCommand, ...keyCommands], [...line.split(' '), '--table', 'orders'], {
       environment: { BITACORA_URL: node.url },
       stdin: new PassThrough(),
       output: new Output(stream),

@@ -174,6 +174,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'guess/',
     'memory-plan.ts',
     'topic-load.ts',
+    'key-problem.ts',
     'time-range.ts',
     'explore/explorer.ts',
     'explore/hint.ts',
@@ -181,17 +182,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'explore/local-sql.ts',
     'explore/mcp-stdio.ts',
   ],
-  cli: [
-    'dispatch.ts',
-    'commands.ts',
-    'demo/demo-command.ts',
-    'data/explore-command.ts',
-    'data/query/query-command.ts',
-    'data/search/search-command.ts',
-    'data/sql/sql-command.ts',
-    'light-commands.ts',
-    'print/output.ts',
-  ],
+  cli: ['dispatch.ts', 'command-loaders.ts', 'print/output.ts'],
 };
 
 /**

@@ -1,6 +1,6 @@
 import { jsonKeyValue } from '../../../formats/formats.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
-import { keyProblem } from '../../../server/topic-load.ts';
+import { keyProblem } from '../../../server/key-problem.ts';
 import { NodeError } from '../../node-request.ts';
 import { type Row, RowError, type RowFile } from '../row-files/row-file.ts';
 import type { LoadTarget } from './target.ts';

@@ -10,9 +10,7 @@ import { options } from '../../../server/config/options.ts';
 import { registryConnection, registryOptions } from '../../../server/config/registry-options.ts';
 import { ownSettings } from '../../../server/config/table-list.ts';
 import { formatOf } from '../../../server/config/table-options.ts';
-import { TopicLoad } from '../../../server/topic-load.ts';
 import type { CliContext, CommandInput } from '../../command.ts';
-import { checkLogin } from '../../kafka/with-brokers.ts';
 import type { LoadTarget } from './target.ts';
 
 /** The options of a node that also apply to `load --topic`. */
@@ -65,6 +63,9 @@ export async function openTopic(
   }
   const schemaFiles = schemaFilesOf(flags);
   for (const format of [keyFormat, valueFormat].filter(isFileFormatName)) fileTypeOf(format, schemaFiles);
+  // A load through a node needs no client of Kafka.
+  const { checkLogin } = await import('../../kafka/with-brokers.ts');
+  const { TopicLoad } = await import('../../../server/topic-load.ts');
   await checkLogin(kafka, `write to topic "${topic}"`);
   const load = await TopicLoad.open({ ...settings, topic, kafka, schemaRegistry, schemaFiles, listsKeys: flags.sync });
   if (load.warning !== undefined) note(load.warning);

@@ -1,5 +1,5 @@
 import { groupOf, groupsOf } from '../../../query/past.ts';
-import { command } from '../../command.ts';
+import { plainCommand } from '../../plain-command.ts';
 import { printableJson } from '../../print/escapes.ts';
 import { nowNotes } from '../where.ts';
 import {
@@ -13,7 +13,7 @@ import {
 } from './report.ts';
 import { askPast, inUtc, rangeFlags } from './request.ts';
 
-export const diffCommand = command({
+export const diffCommand = plainCommand({
   path: ['diff'],
   summary: 'print what has changed in a table between two moments',
   flags: rangeFlags,

@@ -19,8 +19,9 @@ import type { ValuesOf } from '../../../runtime/options/read-options.ts';
 import { commandLine } from '../../../runtime/shell-words.ts';
 import { printable } from '../../../runtime/terminal-text.ts';
 import { counted, withCommas } from '../../../runtime/with-commas.ts';
-import { type CliContext, command } from '../../command.ts';
+import type { CliContext } from '../../command.ts';
 import { NodeError, nodeFlags, type SameTopic } from '../../node-request.ts';
+import { plainCommand } from '../../plain-command.ts';
 import { printableJson } from '../../print/escapes.ts';
 import { nowNotes } from '../where.ts';
 import { groupLines, type Listed, listedOf, rangeLines, summaryLines, wholeRowsNotes } from './report.ts';
@@ -40,7 +41,7 @@ const undoFlags = {
 
 type Flags = ValuesOf<typeof undoFlags>;
 
-export const undoCommand = command({
+export const undoCommand = plainCommand({
   path: ['undo'],
   summary: 'put back the rows that have changed between two moments',
   flags: undoFlags,

@@ -1,4 +1,6 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
+import type { ClientRequest, IncomingMessage } from 'node:http';
 import { Agent } from 'node:http';
 import { expect } from 'chai';
 import { WebSocket } from 'ws';
@@ -92,15 +94,14 @@ describe('limits for each user', () => {
 
     it('slow a load down, which goes on after each refusal', async () => {
       const pass = stopClock();
-      const { fetch } = globalThis;
       const refused = new Set<string>();
-      globalThis.fetch = async (url, init) => {
-        const response = await fetch(url, init);
-        if (response.status !== 429) return response;
-        refused.add(new URL(String(url)).pathname);
+      const onResponse = (message: unknown): void => {
+        const { request, response } = message as { request: ClientRequest; response: IncomingMessage };
+        if (response.statusCode !== 429) return;
+        refused.add(request.path.split('?')[0]!);
         pass(1_000);
-        return response;
       };
+      subscribe('http.client.response.finish', onResponse);
       const token = issuer.token({ sub: 'loader', plan: 'requests=1' });
       const flags = { node: `http://127.0.0.1:${node.port}`, table: 'test', token, json: false };
       try {
@@ -112,7 +113,7 @@ describe('limits for each user', () => {
         expect([writer.written, writer.unknown, node.log.appends - appends]).to.deep.equal([1, 0, 1]);
         expect([...refused]).to.deep.equal(['/rpc/batch', '/tables']);
       } finally {
-        globalThis.fetch = fetch;
+        unsubscribe('http.client.response.finish', onResponse);
       }
     });
 
