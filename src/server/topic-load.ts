@@ -315,8 +315,9 @@ export class TopicLoad {
     const format = this.#format;
     const key = this.hasKeyFormat ? format.key.bytesOf(Buffer.from(text), 'text') : Buffer.from(text);
     const value = this.hasValueFormat ? format.value.bytesOf(this.#textOf(json!), 'text') : this.#textOf(json!);
-    if (!(key instanceof Promise || value instanceof Promise))
+    if (!(key instanceof Promise || value instanceof Promise)) {
       return this.#log.append(this.#recordOf(key, value, nowMs));
+    }
     return Promise.all([key, value]).then((bytes) => this.#log.append(this.#recordOf(...bytes, nowMs)));
   }
 

@@ -9,6 +9,7 @@ import { expect } from 'chai';
 import { loadCommand } from '../../../src/cli/data/load/load-command.ts';
 import { dispatch } from '../../../src/cli/dispatch.ts';
 import { Output } from '../../../src/cli/print/output.ts';
+import { packedRowsType } from '../../../src/formats/packed-rows.ts';
 import { partitioners } from '../../../src/kafka/partitioner.ts';
 import { registered, type ScriptedRegistry, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
 import { type Kafka, kafkaName, sharedKafka } from '../../support/kafka/kafka.ts';
@@ -206,36 +207,43 @@ describe(`bitacora load with ${kafkaName}`, function () {
       expect((await rawRecords(kafka, tables.avro))[0]!.value!.toString('hex')).to.equal('0000000007046b3000');
     });
 
-    it('repeats a batch whose response is lost, and does not call it failed if it has to give up', async () => {
-      let batches = 0;
-      let refusesRepeats = false;
-      const proxy = createServer(async (request, response) => {
-        const body = request.method === 'POST' ? await text(request) : null;
-        const isWrite = body?.startsWith('{"writes"') ?? false;
-        if (isWrite && ++batches === 2 && refusesRepeats) {
-          return void response.writeHead(403).end('{"code":"read_only","detail":"No writes."}');
+    for (const isOlder of [false, true]) {
+      const what = isOlder ? 'a batch for a node that takes only JSON' : 'a batch';
+      it(`repeats ${what} if its response is lost, and does not call it failed if it has to give up`, async () => {
+        let types: string[] = [];
+        let refusesRepeats = false;
+        const proxy = createServer(async (request, response) => {
+          const body = request.method === 'POST' ? await text(request) : null;
+          const type = request.headers['content-type'] ?? '';
+          if (isOlder && type === packedRowsType) {
+            return void response.writeHead(415).end('{"code":"content_type_unsupported","detail":"Send JSON."}');
+          }
+          const isWrite = type === packedRowsType || body?.startsWith('{"writes"');
+          if (isWrite && types.push(type) === 2 && refusesRepeats) {
+            return void response.writeHead(403).end('{"code":"read_only","detail":"No writes."}');
+          }
+          const headers = { 'content-type': type };
+          const answer = await node.fetch(request.url!, { method: request.method!, body, headers });
+          if (isWrite && types.length === 1) request.socket.destroy();
+          else response.writeHead(answer.status).end(await answer.text());
+        });
+        await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+        try {
+          const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+          const argv = ['--key', 'id', '--table', tables.flaky, '--node', url];
+          expect((await load(lines(numbered(3)), argv)).code).to.equal(0);
+          expect(types).to.deep.equal([isOlder ? 'application/json' : packedRowsType, 'application/json']);
+          types = [];
+          refusesRepeats = true;
+          const { code, said } = await load(lines(numbered(3)), argv);
+          expect(code).to.equal(1);
+          expect(said).to.include('0 of 3 rows written; the outcome of 3 more writes is unknown');
+        } finally {
+          proxy.closeAllConnections();
+          proxy.close();
         }
-        const headers = { 'content-type': 'application/json' };
-        const answer = await node.fetch(request.url!, { method: request.method!, body, headers });
-        if (isWrite && batches === 1) request.socket.destroy();
-        else response.writeHead(answer.status).end(await answer.text());
       });
-      await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
-      try {
-        const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-        const argv = ['--key', 'id', '--table', tables.flaky, '--node', url];
-        expect((await load(lines(numbered(3)), argv)).code).to.equal(0);
-        expect(batches).to.equal(2);
-        batches = 0;
-        refusesRepeats = true;
-        const { code, said } = await load(lines(numbered(3)), argv);
-        expect(code).to.equal(1);
-        expect(said).to.include('0 of 3 rows written; the outcome of 3 more writes is unknown');
-      } finally {
-        proxy.closeAllConnections();
-        proxy.close();
-      }
-    });
+    }
 
     it('refuses an option that counts only with --topic', async () => {
       const { code, said } = await load('', ['--key', 'id', '--value-format', 'json']);

@@ -1,6 +1,7 @@
 import { encodeKeys } from '../../../src/cluster/lookup-calls.ts';
 import { sha256 } from '../../../src/cluster/owner-calls.ts';
 import type { LogAnswer } from '../clients/log-lines.ts';
+import { packedRequest } from '../generators/packed-rows.ts';
 import type { Random } from '../protocol/mutations.ts';
 import type { Doors, Request } from './doors.ts';
 import { historyAt } from './histories.ts';
@@ -329,6 +330,7 @@ export function writes(random: Random, keys: KeySpace): Probe[] {
     ...keys.collisions.slice(1).map(({ short }) => remove(short, 200)),
     put('no key'),
     http('POST', '/rpc/batch', { body: { writes: batch.map(({ text }) => ({ key: text, value: value() })) } }),
+    http('POST', '/rpc/batch', packedRequest(batch.map(({ text }) => [text, JSON.stringify(value())]))),
     http('POST', '/rpc/batch', { body: { dryRun: true, writes: batch.map(({ text }) => ({ key: text, value: 1 })) } }),
     avro('put', (client) =>
       client.putMany([own(23), own(1), foreign(7)].map(({ bytes }) => ({ key: bytes, value: json }))),

@@ -15,7 +15,8 @@ describe('a request of the command line', () => {
   before(async () => {
     server = createServer((request, answer) => {
       seen = request.url;
-      if (response === undefined) request.socket.destroy();
+      if (seen!.startsWith('/moved')) answer.writeHead(308, { location: '/rpc' }).end();
+      else if (response === undefined) request.socket.destroy();
       else answer.writeHead(response.status).end(response.body);
     });
     server.listen(0, '127.0.0.1');
@@ -41,6 +42,12 @@ describe('a request of the command line', () => {
     const error = await failure({ query: { key: Buffer.from([0, 0xff, 0x26]), prefix: undefined, after: 'ü' } });
     expect(seen).to.equal('/rpc?key=%00%ff%26&after=%c3%bc');
     expect(error).to.include({ message: 'No value.', exitCode: 1, isPassing: false });
+  });
+
+  it('follows a redirect', async () => {
+    response = { status: 200, body: '{}\n' };
+    const flags = { node, table: undefined, token: undefined, json: false };
+    expect([await askNode(flags, { page: '/moved', query: {} }), seen]).to.deep.equal(['{}', '/rpc']);
   });
 
   it('does not call a write failed that the node may have made', async () => {

@@ -60,8 +60,9 @@ async function fileChunks(file: FileHandle): Promise<() => AsyncIterable<Buffer>
         throw new RowError('the file changed while it was read: load it again when it is complete');
       }
       position += bytesRead;
-      for (let at = 0; at < bytesRead; at += chunkBytes)
+      for (let at = 0; at < bytesRead; at += chunkBytes) {
         yield buffer.subarray(at, Math.min(at + chunkBytes, bytesRead));
+      }
     }
   };
 }

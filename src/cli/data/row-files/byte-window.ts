@@ -2,7 +2,7 @@ import type { FileText } from './file-text.ts';
 import { RowError } from './row.ts';
 import { overrunBytes, viewOf } from './row-block.ts';
 
-/** A file with a longer row is unusual. An incomplete row is parsed again for each piece, which is slow if it is long. */
+/** A file with a longer row is unusual. It would be slow, because it is parsed again for each piece. */
 const rowBytesMax = 512 * 1024;
 
 /** Ends the reading of a file as bytes. The reader of text then reads it, and decides whether it has a fault. */

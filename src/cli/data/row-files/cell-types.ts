@@ -229,8 +229,8 @@ export class ColumnEvidence {
   }
 
   /**
-   * Counts a cell that is like earlier ones, so that `add` would learn nothing else from it. Returns false for any other
-   * cell, which the caller must then pass to `add`.
+   * Counts a cell that is like earlier ones, so that `add` would learn nothing else from it. Returns false for any
+   * other cell, which the caller must then pass to `add`.
    */
   addUsual(bytes: Buffer, start: number, end: number): boolean {
     if (start === end) return true;

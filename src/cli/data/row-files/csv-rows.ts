@@ -213,7 +213,7 @@ async function read(
   return { rows: { ...rows, blocks, rows: () => rowsOfBlocks(blocks()) }, joinedLine };
 }
 
-/** The first reading of a file. It checks the keys and the declared types, and collects evidence for the other types. */
+/** The first reading of a file. It checks keys and declared types, and collects evidence for the other types. */
 class Survey {
   readonly keys: KeySet;
   count = 0;
@@ -258,9 +258,9 @@ class Survey {
     while (cursor.next()) {
       const { line } = cursor;
       this.count += 1;
-      if (key >= 0 && flags[key] === 0 && cursor.isFilled(key))
+      if (key >= 0 && flags[key] === 0 && cursor.isFilled(key)) {
         this.keys.addAscii(bytes, starts[key]!, ends[key]!, line);
-      else this.#addKey(cursor.record(keyIndexes));
+      } else this.#addKey(cursor.record(keyIndexes));
       let length = 0;
       for (let index = 0; index < columns.length; index += 1) {
         const { evidence } = columns[index]!;
@@ -268,8 +268,9 @@ class Survey {
         const end = ends[index]!;
         length += end - start;
         if (evidence === undefined) continue;
-        if (flags[index]! & hasDoubledQuotes || !evidence.addUsual(bytes, start, end))
+        if (flags[index]! & hasDoubledQuotes || !evidence.addUsual(bytes, start, end)) {
           evidence.add(cursor.cell(index), line);
+        }
       }
       if (length > this.lengthMax) this.lengthMax = length;
       for (const column of this.#toVerify) verify(column, cursor.cell(column.index), line, this.#decimal);

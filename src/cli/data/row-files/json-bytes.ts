@@ -31,8 +31,9 @@ const valueName = Buffer.from('value');
 
 /** Has a bit for the kind of the JSON value that begins with each byte: number, string, boolean, null or nested. */
 const kindBits = new Uint8Array(256).fill(1);
-for (const [i, firsts] of ['"', 'tf', 'n', '[{'].entries())
+for (const [i, firsts] of ['"', 'tf', 'n', '[{'].entries()) {
   for (const byte of Buffer.from(firsts)) kindBits[byte] = 2 << i;
+}
 
 /**
  * Checks JSON lines as bytes, unless their keys are composite. `JsonSurvey` gets each line that has
@@ -210,7 +211,7 @@ async function* jsonBlocks(text: FileText, survey: JsonSurvey, isCompact: boolea
   const name = keyName === undefined || /\p{Surrogate}/u.test(keyName) ? undefined : Buffer.from(keyName);
   let count = 0;
 
-  function writeBare(): void {
+  function addBare(): RowBlock | undefined {
     const { bytes, start, end, window } = lines;
     const at = name === undefined ? missing : findMember(bytes, start, end, name);
     const keyEnd = at === missing ? missing : skipValue(bytes, at, end);
@@ -224,6 +225,7 @@ async function* jsonBlocks(text: FileText, survey: JsonSurvey, isCompact: boolea
     const valueEnd = survey.isEntries ? skipValue(bytes, valueStart, end) : end;
     if (isCompact) out.copy(window.view, valueStart, valueEnd);
     else copyCompact(bytes, valueStart, valueEnd, out);
+    return out.endRow(lines.line);
   }
 
   function nextBlock(): RowBlock | undefined {
@@ -231,15 +233,7 @@ async function* jsonBlocks(text: FileText, survey: JsonSurvey, isCompact: boolea
       const record = lines.isBare ? undefined : lines.record();
       if (!lines.isBare && record === undefined) continue;
       count += 1;
-      if (record === undefined) writeBare();
-      else {
-        const { key, json } = survey.rowOf(record, count);
-        out.beginKey();
-        out.write(key);
-        out.beginValue();
-        out.write(json);
-      }
-      const block = out.endRow(lines.line);
+      const block = record === undefined ? addBare() : out.addRow(survey.rowOf(record, count));
       if (block !== undefined) return block;
     }
     return undefined;

@@ -91,6 +91,15 @@ export class BlockWriter {
     return this.#lines.push(line) === blockRowsMax || this.at > blockBytes ? this.take() : undefined;
   }
 
+  /** Adds a whole row, and returns the block if the row has filled it. */
+  addRow({ line, key, json }: Row): RowBlock | undefined {
+    this.beginKey();
+    this.write(key);
+    this.beginValue();
+    this.write(json);
+    return this.endRow(line);
+  }
+
   /** Returns the rows that no block has yet, if there are any. */
   take(): RowBlock | undefined {
     if (this.at === 0) return undefined;
@@ -115,7 +124,8 @@ export function viewOf(bytes: Buffer): DataView {
  * Both views need `overrunBytes` to spare.
  */
 export function copyWords(source: DataView, start: number, end: number, target: DataView, at: number): number {
-  for (let from = start, to = at; from < end; from += 4, to += 4)
+  for (let from = start, to = at; from < end; from += 4, to += 4) {
     target.setInt32(to, source.getInt32(from, true), true);
+  }
   return at + end - start;
 }

@@ -5,6 +5,7 @@ import { Readable, Writable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import { expect } from 'chai';
 import { keyCommands } from '../../../../src/cli/data/key-commands.ts';
+import { watchCommand } from '../../../../src/cli/data/watch-command.ts';
 import { dispatch } from '../../../../src/cli/dispatch.ts';
 import type { Findings } from '../../../../src/cli/operate/findings.ts';
 import { problemsText } from '../../../../src/cli/operate/status-report.ts';
@@ -52,7 +53,7 @@ describe('control characters from a node', function () {
     const printed = new AbortController();
     const { output, text } = sink(isTerminal, () => printed.abort());
     const notes: string[] = [];
-    await dispatch(keyCommands, argv, {
+    await dispatch([...keyCommands, watchCommand], argv, {
       environment: { BITACORA_URL: `127.0.0.1:${(server.address() as AddressInfo).port}` },
       stdin: Readable.from([]),
       output,
