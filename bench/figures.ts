@@ -4,8 +4,10 @@ export type Rounds = Readonly<Record<string, readonly number[]>> & { readonly bi
 /** One row of docs/BENCHMARKS.md. More is better for the unit `a second`, and less is better for the others. */
 export interface Figure {
   readonly what: string;
-  readonly unit: 'a second' | 'ms' | 'bytes' | 'MiB' | 'round trips';
+  readonly unit: 'a second' | 'ms' | 'µs' | 'bytes' | 'MiB' | 'round trips';
   readonly rounds: Rounds;
+  /** The servers' processor time for a key in each round, in microseconds. */
+  readonly processorUs?: Rounds;
   /** Other measurements of bitacora from the same rounds, such as an earlier release. They do not count as peers. */
   readonly baselines?: Readonly<Record<string, readonly number[]>>;
 }

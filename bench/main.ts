@@ -9,8 +9,8 @@ import { typeScriptFlags } from '../test/support/typescript/flags.ts';
 import { benchmarks } from './benchmarks/all.ts';
 import type { Report, Task } from './child.ts';
 import { amountOf, type Result } from './figures.ts';
-import { allProgramsOf, publish, readResults, rowsOf } from './page.ts';
-import { startKafka } from './support/kafka-process.ts';
+import { allProgramsOf, publish, readResults, rowsOf, timeRowsOf } from './page.ts';
+import { type RunningKafka, startKafka } from './support/kafka-process.ts';
 
 const { positionals: names, values } = parseArgs({
   allowPositionals: true,
@@ -38,9 +38,13 @@ process.on('exit', () => rmSync(folder, { recursive: true, force: true, maxRetri
 process.on('SIGINT', () => process.exit(130));
 
 const failed: string[] = [];
-const kafka = await startKafka();
+let kafka: RunningKafka | undefined;
 try {
-  for (const { name } of chosen) {
+  for (const { name, brokers = 1 } of chosen) {
+    if (kafka?.brokers !== brokers) {
+      await kafka?.stop();
+      kafka = await startKafka(brokers);
+    }
     const result = await measure({ name, brokerList: kafka.brokerList, isQuick: values.quick });
     if (result === undefined) {
       failed.push(name);
@@ -50,7 +54,7 @@ try {
     if (writesPage) publish(benchmarks, name, result);
   }
 } finally {
-  await kafka.stop();
+  await kafka?.stop();
 }
 if (failed.length > 0) {
   const again = `npm run bench -- ${failed.join(' ')}${writesPage ? ' --write' : ''}`;
@@ -109,5 +113,7 @@ function print(name: string, result: Result): void {
       console.log(`    ${program}: ${all.map((value) => amountOf([value], unit)).join(', ')}`);
     }
   }
+  const times = timeRowsOf(name, result);
+  if (times.length > 0) console.log(`\nThe processor time for a key:\n${times.join('\n')}`);
   if (result.figures.some(({ baselines }) => baselines)) console.log(`\n${allProgramsOf(result)}`);
 }

@@ -43,6 +43,8 @@ function asJson(results: Results): string {
 export function pageWith(page: string, benchmarks: readonly Listed[], results: Results): string {
   const usual = benchmarks.filter(({ isLarge }) => !isLarge).map(({ name }) => name);
   let text = withGenerated(page, 'Measured:', partOf(usual, results));
+  const times = benchmarks.flatMap(({ name }) => (name in results ? timeRowsOf(name, results[name]!) : []));
+  text = withGenerated(text, 'Processor time:', [...tableHead, ...times].join('\n'));
   for (const { name, isLarge } of benchmarks) {
     if (!(name in results)) continue;
     text = withGenerated(text, `All programs of ${name}:`, allProgramsOf(results[name]!));
@@ -63,6 +65,14 @@ function partOf(names: readonly string[], results: Results): string {
 
 export function rowsOf(name: string, { figures }: Result): string[] {
   return figures.map((figure) => `| ${[figure.what, ...cellsOf(figure), inCode([name])].join(' | ')} |`);
+}
+
+/** Returns a row with the processor time for a key, for each figure that has one. */
+export function timeRowsOf(name: string, result: Result): string[] {
+  const figures = result.figures.flatMap(({ what, processorUs: rounds }): Figure[] =>
+    rounds === undefined ? [] : [{ what, unit: 'µs', rounds }],
+  );
+  return rowsOf(name, { ...result, figures });
 }
 
 function cellsOf(figure: Figure): string[] {

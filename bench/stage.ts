@@ -5,11 +5,19 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Kafka } from '../test/support/kafka/kafka.ts';
 import { NodeProcess } from '../test/support/nodes/node-process.ts';
 import { patiently, until } from '../test/support/until.ts';
-import type { Figure } from './figures.ts';
+import type { Figure, Rounds } from './figures.ts';
 import { type HttpAddress, send } from './support/http-request.ts';
 
 /** Puts a program under load for about this long, and returns the operations in a second. */
-export type Load = (durationMs: number) => Promise<number>;
+export type Load = (durationMs: number, report?: LoadReport) => Promise<number>;
+
+/** Further facts about one run, which a load fills in if it knows them. */
+export interface LoadReport {
+  /** Counts all requests, also those that the rate leaves out. */
+  requests?: number;
+  /** The servers' processor time for a key. */
+  processorUs?: number;
+}
 
 interface Timing {
   readonly warmUpMs: number;
@@ -100,17 +108,26 @@ export class Stage {
 
   /** Measures several figures in the same rounds, so that they can also be compared with each other. */
   async ratesTogether(figures: Record<string, Record<string, Load>>, timing: Timing): Promise<Figure[]> {
-    const programs: Record<string, () => Promise<number>> = {};
+    const programs: Record<string, () => Promise<LoadReport & { perSecond: number }>> = {};
     for (const [what, loads] of Object.entries(figures)) {
       for (const [name, load] of Object.entries(loads)) {
         await load(this.isQuick ? quickMs : timing.warmUpMs);
-        programs[`${what}: ${name}`] = () => load(this.isQuick ? quickMs : timing.roundMs);
+        programs[`${what}: ${name}`] = async () => {
+          const report: LoadReport = {};
+          const perSecond = await load(this.isQuick ? quickMs : timing.roundMs, report);
+          return { ...report, perSecond };
+        };
       }
     }
     const results = await this.alternate(programs, timing.rounds);
     return Object.entries(figures).map(([what, loads]) => {
-      const rounds = Object.keys(loads).map((name) => [name, results[`${what}: ${name}`]]);
-      return { what, unit: 'a second', rounds: Object.fromEntries(rounds) };
+      const roundsOf = (fact: 'perSecond' | 'processorUs'): Rounds => {
+        const all = Object.keys(loads).map((name) => [name, results[`${what}: ${name}`]!.map((each) => each[fact])]);
+        return Object.fromEntries(all);
+      };
+      const processorUs = roundsOf('processorUs');
+      const hasTimes = processorUs.bitacora[0] !== undefined;
+      return { what, unit: 'a second', rounds: roundsOf('perSecond'), ...(hasTimes && { processorUs }) };
     });
   }
 }

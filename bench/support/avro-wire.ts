@@ -10,14 +10,16 @@ const get = avsc.Service.forProtocol(protocol).message('get');
 /** A call begins with empty metadata and the name of its message. */
 const getStart = Buffer.concat([Buffer.of(0), avsc.Type.forSchema('string').toBuffer('get')]);
 
-export function avroServer(port: number): Server {
+export function avroServer(port: number, token?: string): Server {
+  const login = token === undefined ? {} : { token: Buffer.from(token) };
+  const metadata = avsc.Type.forSchema({ type: 'map', values: 'bytes' }).toBuffer(login);
   const { hash } = ownProtocol('database.avpr');
   const handshake = handshakeRequests().bytesOf({ clientHash: hash, clientProtocol: null, serverHash: hash });
   return {
     port,
-    // A call without metadata and without a name only shakes hands.
+    // A call without a name only shakes hands, and logs in.
     greeting: {
-      bytes: frame(0, [handshake, Buffer.of(0, 0)]),
+      bytes: frame(0, [handshake, metadata, Buffer.of(0)]),
       isAnswered: (received) => frameEnd(Buffer.from(received, 'latin1'), 0, received.length) >= 0,
     },
     answerEnd(bytes, start, end) {

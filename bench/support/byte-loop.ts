@@ -45,13 +45,14 @@ export function httpGet(path: string, token?: string): Buffer {
 /** Returns a load that keeps `inFlight` requests under way on each connection. Each repeats its share of `requests`. */
 export function byteLoop(server: Server, requests: readonly Buffer[], connections: number, inFlight = 1): Load {
   const shares = Array.from({ length: connections }, (_, i) => requests.filter((_, at) => at % connections === i));
-  return async (durationMs) => {
+  return async (durationMs, report = {}) => {
     const sockets: Socket[] = [];
     try {
       for (let i = 0; i < connections; i += 1) sockets.push(await greeted(server));
       const endMs = performance.now() + durationMs;
       const counts = await Promise.all(sockets.map((socket, i) => drive(server, socket, shares[i]!, inFlight, endMs)));
-      return (1_000 * counts.reduce((sum, count) => sum + count)) / (performance.now() - endMs + durationMs);
+      report.requests = counts.reduce((sum, count) => sum + count);
+      return (1_000 * report.requests) / (performance.now() - endMs + durationMs);
     } finally {
       for (const socket of sockets) socket.destroy();
     }

@@ -16,6 +16,10 @@ export interface HttpStore extends HttpAddress {
   encode?(value: string): string;
 }
 
+export interface BatchStore extends HttpStore {
+  getMany(keys: readonly string[]): HttpRequest;
+}
+
 export interface NodeStore extends HttpStore {
   readonly redisPort: number;
 }
@@ -39,15 +43,27 @@ export async function startNodeStore(stage: Stage, build: Build, setup: NodeSetu
   const redisPort = await freePort();
   const own = { KAFKA_TOPIC: topic, REDIS_PORT: String(redisPort), DATA_DIR: stage.file(topic) };
   const node = await stage.startNode({ ...own, ...environment }, build.program);
+  return { ...addressOf(node, environment), redisPort, ...nodeRequests(headers) };
+}
+
+/** Describes a node's requests. Each has these headers, and a PUT says that its value has this content type. */
+export function nodeRequests(
+  headers: Record<string, string>,
+  type = asBytes['Content-Type'],
+): Omit<BatchStore, keyof HttpAddress> {
   return {
-    ...addressOf(node, environment),
-    redisPort,
     get: (key) => ({ method: 'GET', path: `/rpc?key=${key}`, headers }),
-    put: (key, body) => ({ method: 'PUT', path: `/rpc?key=${key}`, headers: { ...headers, ...asBytes }, body }),
+    getMany: (keys) => ({ method: 'POST', path: '/rpc/batch', headers, body: JSON.stringify({ keys }) }),
+    put: (key, body) => ({
+      method: 'PUT',
+      path: `/rpc?key=${key}`,
+      headers: { ...headers, 'Content-Type': type },
+      body,
+    }),
   };
 }
 
-export async function startWebdis(stage: Stage, redisPort: number): Promise<HttpStore> {
+export async function startWebdis(stage: Stage, redisPort: number): Promise<BatchStore & { readonly pid: number }> {
   const path = await pathOf({ name: 'Webdis', file: 'webdis', variable: 'WEBDIS', howToGet: 'apt-get install webdis' });
   // Webdis has no flag that prints its version.
   noteVersion(stage, 'Webdis', String(spawnSync('dpkg-query', ['--show', 'webdis']).stdout));
@@ -63,7 +79,9 @@ export async function startWebdis(stage: Stage, redisPort: number): Promise<Http
   stage.defer(() => server.stop());
   return {
     url: urlOf(server.port),
+    pid: server.pid,
     get: (key) => ({ method: 'GET', path: `/GET/${key}.txt` }),
+    getMany: (keys) => ({ method: 'GET', path: `/MGET/${keys.join('/')}` }),
     put: (key, body) => ({ method: 'PUT', path: `/SET/${key}`, headers: asBytes, body }),
   };
 }

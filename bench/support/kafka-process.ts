@@ -1,13 +1,13 @@
 import type { ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitUntilReady } from '../../test/support/kafka/client.ts';
 import { javaKafka, killServer, logExcerpt, spawnServer } from '../../test/support/kafka/java.ts';
 import { runJava } from '../../test/support/kafka/java-host.ts';
 import { freePort } from '../../test/support/kafka/ports.ts';
-import { serverSettings } from '../../test/support/kafka/settings.ts';
+import { type ServerSettings, serverSettings } from '../../test/support/kafka/settings.ts';
 
 const host = '127.0.0.1';
 const startTimeoutMs = 120_000;
@@ -24,45 +24,65 @@ const jvmFlags = [
   '-Xmx1G',
 ];
 
-/** Starts a Kafka as its users run it. The one that tests share is tuned for a quick start instead. */
-export async function startKafka(): Promise<{ readonly brokerList: string; stop(): Promise<void> }> {
-  const folder = await mkdtemp(join(tmpdir(), 'bitacora-kafka-'));
-  let server: ChildProcess | undefined;
+export interface RunningKafka {
+  readonly brokers: number;
+  readonly brokerList: string;
+  stop(): Promise<void>;
+}
+
+/**
+ * Starts a Kafka as its users run it. The one that tests share is tuned for a quick start instead. Each broker is
+ * also a controller, and has a replica of every new topic.
+ */
+export async function startKafka(brokers: number): Promise<RunningKafka> {
+  const root = await mkdtemp(join(tmpdir(), 'bitacora-kafka-'));
+  const servers: ChildProcess[] = [];
   const stop = async (): Promise<void> => {
-    await killServer(server);
-    await rm(folder, { recursive: true, force: true });
+    await Promise.all(servers.splice(0).map((server) => killServer(server)));
+    await rm(root, { recursive: true, force: true });
   };
   try {
-    const port = await freePort();
-    const brokerList = `${host}:${port}`;
-    const { clusterId, configPath } = await format(folder, port);
-    const place = { folder, logPath: join(folder, 'server.log') };
-    const args = [...jvmFlags, '-Dlog4j2.level=WARN', 'kafka.Kafka', configPath];
-    server = await spawnServer(await javaKafka(), args, place);
+    const clusterId = randomBytes(16).toString('base64url');
+    const places = [];
+    for (let id = 1; id <= brokers; id += 1) {
+      const folder = join(root, String(id));
+      const ports = { port: await freePort(), controllerPort: await freePort() };
+      places.push({ id, folder, logPath: join(folder, 'server.log'), ...ports });
+    }
+    const voters = places.map(({ id, controllerPort }) => `${id}@${host}:${controllerPort}`).join();
+    for (const place of places) {
+      const configPath = await format(place.folder, clusterId, {
+        ...serverSettings({ listenHost: host, advertisedHost: host, ...place }),
+        'node.id': String(place.id),
+        'controller.quorum.voters': voters,
+        'default.replication.factor': String(brokers),
+        'min.insync.replicas': String(Math.min(2, brokers)),
+      });
+      const args = [...jvmFlags, '-Dlog4j2.level=WARN', 'kafka.Kafka', configPath];
+      servers.push(await spawnServer(await javaKafka(), args, place));
+    }
     const signal = AbortSignal.timeout(startTimeoutMs);
-    await waitUntilReady({ brokerList }, { clusterId, signal }).catch(async (error: unknown) => {
-      throw new Error(`the Kafka server did not start: ${error}\n${await logExcerpt(place.logPath)}`);
-    });
-    return { brokerList, stop };
+    for (const { port, logPath } of places) {
+      await waitUntilReady({ brokerList: `${host}:${port}` }, { clusterId, signal }).catch(async (error: unknown) => {
+        throw new Error(`the Kafka server did not start: ${error}\n${await logExcerpt(logPath)}`);
+      });
+    }
+    return { brokers, brokerList: places.map(({ port }) => `${host}:${port}`).join(), stop };
   } catch (error) {
     await stop();
     throw error;
   }
 }
 
-async function format(folder: string, port: number): Promise<{ clusterId: string; configPath: string }> {
-  const clusterId = randomBytes(16).toString('base64url');
+/** Prepares a broker's folder, and returns the path of its settings. */
+async function format(folder: string, clusterId: string, own: ServerSettings): Promise<string> {
   const configPath = join(folder, 'server.properties');
-  const listeners = { listenHost: host, advertisedHost: host, port, controllerPort: await freePort() };
-  const settings = {
-    ...serverSettings(listeners),
-    'log.dirs': join(folder, 'data'),
-    'log.segment.delete.delay.ms': '1000',
-  };
+  const settings = { ...own, 'log.dirs': join(folder, 'data'), 'log.segment.delete.delay.ms': '1000' };
   const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
+  await mkdir(folder);
   await writeFile(configPath, lines.join(''));
   // With '=', as a random id may start with a dash.
   const args = ['format', `--cluster-id=${clusterId}`, '-c', configPath];
   await runJava({ main: 'kafka.tools.StorageTool' }, args);
-  return { clusterId, configPath };
+  return configPath;
 }

@@ -16,6 +16,12 @@ export function valueAt(index: number): string {
   return keyAt(index) + filling;
 }
 
+/** Returns a JSON object of 100 bytes, whose name begins with its key. */
+export function jsonAt(index: number): string {
+  const row = { id: index, price: 19.9, inStock: true, tags: ['a', 'b'], name: keyAt(index) };
+  return `${JSON.stringify(row).slice(0, -2).padEnd(98, 'v')}"}`;
+}
+
 export function keyTopic(stage: Stage, keys: number): Promise<string> {
   return filledTopic(stage, keys, (i) => [keyAt(i), valueAt(i)]);
 }

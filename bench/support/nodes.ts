@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 import type { Client } from '../../src/client/client.ts';
 import { ask } from '../../test/support/clients/http-client.ts';
 import { runWell } from '../../test/support/conformance/program.ts';
+import { bearer } from '../../test/support/fakes/issuer.ts';
 import type { NodeProcess } from '../../test/support/nodes/node-process.ts';
 import type { Stage } from '../stage.ts';
 import { scattered } from './keys.ts';
@@ -16,7 +17,7 @@ const agent = new Agent({ keepAlive: true, timeout: 1_000 });
 
 /** Sends JSON to a node, and returns the JSON of a successful response. */
 export async function post<Answer>(node: NodeProcess, path: string, body: object): Promise<Answer> {
-  const headers = { 'content-type': 'application/json' };
+  const headers = { 'content-type': 'application/json', ...(node.token !== undefined && bearer(node.token)) };
   const { status, text } = await ask(node, 'POST', path, { headers, body: JSON.stringify(body), agent });
   if (status !== 200) throw new Error(`${path} has answered ${status}: ${text}`);
   return JSON.parse(text);

@@ -35,10 +35,13 @@ export async function startRedis(stage: Stage, flags: readonly string[] = []): P
 }
 
 /** Connects to Redis, or to the Redis port of a node, for as long as `use` runs. */
-export async function withRedis<T>(port: number, use: (client: Redis) => Promise<T>): Promise<T> {
+export async function withRedis<T>(port: number, use: (client: Redis) => Promise<T>, password?: string): Promise<T> {
   const options = { lazyConnect: true, enableReadyCheck: false, enableAutoPipelining: true, retryStrategy: () => null };
   // The commands report each failure, so the event needs no handling.
-  const client = new Redis(port, '127.0.0.1', options).on('error', () => undefined);
+  const client = new Redis(port, '127.0.0.1', { ...options, ...(password !== undefined && { password }) }).on(
+    'error',
+    () => undefined,
+  );
   try {
     await client.connect();
     return await use(client);
@@ -47,12 +50,12 @@ export async function withRedis<T>(port: number, use: (client: Redis) => Promise
   }
 }
 
-/** Gives Redis the records of `keyTopic`. */
-export function fillRedis(port: number, keys: number): Promise<void> {
+/** Gives Redis its keys. By default, they are the records of `keyTopic`. */
+export function fillRedis(port: number, keys: number, values = valueAt): Promise<void> {
   return withRedis(port, async (client) => {
     for (let first = 0; first < keys; first += keysAtOnce) {
       const indexes = Array.from({ length: Math.min(keysAtOnce, keys - first) }, (_, i) => first + i);
-      await client.mset(indexes.flatMap((i) => [keyAt(i), valueAt(i)]));
+      await client.mset(indexes.flatMap((i) => [keyAt(i), values(i)]));
     }
   });
 }
@@ -76,8 +79,11 @@ export async function redisBenchmark(stage: Stage, port: number, load: RedisLoad
   });
   const requestsMin = stage.size(connectionRequestsMin) * load.connections;
   let perSecond = load.roughPerSecond;
-  return async (durationMs) => {
-    const requests = Math.max(requestsMin, Math.ceil((perSecond * durationMs) / 1_000));
+  return async (durationMs, report = {}) => {
+    // redis-benchmark sends only whole pipelines.
+    const pipelines = Math.ceil(Math.max(requestsMin, (perSecond * durationMs) / 1_000) / load.pipeline);
+    const requests = pipelines * load.pipeline;
+    report.requests = requests;
     const flags = [
       '-p',
       port,
@@ -92,8 +98,8 @@ export async function redisBenchmark(stage: Stage, port: number, load: RedisLoad
       '--csv',
     ].map(String);
     const { stdout } = await runWell(path, [...flags, ...load.words], { timeoutMs: commandTimeoutMs });
-    // The line after the titles begins with the command and its rate, both in quotes.
-    perSecond = Number(/^"[A-Z]+ [^"]*","([\d.]+)"/m.exec(stdout)?.[1]);
+    // The line after the titles begins with the command and its rate, both in quotes. The command may have quotes.
+    perSecond = Number(/^"[A-Z]+ .*?","([\d.]+)","[\d.]+"/m.exec(stdout)?.[1]);
     return perSecond;
   };
 }

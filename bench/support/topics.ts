@@ -1,10 +1,12 @@
 // Writes the benchmarks' data. Nothing here is measured.
+import { strictEqual } from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { appendFileSync } from 'node:fs';
 import { BrokerConnection } from '../../src/kafka/connection/connection.ts';
 import { BatchEncoder } from '../../src/kafka/protocol/batch-encoder.ts';
 import { produceApi } from '../../src/kafka/protocol/messages/produce.ts';
 import { systemClock } from '../../src/runtime/clock.ts';
+import { kafkajsClient } from '../../test/support/kafka/client.ts';
 import { createTopic, deleteTopic, freshTopicName, type TopicOptions } from '../../test/support/kafka/topics.ts';
 import type { Stage } from '../stage.ts';
 
@@ -44,7 +46,21 @@ export function batchOf(records: Parameters<BatchEncoder['encode']>[0]): Buffer 
   return Buffer.from(encoder.encode(records, { producerId: -1, producerEpoch: -1, baseSequence: -1 }));
 }
 
-/** Writes `count` batches to the partitions in turn. */
+/** Returns the leader of the topic's first partition, and checks that each broker has a replica of it. */
+async function leaderOf(kafka: Stage['kafka'], topic: string): Promise<{ host: string; port: number }> {
+  const admin = kafkajsClient(kafka).admin();
+  await admin.connect();
+  try {
+    const { leader, isr } = (await admin.fetchTopicMetadata({ topics: [topic] })).topics[0]!.partitions[0]!;
+    strictEqual(isr.length, kafka.brokerList.split(',').length, 'the topic lacks a replica');
+    const { host, port } = (await admin.describeCluster()).brokers.find(({ nodeId }) => nodeId === leader)!;
+    return { host, port };
+  } finally {
+    await admin.disconnect();
+  }
+}
+
+/** Writes `count` batches to the partitions in turn. They must all have the same leader. */
 export async function produce(
   { kafka }: Stage,
   topic: string,
@@ -52,20 +68,16 @@ export async function produce(
   count: number,
   batchAt: (index: number) => Promise<Buffer>,
 ): Promise<void> {
-  const { hostname: host, port } = new URL(`kafka://${kafka.brokerList}`);
-  const connection = await BrokerConnection.open(
-    { host, port: Number(port) },
-    {
-      clientId: 'bench',
-      tls: undefined,
-      sasl: undefined,
-      clock: systemClock,
-      connectTimeoutMs: timeoutMs,
-      loginTimeoutMs: timeoutMs,
-      requestTimeoutMs: timeoutMs,
-      answerBytesMax: 1024 * 1024,
-    },
-  );
+  const connection = await BrokerConnection.open(await leaderOf(kafka, topic), {
+    clientId: 'bench',
+    tls: undefined,
+    sasl: undefined,
+    clock: systemClock,
+    connectTimeoutMs: timeoutMs,
+    loginTimeoutMs: timeoutMs,
+    requestTimeoutMs: timeoutMs,
+    answerBytesMax: 1024 * 1024,
+  });
   const send = async (partitionData: { index: number; records: Buffer }[]): Promise<void> => {
     const topicData = [{ name: topic, partitionData }];
     const { responses } = await connection.request(produceApi, { acks: -1, timeoutMs, topicData });
