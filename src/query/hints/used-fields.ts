@@ -17,7 +17,11 @@ export const repeatAdvice = `${producerAdvice} If all values are plain JSON, wit
 
 /** Lists the fields that the query filters, sorts or groups by. */
 export function comparedPaths({ filter, grouping, order }: Query): Path[] {
-  return [...filter.fields.map(({ path }) => path), ...(grouping?.paths ?? order.fields.map(({ path }) => path))];
+  const paths: Path[] = [];
+  for (const { path } of filter.fields) paths.push(path);
+  if (grouping !== undefined) paths.push(...grouping.paths);
+  else for (const { path } of order.fields) paths.push(path);
+  return paths;
 }
 
 /** Whether a path leads to the field or into it. `field` has no numbers of items. */
@@ -30,17 +34,22 @@ export function leadsThrough({ name }: Path, field: string): boolean {
  * an `$or`, and of conditions such as `$ne`. Groups report their own idle fields.
  */
 export function optionalPaths({ filter, grouping, order, fields }: Query): Path[] {
-  const compared = [...filter.fields, ...(grouping === undefined ? order.fields : [])].map(({ path }) => path);
-  const paths = new Map([...compared, ...(fields?.names.map(Path.of) ?? [])].map((path) => [path.name, path]));
+  const paths = new Map<string, Path>();
+  for (const { path } of filter.fields) paths.set(path.name, path);
+  if (grouping === undefined) for (const { path } of order.fields) paths.set(path.name, path);
+  for (const name of fields?.names ?? []) paths.set(name, Path.of(name));
   for (const each of neededBy(filter.expr)) {
     if (each.op === 'test' && !each.visit(noFields, missing, false)) paths.delete(each.path.name);
   }
+  if (paths.size === 0) return [];
   return [...paths.values()].filter((path) => isValueField(path) || (path.readsKey && path.parts.length > 2));
 }
 
 /** Lists the fields of values that a query compares or returns. */
 export function usedPaths(query: Query): Path[] {
-  return [...comparedPaths(query), ...(query.fields?.names.map(Path.of) ?? [])].filter(isValueField);
+  const paths = comparedPaths(query);
+  for (const name of query.fields?.names ?? []) paths.push(Path.of(name));
+  return paths.filter(isValueField);
 }
 
 /** Returns a hint for each path of the key that the client has put in `fields`. Only records have their keys there. */

@@ -54,11 +54,7 @@ export function* usedFieldHints(
   const { idEnd } = store.rows!;
   // In a tiny table, one new row may well change the hints.
   const size = Math.min(idEnd, sampleRows.short + 1);
-  const name = JSON.stringify([
-    view.name,
-    size,
-    ...[optional, used, ofKey].map((paths) => paths.map((path) => path.name)),
-  ]);
+  const name = sampleName(view, size, [optional, used, ofKey]);
   const recent = getOrAdd(kept, store, () => new Map());
   const known = recent.get(name);
   const atMs = clock.nowMs();
@@ -67,6 +63,19 @@ export function* usedFieldHints(
   if (recent.size >= keptMax) recent.clear();
   if (name.length <= nameLengthMax) recent.set(name, { hints, atMs });
   return hints;
+}
+
+let lastSample = { viewName: '', size: -1, lists: [] as readonly (readonly Path[])[], name: '' };
+
+/** Returns the name under which a sample's hints are kept. Making it is slow, and most queries repeat the last one. */
+function sampleName({ name: viewName }: View, size: number, lists: readonly (readonly Path[])[]): string {
+  const isLast = (paths: readonly Path[], i: number): boolean =>
+    paths.length === lastSample.lists[i]!.length && paths.every((path, at) => path === lastSample.lists[i]![at]);
+  if (size !== lastSample.size || viewName !== lastSample.viewName || !lists.every(isLast)) {
+    const name = JSON.stringify([viewName, size, ...lists.map((paths) => paths.map((path) => path.name))]);
+    lastSample = { viewName, size, lists, name };
+  }
+  return lastSample.name;
 }
 
 /** Corrects the hints of a sample by the result, whose rows the sample may have missed. */
