@@ -24,9 +24,13 @@ export function readingFields({ partition, position, found }: Reading, positions
   if (found === undefined) return fields;
   fields += `Bitacora-Offset: ${found.offset}\r\nBitacora-Timestamp: ${found.timestampMs}\r\n`;
   if (found.expiresAtMs !== undefined) fields += `Bitacora-Expires-At: ${found.expiresAtMs}\r\n`;
-  const contentType = shownType(found.contentType);
-  if (contentType !== undefined) fields += `Bitacora-Content-Type: ${printable(contentType)}\r\n`;
-  return fields;
+  return fields + contentTypeField(found.contentType);
+}
+
+/** Returns the header line with a value's content type, or nothing if clients see no type for the stored one. */
+export function contentTypeField(stored: string | undefined): string {
+  const contentType = shownType(stored);
+  return contentType === undefined ? '' : `Bitacora-Content-Type: ${printable(contentType)}\r\n`;
 }
 
 /**

@@ -2,14 +2,14 @@ import { type Form, plain, type TableFormat } from '../../formats/format.ts';
 import { documentOf, isValid, skipSpace } from '../../formats/json/bytes.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { KeyRun } from '../../store/key-run.ts';
-import { BodyBytes, type Piece, pieceOf } from './body-bytes.ts';
-import { jsonEntry, topicMember, typeMember } from './json.ts';
+import { jsonEntry, typeMember } from './json.ts';
+import { type Piece, pieceOf, ReplyBytes } from './reply-bytes.ts';
 
 // This file turns the entries that a run of reads has found into JSON, straight from the bytes in the store.
 
 /** The run and the body of this thread's current request. A handler fills and sends both before other code runs. */
 export const keyRun = new KeyRun();
-export const runBody = new BodyBytes();
+export const runBody = new ReplyBytes();
 /** A run with more bytes of keys or of values takes the general way, which yields and counts in working memory. */
 export const runBytesMax = 128 * 1024;
 
@@ -23,10 +23,9 @@ const beforeTimestamp = pieceOf(',"timestamp":');
 const beforeExpiry = pieceOf(',"expiresAt":');
 const closing = pieceOf(',"source":"log"}');
 
-/** Caches the members of the last few content types, and that of the last topic. */
+/** Caches the members of the last few content types. */
 const types: { readonly name: string; readonly member: Piece }[] = [];
 const typesMax = 8;
-let lastTopic = { name: '', member: pieceOf('') };
 const document = documentOf('');
 const { bytes: noBytes } = document;
 
@@ -39,7 +38,7 @@ export function storedFormOf({ key, value, names, keep }: TableFormat): Form | u
 
 /** Appends the same JSON as `jsonEntry` gives. That function makes it if the key or the value has to be decoded. */
 export function putEntry(
-  body: BodyBytes,
+  body: ReplyBytes,
   format: TableFormat,
   entry: EntryCursor,
   topic: string | undefined,
@@ -57,8 +56,9 @@ export function putEntry(
   body.piece(beforeTimestamp);
   body.number(entry.timestampMs);
   if (topic !== undefined) {
-    if (topic !== lastTopic.name) lastTopic = { name: topic, member: pieceOf(topicMember(topic)) };
-    body.piece(lastTopic.member);
+    body.phrase(',"topic":"');
+    body.phrase(topic);
+    body.phrase('"');
   }
   if (entry.droppableAtMs !== Number.POSITIVE_INFINITY) {
     body.piece(beforeExpiry);
@@ -69,7 +69,7 @@ export function putEntry(
 }
 
 /** Returns false if the key or the value does not fit its form. */
-function putKeyAndValue(body: BodyBytes, form: Form, entry: EntryCursor): boolean {
+function putKeyAndValue(body: ReplyBytes, form: Form, entry: EntryCursor): boolean {
   const { chunk, keyStart, keyEnd, valueEnd } = entry;
   body.piece(beforeKey);
   if (!body.escaped(chunk, keyStart, keyEnd)) return false;

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { crc32 } from 'node:zlib';
-import { answerFields, readingFields } from '../../../cluster/peer-answer.ts';
+import { answerFields, contentTypeField, readingFields } from '../../../cluster/peer-answer.ts';
 import { plain, type TableFormat } from '../../../formats/format.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { getOrAdd } from '../../../runtime/maps.ts';
@@ -8,16 +8,16 @@ import { packageOnDemand } from '../../../runtime/on-demand.ts';
 import type { EntryCursor } from '../../../store/entry-layout.ts';
 import { keyStates } from '../../../store/key-run.ts';
 import type { FoundIncluding, Measured, TableApi } from '../../../table/api/table-api.ts';
-import type { Consistency, HeaderList, Reading, StoredValue } from '../../../table/table.ts';
+import type { Consistency, HeaderList, Reading } from '../../../table/table.ts';
 import { namedTopic, type TableNames } from '../../topic-in-positions.ts';
-import { BodyBytes, pieceOf } from '../body-bytes.ts';
 import { includedMembers, positionsMember } from '../included.ts';
-import { digitsOf, hintsMember, jsonEntry, prepareEntries } from '../json.ts';
+import { hintsMember, jsonEntry, prepareEntries } from '../json.ts';
 import type { ApiContext, PlainCall } from '../operation.ts';
 import { problemOf } from '../problem.ts';
+import { ReplyBytes } from '../reply-bytes.ts';
 import type { RequestHead } from '../request-head.ts';
 import { keyRun, putEntry, runBody, runBytesMax } from '../run-entries.ts';
-import { ageFields, formatPosition, parsePositions, topicSuffix, viewField } from '../session-position.ts';
+import { ageFields, formatPosition, parsePositions, viewField } from '../session-position.ts';
 import type { Body, FieldText } from '../transport/response-writer.ts';
 
 export type Representation = 'json' | 'bytes' | 'text';
@@ -33,7 +33,9 @@ export interface ReadValues {
 }
 
 interface Showing {
+  /** Header fields besides those with the position and the version. For a peer, they include those. */
   readonly fields: FieldText;
+  readonly isForPeer?: boolean;
   readonly representation: Representation;
   readonly format: TableFormat;
   /** The topic to show with the version. It is undefined if the topic has the same name as the table. */
@@ -49,7 +51,7 @@ interface Sending extends Pick<PlainCall, 'request' | 'response'> {
   readonly api: Pick<ApiContext, 'responses'>;
 }
 
-const lineEnd = pieceOf('\n');
+const head = new ReplyBytes();
 
 /**
  * Serves `GET /rpc`, which reads a key. If the value is in memory, the response is usually sent synchronously, without
@@ -114,7 +116,7 @@ export function sendEntry(
   const isCopied = entry.valueBytes > runBytesMax || format.keep !== undefined;
   const found = entry.copy(isCopied);
   const reading = { partition: entry.partition, position, found, source: 'log' as const };
-  const showing = { fields: fieldsOf(reading, topic) + fields, representation, format, topic };
+  const showing = { fields, representation, format, topic };
   if (isCopied) {
     sendReading(call, entry.copyKey(), reading, showing);
     return;
@@ -122,9 +124,9 @@ export function sendEntry(
   runBody.clear();
   if (representation === 'json') {
     putEntry(runBody, format, entry, topic);
-    runBody.piece(lineEnd);
+    runBody.phrase('\n');
   } else runBody.copy(entry.chunk, entry.valueStart, entry.valueEnd);
-  sendValue(call, found, 'log', showing, runBody);
+  sendValue(call, reading, showing, runBody);
 }
 
 async function readWithHeaders(
@@ -156,8 +158,7 @@ function showReading(
   const format = call.values.asWritten ? table.formatAsWritten : table.format;
   const representation = representationOf(request);
   const topic = namedTopic(table);
-  const fields =
-    fieldsOf(reading, topic) + viewField(table) + ageFields(table.facts, age.staleMs, found.tables?.staleMs);
+  const fields = viewField(table) + ageFields(table.facts, age.staleMs, found.tables?.staleMs);
   const more = moreOf(found);
   const send = () => sendReading(call, key, reading, { fields, representation, format, topic, headers, more });
   const pending = representation === 'json' ? prepareEntries(format, [[key, reading.found]]) : undefined;
@@ -176,7 +177,13 @@ export function peekKey(call: PlainCall<{ key: Buffer }>): void {
   const { key } = call.values;
   const reading = call.table.peers.peek(key);
   const representation = representationOf(call.request);
-  sendReading(call, key, reading, { fields: answerFields(reading), representation, format: plain, topic: undefined });
+  sendReading(call, key, reading, {
+    fields: answerFields(reading),
+    isForPeer: true,
+    representation,
+    format: plain,
+    topic: undefined,
+  });
 }
 
 function fieldsOf(reading: Reading, topic: string | undefined): FieldText {
@@ -212,46 +219,81 @@ function sendMissing({ api, request, response }: Sending, fields: FieldText): vo
   api.responses.send(request, response, notFound.status, notFound.fields + fields, notFound.body);
 }
 
-function sendReading(call: Sending, key: Buffer, { found, source }: Reading, showing: Showing): void {
+function sendReading(call: Sending, key: Buffer, reading: Reading, showing: Showing): void {
+  const { found, source } = reading;
   const { fields, representation, format, topic, headers, more } = showing;
   if (found === undefined) {
-    sendMissing(call, fields);
+    sendMissing(call, showing.isForPeer ? fields : fieldsOf(reading, topic) + fields);
     return;
   }
   const body =
     representation === 'json'
       ? `${jsonEntry(format, key, found, { topic, source, headers, more })}\n`
       : (format.value.rawOf?.(found.value) ?? found.value);
-  sendValue(call, found, source, showing, body);
+  sendValue(call, reading, showing, body);
 }
 
 /** Sends a value with its ETag, or the status 304 if the client has it. */
-function sendValue(
-  { api, request, response }: Sending,
-  found: StoredValue,
-  source: Reading['source'],
-  { fields, representation, format, topic, headers, more }: Showing,
-  body: Body,
-): void {
-  // Build the part of the ETag that names the body's form, because a strong ETag must differ whenever the body does.
+function sendValue({ api, request, response }: Sending, reading: Reading, showing: Showing, body: Body): void {
+  head.clear();
+  if (!showing.isForPeer) putVersionFields(reading, showing.topic);
+  head.text(showing.fields);
+  head.phrase(reading.source === 'log' ? 'Bitacora-Source: log\r\nETag: ' : 'Bitacora-Source: peer\r\nETag: ');
+  const tagStart = head.length;
+  putTag(reading, showing, body);
+  const condition = request.headers['if-none-match'];
+  const isKnown = condition !== undefined && matches(condition, head.bytes.toString('latin1', tagStart, head.length));
+  head.phrase('\r\nVary: Accept, Origin\r\n');
+  if (!isKnown) head.phrase(typeFields[showing.representation]);
+  api.responses.send(request, response, isKnown ? 304 : 200, head, isKnown ? undefined : body);
+}
+
+/** Appends the same fields as `fieldsOf` gives for a reading with a value. */
+function putVersionFields({ partition, position, found }: Reading, topic: string | undefined): void {
+  const { offset, timestampMs, expiresAtMs, contentType } = found!;
+  putNumber('Bitacora-Partition: ', partition);
+  putNumber('\r\nBitacora-Position: ', partition);
+  putNumber(':', position);
+  putTopic(topic);
+  putNumber('\r\nBitacora-Offset: ', offset);
+  putNumber('\r\nBitacora-Timestamp: ', timestampMs);
+  if (expiresAtMs !== undefined) putNumber('\r\nBitacora-Expires-At: ', expiresAtMs);
+  head.phrase('\r\n');
+  head.text(contentTypeField(contentType));
+}
+
+function putNumber(before: string, number: number): void {
+  head.phrase(before);
+  head.number(number);
+}
+
+function putTopic(topic: string | undefined): void {
+  if (topic === undefined) return;
+  head.phrase('@');
+  head.phrase(topic);
+}
+
+function putTag(reading: Reading, { representation, format, topic, headers, more }: Showing, body: Body): void {
+  const found = reading.found!;
+  putNumber('"', found.partition);
+  putNumber('-', found.offset);
+  putNumber('-', found.timestampMs);
+  head.phrase('-');
+  // Add the part of the ETag that names the body's form, because a strong ETag must differ whenever the body does.
   // The form is the representation, and whether the JSON has the record's headers. The JSON also has a member `source`,
   // so a value from a peer gets the suffix `-peer`.
-  const form = headers === undefined ? representation : 'json-headers';
-  const tagged = representation === 'json' && source === 'peer' ? `${form}-peer` : form;
+  head.phrase(headers === undefined ? representation : 'json-headers');
+  if (representation === 'json' && reading.source === 'peer') head.phrase('-peer');
   // Add a checksum to the ETag if the same version of a value can give different bodies:
   // - The JSON is decoded, or has joined rows of other tables. A schema may arrive later, other nodes may use other
   //   formats, and the joined rows may change.
   // - With `keep: rows` or a view, even the raw value is derived from the record by settings that may change.
   const isDecoded = representation === 'json' && (!format.isPlain || more !== undefined);
-  const json = isDecoded ? (body instanceof BodyBytes ? body.whole : body) : undefined;
+  const json = isDecoded ? (body instanceof ReplyBytes ? body.whole : body) : undefined;
   const varying = json ?? ((format.keep ?? format.isOfView) && found.latin1);
-  const checksum = varying === undefined ? '' : `-${crc32(varying).toString(36)}`;
-  const version = `${digitsOf(found.partition)}-${digitsOf(found.offset)}-${digitsOf(found.timestampMs)}`;
-  const etag = `"${version}-${tagged}${checksum}${topicSuffix(topic)}"`;
-  const all = `${fields}Bitacora-Source: ${source}\r\nETag: ${etag}\r\nVary: Accept, Origin\r\n`;
-  const condition = request.headers['if-none-match'];
-  if (condition !== undefined && matches(condition, etag)) api.responses.send(request, response, 304, all, undefined);
-  else api.responses.send(request, response, 200, all + typeFields[representation], body);
+  if (varying !== undefined) head.text(`-${crc32(varying).toString(36)}`);
+  putTopic(topic);
+  head.phrase('"');
 }
 
 /**

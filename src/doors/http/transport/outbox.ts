@@ -16,6 +16,7 @@ const heldMax = 32;
  */
 export class Outbox {
   bytes = Buffer.allocUnsafeSlow(bufferBytes);
+  view = new DataView(this.bytes.buffer);
   /** A socket may still need the bytes before this index. */
   #keptEnd = 0;
   #end = 0;
@@ -26,6 +27,7 @@ export class Outbox {
     if (this.#end + length > bufferBytes) this.#release();
     if (this.#end + length > bufferBytes) {
       this.bytes = Buffer.allocUnsafeSlow(bufferBytes);
+      this.view = new DataView(this.bytes.buffer);
       this.#keptEnd = 0;
       this.#end = 0;
     }

@@ -2,9 +2,10 @@ import { type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse, ST
 import type { Socket } from 'node:net';
 import { piecesOf, wholeLengthMax } from '../../../client/wire/pieces.ts';
 import type { Clock } from '../../../runtime/clock.ts';
+import { copyBytes } from '../../../store/chunk-arena.ts';
 import { resetOnDestroy } from '../../socket-reset.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
-import { BodyBytes } from '../body-bytes.ts';
+import { pieceOf, ReplyBytes } from '../reply-bytes.ts';
 import type { RequestHead } from '../request-head.ts';
 import { Outbox, outboxBytesMax } from './outbox.ts';
 import { PlainResponse, type Reply } from './plain-response.ts';
@@ -15,8 +16,8 @@ import { PlainResponse, type Reply } from './plain-response.ts';
  */
 export type FieldText = string;
 
-/** A response's body. Text is sent as UTF-8. `BodyBytes` are copied at once, so the caller may use them again. */
-export type Body = string | Buffer | BodyBytes;
+/** A response's body. Text is sent as UTF-8. `ReplyBytes` are copied at once, so the caller may use them again. */
+export type Body = string | Buffer | ReplyBytes;
 
 export interface ResponseWriterOptions {
   readonly clock: Clock;
@@ -49,6 +50,7 @@ const noStore: FieldText = 'Cache-Control: no-store\r\n';
 const lengthMax = 16 * 1024;
 const statusLines = new Map<number, string>();
 const topicIdName = 'Bitacora-Topic-Id';
+const topicIdStart = `${topicIdName}: `;
 
 /**
  * Gives the response the header `Bitacora-Topic-Id`, however it is sent. Call this before reading the table. If the
@@ -58,8 +60,11 @@ export function nameTopics(response: Reply, topicIds: string | undefined): void 
   response.topicIds = topicIds;
 }
 
-function topicIdField(topicIds: string | undefined): FieldText {
-  return topicIds ? `${topicIdName}: ${topicIds}\r\n` : '';
+function putTopicId(head: ReplyBytes, { topicIds }: Reply): void {
+  if (!topicIds) return;
+  head.phrase(topicIdStart);
+  head.phrase(topicIds);
+  head.phrase('\r\n');
 }
 
 /**
@@ -82,36 +87,50 @@ export class ResponseWriter {
   readonly #clock: Clock;
   readonly #keepAlive: FieldText;
   readonly #outbox = new Outbox();
+  readonly #head = new ReplyBytes();
   #second = Number.NaN;
-  #date: FieldText = '';
-  #lastFields: FieldText = '';
+  #date = pieceOf('');
 
   constructor({ clock, keepAliveTimeoutMs }: ResponseWriterOptions) {
     this.#clock = clock;
-    this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(keepAliveTimeoutMs / 1_000)}\r\n`;
+    this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(keepAliveTimeoutMs / 1_000)}\r\n\r\n`;
   }
 
   /** Sends a response. `body` is undefined for a status without one. A HEAD request gets only the body's length. */
-  send(request: RequestHead, response: Reply, status: number, given: FieldText, body: Body | undefined): void {
+  send(
+    request: RequestHead,
+    response: Reply,
+    status: number,
+    given: FieldText | ReplyBytes,
+    body: Body | undefined,
+  ): void {
     const length = typeof body === 'string' ? Buffer.byteLength(body) : (body?.length ?? 0);
-    const lengthField = body === undefined ? '' : `Content-Length: ${length}\r\n`;
-    const fields = given + topicIdField(response.topicIds) + cachingOf(response) + lengthField;
+    const isPlain = response instanceof PlainResponse;
+    const sent = request.method === 'HEAD' ? undefined : body;
+    const head = this.#begin(status, given);
+    putTopicId(head, response);
+    head.phrase(cachingOf(response));
+    if (body !== undefined) {
+      head.phrase('Content-Length: ');
+      head.number(length);
+      head.phrase('\r\n');
+    }
     response.statusCode = status;
-    if (response instanceof PlainResponse) {
-      const { socket } = request;
-      if (socket.writable) this.#write(socket, this.#headOf(status, fields, response.closes), body, length, true);
+    if (isPlain) {
+      this.#endHead(response.closes);
+      if (request.socket.writable) this.#write(request.socket, body, length, true);
       response.finish();
       return;
     }
-    const sent = request.method === 'HEAD' ? undefined : body;
     const socket = freeSocket(response.req, response);
     if (socket === undefined || length > lengthMax) {
-      response.writeHead(status, pairsOf(fields));
+      response.writeHead(status, pairsOf(head.bytes.toString('latin1', statusLine(status).length, head.length)));
       if (sent === undefined) response.end();
       else endWith(response, lasting(sent), length);
       return;
     }
-    this.#write(socket, this.#headOf(status, fields, false), sent, sent === undefined ? 0 : length, false);
+    this.#endHead(false);
+    this.#write(socket, sent, sent === undefined ? 0 : length, false);
     if (socket.writableLength === 0) response.emit('finish');
     else finishWhenWritten(socket, response);
   }
@@ -122,44 +141,57 @@ export class ResponseWriter {
       beginStreaming(response, status, pairsOf(fields + cachingOf(response)));
       return;
     }
-    const head = this.#headOf(status, fields + noCache + topicIdField(response.topicIds), false);
-    response.open(status, `${head.slice(0, -2)}Transfer-Encoding: chunked\r\n\r\n`);
+    const head = this.#begin(status, fields + noCache);
+    putTopicId(head, response);
+    this.#endHead(false);
+    response.open(status, `${head.whole.toString('latin1').slice(0, -2)}Transfer-Encoding: chunked\r\n\r\n`);
   }
 
-  #write(socket: Socket, head: string, body: Body | undefined, length: number, mayHold: boolean): void {
+  #begin(status: number, fields: FieldText | ReplyBytes): ReplyBytes {
+    const head = this.#head;
+    head.clear();
+    head.phrase(statusLine(status));
+    if (typeof fields === 'string') head.text(fields, 'latin1');
+    else head.copy(fields, 0, fields.length);
+    return head;
+  }
+
+  /** Adds the fields that node:http gives every response, and the blank line. */
+  #endHead(closes: boolean): void {
+    const second = Math.floor(this.#clock.nowMs() / 1_000);
+    if (second !== this.#second) {
+      this.#second = second;
+      this.#date = pieceOf(`Date: ${new Date(second * 1_000).toUTCString()}\r\n`);
+    }
+    this.#head.piece(this.#date);
+    this.#head.phrase(closes ? 'Connection: close\r\n\r\n' : this.#keepAlive);
+  }
+
+  /** Writes the head and the body. */
+  #write(socket: Socket, body: Body | undefined, length: number, mayHold: boolean): void {
+    const head = this.#head;
     const outbox = this.#outbox;
     if (head.length + length > outboxBytesMax) {
       socket.cork();
-      socket.write(head, 'latin1');
+      socket.write(lasting(head));
       if (length > wholeLengthMax) for (const piece of piecesOf(lasting(body!))) socket.write(piece);
       else if (body !== undefined) socket.write(typeof body === 'string' ? Buffer.from(body) : lasting(body));
       socket.uncork();
       return;
     }
     const start = outbox.reserve(head.length + length);
-    const { bytes } = outbox;
-    const at = start + bytes.write(head, start, 'latin1');
-    if (typeof body === 'string') bytes.write(body, at, length, length === body.length ? 'latin1' : 'utf8');
-    else if (body !== undefined) bytes.set(body instanceof BodyBytes ? body.whole : body, at);
+    const at = start + head.length;
+    copyBytes(outbox, start, head.view, 0, head.length);
+    if (body instanceof ReplyBytes) copyBytes(outbox, at, body.view, 0, length);
+    else if (typeof body === 'string') outbox.bytes.write(body, at, length, length === body.length ? 'latin1' : 'utf8');
+    else if (body !== undefined) outbox.bytes.set(body, at);
     outbox.send(socket, head.length + length, mayHold);
-  }
-
-  /** Adds the fields that node:http gives every response. */
-  #headOf(status: number, fields: FieldText, closes: boolean): string {
-    const second = Math.floor(this.#clock.nowMs() / 1_000);
-    if (second !== this.#second) {
-      this.#second = second;
-      this.#date = `Date: ${new Date(second * 1_000).toUTCString()}\r\n`;
-      // `join` makes a flat text, which is faster to send than a sum of texts.
-      this.#lastFields = [this.#date, this.#keepAlive, '\r\n'].join('');
-    }
-    return statusLine(status) + fields + (closes ? `${this.#date}Connection: close\r\n\r\n` : this.#lastFields);
   }
 }
 
 /** Returns the body in a form that stays valid while a socket waits for its client. */
 function lasting(body: Body): string | Buffer {
-  return body instanceof BodyBytes ? Buffer.from(body.whole) : body;
+  return body instanceof ReplyBytes ? Buffer.from(body.whole) : body;
 }
 
 /**

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { BodyBytes } from '../../../../../src/doors/http/body-bytes.ts';
+import { ReplyBytes } from '../../../../../src/doors/http/reply-bytes.ts';
 import { tableFormat } from '../../../../../src/formats/formats.ts';
 import { ReadApi } from '../../../../../src/table/api/reads.ts';
 import { type Answer, ask, encodeBytes } from '../../../../support/clients/http-client.ts';
@@ -97,7 +97,7 @@ describe('the responses that are copied from a run of reads', () => {
 describe('the bytes of a body', () => {
   it('have numbers as String writes them', () => {
     const numbers = [0, 9, 10, 999_999_999, 1e9, 2 ** 31 - 1, 2 ** 31, 1e12 + 5, 2 ** 53 - 1, 2 ** 53, 1e21, -1, 0.5];
-    const body = new BodyBytes();
+    const body = new ReplyBytes();
     for (const number of numbers) body.number(number);
     expect(body.whole.toString()).to.equal(numbers.join(''));
   });

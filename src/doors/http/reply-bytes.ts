@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { copyBytes, type Memory } from '../../store/chunk-arena.ts';
 
-/** A constant text, as `BodyBytes.piece` copies it: in words of four bytes, of which the last is padded. */
+/** A constant text, as `ReplyBytes.piece` copies it: in words of four bytes, of which the last is padded. */
 export interface Piece {
   readonly words: Int32Array;
   readonly length: number;
@@ -11,6 +11,14 @@ export function pieceOf(text: string): Piece {
   const length = Buffer.byteLength(text);
   const bytes = Buffer.from(`${text}\0\0\0`);
   return { words: Int32Array.from({ length: Math.ceil(length / 4) }, (_, i) => bytes.readInt32LE(4 * i)), length };
+}
+
+const phrases = new Map<string, Piece>();
+const phrasesMax = 1_000;
+
+function newPhrase(text: string): Piece {
+  if (phrases.size === phrasesMax) phrases.clear();
+  return phrases.set(text, pieceOf(text)).get(text)!;
 }
 
 /** Has the JSON of each control character. */
@@ -25,20 +33,20 @@ const firstBytes = 4 * 1024;
 const keptBytesMax = 2 * 1024 * 1024;
 
 /**
- * A buffer in which the body of a response is put together, and which is used again for the next one. Its methods
+ * A buffer in which a response, or a part of it, is put together, and which is used again for the next one. Its methods
  * allocate nothing unless it has to grow.
  */
-export class BodyBytes implements Memory {
+export class ReplyBytes implements Memory {
   bytes = Buffer.allocUnsafeSlow(firstBytes);
   view = new DataView(this.bytes.buffer);
   length = 0;
 
-  /** Returns the body, which is valid until it is changed. */
+  /** Returns the bytes, which are valid until they are changed. */
   get whole(): Buffer {
     return this.bytes.subarray(0, this.length);
   }
 
-  /** Begins a new body, and frees the memory of a very long one. */
+  /** Begins again, and frees the memory of a very long response. */
   clear(): void {
     this.length = 0;
     if (this.bytes.length > keptBytesMax) this.#grow(firstBytes);
@@ -51,9 +59,15 @@ export class BodyBytes implements Memory {
     this.length = at + length;
   }
 
-  text(text: string): void {
+  /** Appends a text that many responses have, such as a constant or the name of a topic. */
+  phrase(text: string): void {
+    this.piece(phrases.get(text) ?? newPhrase(text));
+  }
+
+  text(text: string, encoding: 'utf8' | 'latin1' = 'utf8'): void {
+    if (text === '') return;
     this.#reserve(3 * text.length);
-    this.length += this.bytes.write(text, this.length);
+    this.length += this.bytes.write(text, this.length, encoding);
   }
 
   copy(from: Memory, start: number, end: number): void {
