@@ -28,6 +28,7 @@ export const benchmarks: readonly Benchmark[] = [
   { name: 'load', run: async (stage) => (await import('./load.ts')).load(stage) },
   { name: 'undo', run: async (stage) => (await import('./undo.ts')).undo(stage) },
   { name: 'start', run: async (stage) => (await import('./start.ts')).start(stage) },
+  { name: 'waits', run: async (stage) => (await import('./waits.ts')).waits(stage) },
   { name: 'broker', run: async (stage) => (await import('./broker.ts')).broker(stage) },
   { name: 'look-ups-json', isLarge: true, run: async (stage) => (await import('./by-key.ts')).lookUps(stage, true) },
   {

@@ -1,6 +1,7 @@
 import type { Server } from 'node:net';
 import { FatalError } from './errors.ts';
 import type { Logger } from './logger.ts';
+import { noteConnection } from './turns.ts';
 
 export interface ListenOptions {
   readonly host: string;
@@ -26,6 +27,7 @@ export function listen(
   return new Promise((resolve, reject) => {
     const fail = (error: NodeJS.ErrnoException) => reject(listenError(error, host, port, portOption));
     server.once('error', fail);
+    server.on('connection', noteConnection);
     const address = { host, port, ...(reusePort && { reusePort }) };
     server.listen(address, () => {
       server.off('error', fail);

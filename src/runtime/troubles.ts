@@ -50,6 +50,12 @@ export const troubleTable = {
     title: 'The node cannot read some records, so it reads nothing after them',
     advice: 'Repair the partition at the broker, or load the data into a new topic. The node keeps trying.',
   },
+  reading_went_back: {
+    severity: 'error',
+    title: 'The node’s position in a partition went back, so it has dropped the table and reads the topic again',
+    advice:
+      'Wait until the node has read the topic. This is a bug in bitacora, so please report it with the node’s log.',
+  },
   schema_unavailable: {
     severity: 'error',
     title: 'A table waits for the schema of a record',

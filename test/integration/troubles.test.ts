@@ -3,6 +3,7 @@ import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writ
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { Agent, request } from 'undici';
+import { BatchColumns } from '../../src/kafka/read/batch-columns.ts';
 import { loadRecord } from '../../src/kafka/side-topic.ts';
 import { type TroubleCode, troubleTable } from '../../src/runtime/troubles.ts';
 import { ArenaStore } from '../../src/store/arena-store.ts';
@@ -191,6 +192,23 @@ const stories: Record<TroubleCode, (stage: TroubleStage) => Promise<void>> = {
     expect((await stage.sees(node, topic)).problem).to.match(/needs about \d MiB/);
     await node.end();
     await stage.seesItGo(await stage.launch({ ...tables, MEMORY_MAX: '16MiB' }));
+  },
+
+  async reading_went_back(stage) {
+    const node = await stage.start();
+    const { next } = BatchColumns.prototype;
+    BatchColumns.prototype.next = function (this: BatchColumns, countMax) {
+      const records = next.call(this, countMax);
+      if (records?.buffer.includes('misplaced')) records.offsets[0] = -1;
+      return records;
+    };
+    try {
+      await produceRaw(stage.broker, stage.topic, [{ key: 'k', value: 'misplaced' }]);
+      expect((await stage.sees(node, stage.topic)).problem).to.match(/partition \d+ went back from offset 0 to -1/);
+    } finally {
+      BatchColumns.prototype.next = next;
+    }
+    await stage.seesItGo(node);
   },
 
   async table_failed(stage) {

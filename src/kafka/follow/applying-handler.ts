@@ -1,4 +1,3 @@
-import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import type { ReadHandler, RecordSlices } from '../log.ts';
 import { AppliedAhead } from './applied-ahead.ts';
 import type { Lineage } from './lineage.ts';
@@ -16,16 +15,13 @@ interface Following {
    */
   isFollowed(): boolean;
   caughtUp(): void;
+  /** Reports that the reader has gone back in a partition. The handler applies nothing more. */
+  wentBack(reason: string): void;
   /** Makes the follower check the ends of the topic immediately. */
   look(): void;
   /** Makes the follower check the ends and the description of the topic immediately. */
   inspect(): void;
 }
-
-/**
- * After a batch of this many records, the handler yields to the event loop, so that a replay does not starve requests.
- */
-const yieldRecords = 1_000;
 
 /**
  * Returns the callbacks for a topic's reader. They apply each delivered record to memory exactly once, and record the
@@ -36,7 +32,9 @@ export function applyingHandler(
   { memory, logger, reads }: Pick<TopicFinderOptions, 'memory' | 'logger' | 'reads'>,
   following: Following,
 ): ReadHandler {
-  const { signal, unreadable, isFollowed } = following;
+  const { signal, unreadable } = following;
+  let hasGoneBack = false;
+  const isFollowed = (): boolean => !hasGoneBack && following.isFollowed();
   const advance = (partition: number, position: number, leaderEpoch: number): void => {
     // Ignore a stale call: a reader that is being stopped may deliver one more batch of a topic that is no longer
     // followed.
@@ -68,7 +66,18 @@ export function applyingHandler(
     const verdict = ahead.judge(partition, nextOffset, records);
     if (verdict === 'replaced') lose(`partition ${partition} has lost records that Kafka had acknowledged`);
     if (verdict === 'applied') advance(partition, nextOffset, leaderEpoch);
-    return verdict === 'new';
+    return verdict === 'new' && goesForward(partition, records?.count ? records.offsets[0]! : nextOffset);
+  };
+  // Positions never go back within one reading of a topic. Only a bug can break this rule, and then memory, watchers
+  // and waiting reads can no longer be trusted.
+  const goesForward = (partition: number, offset: number): boolean => {
+    const position = lineage.positions[partition] ?? 0;
+    if (offset >= position || !isFollowed()) return offset >= position;
+    const reason = `the reading of partition ${partition} went back from offset ${position} to ${offset}`;
+    lose(reason);
+    hasGoneBack = true;
+    following.wentBack(reason);
+    return false;
   };
   const onAppended = (records: RecordSlices): void => {
     const { partition, offsets } = records;
@@ -85,10 +94,10 @@ export function applyingHandler(
       const prepared = memory.prepare?.(records);
       if (prepared !== undefined) {
         await prepared;
-        if (!isFollowed() || isCutShort()) return;
+        // If this process wrote the records, Kafka's acknowledgement may have applied them meanwhile.
+        if (!isFollowed() || !isNew(partition, nextOffset, leaderEpoch, records)) return;
       }
       apply(records);
-      if (records.count >= yieldRecords) await yieldToEventLoop();
     },
     onGap: (partition, nextOffset, leaderEpoch) => {
       if (isNew(partition, nextOffset, leaderEpoch)) advance(partition, nextOffset, leaderEpoch);

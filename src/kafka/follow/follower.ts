@@ -132,6 +132,8 @@ export class Follower implements Service {
   #pastFault: TopicFault | undefined;
   /** The pass that reads the topic again after memory was dropped, until it has caught up. */
   #reread: Lineage | undefined;
+  /** Says where a position has gone back. It stays set until the topic has been read again. */
+  #wentBack: string | undefined;
   /** Aborting this controller makes the follower check the topic immediately. */
   #alarm = new AbortController();
   /**
@@ -300,6 +302,7 @@ export class Follower implements Service {
     return [
       ...(hasFailed ? [failure] : []),
       ...(unreadable === undefined ? [] : [trouble('records_unreadable', unreadable)]),
+      ...(this.#wentBack === undefined ? [] : [trouble('reading_went_back', this.#wentBack)]),
       ...(hidden === undefined ? [] : [trouble('transaction_open', hidden)]),
       ...(this.#pastFault ? [trouble('past_not_kept', this.#pastFault.problem, this.#pastFault.advice)] : []),
     ];
@@ -340,6 +343,8 @@ export class Follower implements Service {
         memory.clear(reason);
       }
       await this.#reader.stop();
+      // The same fault may end the next reading too, so do not fetch the topic again and again without a pause.
+      if (this.#wentBack !== undefined) await pause(clock, lookEveryMs, signal);
     }
   }
 
@@ -417,6 +422,9 @@ export class Follower implements Service {
       unreadable: this.#unreadable,
       isFollowed: () => lineage === this.lineage,
       caughtUp: () => this.#caughtUp(),
+      wentBack: (reason) => {
+        this.#wentBack = reason;
+      },
       look: () => this.#alarm.abort(),
       inspect: () => {
         this.#inspectAtMs = 0;
@@ -429,6 +437,7 @@ export class Follower implements Service {
     const { memory, logger } = this.#options;
     if (this.#reread !== undefined) logger.info('the topic has been read again');
     this.#reread = undefined;
+    this.#wentBack = undefined;
     memory.caughtUp?.();
   }
 

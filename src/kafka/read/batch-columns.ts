@@ -82,12 +82,12 @@ export class BatchColumns {
   }
 
   /**
-   * Returns the next records, or undefined if there are no more. Throws a `WireError` if they do not match the batch's
-   * header.
+   * Returns the next records, at most `countMax`, or undefined if there are no more. Throws a `WireError` if they do
+   * not match the batch's header.
    */
-  next(): RecordSlices | undefined {
+  next(countMax: number = sliceRecordsMax): RecordSlices | undefined {
     this.#headers = undefined;
-    const count = this.#fill();
+    const count = this.#fill(Math.min(countMax, sliceRecordsMax));
     if (this.#left === 0 && this.#at < this.#bytes.length) {
       throw new WireError(`${this.#bytes.length - this.#at} bytes follow the last record of a batch`);
     }
@@ -112,7 +112,7 @@ export class BatchColumns {
     };
   }
 
-  #fill(): number {
+  #fill(countMax: number): number {
     const bytes = this.#bytes;
     const reader = this.#reader;
     const bytesEnd = bytes.length;
@@ -132,7 +132,7 @@ export class BatchColumns {
     let at = this.#at;
     let count = 0;
     let headerBytes = 0;
-    while (left > 0 && count < sliceRecordsMax && headerBytes < sliceHeaderBytesMax) {
+    while (left > 0 && count < countMax && headerBytes < sliceHeaderBytesMax) {
       left -= 1;
       // Read the record's length, a zigzag varint: `2n` stands for `n`, and `2n + 1` for `-n - 1`. Check the bounds
       // first, because a read beyond them is slow.

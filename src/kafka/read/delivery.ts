@@ -1,9 +1,8 @@
-import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
-import type { Clock } from '../../runtime/clock.ts';
-import { turnMs } from '../../runtime/turns.ts';
-import type { ReadHandler, RecordSlices } from '../log.ts';
+import { systemClock } from '../../runtime/clock.ts';
+import { SlicedWork, sliceMsMin } from '../../runtime/turns.ts';
+import { type ReadHandler, type RecordSlices, wholeBatch } from '../log.ts';
 import { CodecError } from '../protocol/codecs.ts';
-import { hasSoundCrc, recordBytes } from '../protocol/record-batch.ts';
+import { type BatchHeader, hasSoundCrc, recordBytes } from '../protocol/record-batch.ts';
 import { WireError } from '../protocol/wire.ts';
 import { BatchColumns } from './batch-columns.ts';
 import type { FetchedBatch, FetchedBatches } from './fetched-batches.ts';
@@ -32,11 +31,21 @@ interface OpenedBatch {
 export interface DeliveryOptions {
   readonly topic: string;
   readonly handler: ReadHandler;
-  readonly clock: Clock;
   /** The most bytes to which one batch may unpack. */
   readonly unpackedBytesMax: number;
   /** The handler is not called after an abort. */
   readonly signal: AbortSignal;
+}
+
+/** The fewest records in a piece of a divided batch. With fewer, each piece's own cost would slow reading down. */
+const pieceRecordsMin = 64;
+
+/**
+ * Whether the batch may hold an atomic write, which the handler must get in one piece. An owner's batch looks like that
+ * of any idempotent producer, but is never larger than `wholeBatch`.
+ */
+function mayBeAtomic({ producerId, count }: BatchHeader): boolean {
+  return producerId >= 0 && count <= wholeBatch.recordsMax;
 }
 
 /**
@@ -47,7 +56,8 @@ export class Delivery {
   readonly #options: DeliveryOptions;
   readonly #columns = new BatchColumns();
   #turn: Promise<void> = Promise.resolve();
-  #yieldedAtMs = 0;
+  /** How many records the handler takes in one short slice, judged by its last piece. */
+  #pieceRecords = 4 * pieceRecordsMin;
 
   constructor(options: DeliveryOptions) {
     this.#options = options;
@@ -58,6 +68,16 @@ export class Delivery {
    * the cursor before that batch.
    */
   async deliver(fetched: FetchedPartition): Promise<void> {
+    const work = new SlicedWork(systemClock, 'records');
+    try {
+      if (!work.begin()) await work.next();
+      await this.#deliverAll(fetched, work);
+    } finally {
+      work.end();
+    }
+  }
+
+  async #deliverAll(fetched: FetchedPartition, work: SlicedWork): Promise<void> {
     const { cursor, fromOffset, found } = fetched;
     const { signal } = this.#options;
     if (cursor.position !== fromOffset) {
@@ -72,7 +92,7 @@ export class Delivery {
       upcoming = this.#open(fetched, batches.next().value);
       // Avoid an unhandled rejection. The next iteration, if there is one, awaits the promise and gets the error.
       upcoming.catch(() => {});
-      await this.#inTurn(() => this.#deliverBatch(fetched, opened!));
+      await this.#inTurn(() => this.#deliverBatch(fetched, opened!, work));
       if (signal.aborted) return;
     }
     if (found.fault !== undefined) {
@@ -130,7 +150,11 @@ export class Delivery {
     }
   }
 
-  async #deliverBatch({ cursor, end }: FetchedPartition, { batch: { header }, records }: OpenedBatch): Promise<void> {
+  async #deliverBatch(
+    { cursor, end }: FetchedPartition,
+    { batch: { header }, records }: OpenedBatch,
+    work: SlicedWork,
+  ): Promise<void> {
     const { handler, signal } = this.#options;
     const columns = this.#columns;
     if (signal.aborted) return;
@@ -139,11 +163,13 @@ export class Delivery {
     if (records !== undefined) {
       columns.start(cursor.partition, records, header, cursor.position);
       for (;;) {
-        const slices = this.#next(cursor, header.baseOffset);
+        const beganMs = performance.now();
+        const slices = this.#next(cursor, header);
         if (slices === undefined) break;
         await handler.onBatch(slices);
+        this.#pieceRecords = Math.max(pieceRecordsMin, (slices.count * sliceMsMin) / (performance.now() - beganMs));
         cursor.moved(slices.nextOffset, slices.leaderEpoch);
-        await this.#yieldWhenDue();
+        if (!work.spend(0)) await work.next();
         if (signal.aborted) break;
       }
       columns.end();
@@ -154,23 +180,15 @@ export class Delivery {
       cursor.moved(nextOffset, header.leaderEpoch);
       handler.onGap(cursor.partition, nextOffset, header.leaderEpoch);
     }
-    await this.#yieldWhenDue();
+    if (!work.spend(0)) await work.next();
   }
 
-  /** Yields to the event loop every `turnMs`, because a response may have many tiny batches. */
-  async #yieldWhenDue(): Promise<void> {
-    const { clock } = this.#options;
-    if (clock.monotonicMs() - this.#yieldedAtMs < turnMs) return;
-    await yieldToEventLoop();
-    this.#yieldedAtMs = clock.monotonicMs();
-  }
-
-  #next(cursor: PartitionCursor, offset: number): RecordSlices | undefined {
+  #next(cursor: PartitionCursor, header: BatchHeader): RecordSlices | undefined {
     try {
-      return this.#columns.next();
+      return this.#columns.next(mayBeAtomic(header) ? wholeBatch.recordsMax : Math.floor(this.#pieceRecords));
     } catch (error) {
       if (!(error instanceof WireError)) throw error;
-      throw this.#unreadable('format', cursor, offset, error.message, error);
+      throw this.#unreadable('format', cursor, header.baseOffset, error.message, error);
     }
   }
 

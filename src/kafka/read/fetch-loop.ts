@@ -1,6 +1,5 @@
-import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { Backoff, type Clock, pause, unlessAborted } from '../../runtime/clock.ts';
-import { turnMs } from '../../runtime/turns.ts';
+import { paced } from '../../runtime/turns.ts';
 import { apis } from '../connection/apis.ts';
 import type { Brokers, Purpose } from '../connection/brokers.ts';
 import type { BrokerConnection, HeldAnswer } from '../connection/connection.ts';
@@ -438,8 +437,8 @@ export class FetchLoop {
    */
   async #readAnswer({ held, selection, isIncremental }: Fetched): Promise<FetchedPartition[]> {
     const fetched: FetchedPartition[] = [];
-    const { topic, topicId, clock, outages, stalls } = this.#context;
-    let turnSinceMs = clock.monotonicMs();
+    const { topic, topicId, outages, stalls } = this.#context;
+    const pace = paced();
     const responses = held.answer.responses.filter((each) => each.topic === topic || each.topicId === topicId());
     const answers = responses.length === 1 ? responses[0]!.partitions : responses.flatMap((each) => each.partitions);
     // Find the partition to which the broker owed a whole batch, because a cut batch is an error only there. Kafka
@@ -461,9 +460,8 @@ export class FetchLoop {
         this.#redirected(asked, answered.preferredReadReplica);
       } else this.#readPartition(cursor, answered, { isFirst: cursor.partition === first, fetched });
       // Yield regularly, because one partition may have tens of thousands of tiny batches.
-      if (clock.monotonicMs() - turnSinceMs < turnMs) continue;
-      await yieldToEventLoop();
-      turnSinceMs = clock.monotonicMs();
+      const turn = pace();
+      if (turn !== undefined) await turn;
     }
     for (const [cursor, end] of this.#ends) {
       if (cursor.fetchOffset >= end || !selection.members.has(cursor)) this.#ends.delete(cursor);

@@ -118,7 +118,7 @@ export class TopicReader implements LogReader {
       logger,
       signal,
     });
-    const delivery = new Delivery({ topic, handler, clock, unpackedBytesMax: brokers.unpackedBytesMax, signal });
+    const delivery = new Delivery({ topic, handler, unpackedBytesMax: brokers.unpackedBytesMax, signal });
     const track = (task: Promise<void>): void => this.#track(task);
     this.#context = {
       brokers,

@@ -1,5 +1,5 @@
 import { type FileHandle, open } from 'node:fs/promises';
-import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { pacedInBackground } from '../../runtime/turns.ts';
 import { DumpCheck } from '../dump-check.ts';
 import type { PartName } from '../dump-parts.ts';
 import { entryLayoutVersion } from '../entry-layout.ts';
@@ -117,11 +117,12 @@ export class SnapshotReader {
   }
 
   /**
-   * Copies all blocks into a store, one block per turn of the event loop. Later blocks are read from the file in the
+   * Copies all blocks into a store, in short slices of time. Later blocks are read from the file in the
    * background meanwhile.
    */
   async restoreTo(restore: StoreRestore, signal: AbortSignal): Promise<void> {
-    while (!restore.prepare()) await yieldToEventLoop();
+    const pace = pacedInBackground();
+    while (!restore.prepare()) await pace();
     const reads: BlocksRead[] = [];
     let next = 0;
     let byte = this.#blocksStart;
@@ -141,14 +142,14 @@ export class SnapshotReader {
         readOn();
         for (const block of blocks) {
           take(block, restore);
-          await yieldToEventLoop();
+          await pace();
           signal.throwIfAborted();
         }
       }
     } finally {
       await Promise.allSettled(reads.map(({ done }) => done));
     }
-    for (const _ of restore.freeIds()) await yieldToEventLoop();
+    for (const _ of restore.freeIds()) await pace();
   }
 
   /** Returns the pieces of a part after checking their checksums, or undefined if the snapshot has no such part. */

@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import type { FileHandle } from 'node:fs/promises';
 import * as files from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { move, syncFolder } from '../../runtime/files.ts';
+import { pacedInBackground } from '../../runtime/turns.ts';
 import { valuesAmong } from '../copies.ts';
 import { copyOfDrops } from '../drops.ts';
 import type { DumpPart } from '../dump-parts.ts';
@@ -66,7 +66,7 @@ export const unfinishedInfix = '.tmp-';
 const syncEveryBytes = 128 * 1024 * 1024;
 
 /**
- * Writes a snapshot in the background. It does one step of the dump per turn of the event loop, and writes one block
+ * Writes a snapshot in the background. It dumps the store in short slices of time, and writes one block
  * while it fills the next. The file has a temporary name until it is complete and synced, and then replaces the
  * previous snapshot. If anything fails or `signal` aborts, the temporary file is removed and the previous snapshot
  * remains.
@@ -99,6 +99,7 @@ async function writeAll(
   { header, dump, parts: others = [], reach, signal, onProgress }: SnapshotWriting,
 ): Promise<WrittenSnapshot> {
   const rows: BlockRow[] = [];
+  const pace = pacedInBackground();
   let position = 0;
   const write = async (parts: readonly Buffer[]): Promise<void> => {
     const start = position;
@@ -124,7 +125,7 @@ async function writeAll(
         // A later `await underway` gets the error.
         underway.catch(() => {});
       }
-      await yieldToEventLoop();
+      await pace();
       signal.throwIfAborted();
     }
   } finally {
@@ -143,7 +144,7 @@ async function writeAll(
     for (const piece of pieces) {
       lengths.push(piece.length);
       checksums.push(checksum(piece));
-      await (piece.length > 0 ? write([piece]) : yieldToEventLoop());
+      await (piece.length > 0 ? write([piece]) : pace());
       signal.throwIfAborted();
     }
     parts.push({ name, version, lengths, checksums });

@@ -5,6 +5,8 @@ import { sharedLength, TextList } from './text-list.ts';
 
 /** A run of this size fits into the processor's cache, and is sorted in a few milliseconds. */
 const runBytesMax = 256 * 1024;
+/** Each run is twice as large as the last, from this size on, because the sort is slow until V8 has optimized it. */
+const firstRunBytes = 8 * 1024;
 /** The merge frees the memory of a run in blocks of this size. */
 const blockBytes = 16 * 1024;
 
@@ -16,6 +18,8 @@ export class TextSorter {
   /** Add texts here, and call `endRun` whenever `isFull`. */
   readonly list = new TextList();
   readonly #runBytes: number;
+  /** The size at which the current run is full. */
+  #fullBytes: number;
   readonly #runs: Run[] = [];
   #storedBytes = 0;
   #lengthMax = 0;
@@ -24,6 +28,7 @@ export class TextSorter {
   /** Only tests pass `runBytes`, to get small runs. */
   constructor(runBytes = runBytesMax) {
     this.#runBytes = runBytes;
+    this.#fullBytes = Math.min(runBytes, firstRunBytes);
   }
 
   /** The bytes taken by the sorted runs of texts that have not been merged yet. */
@@ -32,7 +37,7 @@ export class TextSorter {
   }
 
   get isFull(): boolean {
-    return this.list.end >= this.#runBytes;
+    return this.list.end >= this.#fullBytes;
   }
 
   /** Whether the merge has begun. The sorter then takes no more texts. */
@@ -60,6 +65,7 @@ export class TextSorter {
       size = 0;
     }
     this.#runs.push(run);
+    this.#fullBytes = Math.min(this.#runBytes, 2 * this.#fullBytes);
     this.list.clear();
   }
 

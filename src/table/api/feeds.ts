@@ -16,7 +16,7 @@ import type { Rows } from '../../store/rows.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import { rowOf } from '../execute/search.ts';
 import { DueBlocks } from '../feed/due-blocks.ts';
-import { batchBytesMax, batchIdsMax, batchSlicesMax, sliceMs, stepWork } from '../feed/limits.ts';
+import { batchBytesMax, batchIdsMax, batchSlicesMax, stepWork } from '../feed/limits.ts';
 import { type ListedBatch, ListedRows } from '../feed/listed-rows.ts';
 import { BatchWriter, type RowBatch, type RowWriter } from '../feed/row-batch.ts';
 import { type Lacking, RowDecoder, type StoredRow, shownKey } from '../feed/row-decoder.ts';
@@ -363,7 +363,7 @@ export class RowFeed {
       ids.length - (isFirst ? 0 : (vectors?.rowCount ?? 0)) < batchIdsMax &&
       !this.#isDone();
     for (let slices = 0; slices < batchSlicesMax; slices += 1) {
-      const budget = new WorkBudget(clock, sliceMs);
+      const budget = new WorkBudget(clock);
       let lacking: Lacking | undefined;
       for (let goesOn = true; goesOn && lacking === undefined && hasRoom(); ) {
         const work = this.#addVectors();

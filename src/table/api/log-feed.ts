@@ -73,7 +73,6 @@ const batchRowsMax = 8_192;
  */
 const smallBatches = 4;
 const storedBytesMax = 16 * 1024 * 1024;
-const sliceMs = 0.5;
 /** The estimate of a read's bytes counts after this share of the limit, and if it is this many times the limit. */
 const estimateAfterShare = 1 / 64;
 const estimateMargin = 2;
@@ -254,7 +253,7 @@ export class LogFeed {
       if (this.#isFull) await this.#send();
       done = this.#addUsual(block, done, vectors);
       if (done === rows.length) break;
-      budget ??= new WorkBudget(this.#clock, sliceMs);
+      budget ??= new WorkBudget(this.#clock);
       const before = this.#writer.byteLength;
       for (let added = this.#writeRow(block, rows[done]!); typeof added === 'object'; ) {
         await awaitSchema(...added);

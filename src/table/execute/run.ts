@@ -4,7 +4,7 @@ import { plain } from '../../formats/format.ts';
 import { searchBytesPerTurn } from '../../query/filter.ts';
 import { buildingColumns } from '../../query/hints/building-columns.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
+import { SlicedWork } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
@@ -30,8 +30,6 @@ import { GroupSink, type GroupsEnd } from './sinks/groups.ts';
 import { PageSink } from './sinks/page.ts';
 import type { Sink } from './sinks/sink.ts';
 
-/** The length of a *slice*: a query runs for this long before it yields to the event loop. */
-const sliceMs = 2;
 /** A query checks the clock each time that its conditions have searched this many bytes. */
 const bytesPerClockCheck = 32 * 1024;
 /** A run checks whether its plan is still the cheapest each time that it has examined this many rows. */
@@ -58,13 +56,21 @@ export function runQuery(
         await indexes.backlog.workedOff(Math.max(0, Math.min(deadline.leftMs, deadline.timeoutMs / 4)));
       }
       while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true, false, deadline);
-      if (indexes.emptyings !== emptyings) throw notCaughtUp('The query would leave keys out.');
-      const sink = query.grouping ? new GroupSink(query, parts.clock, end) : sinkOf(parts, query);
-      const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink);
-      if (lacksKeys(parts) || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);
-      const result = await run.inSlices(path, deadline, fits);
-      if (run.hasLostPlan) path = throughAllRows;
-      return result;
+      const work = new SlicedWork(parts.clock, 'queries', query.user);
+      try {
+        if (!work.begin()) await work.next();
+        if (indexes.emptyings !== emptyings) throw notCaughtUp('The query would leave keys out.');
+        // The index of keys may have become incomplete while the query waited for its turn.
+        if (lacksKeys(parts) && deadline.leftMs > 0) return undefined;
+        const sink = query.grouping ? new GroupSink(query, parts.clock, end) : sinkOf(parts, query);
+        const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink, work);
+        if (lacksKeys(parts) || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);
+        const result = await run.inSlices(path, deadline, fits);
+        if (run.hasLostPlan) path = throughAllRows;
+        return result;
+      } finally {
+        work.end();
+      }
     },
     query.user,
   );
@@ -72,11 +78,18 @@ export function runQuery(
 
 /**
  * Tries to answer a query synchronously through an index. Returns undefined if the query has a grouping, if no index
- * fits, or if the query would have to wait or to run for longer than `sliceMs`.
+ * fits, or if the query would have to wait or to run for longer than one slice.
  */
 export function runAtOnce(parts: QueryParts, query: ViewedQuery): QueryResult | undefined {
   if (query.grouping !== undefined || parts.indexes.backlog.size > 0 || lacksKeys(parts)) return undefined;
-  return probe(parts, query) ?? new Run(parts, query, sinkOf(parts, query)).atOnce();
+  const probed = probe(parts, query);
+  if (probed !== undefined) return probed;
+  const work = new SlicedWork(parts.clock, 'queries');
+  try {
+    return work.begin() ? new Run(parts, query, sinkOf(parts, query), work).atOnce() : undefined;
+  } finally {
+    work.end();
+  }
 }
 
 /**
@@ -119,12 +132,13 @@ class Run<Result> implements Search {
    * table at that time. Other results reflect the table when the run ends.
    */
   #positions: readonly number[] | undefined;
-  #budget!: WorkBudget;
+  readonly #work: SlicedWork;
   /** How many bytes of large values the filter has searched since the query last yielded to the event loop. */
   #largeBytes = 0;
   #bytes = 0;
 
-  constructor(parts: QueryParts, query: ViewedQuery, sink: Sink<Result>) {
+  constructor(parts: QueryParts, query: ViewedQuery, sink: Sink<Result>, work: SlicedWork) {
+    this.#work = work;
     this.parts = parts;
     this.query = query;
     this.best = sink.best;
@@ -145,7 +159,7 @@ class Run<Result> implements Search {
   }
 
   /**
-   * Runs the query, and yields to the event loop every `sliceMs`. Returns undefined if the caller must restart the
+   * Runs the query, and yields to the event loop between slices. Returns undefined if the caller must restart the
    * query, because memory is short, the plan was abandoned, or the table's keys or rows were invalidated meanwhile.
    */
   async inSlices(path: AccessPath, deadline: Deadline, fits: Fits): Promise<Awaited<Result> | undefined> {
@@ -156,11 +170,9 @@ class Run<Result> implements Search {
     const pause = async (): Promise<void> => {
       if (deadline.signal?.aborted) throw new BitacoraError('request_timeout', 'The client has left.');
       if (deadline.leftMs < 0) throw this.tooSlow(deadline);
-      await (this.#lacking === undefined
-        ? nextQueryTurn(this.query.user)
-        : awaitRowSchemas(this.parts.format, ...this.#lacking));
+      await this.#work.next(this.#lacking && awaitRowSchemas(this.parts.format, ...this.#lacking));
       this.#lacking = undefined;
-      this.#beginSlice();
+      this.#largeBytes = 0;
     };
     this.#begin(offer);
     let result: Result;
@@ -178,6 +190,8 @@ class Run<Result> implements Search {
       if (this.hasLostPlan) return undefined;
       result = this.#result();
     } finally {
+      // The slice ends here, because making the result may take further turns.
+      this.#work.end();
       stopListening?.();
       this.#moment.release?.();
       const unbuilt = this.#columns.unbuiltAfter(this.examined);
@@ -216,7 +230,7 @@ class Run<Result> implements Search {
       passed: (count) => {
         this.examined += count;
       },
-      spend: (units) => this.#budget.spend(units),
+      spend: (units) => this.#work.spend(units),
       nowMs: () => this.#nowMs,
     });
   }
@@ -225,7 +239,7 @@ class Run<Result> implements Search {
     if (this.#lacking !== undefined || this.#matcher.hasLargeRow || this.hasLostPlan) return false;
     this.#bytes += bytes * this.#matcher.passes;
     if (this.#bytes < bytesPerClockCheck && !hasInflatedMuch()) return true;
-    const goesOn = this.#budget.spend(this.#bytes);
+    const goesOn = this.#work.spend(this.#bytes);
     this.#bytes = 0;
     return goesOn;
   }
@@ -248,7 +262,6 @@ class Run<Result> implements Search {
   #begin(offer: Offer): void {
     this.#offer = offer;
     this.#walk = walkOf(offer, this);
-    this.#beginSlice();
     this.#nowMs = this.parts.clock.nowMs();
     if (this.#sink.remove === undefined) this.#positions = this.#markMoment();
   }
@@ -257,11 +270,6 @@ class Run<Result> implements Search {
   #markMoment(): readonly number[] {
     this.query.keeper?.atMoment();
     return [...this.parts.positions()];
-  }
-
-  #beginSlice(): void {
-    this.#budget = new WorkBudget(this.parts.clock, sliceMs);
-    this.#largeBytes = 0;
   }
 
   /**
@@ -339,11 +347,11 @@ class Run<Result> implements Search {
    * does for any row that changes during the query.
    */
   #matchLarge(pause: () => Promise<void>): Promise<void> {
-    // The run yields to the event loop only after `sliceMs`, or after `searchBytesPerTurn` bytes. On a busy node each
+    // The run yields to the event loop only after a slice, or after `searchBytesPerTurn` bytes. On a busy node each
     // yield takes long, so a query that yielded after every condition would time out.
     return this.#matcher.matchLarge(async (bytes) => {
       this.#largeBytes += bytes;
-      if (!this.#budget.spend(bytes) || this.#largeBytes > searchBytesPerTurn) await pause();
+      if (!this.#work.spend(bytes) || this.#largeBytes > searchBytesPerTurn) await pause();
     });
   }
 

@@ -3,7 +3,7 @@ import type { TableFormat } from '../../formats/format.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { View } from '../view.ts';
-import { batchBytesMax, batchSlicesMax, sliceMs, stepWork } from './limits.ts';
+import { batchBytesMax, batchSlicesMax, stepWork } from './limits.ts';
 import { BatchWriter, type RowBatch } from './row-batch.ts';
 import { type Lacking, RowDecoder } from './row-decoder.ts';
 import { contentTypeOf, type FeedRows, StoredBlock } from './stored-block.ts';
@@ -52,7 +52,7 @@ export class ListedRows {
       this.#next < ids.length && writer.byteLength + (vectors?.byteLength ?? 0) < batchBytesMax;
     for (let slices = 0; slices < batchSlicesMax && hasRoom(); slices += 1) {
       await nextQueryTurn();
-      const budget = new WorkBudget(clock, sliceMs);
+      const budget = new WorkBudget(clock);
       for (let goesOn = true; goesOn && hasRoom(); ) {
         const work = this.#addVectors() || this.#addWhole(writer);
         if (typeof work === 'object') await awaitSchema(...work);

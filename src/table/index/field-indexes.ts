@@ -415,7 +415,9 @@ export class FieldIndexes implements Listener, Indexes {
       if (index.saved !== saved) return;
       saved.schemas = undefined;
       const budget = new WorkBudget(clock);
-      while (pieces.length > 0 && budget.spend(stepUnits)) index.texts.appendPiece(pieces.shift()!, changed);
+      for (let goesOn = true; goesOn && pieces.length > 0; goesOn = budget.spend(stepUnits)) {
+        index.texts.appendPiece(pieces.shift()!, changed);
+      }
       if (pieces.length === 0) index.saved = undefined;
     } catch (error) {
       if (index.saved !== saved) return;

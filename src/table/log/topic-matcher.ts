@@ -29,11 +29,11 @@ import type { LogSource } from './source.ts';
 import type { LogBlock, SinkTopic, VectorSink } from './vector-sink.ts';
 
 /**
- * A query runs for `sliceMs` before it yields to the event loop, and decodes about `decodedBytes` without a pause. It
- * may last for minutes, so a node's look-ups must not wait. A command has none.
+ * A query runs for `sliceMs`, or for the usual slice, before it yields to the event loop. It decodes about
+ * `decodedBytes` without a pause. A command has no look-ups that would have to wait.
  */
 const paces = {
-  ofNode: { sliceMs: 0.5, decodedBytes: 256 * 1024 },
+  ofNode: { sliceMs: undefined, decodedBytes: 256 * 1024 },
   ofCommand: { sliceMs: 2, decodedBytes: 2 * 1024 * 1024 },
 } as const;
 const bytesPerClockCheck = 32 * 1024;

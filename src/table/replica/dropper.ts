@@ -1,5 +1,5 @@
-import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import type { Lineage } from '../../kafka/follow/lineage.ts';
+import { pacedInBackground } from '../../runtime/turns.ts';
 import type { CopyTest, Dropped } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import type { Basics } from '../parts.ts';
@@ -109,8 +109,9 @@ export class Dropper {
     const steps = store.dropBefore(starts, dropped, isChosen);
     if (isChosen === undefined) homes.records.dropBefore(starts);
     const { vanished, rebuilds } = counters;
+    const pace = pacedInBackground();
     try {
-      for (let isDone = false; !isDone; await yieldToEventLoop()) {
+      for (let isDone = false; !isDone; await pace()) {
         if (hasEnded() || rebuilds !== counters.rebuilds) return false;
         const { values } = store.size;
         isDone = steps.next().done === true;

@@ -13,7 +13,7 @@ import type { BitacoraError, FatalError } from '../../runtime/errors.ts';
 import type { Service } from '../../runtime/lifecycle.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
-import { paced } from '../../runtime/turns.ts';
+import { paced, pacedInBackground } from '../../runtime/turns.ts';
 import type { Share } from '../../store/share.ts';
 import type { ExpiredValues } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
@@ -581,8 +581,9 @@ export class Replica extends TopicCopy implements Service {
     const { store } = this.#options;
     const { signal } = this.#stopping;
     if (!signal.aborted) this.onComplete?.();
+    const pace = pacedInBackground();
     try {
-      while (lineage === this.lineage && !signal.aborted && !store.buildIndex()) await yieldToEventLoop();
+      while (lineage === this.lineage && !signal.aborted && !store.buildIndex()) await pace();
       this.#options.memory?.takeBack();
     } catch (error) {
       this.#fail(error);
@@ -594,6 +595,7 @@ export class Replica extends TopicCopy implements Service {
    * next part of the store for expired values and old tombstones.
    */
   async #sweep(): Promise<void> {
+    const pace = pacedInBackground();
     try {
       while (!this.#hasEnded) {
         if (this.hasCaughtUp && !this.isFromSnapshot) this.overruns.review();
@@ -603,7 +605,7 @@ export class Replica extends TopicCopy implements Service {
         await this.#expiryTimer.report();
         for (let left = sweepsPerRound; left > 0 && !this.#hasEnded; left -= 1) {
           if (this.#upkeep.sweep(this.lineage)) break;
-          await yieldToEventLoop();
+          await pace();
         }
         await this.#forgetTombstones();
         await pause(this.#options.clock, sweepEveryMs, this.#stopping.signal);
@@ -626,8 +628,9 @@ export class Replica extends TopicCopy implements Service {
   /** Frees the memory of tombstones while no records arrive, as after a start from a snapshot or a refused write. */
   async #forgetTombstones(): Promise<void> {
     const { memory, store } = this.#options;
+    const pace = pacedInBackground();
     for (let left = sweepsPerRound; left > 0 && !this.#hasEnded && memory?.forgetTombstones(store); left -= 1) {
-      await yieldToEventLoop();
+      await pace();
     }
   }
 

@@ -191,8 +191,9 @@ export class SteeredLog implements Log {
     return this.#reading!.handler;
   }
 
-  /** The reader reports a gap, whatever its position. */
+  /** The reader reports a gap, whatever its position. If it is held, it later goes on behind the gap. */
   reportGap(partition: number, nextOffset: number): void {
+    if (this.#reading !== undefined) this.#reading.positions[partition] = nextOffset;
     this.#reading?.handler.onGap(partition, nextOffset, -1);
   }
 

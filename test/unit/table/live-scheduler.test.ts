@@ -64,7 +64,7 @@ describe('the scheduler of live queries', () => {
     const others = Array.from({ length: 200 }, () => nextTurn().then(() => (thread.timeMs += 5)));
     const startsMs = thread.restless(0);
     await Promise.all(others);
-    expect(startsMs).to.deep.equal([10]);
+    expect(startsMs).to.deep.equal([5]);
   });
 
   it("makes no user wait for the debt of another's long run", async () => {

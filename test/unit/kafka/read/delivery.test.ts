@@ -1,14 +1,17 @@
 import { crc32c } from '@node-rs/crc32';
 import { expect } from 'chai';
+import { wholeBatch } from '../../../../src/kafka/log.ts';
+import { BatchEncoder } from '../../../../src/kafka/protocol/batch-encoder.ts';
 import { assignOffset, readHeader } from '../../../../src/kafka/protocol/record-batch.ts';
 import { Delivery } from '../../../../src/kafka/read/delivery.ts';
 import { fetchedBatches } from '../../../../src/kafka/read/fetched-batches.ts';
 import { PartitionCursor } from '../../../../src/kafka/read/partition-cursor.ts';
 import { TransactionFilter } from '../../../../src/kafka/read/transaction-filter.ts';
 import { UnreadableBatchError } from '../../../../src/kafka/read/unreadable-batch.ts';
-import { systemClock } from '../../../../src/runtime/clock.ts';
+import { turnMs } from '../../../../src/runtime/turns.ts';
 import { copyRecords } from '../../../support/clients/read-log.ts';
 import { eachSeed, fuzzCount } from '../../../support/generators/fuzz.ts';
+import { TurnCounter } from '../../../support/judges/turn-counter.ts';
 import { goldenBatches } from '../../../support/protocol/golden.ts';
 import { mutated } from '../../../support/protocol/mutations.ts';
 
@@ -32,13 +35,14 @@ function withSoundCrc(bytes: Buffer): Buffer {
 }
 
 /** The offsets that are handed on, and how it ends. */
-async function deliver(records: Buffer, position: number) {
+async function deliver(records: Buffer, position: number, onPiece = (_count: number): void => {}) {
   const cursor = new PartitionCursor(0, { offset: position, leaderEpoch: -1 });
   const offsets: number[] = [];
   const delivery = new Delivery({
     topic: 'topic',
     handler: {
       onBatch: async (slices) => {
+        onPiece(slices.count);
         offsets.push(...copyRecords(slices).map(({ offset }) => offset));
         expect(slices.nextOffset).to.be.greaterThan(offsets.at(-1)!);
       },
@@ -46,7 +50,6 @@ async function deliver(records: Buffer, position: number) {
       onDisturbance: () => undefined,
       onLineageLost: () => undefined,
     },
-    clock: systemClock,
     unpackedBytesMax: 1024 * 1024,
     signal: new AbortController().signal,
   });
@@ -81,6 +84,39 @@ describe('what was fetched', () => {
     expect(offsets).to.include.members(expected);
     expect(cursor.position).to.equal(readHeader(log.at(-1)!).lastOffset + 1);
     expect(cursor.readEpoch).to.equal(3);
+  });
+
+  describe('in a batch whose records take long to apply', () => {
+    const recordsPerTurn = 100;
+
+    /** Returns the sizes of the pieces that the handler gets, and the most records of one turn. */
+    async function piecesOf(count: number, producerId: number): Promise<{ pieces: number[]; most: number }> {
+      const records = Array.from({ length: count }, (_, i) => ({
+        key: Buffer.from(`${i}`),
+        value: null,
+        timestampMs: 1,
+      }));
+      const batch = Buffer.from(new BatchEncoder().encode(records, { producerId, producerEpoch: 0, baseSequence: 0 }));
+      const pieces: number[] = [];
+      const turns = new TurnCounter(turnMs / recordsPerTurn);
+      const { offsets } = await deliver(batch, 0, (size) => {
+        pieces.push(size);
+        for (let i = 0; i < size; i += 1) turns.step();
+      }).finally(() => turns.stop());
+      expect(offsets).to.deep.equal(records.map((_, i) => i));
+      return { pieces, most: turns.most };
+    }
+
+    it('stays in one piece if it may hold an atomic write', async () => {
+      expect((await piecesOf(wholeBatch.recordsMax, 7)).pieces).to.deep.equal([wholeBatch.recordsMax]);
+    });
+
+    it('is divided among turns if no owner can have written it', async () => {
+      for (const { pieces, most } of [await piecesOf(wholeBatch.recordsMax + 1, 7), await piecesOf(2_000, -1)]) {
+        expect(Math.max(...pieces.slice(1))).to.be.below(recordsPerTurn);
+        expect(most).to.be.below(pieces[0]! + recordsPerTurn);
+      }
+    });
   });
 
   it('is handed on or refused, in order and by a typed error, whatever the bytes are [limits]', async function () {
