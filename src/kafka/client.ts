@@ -2,7 +2,7 @@ import { pause } from '../runtime/clock.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import { getOrAdd } from '../runtime/maps.ts';
 import type { Metrics } from '../runtime/metrics.ts';
-import { isTracing, traced } from '../runtime/tracing.ts';
+import { isTracing, startCall, traced } from '../runtime/tracing.ts';
 import { defaultMaxMessageBytes, TopicAdmin } from './admin.ts';
 import { CachedReader } from './cache/cached-reader.ts';
 import { CachedTopic } from './cache/cached-topic.ts';
@@ -31,6 +31,7 @@ import {
   type TopicSettings,
   type TransactionHolder,
 } from './log.ts';
+import type { RecordRun } from './protocol/record-run.ts';
 import { Sampler, type TopicSample } from './read/newest-records.ts';
 import { OwnBatches } from './read/own-batches.ts';
 import type { OffsetRange } from './read/partition-reader.ts';
@@ -289,14 +290,26 @@ class KafkaTopic implements Log {
 
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended> {
     const writer = this.#writer(record.partition);
-    if (!isTracing()) return writer.append(record, deadlineMs);
-    const attributes = { 'messaging.system': 'kafka', 'messaging.destination.name': this.#topic };
-    return traced('PRODUCER', `send ${this.#topic}`, attributes, () => writer.append(record, deadlineMs));
+    return traced(...this.#sendSpan, () => writer.append(record, deadlineMs));
   }
 
-  beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void {
-    if (isTracing()) this.append(record, deadlineMs).then(onSettled, onSettled);
-    else this.submit(record.partition, new Append(record, deadlineMs, onSettled));
+  beginAppend(records: AppendRecord | RecordRun, deadlineMs: number, onSettled: OnAppended): void {
+    const settled = isTracing() ? this.#observed(onSettled) : onSettled;
+    this.submit(records.partition, new Append(records, deadlineMs, settled));
+  }
+
+  get #sendSpan(): Parameters<typeof startCall> {
+    const attributes = { 'messaging.system': 'kafka', 'messaging.destination.name': this.#topic };
+    return ['PRODUCER', `send ${this.#topic}`, attributes];
+  }
+
+  /** Starts the span of an append, which its first outcome ends. */
+  #observed(onSettled: OnAppended): OnAppended {
+    const span = startCall(...this.#sendSpan);
+    return (outcome, from, count) => {
+      span?.end(outcome instanceof Error ? outcome : undefined);
+      onSettled(outcome, from, count);
+    };
   }
 
   submit(partition: number, write: QueuedWrite): void {
@@ -420,6 +433,8 @@ class KafkaTopic implements Log {
       batchRecordsMax,
       budget: this.#budget,
       quotaError: () => this.quotaError(),
+      onBug: (err) =>
+        this.#options.logger.error({ err }, `internal error in the writes to partition ${partition} of ${this.#topic}`),
       gather: () => new Promise((resolve) => setImmediate(resolve)),
     });
     if (this.#draining) writer.stop();

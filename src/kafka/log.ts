@@ -2,11 +2,13 @@ import { BitacoraError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Throttled } from './connection/throttles.ts';
 import type { HeaderList } from './protocol/batch-encoder.ts';
+import type { RecordRun } from './protocol/record-run.ts';
 import type { Appended, AppendRecord, OnAppended } from './write/appends.ts';
 import type { BatchSender, QueuedWrite } from './write/batch.ts';
 import type { ProducerEpoch } from './write/coordinator.ts';
 
 export { type HeaderList, recordBytesMax } from './protocol/batch-encoder.ts';
+export { RecordRun } from './protocol/record-run.ts';
 export type { Appended, AppendRecord, OnAppended } from './write/appends.ts';
 export type {
   AppendedBatch,
@@ -90,10 +92,10 @@ export interface Log extends Service {
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended>;
 
   /**
-   * Appends a record, and passes the outcome to `onSettled`. Unlike `append`, it needs no promise for each record,
-   * which saves much time in large batches.
+   * Appends a record or a run of independent records, and passes the outcome to `onSettled`. `append` is this call with
+   * a promise.
    */
-  beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void;
+  beginAppend(records: AppendRecord | RecordRun, deadlineMs: number, onSettled: OnAppended): void;
 
   /**
    * Adds a write to the partition's queue, which `append` uses too. The write can fail with the errors of `append`, or

@@ -113,32 +113,47 @@ export function describeRequest(attributes: Attributes): void {
   tracing?.api.trace.getActiveSpan()?.setAttributes(attributes);
 }
 
-/**
- * Traces a call to another server as a part of the current request. `call` gets the header fields by which that server
- * can continue the trace. Outside of a request, there is no span.
- */
+/** The span of a call to another server. */
+export interface CallSpan {
+  /** Runs `call` within the span. It gets the header fields by which the other server can continue the trace. */
+  run<T>(call: (headers: Readonly<Record<string, string>>) => T): T;
+  /** Ends the span. Only the first call counts. */
+  end(error?: unknown): void;
+}
+
+/** Starts the span of a call to another server, as a part of the current request. Outside of one, there is no span. */
+export function startCall(kind: 'CLIENT' | 'PRODUCER', name: string, attributes: Attributes): CallSpan | undefined {
+  if (tracing?.api.trace.getActiveSpan() === undefined) return undefined;
+  const { api, tracer, fields } = tracing;
+  const span = tracer.startSpan(name, { kind: api.SpanKind[kind] satisfies SpanKind, attributes });
+  const context = api.trace.setSpan(api.context.active(), span);
+  return {
+    run(call) {
+      const headers: Record<string, string> = {};
+      api.propagation.inject(context, headers);
+      return api.context.with(context, () => call(carried(headers, fields)));
+    },
+    end(error) {
+      if (!span.isRecording()) return;
+      // The span gets only the error's code, because its message may quote users' keys.
+      const message = String((error as { readonly code?: unknown } | undefined)?.code ?? '');
+      if (error !== undefined) span.setStatus({ code: api.SpanStatusCode.ERROR, message });
+      span.end();
+    },
+  };
+}
+
+/** Runs a call to another server within a span of `startCall`, which ends when the call's promise settles. */
 export function traced<T>(
   kind: 'CLIENT' | 'PRODUCER',
   name: string,
   attributes: Attributes,
   call: (headers: Readonly<Record<string, string>> | undefined) => Promise<T>,
 ): Promise<T> {
-  if (tracing === undefined) return call(undefined);
-  const { api, tracer, fields } = tracing;
-  if (api.trace.getActiveSpan() === undefined) return call(undefined);
-  const span = tracer.startSpan(name, { kind: api.SpanKind[kind] satisfies SpanKind, attributes });
-  const context = api.trace.setSpan(api.context.active(), span);
-  const headers: Record<string, string> = {};
-  api.propagation.inject(context, headers);
-  const result = api.context.with(context, () => call(carried(headers, fields)));
-  result.then(
-    () => span.end(),
-    (error: { readonly code?: unknown }) => {
-      // The span gets only the error's code, because its message may quote users' keys.
-      span.setStatus({ code: api.SpanStatusCode.ERROR, message: String(error.code ?? '') });
-      span.end();
-    },
-  );
+  const span = startCall(kind, name, attributes);
+  if (span === undefined) return call(undefined);
+  const result = span.run(call);
+  result.then(() => span.end(), span.end);
   return result;
 }
 

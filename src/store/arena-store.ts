@@ -1,5 +1,5 @@
+import { copyBytes } from '../runtime/copy-bytes.ts';
 import { type ArenaSizes, nodeSizes } from './arena-sizes.ts';
-import { copyBytes } from './chunk-arena.ts';
 import { Compactor, type Room } from './compactor.ts';
 import { bestOf, valuesAmong } from './copies.ts';
 import { copyOfDrops, type Drops, type Forgetting } from './drops.ts';
@@ -10,7 +10,7 @@ import { ExpiryTimes } from './expiry-times.ts';
 import { buildIndex } from './index-build.ts';
 import type { KeyHash } from './key-hash.ts';
 import { hashesById, pageOf } from './key-pages.ts';
-import type { KeyRun } from './key-run.ts';
+import { type KeyRun, prefetch } from './key-run.ts';
 import { KeyRuns } from './key-runs.ts';
 import { KeyTable } from './key-table.ts';
 import { Listeners } from './listeners.ts';
@@ -222,7 +222,7 @@ export class ArenaStore implements Store {
   }
 
   touch(hashes: Int32Array, count: number): void {
-    this.#table.touch(hashes, count);
+    prefetch(this.#table, this.#entries.arena, hashes, count);
   }
 
   put(record: RecordView): boolean {
@@ -466,6 +466,7 @@ export class ArenaStore implements Store {
     let id = -1;
     let isBeaten = false;
     let isSplit = false;
+    const oldBytes = oldReference === 0 ? 0 : entries.cursor.bytes;
     if (oldReference !== 0) {
       const winner = entries.cursor;
       isBeaten = winner.partition !== partition;
@@ -486,8 +487,11 @@ export class ArenaStore implements Store {
     if (!isNew) this.rows?.changing(keyId);
     const slotHash = isBeaten ? hash ^ 1 : hash;
     const bytes = entryBytes(record, isTombstone, droppableAtMs, entries.hasIds);
-    const reference = entries.arena.reserve(bytes);
-    if (oldReference === 0) {
+    // An entry of the same size takes the place of the old one, which leaves the compactor nothing to do.
+    const isInPlace = bytes === oldBytes && !isBeaten;
+    const reference = isInPlace ? oldReference : entries.arena.reserve(bytes);
+    if (isInPlace) this.#count(entries.read(reference), -1);
+    else if (oldReference === 0) {
       table.add(slotHash, reference);
       if (entries.hasIds) id = entries.addId(reference, this.#building !== undefined);
       if (!this.#isIndexed && this.#building === undefined) this.#runs.note(id, record);
@@ -508,7 +512,7 @@ export class ArenaStore implements Store {
     else if (isTombstone) this.#tombstones += 1;
     else this.#values += 1;
     if (isSplit) this.#elect(hash, buffer, keyStart, keyEnd);
-    this.#compactor.written(bytes);
+    if (!isInPlace) this.#compactor.written(bytes);
     this.rows?.changed(isNew ? id : keyId, isNew);
     const { keyAdded, keyRewritten } = this.listeners.with;
     if (!isNew) for (const each of keyRewritten) each.keyRewritten(hash >>> 0);

@@ -1,3 +1,4 @@
+import type { Memory } from '../runtime/copy-bytes.ts';
 import { FatalError } from '../runtime/errors.ts';
 import type { NewsPort, Share } from './share.ts';
 
@@ -5,14 +6,6 @@ import type { NewsPort, Share } from './share.ts';
 export const granuleBytes = 8;
 const granuleBits = 3;
 const firstChunkBytes = 64 * 1024;
-/** Up to this length, copying word by word is faster than calling into V8. */
-const wordCopyBytesMax = 192;
-
-/** A piece of memory, as both a Buffer and a DataView. */
-export interface Memory {
-  readonly bytes: Buffer;
-  readonly view: DataView;
-}
 
 /** A piece of memory that is filled once, front to back, and freed as a whole. */
 export class Chunk implements Memory {
@@ -37,22 +30,10 @@ export function wholeGranules(bytes: number): number {
   return (bytes + granuleBytes - 1) & -granuleBytes;
 }
 
-/** Copies `length` bytes between different pieces of memory. */
-export function copyBytes(to: Memory, toStart: number, from: DataView, fromStart: number, length: number): void {
-  if (length > wordCopyBytesMax) {
-    to.bytes.set(new Uint8Array(from.buffer, from.byteOffset + fromStart, length), toStart);
-    return;
-  }
-  const { view } = to;
-  const wordsEnd = length & ~3;
-  for (let i = 0; i < wordsEnd; i += 4) view.setInt32(toStart + i, from.getInt32(fromStart + i, true), true);
-  for (let i = wordsEnd; i < length; i += 1) view.setUint8(toStart + i, from.getUint8(fromStart + i));
-}
-
 /**
- * Allocates the memory for the store's entries, in chunks that are filled one after the other. Entries are never
- * overwritten: `release` marks one as dead, and a chunk is freed when all its entries are dead. The compactor empties
- * chunks that are mostly dead.
+ * Allocates the memory for the store's entries, in chunks that are filled one after the other. An entry is overwritten
+ * only by one of the same size. `release` marks one as dead, and a chunk is freed when all its entries are dead.
+ * The compactor empties chunks that are mostly dead.
  *
  * An entry's address is called a *reference*. It is `(chunkNumber * chunkBytes + offsetInChunk) / 8`, even for a chunk
  * that is smaller than `chunkBytes`. The reference 0 means no entry.

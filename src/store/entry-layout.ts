@@ -1,4 +1,5 @@
-import { type Chunk, copyBytes, wholeGranules } from './chunk-arena.ts';
+import { copyBytes } from '../runtime/copy-bytes.ts';
+import { type Chunk, wholeGranules } from './chunk-arena.ts';
 import { hasExpired } from './expiry.ts';
 import type { RecordView, StoredValue } from './record-types.ts';
 

@@ -58,15 +58,17 @@ export class ExpiryTimes {
     this.#arena.onFreed = (chunk) => this.#forget(chunk);
   }
 
-  /** Notes the expiry of a new entry. The entries of a chunk must be added in the order of their positions. */
+  /** Notes the expiry of a new entry. */
   add(reference: number, expiresAtMs: number): void {
     if (!(expiresAtMs < Number.POSITIVE_INFINITY)) return;
     const chunk = this.#arena.chunkOf(reference);
     const position = this.#arena.positionOf(reference);
     const spans = this.#chunks.get(chunk) ?? this.#open(chunk);
     const span = position >>> spanBits;
-    if (spans.dueMs[span] === Number.POSITIVE_INFINITY) spans.firsts[span] = position & spanMask;
-    spans.lasts[span] = position & spanMask;
+    const isFirst = spans.dueMs[span] === Number.POSITIVE_INFINITY;
+    const at = position & spanMask;
+    spans.firsts[span] = isFirst ? at : Math.min(at, spans.firsts[span]!);
+    spans.lasts[span] = isFirst ? at : Math.max(at, spans.lasts[span]!);
     spans.dueMs[span] = Math.min(spans.dueMs[span]!, expiresAtMs);
     spans.nextMs = Math.min(spans.nextMs, expiresAtMs);
     this.nextMs = Math.min(this.nextMs, expiresAtMs);

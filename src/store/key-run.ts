@@ -1,4 +1,5 @@
-import { type Chunk, copyBytes, type Memory } from './chunk-arena.ts';
+import { copyBytes, type Memory } from '../runtime/copy-bytes.ts';
+import type { Chunk } from './chunk-arena.ts';
 import type { EntryCursor } from './entry-layout.ts';
 import type { KeyHash } from './key-hash.ts';
 
@@ -31,6 +32,8 @@ const firstCapacity = 256;
 /** The keys of one step of a look-up. Their slots and entries stay in the processor's first cache. */
 const stepKeys = 32;
 const cacheLineBytes = 64;
+/** Takes a sum of the prefetched bytes, so that the compiler cannot remove their reads. */
+const touched = new Int32Array(1);
 const nothing = Buffer.alloc(0);
 
 /**
@@ -53,7 +56,7 @@ export class KeyRun {
   areTyped = new Uint8Array(firstCapacity);
   /** Has the distance from the start of each value's entry to the value. */
   #valueOffsets = new Int32Array(firstCapacity);
-  readonly #hashes = new Int32Array(stepKeys + 1);
+  readonly #hashes = new Int32Array(stepKeys);
   #places: EntryPlaces | undefined;
   #cursor: EntryCursor | undefined;
 
@@ -112,9 +115,7 @@ export class KeyRun {
   keepWithin(prefixes: readonly Buffer[]): void {
     const { bytes, starts, ends } = this;
     for (let i = 0; i < this.count; i += 1) {
-      let at = 0;
-      while (at < prefixes.length && !hasPrefixAt(bytes, starts[i]!, ends[i]!, prefixes[at]!)) at += 1;
-      if (at === prefixes.length) this.states[i] = unusual;
+      if (!hasSomePrefix(bytes, starts[i]!, ends[i]!, prefixes)) this.states[i] = unusual;
     }
   }
 
@@ -136,7 +137,7 @@ export class KeyRun {
     for (let from = 0; from < count; from += stepKeys) {
       const to = Math.min(count, from + stepKeys);
       for (let i = from; i < to; i += 1) hashes[i - from] = hash(bytes, starts[i]!, ends[i]!);
-      if (to - from > 1) this.#prefetch(table, places, to - from);
+      if (to - from > 1) prefetch(table, places, hashes, to - from);
       for (let i = from; i < to; i += 1) {
         if (states[i] === unusual) continue;
         references[i] = this.#referenceOf(i, hashes[i - from]!, table);
@@ -152,33 +153,6 @@ export class KeyRun {
         }
       }
     }
-  }
-
-  /**
-   * Loads the slots, and then the entries, of the first `count` hashes into the processor's cache. The reads of
-   * one loop do not depend on each other, so the processor waits for all of them together.
-   */
-  #prefetch(table: HashSlots, places: EntryPlaces, count: number): void {
-    const hashes = this.#hashes;
-    let sum = 0;
-    for (let i = 0; i < count; i += 1) {
-      const slots = table.slotsOf(hashes[i]!);
-      sum |= slots[(hashes[i]! << 1) & (slots.length - 1)]!;
-    }
-    for (let i = 0; i < count; i += 1) {
-      const hash = hashes[i]!;
-      const slots = table.slotsOf(hash);
-      const mask = slots.length - 1;
-      let at = (hash << 1) & mask;
-      for (let left = 8; left > 0 && slots[at] !== hash && slots[at + 1] !== 0; left -= 1) at = (at + 2) & mask;
-      if (slots[at] !== hash || slots[at + 1] === 0) continue;
-      const { bytes } = places.chunkOf(slots[at + 1]!);
-      const position = places.positionOf(slots[at + 1]!);
-      if (position + 2 * cacheLineBytes >= bytes.length) continue;
-      sum |= bytes[position]! | bytes[position + cacheLineBytes]! | bytes[position + 2 * cacheLineBytes]!;
-    }
-    // The sum is stored, so that the compiler cannot remove the reads.
-    hashes[stepKeys] = sum;
   }
 
   /** Returns the reference of key i, and leaves the cursor on its entry. Returns 0 if the table lacks the key. */
@@ -213,6 +187,36 @@ export class KeyRun {
     this.#valueOffsets = new Int32Array(capacity);
     this.states = grown(this.states, new Uint8Array(capacity));
   }
+}
+
+/**
+ * Loads the slots, and then the entries, of the first `count` hashes into the processor's cache. The reads of
+ * one loop do not depend on each other, so the processor waits for all of them together.
+ */
+export function prefetch(table: HashSlots, places: EntryPlaces, hashes: Int32Array, count: number): void {
+  let sum = 0;
+  for (let i = 0; i < count; i += 1) {
+    const slots = table.slotsOf(hashes[i]!);
+    sum |= slots[(hashes[i]! << 1) & (slots.length - 1)]!;
+  }
+  for (let i = 0; i < count; i += 1) {
+    const hash = hashes[i]!;
+    const slots = table.slotsOf(hash);
+    const mask = slots.length - 1;
+    let at = (hash << 1) & mask;
+    for (let left = 8; left > 0 && slots[at] !== hash && slots[at + 1] !== 0; left -= 1) at = (at + 2) & mask;
+    if (slots[at] !== hash || slots[at + 1] === 0) continue;
+    const { bytes } = places.chunkOf(slots[at + 1]!);
+    const position = places.positionOf(slots[at + 1]!);
+    if (position + 2 * cacheLineBytes >= bytes.length) continue;
+    sum |= bytes[position]! | bytes[position + cacheLineBytes]! | bytes[position + 2 * cacheLineBytes]!;
+  }
+  touched[0] = sum;
+}
+
+export function hasSomePrefix(bytes: Buffer, start: number, end: number, prefixes: readonly Buffer[]): boolean {
+  for (const prefix of prefixes) if (hasPrefixAt(bytes, start, end, prefix)) return true;
+  return false;
 }
 
 export function hasPrefixAt(bytes: Buffer, start: number, end: number, prefix: Buffer): boolean {

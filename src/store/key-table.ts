@@ -60,11 +60,6 @@ export class KeyTable {
   #slotBytes = 0;
   /** Holds the old slots of a segment while it is split. The array never shrinks. */
   #scratch = new Int32Array(0);
-  /**
-   * The method `touch` reads memory only to prefetch it. It stores a dummy result here, so that the compiler cannot
-   * remove those reads.
-   */
-  readonly #touched = new Int32Array(1);
   readonly #share: Share | undefined;
   /** Whether `show` has published this hash table to other threads, which must then be told of each new segment. */
   #isShown = false;
@@ -84,17 +79,6 @@ export class KeyTable {
   /** Returns the slots of the segment to which the hash belongs. */
   slotsOf(hash: number): Int32Array {
     return this.#segmentOf(hash).slots;
-  }
-
-  /** Reads the first slot of each hash, to load it into the processor's cache. */
-  touch(hashes: Int32Array, count: number): void {
-    let sum = 0;
-    for (let i = 0; i < count; i += 1) {
-      const hash = hashes[i]!;
-      const { slots } = this.#segmentOf(hash);
-      sum |= slots[(hash << 1) & (slots.length - 1)]!;
-    }
-    this.#touched[0] = sum;
   }
 
   /** Returns the address of the entry for the key `bytes[start, end)`, or 0 if the hash table does not have the key. */

@@ -1,5 +1,6 @@
 import { receiveMessageOnPort } from 'node:worker_threads';
-import { Chunk, copyBytes, granuleBytes } from './chunk-arena.ts';
+import { copyBytes } from '../runtime/copy-bytes.ts';
+import { Chunk, granuleBytes } from './chunk-arena.ts';
 import { EntryCursor } from './entry-layout.ts';
 import { type KeyHash, keyHash } from './key-hash.ts';
 import { type EntryPlaces, type HashSlots, type KeyRun, keyStates } from './key-run.ts';

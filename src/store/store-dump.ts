@@ -1,4 +1,5 @@
-import { Chunk, copyBytes, granuleBytes } from './chunk-arena.ts';
+import { copyBytes } from '../runtime/copy-bytes.ts';
+import { Chunk, granuleBytes } from './chunk-arena.ts';
 import { CopyCount } from './copies.ts';
 import type { Drops } from './drops.ts';
 import { type DumpPart, keyOrderName, keyOrderPieces } from './dump-parts.ts';

@@ -78,7 +78,7 @@ export interface Store {
   hashOf(buffer: Buffer, keyStart: number, keyEnd: number): number;
 
   /**
-   * Prefetches the hash table's slots for the first `count` hashes into the processor's cache, ahead of `put` and
+   * Prefetches the slots and entries of the first `count` hashes into the processor's cache, ahead of `put` and
    * `delete`. The cache misses overlap, which saves a fifth of the time of a replay.
    */
   touch(hashes: Int32Array, count: number): void;
@@ -298,7 +298,7 @@ export interface StoreMemory {
   readonly indexBytes: number;
 }
 
-export type { Memory } from './chunk-arena.ts';
+export type { Memory } from '../runtime/copy-bytes.ts';
 
 /** A value in the memory of the store. */
 export interface ValueView {

@@ -1,11 +1,12 @@
 import type { Socket } from 'node:net';
+import type { RecordRun } from '../../kafka/log.ts';
 import type { Access, Credentials } from '../../node/access.ts';
 import type { ClientTables, Need } from '../../node/tables.ts';
 import type { Clock } from '../../runtime/clock.ts';
-import { BitacoraError, type ErrorCode, hasCode } from '../../runtime/errors.ts';
+import { asError, BitacoraError, type ErrorCode, hasCode } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { tokenOf } from '../../runtime/logins/logins.ts';
-import { isTracing, tracedCall } from '../../runtime/tracing.ts';
+import { isTracing, startRequest, tracedCall } from '../../runtime/tracing.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { Activity, Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { PlainWrite, TableApi } from '../../table/api/table-api.ts';
@@ -24,10 +25,10 @@ import { Pending } from './pending.ts';
 import { ReadRuns } from './read-runs.ts';
 import { ReplyWriter } from './reply-writer.ts';
 import { ProtocolError, type RequestLimits, RequestReader } from './request-reader.ts';
-import { ErrorReply, type Reply, type Version } from './resp.ts';
+import { ErrorReply, encodeReply, type Reply, type Version } from './resp.ts';
 import type { Session } from './session.ts';
 import type { Shared } from './shared.ts';
-import { type Change, keyHashOf, SideBySide } from './side-by-side.ts';
+import { keyHashOf, SideBySide } from './side-by-side.ts';
 import type { Tracking } from './tracking.ts';
 
 export interface ConnectionOptions {
@@ -61,6 +62,8 @@ const commandsAtOnceMax = 200;
 const commandsAtOnceMsMax = 20;
 /** Clients connect, clean up and check a node's health with these commands, so they do not wait for working memory. */
 const neverSlowed = new Set(['auth', 'client', 'hello', 'info', 'ping', 'quit', 'select', 'unwatch']);
+
+const setCommand = findCommand('set')!;
 
 /** The first word of the error reply for each code, which tells clients what to do. All other codes get ERR. */
 const errorPrefixes: Partial<Record<ErrorCode, string>> = {
@@ -101,10 +104,10 @@ export class Connection implements Session {
   #isBusy = false;
   readonly #changes = new SideBySide(() => this.#endChanges());
   /**
-   * A batch of consecutive plain writes, such as `SET key value`. The batch is written in one call, before another
-   * command begins or `#pump` returns.
+   * Consecutive plain writes that the general parser has read. They are written in one call, before another command
+   * begins or `#pump` returns.
    */
-  #sets: { readonly writes: PlainWrite[]; readonly changes: Change[]; readonly writesMax: number } | undefined;
+  #sets: { readonly first: Served; readonly writes: PlainWrite[]; readonly writesMax: number } | undefined;
   /**
    * A request that has been parsed but not started. It waits until this connection's earlier write commands have
    * finished, or until the connection resumes after yielding to others.
@@ -278,11 +281,16 @@ export class Connection implements Session {
     }
   }
 
-  /** Whether the next reads have nothing to wait for or to join, so that they may be answered as a run. */
-  get #mayRunReads(): boolean {
+  /**
+   * Takes the run of plain reads or writes that comes next in the input, and returns whether there was one. Returns a
+   * promise if its replies have to be awaited.
+   */
+  #takeRun(): boolean | Promise<void> {
     const { queue, isWatching } = this.pending;
-    const isFree = this.#gate.isOpen && !this.#options.memory.isFull;
-    return isFree && this.#next === undefined && this.#changes.length === 0 && queue === undefined && !isWatching;
+    if (!this.#gate.isOpen || this.#options.memory.isFull || this.#next !== undefined || queue !== undefined) {
+      return false;
+    }
+    return (this.#changes.length === 0 && !isWatching && this.#reads.answer()) || this.#setRun();
   }
 
   /**
@@ -321,10 +329,10 @@ export class Connection implements Session {
           this.#awaitTurn();
           break;
         }
-        const reading = this.#mayRunReads && this.#reads.answer();
-        if (reading !== false) {
+        const run = this.#takeRun();
+        if (run !== false) {
           this.#requestBeganMs = undefined;
-          if (reading !== true) this.#awaitReplies(reading);
+          if (run !== true) this.#awaitReplies(run);
           else if (this.#reader.isWithinRequest && this.#isTurnOver()) this.#awaitTurn();
           if (this.#isBusy) break;
           continue;
@@ -348,6 +356,7 @@ export class Connection implements Session {
         // A refused MULTI or WATCH would let the commands behind it run without their transaction.
         if (refusal !== undefined && !found?.command.isAtOnce && !neverSlowed.has(found?.command.name ?? '')) {
           this.tracking?.begins([]);
+          if (this.#sets !== undefined) this.#writeSets();
           this.#putInOrder(this.#notQueued(this.replyTo(refusal)));
           continue;
         }
@@ -373,6 +382,7 @@ export class Connection implements Session {
         }
       }
     } catch (error) {
+      if (this.#sets !== undefined) this.#writeSets();
       this.#refuse(error);
     }
     if (this.#sets !== undefined) this.#writeSets();
@@ -440,58 +450,86 @@ export class Connection implements Session {
   }
 
   #addChange(found: Served, key: number, request: readonly Buffer[], reply: Promise<Reply>): void {
-    const change = this.#changes.add(key, request);
+    this.#changes.add(key, bytesOf(request));
+    const change = this.#changes.begin();
     reply.then(
       (late) => this.#changes.end(change, late),
       (error: unknown) => this.#changes.end(change, this.#failureOf(found, request, error)),
     );
   }
 
+  /** Returns how many plain writes may begin in one call. It is 0 if each command must be queued or counted. */
+  #writesAtOnce(): number {
+    const { access, tables } = this.#options;
+    if (this.pending.queue !== undefined || access?.limitsRequests(this.#credentials)) return 0;
+    return tables.named(undefined, 'nothing').writes.atOnceMax;
+  }
+
+  /** Begins the commands `SET key value` that come next in the input, as one run. Returns whether there were any. */
+  #setRun(): boolean {
+    let left: number | undefined;
+    const run = this.#reader.takeSets((bytes, keyStart, keyEnd, valueBytes) => {
+      const key = keyHashOf(bytes, keyStart, keyEnd);
+      if (left === undefined && this.#sets !== undefined) this.#writeSets();
+      left ??= this.#writesAtOnce();
+      if (left === 0 || !this.#fits(key)) return false;
+      left -= 1;
+      this.#changes.add(key, keyEnd - keyStart + valueBytes);
+      return true;
+    });
+    if (run === undefined) return false;
+    this.#options.counts[setCommand.index]! += run.length;
+    this.#submit(setCommand, run);
+    return true;
+  }
+
   /**
-   * Adds a plain write, such as `SET key value`, to the batch in `#sets`. Returns false if the command cannot be
-   * batched and must run by itself.
+   * Adds a plain write that the general parser has read, such as `SETEX`, to the list in `#sets`. Returns false if the
+   * command must run by itself.
    */
-  #addSet({ command, index, plainWriteOf }: Served, key: number, args: readonly Buffer[]): boolean {
-    if (plainWriteOf === undefined || this.pending.queue !== undefined || isTracing()) return false;
-    if (this.#sets !== undefined && this.#sets.writes.length >= this.#sets.writesMax) return false;
-    if (this.#sets === undefined && this.#options.access?.limitsRequests(this.#credentials)) return false;
+  #addSet(found: Served, key: number, args: readonly Buffer[]): boolean {
+    const { command, index, plainWriteOf } = found;
+    if (plainWriteOf === undefined) return false;
+    const writesMax = this.#sets?.writesMax ?? this.#writesAtOnce();
+    if ((this.#sets?.writes.length ?? 0) >= writesMax) return false;
     const isWhole = this.#reader.excess === undefined && fits(command, args);
     const write = isWhole ? plainWriteOf(args, this.#options.shared.clock) : undefined;
     if (write === undefined) return false;
     this.#options.counts[index]! += 1;
-    this.#sets ??= {
-      writes: [],
-      changes: [],
-      writesMax: this.#options.tables.named(undefined, 'nothing').writes.atOnceMax,
-    };
+    this.#sets ??= { first: found, writes: [], writesMax };
     this.#sets.writes.push(write);
-    this.#sets.changes.push(this.#changes.add(key, args));
+    this.#changes.add(key, bytesOf(args));
     return true;
   }
 
   #writeSets(): void {
-    const { writes, changes } = this.#sets!;
+    const { first, writes } = this.#sets!;
     this.#sets = undefined;
-    const end = (outcome: object, place = 0): void => {
-      this.#changes.end(changes[place]!, outcome instanceof Error ? this.replyTo(outcome) : ok);
+    this.#submit(first, writes);
+  }
+
+  /** Begins the writes whose keys were last added to `#changes`. If they are traced, they share one span. */
+  #submit({ command }: Served, writes: readonly PlainWrite[] | RecordRun): void {
+    const change = this.#changes.begin();
+    const span = startRequest(`redis ${command.name}`, {});
+    const end = (outcome: unknown, place: number, count: number): void => {
+      this.#changes.end(change, outcome instanceof Error ? this.replyTo(outcome) : ok, place, count);
+      if (change.left === 0) span?.end({}, change.reply !== ok || change.exceptions !== undefined);
     };
-    const fail = (error: unknown): void => {
-      const reply = this.replyTo(error);
-      for (const change of changes) this.#changes.end(change, reply);
-    };
+    let table: TableApi;
     try {
-      const table = this.#tableFor('write');
+      table = this.#tableFor('write');
       this.tracking?.begins([]);
-      // With keys by value, `setEach` plans even a lone put in fewer steps.
-      if (writes.length === 1 && !table.facts.hasKeysByValue) table.writes.start(writes[0]!, 'applied', end);
-      else table.writes.setEach(writes, 'applied').then((outcomes) => outcomes.forEach(end), fail);
     } catch (error) {
-      fail(error);
+      end(asError(error), 0, writes.length);
+      return;
     }
+    if (span === undefined) table.writes.submit(writes, 'applied', end);
+    else span.run(() => table.writes.submit(writes, 'applied', end));
   }
 
   #endChanges(): void {
-    this.#changes.takeReplies((reply) => this.#put(reply));
+    this.#changes.takeReplies((reply, count) => this.#replies.putText(encodeReply(reply, this.version).repeat(count)));
     if (this.#changes.length === 0) this.notify();
     this.#pump();
   }
@@ -636,4 +674,10 @@ export class Connection implements Session {
     const requestBytes = this.#reader.heldBytes + this.#changes.bytes + this.pending.bytes;
     this.#held.resize(socket.destroyed ? 0 : requestBytes + socket.writableLength);
   }
+}
+
+function bytesOf(args: readonly Buffer[]): number {
+  let bytes = 0;
+  for (const { length } of args) bytes += length;
+  return bytes;
 }

@@ -1,6 +1,7 @@
 import { KeyRun, keyStates } from '../../store/key-run.ts';
 import { keyBytesMax } from '../../table/key-limits.ts';
 import { hashType } from './data/hash-record.ts';
+import { asterisk, incomplete, Lines, other } from './lines.ts';
 import type { ReplyWriter } from './reply-writer.ts';
 import type { Version } from './resp.ts';
 
@@ -9,14 +10,7 @@ export const runKeysMax = 1_024;
 /** A run's replies end after this many bytes of values. An MGET with more takes the general way. */
 export const runBytesMax = 1024 * 1024;
 const commandKeysMax = 4_096;
-const digitsMax = 5;
-const lowerCase = 0x20;
-const [asterisk, dollar, carriageReturn, lineFeed, zero] = [0x2a, 0x24, 0x0d, 0x0a, 0x30];
-const [letterM, letterG, letterE, letterT] = [0x6d, 0x67, 0x65, 0x74];
 const { found, absent, unusual } = keyStates;
-
-/** The results of parsing that are no place in the input. */
-const [other, incomplete] = [-1, -2];
 
 /**
  * The GETs and MGETs at the start of some input, as a run of keys. Whatever is unusual ends the run, and is left to the
@@ -32,7 +26,7 @@ export class ReadCommands {
   readonly keyEnds = new Int32Array(runKeysMax);
   /** Has 1 for each MGET, and 0 for each GET. */
   readonly areMany = new Uint8Array(runKeysMax);
-  #number = 0;
+  readonly #lines = new Lines();
 
   /** Parses commands from `bytes[start, end)` until they have `keysMax` keys. No key is longer than `lengthMax`. */
   parse(bytes: Buffer, start: number, end: number, keysMax = runKeysMax, lengthMax = keyBytesMax): void {
@@ -127,51 +121,20 @@ export class ReadCommands {
 
   /** Adds the keys of the command at `start` to the run, and returns its end. */
   #command(bytes: Buffer, start: number, end: number, lengthMax: number): number {
-    let at = this.#line(bytes, start, end, asterisk);
-    const count = this.#number - 1;
-    if (at >= 0) at = count < 1 || count > commandKeysMax ? other : this.#line(bytes, at, end, dollar);
+    const lines = this.#lines;
+    let at = lines.line(bytes, start, end, asterisk);
+    const count = lines.number - 1;
+    if (at >= 0 && (count < 1 || count > commandKeysMax)) return other;
+    at = lines.argument(bytes, at, end, 'mget'.length);
     if (at < 0) return at;
-    const isMany = this.#number === 4;
-    if (!isMany && (this.#number !== 3 || count > 1)) return other;
-    if (at + this.#number + 2 > end) return incomplete;
-    if (isMany && (bytes[at++]! | lowerCase) !== letterM) return other;
-    const isGet =
-      (bytes[at]! | lowerCase) === letterG &&
-      (bytes[at + 1]! | lowerCase) === letterE &&
-      (bytes[at + 2]! | lowerCase) === letterT;
-    if (!isGet || !isLineEnd(bytes, at + 3)) return other;
-    at += 5;
+    const isMany = lines.isWord(bytes, at, 'mget');
+    if (!isMany && !(count === 1 && lines.isWord(bytes, at, 'get'))) return other;
     for (let i = 0; i < count; i += 1) {
-      at = this.#line(bytes, at, end, dollar);
-      if (at < 0) return at;
-      const keyEnd = at + this.#number;
-      if (keyEnd === at || this.#number > lengthMax) return other;
-      if (keyEnd + 2 > end) return incomplete;
-      if (!isLineEnd(bytes, keyEnd)) return other;
-      this.keys.add(at, keyEnd);
-      at = keyEnd + 2;
+      at = lines.argument(bytes, at, end, lengthMax);
+      if (at < 0 || lines.number === 0) return at < 0 ? at : other;
+      this.keys.add(at - 2 - lines.number, at - 2);
     }
     this.areMany[this.count] = Number(isMany);
     return at;
   }
-
-  /** Reads a line such as `$12` into `#number`, and returns its end. */
-  #line(bytes: Buffer, start: number, end: number, type: number): number {
-    if (start === end) return incomplete;
-    if (bytes[start] !== type) return other;
-    let number = 0;
-    let at = start + 1;
-    for (; at < end && bytes[at] !== carriageReturn; at += 1) {
-      const digit = bytes[at]! - zero;
-      if (digit < 0 || digit > 9 || at - start > digitsMax) return other;
-      number = number * 10 + digit;
-    }
-    if (at + 2 > end) return incomplete;
-    this.#number = number;
-    return bytes[at + 1] === lineFeed ? at + 2 : other;
-  }
-}
-
-function isLineEnd(bytes: Buffer, at: number): boolean {
-  return bytes[at] === carriageReturn && bytes[at + 1] === lineFeed;
 }

@@ -1,5 +1,7 @@
+import { RecordRun } from '../../kafka/log.ts';
 import { keyBytesMax } from '../../table/key-limits.ts';
 import { wordsOf } from './inline.ts';
+import { asterisk, dollar, Lines } from './lines.ts';
 import type { ReadCommands } from './read-commands.ts';
 
 /** The client has sent bytes that are not a request. Nothing after them can be parsed. */
@@ -35,8 +37,7 @@ const http = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE) (\/|\*|https?:)| H
 const nameBytesMax = 128;
 /** A `#bounds` array longer than this is dropped after its request, so that an idle connection keeps little memory. */
 const boundsKept = 16;
-const asterisk = 0x2a;
-const dollar = 0x24;
+const lines = new Lines();
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const zero = 0x30;
@@ -203,6 +204,32 @@ export class RequestReader {
     const { argumentBytesMax, requestBytesMax } = this.#limits;
     const end = this.#missing > 0 ? this.#at : Math.min(this.#end, this.#at + requestBytesMax);
     commands.parse(this.#input, this.#at, end, keysMax, Math.min(argumentBytesMax, keyBytesMax));
+  }
+
+  /**
+   * Takes the plain `SET key value` commands that come next, for as long as `takes` accepts their keys. Returns them
+   * as a run, or undefined if there is none.
+   */
+  takeSets(
+    takes: (bytes: Buffer, keyStart: number, keyEnd: number, valueBytes: number) => boolean,
+  ): RecordRun | undefined {
+    const { argumentBytesMax, requestBytesMax } = this.#limits;
+    const input = this.#input;
+    let run: RecordRun | undefined;
+    while (this.#missing === 0) {
+      const end = Math.min(this.#end, this.#at + requestBytesMax);
+      const first = lines.line(input, this.#at, end, asterisk);
+      const second = lines.number === 3 ? lines.argument(input, first, end, 'set'.length) : -1;
+      const third =
+        second >= 0 && lines.isWord(input, second, 'set') ? lines.argument(input, second, end, argumentBytesMax) : -1;
+      const keyStart = third - 2 - lines.number;
+      const after = lines.argument(input, third, end, argumentBytesMax);
+      if (after < 0 || !takes(input, keyStart, third - 2, lines.number)) break;
+      run ??= new RecordRun(input);
+      run.add(keyStart, third - 2, after - 2 - lines.number, after - 2);
+      this.skip(after - this.#at);
+    }
+    return run;
   }
 
   /** Takes this many bytes of whole requests, which `peekReads` has found. */

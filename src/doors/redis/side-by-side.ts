@@ -1,16 +1,18 @@
 import type { Reply } from './resp.ts';
 
-const changesMax = 1_000;
+const writesMax = 1_000;
 const changesBytesMax = 4 * 1024 * 1024;
 
+/** Consecutive write commands that have begun together, or a finished reply that waits for earlier ones. */
 export interface Change {
-  /**
-   * The hash of the key that this write command changes. It is undefined if the item is only a finished reply, which
-   * waits in the queue for the replies to earlier commands.
-   */
-  readonly key: number | undefined;
+  /** The hash of each command's key. */
+  readonly keys: readonly number[];
   readonly bytes: number;
+  /** The number of commands that are still running. */
+  left: number;
+  /** The reply of all commands but those in `exceptions`. */
   reply: Reply | undefined;
+  exceptions: Map<number, Reply> | undefined;
 }
 
 /**
@@ -20,9 +22,14 @@ export interface Change {
 export class SideBySide {
   /** The total size of the arguments of the write commands that are running. */
   bytes = 0;
+  /** The number of commands whose replies have not been taken. */
+  length = 0;
   #changes: Change[] = [];
-  /** The keys of the changes. It may lack that of the first, so that a lone write needs no entry. */
+  /** The keys of the commands, except for `#firstKey`. So a lone write needs no entry. */
   readonly #keys = new Set<number>();
+  #firstKey: number | undefined;
+  #added: number[] = [];
+  #addedBytes = 0;
   readonly #onEnded: () => void;
   #isWoken = false;
 
@@ -34,35 +41,47 @@ export class SideBySide {
     this.#onEnded = onEnded;
   }
 
-  get length(): number {
-    return this.#changes.length;
-  }
-
   /**
    * Returns whether a write to this key may start now. The queue must have no other write to the key, and must be
    * within its limits.
    */
   fits(key: number): boolean {
-    if (this.#changes[0]?.key === key || this.#keys.has(key)) return false;
-    return this.#changes.length < changesMax && this.bytes <= changesBytesMax;
+    return this.#firstKey !== key && !this.#keys.has(key) && this.length < writesMax && this.bytes <= changesBytesMax;
   }
 
-  add(key: number, args: readonly Buffer[]): Change {
-    let bytes = 0;
-    for (const { length } of args) bytes += length;
-    const change: Change = { key, bytes, reply: undefined };
-    if (this.#changes.length > 0) this.#keys.add(key);
-    this.#changes.push(change);
+  /** Adds a command to the change that the next `begin` returns. */
+  add(key: number, bytes: number): void {
+    if (this.length === 0) this.#firstKey = key;
+    else this.#keys.add(key);
+    this.#added.push(key);
+    this.#addedBytes += bytes;
     this.bytes += bytes;
+    this.length += 1;
+  }
+
+  begin(): Change {
+    const keys = this.#added;
+    const change = { keys, bytes: this.#addedBytes, left: keys.length, reply: undefined, exceptions: undefined };
+    this.#added = [];
+    this.#addedBytes = 0;
+    this.#changes.push(change);
     return change;
   }
 
   addReply(reply: Reply): void {
-    this.#changes.push({ key: undefined, bytes: 0, reply });
+    this.#changes.push({ keys: [], bytes: 0, left: 0, reply, exceptions: undefined });
+    this.length += 1;
   }
 
-  end(change: Change, reply: Reply): void {
-    change.reply = reply;
+  /** Gives `count` commands of the change their reply, from the index `place` on. */
+  end(change: Change, reply: Reply, place = 0, count = 1): void {
+    if (change.left === change.keys.length) change.reply = reply;
+    else if (reply !== change.reply) {
+      change.exceptions ??= new Map();
+      for (let i = place; i < place + count; i += 1) change.exceptions.set(i, reply);
+    }
+    change.left -= count;
+    if (change.left > 0) return;
     this.bytes -= change.bytes;
     if (this.#isWoken) return;
     this.#isWoken = true;
@@ -70,28 +89,34 @@ export class SideBySide {
   }
 
   /**
-   * Removes the finished replies from the front of the queue, and calls `put` with each in order. Stops at the first
-   * write that is still running.
+   * Removes the finished replies from the front of the queue, and calls `put` with each in order. `count` consecutive
+   * commands have that reply. It stops at the first change that is still running.
    */
-  takeReplies(put: (reply: Reply) => void): void {
+  takeReplies(put: (reply: Reply, count: number) => void): void {
     const changes = this.#changes;
     this.#isWoken = false;
     let ended = 0;
-    while (ended < changes.length && changes[ended]!.reply !== undefined) put(changes[ended++]!.reply!);
+    for (; ended < changes.length && changes[ended]!.left === 0; ended += 1) {
+      const { keys, reply, exceptions } = changes[ended]!;
+      this.length -= Math.max(1, keys.length);
+      if (exceptions === undefined) put(reply as Reply, Math.max(1, keys.length));
+      else for (const i of keys.keys()) put(exceptions.get(i) ?? (reply as Reply), 1);
+    }
+    if (ended > 0) this.#firstKey = undefined;
     if (ended === changes.length) {
       this.#changes = [];
       if (this.#keys.size > 0) this.#keys.clear();
-    } else for (const { key } of changes.splice(0, ended)) if (key !== undefined) this.#keys.delete(key);
+    } else for (const { keys } of changes.splice(0, ended)) for (const key of keys) this.#keys.delete(key);
   }
 }
 
 /**
- * Hashes a key to a small integer, which is cheaper to keep than a string. A connection compares the hashes to detect
- * pipelined writes to the same key, which must run in order. A collision is harmless: it only makes writes to two
- * different keys run one after the other.
+ * Hashes the key `bytes[start, end)` to a small integer, which is cheaper to keep than a string. A connection compares
+ * the hashes to detect pipelined writes to the same key, which must run in order. A collision is harmless: it only
+ * makes writes to two different keys run one after the other.
  */
-export function keyHashOf(key: Buffer): number {
+export function keyHashOf(bytes: Buffer, start = 0, end = bytes.length): number {
   let hash = 0;
-  for (let i = 0; i < key.length; i += 1) hash = (Math.imul(hash, 31) + key[i]!) | 0;
+  for (let i = start; i < end; i += 1) hash = (Math.imul(hash, 31) + bytes[i]!) | 0;
   return hash & 0x3fff_ffff;
 }

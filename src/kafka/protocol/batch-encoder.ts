@@ -1,4 +1,6 @@
+import { copyBytes, type Memory, memoryOf } from '../../runtime/copy-bytes.ts';
 import { batchHeaderBytes, sealBatch } from './record-batch.ts';
+import { RecordRun } from './record-run.ts';
 
 /** The headers of a record as Kafka has them: a name may be repeated, and a value may be null. */
 export type HeaderList = readonly (readonly [name: string, value: Buffer | null])[];
@@ -14,6 +16,9 @@ export interface EncodableRecord {
   /** Kafka ignores this timestamp if the topic has message.timestamp.type=LogAppendTime. */
   readonly timestampMs: number;
 }
+
+/** One record of a batch, or several. */
+export type BatchItem = EncodableRecord | RecordRun;
 
 /**
  * The producer's id, epoch and sequence number in a batch. The broker uses them to detect a duplicate batch (KIP-98).
@@ -39,10 +44,11 @@ const headerOverheadBytes = 10;
  */
 export class BatchEncoder {
   #buffer = Buffer.allocUnsafeSlow(firstBytes);
+  #memory: Memory | undefined;
   #usedBytes = 0;
 
   /** Encodes a batch of at least one record. The result is valid until the next call. */
-  encode(records: readonly EncodableRecord[], producer: BatchProducer): Buffer {
+  encode(records: readonly BatchItem[], producer: BatchProducer): Buffer {
     this.clear();
     return this.add(records, producer);
   }
@@ -56,7 +62,7 @@ export class BatchEncoder {
    * Encodes a batch of at least one record without overwriting earlier batches. The result is valid until `clear` or
    * `encode` is called.
    */
-  add(records: readonly EncodableRecord[], producer: BatchProducer): Buffer {
+  add(records: readonly BatchItem[], producer: BatchProducer): Buffer {
     const bytesMax = batchHeaderBytes + recordsBytesMax(records);
     if (this.#buffer.length - this.#usedBytes < bytesMax) {
       this.#buffer = Buffer.allocUnsafeSlow(Math.max(bytesMax, this.#buffer.length * 2));
@@ -67,11 +73,17 @@ export class BatchEncoder {
     const baseTimestampMs = records[0]!.timestampMs;
     let maxTimestampMs = baseTimestampMs;
     let at = start + batchHeaderBytes;
-    for (let index = 0; index < records.length; index += 1) {
-      const record = records[index]!;
+    let index = 0;
+    for (const record of records) {
       const { timestampMs } = record;
       if (timestampMs > maxTimestampMs) maxTimestampMs = timestampMs;
       const timestampDelta = zigzag(timestampMs - baseTimestampMs);
+      if (record instanceof RecordRun) {
+        if (this.#memory?.bytes !== buffer) this.#memory = memoryOf(buffer);
+        at = writeRun(this.#memory, record, timestampDelta, index, at);
+        index += record.length;
+        continue;
+      }
       at = writeUvarint(buffer, zigzag(recordBytes(record, timestampDelta, index)), at);
       buffer[at] = 0;
       at = writeUvarint(buffer, timestampDelta, at + 1);
@@ -79,12 +91,13 @@ export class BatchEncoder {
       at = writeNullable(buffer, record.key, at);
       at = writeNullable(buffer, record.value, at);
       at = record.headers === undefined ? writeUvarint(buffer, 0, at) : writeHeaders(buffer, record.headers, at);
+      index += 1;
     }
     const batch = buffer.subarray(start, at);
     sealBatch(batch, producer, {
       codecId: 0,
-      count: records.length,
-      lastOffsetDelta: records.length - 1,
+      count: index,
+      lastOffsetDelta: index - 1,
       baseTimestampMs,
       maxTimestampMs,
     });
@@ -93,14 +106,46 @@ export class BatchEncoder {
   }
 }
 
-export function recordsBytesMax(records: readonly EncodableRecord[]): number {
+/** Writes the records of a run. `firstIndex` is the position of its first record in the batch. */
+function writeRun(to: Memory, run: RecordRun, timestampDelta: number, firstIndex: number, start: number): number {
+  const { bytes: buffer } = to;
+  const { bounds } = run;
+  const from = memoryOf(run.bytes).view;
+  const fixedBytes = 2 + uvarintBytes(timestampDelta);
+  let at = start;
+  for (let i = 0, index = 2 * firstIndex; i < bounds.length; i += 4, index += 2) {
+    const keyLength = bounds[i + 1]! - bounds[i]!;
+    const valueLength = bounds[i + 3]! - bounds[i + 2]!;
+    const lengthBytes = uvarintBytes(index) + uvarintBytes(2 * keyLength) + uvarintBytes(2 * valueLength);
+    at = writeUvarint(buffer, 2 * (fixedBytes + lengthBytes + keyLength + valueLength), at);
+    buffer[at] = 0;
+    at = writeUvarint(buffer, index, writeUvarint(buffer, timestampDelta, at + 1));
+    at = writeUvarint(buffer, 2 * keyLength, at);
+    copyBytes(to, at, from, bounds[i]!, keyLength);
+    at = writeUvarint(buffer, 2 * valueLength, at + keyLength);
+    copyBytes(to, at, from, bounds[i + 2]!, valueLength);
+    buffer[at + valueLength] = 0;
+    at += valueLength + 1;
+  }
+  return at;
+}
+
+export function recordCountOf(items: readonly BatchItem[]): number {
+  let count = 0;
+  for (const item of items) count += item instanceof RecordRun ? item.length : 1;
+  return count;
+}
+
+export function recordsBytesMax(records: readonly BatchItem[]): number {
   let bytes = 0;
   for (let index = 0; index < records.length; index += 1) bytes += recordBytesMax(records[index]!);
   return bytes;
 }
 
-/** Returns the most bytes that the record can take in a batch. */
-export function recordBytesMax({ key, value, headers }: EncodableRecord): number {
+/** Returns the most bytes that the record, or all records of the run, can take in a batch. */
+export function recordBytesMax(item: BatchItem): number {
+  if (item instanceof RecordRun) return item.length * recordOverheadBytes + item.contentBytes;
+  const { key, value, headers } = item;
   let bytes = recordOverheadBytes + (key === null ? 0 : key.length) + (value === null ? 0 : value.length);
   if (headers !== undefined) {
     for (const [name, content] of headers) {
@@ -166,6 +211,7 @@ export function zigzag(value: number): number {
 }
 
 export function uvarintBytes(value: number): number {
+  if (value < 0x4000) return value < 0x80 ? 1 : 2;
   let bytes = 1;
   for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 128)) bytes += 1;
   return bytes;
@@ -175,9 +221,9 @@ export function writeUvarint(buffer: Buffer, value: number, start: number): numb
   let at = start;
   let rest = value;
   while (rest >= 0x80) {
-    buffer[at] = (rest % 128) | 0x80;
+    buffer[at] = (rest & 0x7f) | 0x80;
     at += 1;
-    rest = Math.floor(rest / 128);
+    rest = rest <= 0x7fff_ffff ? rest >> 7 : Math.floor(rest / 128);
   }
   buffer[at] = rest;
   return at + 1;

@@ -1,5 +1,6 @@
 import type { BitacoraError } from '../../runtime/errors.ts';
 import { recordBytesMax } from '../protocol/batch-encoder.ts';
+import { RecordRun } from '../protocol/record-run.ts';
 import type { AppendedBatch, Batch, BatchRoom, Composer, KeyedRecord, QueuedWrite } from './batch.ts';
 
 export interface AppendRecord extends KeyedRecord {
@@ -14,56 +15,75 @@ export interface Appended {
 
 /**
  * A callback for the outcome of an append. It may be called before the call that began the append has returned. It must
- * not throw.
+ * not throw. For a run, the outcome is that of `count` records from the index `from` on, and has the last one's offset.
+ * A run usually has one outcome for all.
  */
-export type OnAppended = (outcome: Appended | BitacoraError) => void;
+export type OnAppended = (outcome: Appended | BitacoraError, from: number, count: number) => void;
 
 const composer: Composer<Append> = { begin: (room) => new AppendBatch(room) };
 
-/** An unconditional write of one record. */
+/** An unconditional write of one record, or of a run of independent ones. */
 export class Append implements QueuedWrite {
   readonly composer = composer;
-  readonly record: AppendRecord;
+  readonly records: AppendRecord | RecordRun;
+  readonly count: number;
   readonly bytes: number;
   readonly deadlineMs: number;
   state: QueuedWrite['state'] = 'queued';
   appended: Appended | undefined;
   readonly #onSettled: OnAppended;
+  readonly #from: number;
 
-  constructor(record: AppendRecord, deadlineMs: number, onSettled: OnAppended) {
-    this.record = record;
-    this.bytes = recordBytesMax(record);
+  constructor(records: AppendRecord | RecordRun, deadlineMs: number, onSettled: OnAppended, from = 0) {
+    this.records = records;
+    this.count = records instanceof RecordRun ? records.length : 1;
+    this.bytes = recordBytesMax(records);
     this.deadlineMs = deadlineMs;
     this.#onSettled = onSettled;
+    this.#from = from;
   }
 
   settle(error?: BitacoraError): void {
-    this.#onSettled(error ?? this.appended!);
+    this.#onSettled(error ?? this.appended!, this.#from, this.count);
+  }
+
+  halves(): readonly [Append, Append] | undefined {
+    const { records, count } = this;
+    if (!(records instanceof RecordRun) || count < 2) return undefined;
+    const part = (from: number, to: number): Append => {
+      const run = records.pick(Array.from({ length: to - from }, (_, i) => from + i));
+      return new Append(run, this.deadlineMs, this.#onSettled, this.#from + from);
+    };
+    return [part(0, count >> 1), part(count >> 1, count)];
   }
 }
 
 class AppendBatch implements Batch<Append> {
-  readonly records: AppendRecord[] = [];
+  readonly records: (AppendRecord | RecordRun)[] = [];
   readonly #room: BatchRoom;
   #bytes = 0;
+  #count = 0;
 
   constructor(room: BatchRoom) {
     this.#room = room;
   }
 
-  add({ record, bytes }: Append): 'added' | 'full' {
-    const { length } = this.records;
+  add({ records, bytes, count }: Append): 'added' | 'full' {
     this.#bytes += bytes;
-    if (length > 0 && (this.#bytes > this.#room.bytesMax || length >= this.#room.recordsMax)) return 'full';
-    this.records.push(record);
+    this.#count += count;
+    const isFull = this.#bytes > this.#room.bytesMax || this.#count > this.#room.recordsMax;
+    if (isFull && this.records.length > 0) return 'full';
+    this.records.push(records);
     return 'added';
   }
 
   finish(writes: readonly Append[], batch: AppendedBatch | undefined): undefined {
     const { baseOffset, logAppendTimeMs } = batch!;
-    for (let i = 0; i < writes.length; i += 1) {
-      const { partition, timestampMs } = writes[i]!.record;
-      writes[i]!.appended = { partition, offset: baseOffset + i, timestampMs: logAppendTimeMs ?? timestampMs };
+    let offset = baseOffset - 1;
+    for (const write of writes) {
+      const { partition, timestampMs } = write.records;
+      offset += write.count;
+      write.appended = { partition, offset, timestampMs: logAppendTimeMs ?? timestampMs };
     }
   }
 }

@@ -1,5 +1,6 @@
 import type { BitacoraError } from '../../runtime/errors.ts';
 import type { EncodableRecord } from '../protocol/batch-encoder.ts';
+import type { RecordRun } from '../protocol/record-run.ts';
 
 /** The outcome of one attempt to append a batch. */
 export type SendOutcome =
@@ -30,7 +31,7 @@ export interface BatchSender {
    * Sends a batch once. After a failure, the *same* batch may be sent again: Kafka appends it at most once (KIP-98),
    * unless `forget` was called in between.
    */
-  send(batch: readonly KeyedRecord[]): Promise<SendOutcome>;
+  send(batch: readonly (KeyedRecord | RecordRun)[]): Promise<SendOutcome>;
   /**
    * Call this after giving up on a batch whose outcome is unknown. Otherwise Kafka could mistake the next batch for a
    * retry of that one.
@@ -44,6 +45,8 @@ export interface BatchSender {
  */
 export interface QueuedWrite {
   readonly composer: Composer;
+  /** The number of independent writes that this one stands for, if that is not 1. */
+  readonly count?: number;
   /** The bytes of memory that the write holds while it waits. */
   readonly bytes: number;
   /** When the write must have settled, by the monotonic clock. */
@@ -55,6 +58,11 @@ export interface QueuedWrite {
    * has already stored the result.
    */
   settle(error?: BitacoraError): void;
+  /**
+   * Returns two writes that replace this one, with the same bytes in all. Only a write of independent records has them,
+   * so that Kafka's refusal of one record fails no other.
+   */
+  halves?(): readonly [QueuedWrite, QueuedWrite] | undefined;
 }
 
 /**
@@ -88,7 +96,7 @@ export interface BatchRoom {
 export type Exceptions<Write> = ReadonlyMap<Write, BitacoraError | 'again'> | undefined;
 
 export interface Batch<Write extends QueuedWrite = QueuedWrite> {
-  readonly records: readonly KeyedRecord[];
+  readonly records: readonly (KeyedRecord | RecordRun)[];
   /** The sender of this batch. Without one, the queue sends the batch as an ordinary producer. */
   readonly sender?: BatchSender | undefined;
   /**

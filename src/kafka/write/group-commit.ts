@@ -1,7 +1,8 @@
 import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, outcomeUnknown } from '../../runtime/errors.ts';
+import { invariant } from '../../runtime/invariant.ts';
 import { Throttled } from '../connection/throttles.ts';
-import { recordBytesMax, recordsBytesMax } from '../protocol/batch-encoder.ts';
+import { recordBytesMax, recordCountOf, recordsBytesMax } from '../protocol/batch-encoder.ts';
 import { Append, type Appended, type AppendRecord, type OnAppended } from './appends.ts';
 import type { AppendedBatch, Batch, BatchSender, Composer, QueuedWrite, SendOutcome } from './batch.ts';
 import { PendingWrites, type QueueBudget } from './pending-writes.ts';
@@ -34,6 +35,8 @@ export interface GroupCommitOptions {
    * no throttle.
    */
   readonly quotaError?: () => BitacoraError | undefined;
+  /** Hears of a bug that has ended a batch. */
+  readonly onBug?: (error: unknown) => void;
 }
 
 export interface GroupCommitStats {
@@ -87,6 +90,7 @@ export class GroupCommit {
   #appended = 0;
   #batches = 0;
   #isPumping = false;
+  #isSending = false;
   #pumping: Promise<void> | undefined;
   #failingSinceMs: number | undefined;
   #lastError: unknown;
@@ -134,6 +138,13 @@ export class GroupCommit {
   }
 
   submit(write: QueuedWrite): void {
+    const { batchBytesMax, batchRecordsMax, budget } = this.#options;
+    const isLarge = write.bytes > Math.min(batchBytesMax, budget.bytesMax) || (write.count ?? 1) > batchRecordsMax;
+    const halves = isLarge ? write.halves?.() : undefined;
+    if (halves !== undefined) {
+      for (const half of halves) this.submit(half);
+      return;
+    }
     const isRefused = this.#isDown() || this.#cannotWait(write);
     this.#writes.add(write, isRefused ? this.#unavailable() : undefined);
     if (!this.#isPumping && this.queued > 0) this.#pumping = this.#pump();
@@ -177,12 +188,17 @@ export class GroupCommit {
         continue;
       }
       const { batchBytesMax: bytesMax, batchRecordsMax: recordsMax } = this.#options;
-      const batch = composer.begin({ bytesMax, recordsMax });
-      const writing = this.#fill(batch, composer);
-      const isEmpty = writes.taken.length === 0;
-      if (!isEmpty) await this.#commit(batch, writing);
-      else if (wasEmpty) await this.#letOthersPass(composer);
-      wasEmpty = isEmpty;
+      let batch: Batch | undefined;
+      try {
+        batch = composer.begin({ bytesMax, recordsMax });
+        const writing = this.#fill(batch, composer);
+        const isEmpty = writes.taken.length === 0;
+        if (!isEmpty) await this.#commit(batch, writing);
+        else if (wasEmpty) await this.#letOthersPass(composer);
+        wasEmpty = isEmpty;
+      } catch (error) {
+        this.#giveUp(batch, error);
+      }
       if (gather !== undefined && this.queued < fewWrites) await gather();
       // The clients of the last batch now have their responses. After one more turn, their next writes can go too.
       if (gather !== undefined && this.queued > 0 && this.queued < fewWrites) await gather();
@@ -190,6 +206,34 @@ export class GroupCommit {
     if (this.queued > 0) writes.rejectQueued(this.#unavailable());
     writes.rest();
     this.#isPumping = false;
+  }
+
+  /**
+   * Fails all writes after a bug, such as a broken invariant. The sender forgets its identity, which ends an owner's
+   * epoch. Later writes begin anew.
+   */
+  #giveUp(batch: Batch | undefined, error: unknown): void {
+    const writes = this.#writes;
+    const refusal = new BitacoraError('log_unavailable', 'Nothing was written. See the log of the node.', {
+      cause: error,
+    });
+    this.#options.onBug?.(error);
+    this.#splitSizes.length = 0;
+    (batch?.sender ?? this.#sender).forget();
+    batch?.discard?.();
+    for (const write of [...writes.taken, ...writes.queue.splice(0)]) {
+      writes.settle(write, write.state === 'sent' ? outcomeUnknown() : refusal);
+    }
+  }
+
+  async #send(batch: Batch, sender: BatchSender): Promise<SendOutcome> {
+    invariant(!this.#isSending, 'one batch of a partition is in flight');
+    this.#isSending = true;
+    try {
+      return await sender.send(batch.records);
+    } finally {
+      this.#isSending = false;
+    }
   }
 
   /**
@@ -252,8 +296,8 @@ export class GroupCommit {
     const { taken } = writes;
     if (writing.length === 0) return this.#finish(batch, undefined);
     const sender = batch.sender ?? this.#sender;
-    for (const write of writing) write.state = 'sent';
-    let outcome = await sender.send(batch.records);
+    writes.markSent(writing);
+    let outcome = await this.#send(batch, sender);
     if (outcome.kind === 'unknown') outcome = await this.#repeat(batch, sender, outcome);
     if (outcome.kind === 'appended') return this.#finish(batch, outcome);
     batch.discard?.();
@@ -267,6 +311,13 @@ export class GroupCommit {
       return outcome.error instanceof Throttled ? this.#awaitQuota(outcome.error) : this.#failed(outcome.error);
     }
     this.#recovered();
+    const halves =
+      outcome.retry === 'split' && taken.length === 1 && taken[0]!.state === 'sent' && taken[0]!.halves?.();
+    if (halves) {
+      this.#splitSizes.unshift(1, 1);
+      writes.taken = [];
+      return writes.putBack(halves);
+    }
     if (outcome.retry === 'split' && writing.length > 1) {
       this.#splitSizes.unshift(Math.ceil(taken.length / 2), Math.floor(taken.length / 2));
     } else {
@@ -285,7 +336,7 @@ export class GroupCommit {
     for (let error = unknown.error; ; ) {
       await this.#failed(error);
       if (this.#stopping.signal.aborted || !this.#writes.taken.some(({ state }) => state === 'sent')) return unknown;
-      const outcome = await sender.send(batch.records);
+      const outcome = await this.#send(batch, sender);
       if (outcome.kind === 'appended') return outcome;
       if (outcome.kind === 'rejected' && outcome.retry !== 'same') {
         this.#recovered();
@@ -301,9 +352,11 @@ export class GroupCommit {
     this.#recovered();
     if (appended !== undefined) {
       const refusal = this.#refusal;
-      if (refusal && batch.records.some((each) => recordBytesMax(each) >= refusal.bytes)) this.#refusal = undefined;
+      const isAsLarge = (each: Batch['records'][number]): boolean =>
+        recordBytesMax(each) / recordCountOf([each]) >= refusal!.bytes;
+      if (refusal && batch.records.some(isAsLarge)) this.#refusal = undefined;
       this.#batches += 1;
-      this.#appended += batch.records.length;
+      this.#appended += recordCountOf(batch.records);
     }
     const finished = batch.finish(taken, appended);
     const exceptions = finished instanceof Promise ? await finished : finished;

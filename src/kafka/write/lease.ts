@@ -1,7 +1,8 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { ageMsOf, type ClockReading, momentNow } from '../follow/age.ts';
-import type { BatchSender, KeyedRecord, SendOutcome } from './batch.ts';
+import { recordCountOf } from '../protocol/batch-encoder.ts';
+import type { Batch, BatchSender, SendOutcome } from './batch.ts';
 
 export interface LeaseOptions {
   readonly sender: BatchSender;
@@ -55,7 +56,7 @@ export class Lease implements BatchSender {
     return this.#ageMs < leaseMs / 2 ? undefined : this.#renewAhead();
   }
 
-  async send(batch: readonly KeyedRecord[]): Promise<SendOutcome> {
+  async send(batch: Batch['records']): Promise<SendOutcome> {
     const { sender, clock } = this.#options;
     try {
       const isJustRenewed = this.#renewedAt !== undefined && ageMsOf(this.#renewedAt, clock) < leaseMs / 2;
@@ -67,7 +68,7 @@ export class Lease implements BatchSender {
     const sentAt = momentNow(clock);
     const outcome = await sender.send(batch);
     if (outcome.kind === 'appended' && outcome.baseOffset === this.#end) {
-      this.#end += batch.length;
+      this.#end += recordCountOf(batch);
       this.#since = sentAt;
     }
     return outcome;

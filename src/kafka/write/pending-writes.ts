@@ -1,5 +1,6 @@
 import { type Clock, DeadlineTimer } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
+import { invariant } from '../../runtime/invariant.ts';
 import type { QueuedWrite } from './batch.ts';
 
 /** Limits the bytes of writes that wait or are in flight, for all partitions that share it. */
@@ -66,7 +67,7 @@ export class PendingWrites {
     write.state = 'settled';
     this.#options.budget.bytes -= write.bytes;
     if (error !== undefined && !uncounted.has(error.code)) {
-      this.failed[error.code === 'write_outcome_unknown' ? 'unknown' : 'refused'] += 1;
+      this.failed[error.code === 'write_outcome_unknown' ? 'unknown' : 'refused'] += write.count ?? 1;
     }
     write.settle(error);
   }
@@ -79,6 +80,15 @@ export class PendingWrites {
     const open = writes.filter(({ state }) => state !== 'settled');
     for (const write of open) write.state = 'queued';
     this.queue = [...open, ...this.queue];
+  }
+
+  /** Notes that the records of these writes are about to be sent. */
+  markSent(writes: readonly QueuedWrite[]): void {
+    for (const write of writes) {
+      // A write that has settled would settle again, and one that was sent would be appended twice.
+      invariant(write.state === 'queued', 'a write is sent only while it waits');
+      write.state = 'sent';
+    }
   }
 
   /** Fails the waiting writes that `concerns` selects, and by default all of them. */

@@ -4,7 +4,13 @@ import { apis } from '../connection/apis.ts';
 import type { Brokers } from '../connection/brokers.ts';
 import { Throttled } from '../connection/throttles.ts';
 import type { Compression } from '../options.ts';
-import { BatchEncoder, type BatchProducer, type EncodableRecord, recordsBytesMax } from '../protocol/batch-encoder.ts';
+import {
+  BatchEncoder,
+  type BatchItem,
+  type BatchProducer,
+  recordCountOf,
+  recordsBytesMax,
+} from '../protocol/batch-encoder.ts';
 import { KafkaError, type KafkaErrorName, kafkaErrorOf, kafkaErrors } from '../protocol/errors.ts';
 import { compressedBatch } from '../protocol/record-batch.ts';
 import type { AppendedBatch, SendOutcome } from './batch.ts';
@@ -103,7 +109,7 @@ export class PartitionWriter implements PlainSender {
     this.#identity = producer && { ...producer, nextSequence: 0 };
   }
 
-  send(batch: readonly EncodableRecord[]): Promise<SendOutcome> {
+  send(batch: readonly BatchItem[]): Promise<SendOutcome> {
     const identity = this.#identity;
     const lanes = this.#lanes;
     return identity && lanes ? this.#produce(lanes, identity, batch) : this.#prepareAndSend(batch);
@@ -125,7 +131,7 @@ export class PartitionWriter implements PlainSender {
     await (await this.#findLeader()).probe(topic, partition);
   }
 
-  async #prepareAndSend(batch: readonly EncodableRecord[]): Promise<SendOutcome> {
+  async #prepareAndSend(batch: readonly BatchItem[]): Promise<SendOutcome> {
     if (this.#identity === undefined && this.#options.producer !== undefined) {
       return {
         kind: 'rejected',
@@ -161,7 +167,7 @@ export class PartitionWriter implements PlainSender {
     return [this.#lanes, identity];
   }
 
-  #produce(lanes: ProduceLanes, identity: Identity, batch: readonly EncodableRecord[]): Promise<SendOutcome> {
+  #produce(lanes: ProduceLanes, identity: Identity, batch: readonly BatchItem[]): Promise<SendOutcome> {
     const { compression = 'none' } = this.#options;
     if (compression === 'none') return this.#handOver(lanes, identity, batch);
     const pack = async (): Promise<Packed> => {
@@ -180,7 +186,7 @@ export class PartitionWriter implements PlainSender {
   #handOver(
     lanes: ProduceLanes,
     identity: Identity,
-    batch: readonly EncodableRecord[],
+    batch: readonly BatchItem[],
     packed?: Packed,
   ): Promise<SendOutcome> {
     const { topic, partition, requestTimeoutMs: timeoutMs } = this.#options;
@@ -203,7 +209,7 @@ export class PartitionWriter implements PlainSender {
           if (outcome.kind === 'unknown') this.#mayRepeat = true;
           if (outcome.kind === 'appended') {
             this.#mayRepeat = false;
-            identity.nextSequence = sequenceAfter(producer.baseSequence, batch.length);
+            identity.nextSequence = sequenceAfter(producer.baseSequence, recordCountOf(batch));
             if (!isTimeUnclear) this.#options.onAppended?.(packed?.plain ?? bytes, outcome);
           }
           resolve(outcome);
@@ -293,6 +299,6 @@ function rejected(cause: KafkaError): BitacoraError {
   });
 }
 
-function latestTimestampMs(batch: readonly EncodableRecord[]): number {
+function latestTimestampMs(batch: readonly BatchItem[]): number {
   return batch.reduce((latest, { timestampMs }) => Math.max(latest, timestampMs), Number.NEGATIVE_INFINITY);
 }

@@ -1,22 +1,25 @@
 import { patchText } from '../../formats/edit.ts';
 import { valueReading } from '../../formats/format.ts';
+import { RecordRun } from '../../kafka/log.ts';
 import { asError, BitacoraError, knownError, orError } from '../../runtime/errors.ts';
+import { deferred } from '../../runtime/promises.ts';
 import { paced } from '../../runtime/turns.ts';
+import { hasSomePrefix } from '../../store/key-run.ts';
 import type { DirectPut, FoundRows, RowChange, RowRequest } from '../keys/keys.ts';
 import type { Key, Row } from '../keys/row.ts';
 import { ambiguous, type WritePlan } from '../keys/write-plan.ts';
-import { checkTakesWrites } from '../kind.ts';
 import type { Condition, Operation, OwnedWrite, RowTerms, WrittenRecord } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
-import { errorAsAnswer } from '../slices.ts';
-import { type Executed, type Wait, type WriteOutcome, type Written, writtenOf } from '../write/after-append.ts';
+import { asAnswer } from '../slices.ts';
+import { type Executed, type Wait, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
 import type { Reversion } from '../write/revert.ts';
 import { isFrom, type Revival, writtenSince } from '../write/revive.ts';
 import { checkHash, checkSchema, checkValueSize, checkWrittenKey, outsidePrefixes } from '../write/write-checks.ts';
+import type { OnEnded } from '../write/writes.ts';
 import { ApiGroup } from './api-group.ts';
-import { type EncodedWrite, encode, encodeAll, expiryOf, type PlainWrite, type Write } from './encoding.ts';
+import { type EncodedWrite, encodeAll, expiryOf, type Write } from './encoding.ts';
 
 /** A change to an existing value: a patch, a new time to live, or both. */
 export interface Amendment {
@@ -40,7 +43,16 @@ export interface Failed {
 
 export type OnWritten = (record: Pick<WrittenRecord, 'key' | 'partition' | 'offset'>) => void;
 
-type OnEnded = (outcome: Written | Error) => void;
+/** A list of independent writes that is being started. */
+interface WriteList {
+  readonly writes: readonly EncodedWrite[];
+  /** The rows of the writes, if they have been looked up. */
+  readonly rows: readonly Row[] | undefined;
+  /** The rows to which a write of the list has begun, if keys may have spellings. */
+  readonly begun: Set<string> | undefined;
+  readonly wait: Wait;
+  readonly onEnded: OnEnded;
+}
 
 type Request<T> = Omit<RowRequest<T>, 'view' | 'author' | 'rowRights' | 'check'> &
   Partial<Pick<RowRequest<T>, 'check'>>;
@@ -68,30 +80,34 @@ export class WriteApi extends ApiGroup {
     this.#onWritten = onWritten;
   }
 
-  /** Writes as `start` does, and returns a promise of the outcome. */
-  one(write: Write, wait: Wait): Promise<Written> {
-    return new Promise((resolve, reject) => {
-      this.start(write, wait, (outcome) => (outcome instanceof Error ? reject(outcome) : resolve(outcome)));
-    });
-  }
-
   /**
-   * Sets or deletes a row. Deleting a missing row is a write like any other. Calls `onEnded` exactly once, possibly at
-   * once. `onEnded` must not throw, and the write's buffers must not change.
+   * Sets or deletes rows. Each write succeeds or fails by itself, and has one outcome. All fail if a value does not fit
+   * the table's format. Deleting a missing row is a write like any other. The keys must differ, and the buffers must
+   * not change. Writes of bytes have started when the call returns, so later ones cannot overtake them.
    */
-  start(write: Write, wait: Wait, onEnded: OnEnded): void {
+  submit(writes: readonly Write[] | RecordRun, wait: Wait, onEnded: OnEnded): void {
     const end = this.#onWritten === undefined ? onEnded : this.#reporting(onEnded);
-    const fail = (error: unknown): void => onEnded(asError(error));
-    let record: OwnedWrite | undefined;
+    const fail = (error: unknown): void => {
+      for (let place = 0; place < writes.length; place += 1) onEnded(asError(error), place, 1);
+    };
+    let encoded: ReturnType<typeof encodeAll> | RecordRun;
     try {
-      const encoded = encode(this.rights, write);
-      if (encoded instanceof Promise) encoded.then((each) => this.#one(each, wait)).then(end, fail);
-      else if (this.table.keys.areBytes) record = this.#plainRecord(encoded);
-      else this.#one(encoded, wait).then(end, fail);
+      const isRun = writes instanceof RecordRun;
+      encoded = isRun && this.#takesAsBytes(writes) ? writes : encodeAll(this.rights, isRun ? writes.toList() : writes);
     } catch (error) {
       fail(error);
+      return;
     }
-    if (record !== undefined) this.table.writes.start([record], wait, end);
+    if (encoded instanceof RecordRun) this.table.writes.submit(encoded, wait, end);
+    else if (encoded instanceof Promise) encoded.then((all) => this.#beginAll(all, wait, end), fail);
+    else this.#beginAll(encoded, wait, end);
+  }
+
+  /** Submits one write, and returns a promise of its outcome. */
+  one(write: Write, wait: Wait): Promise<Written> {
+    return new Promise((resolve, reject) => {
+      this.submit([write], wait, (outcome) => (outcome instanceof Error ? reject(outcome) : resolve(outcome)));
+    });
   }
 
   /**
@@ -128,38 +144,33 @@ export class WriteApi extends ApiGroup {
   async each(given: readonly Write[], wait: Wait): Promise<(Written | Failed)[]> {
     const writes = await encodeAll(this.rights, given);
     const rows = await this.#rowsOf(writes);
-    const runs: Promise<readonly WriteOutcome[]>[] = [];
+    const outcomes = new Array<Written | Error>(writes.length);
+    const { promise: ended, resolve } = deferred();
+    let left = writes.length;
+    const onEnded: OnEnded = (outcome, place) => {
+      outcomes[place] = outcome;
+      left -= 1;
+      if (left === 0) resolve();
+    };
     const pace = paced();
-    for (const run of this.#beginRuns(writes, wait, rows)) {
-      // The caller gets the rejection below. Until then it must not count as unhandled, which would end the process.
-      run.catch(() => {});
-      if (runs.push(run) > 1) await pace();
+    const begun = new Set<string>();
+    for (let at = 0; at < writes.length; ) {
+      if (at > 0) await pace();
+      at = this.#beginSome({ writes, rows, begun, wait, onEnded }, at);
     }
-    return (await joined(runs)).map((outcome, i) => {
-      if (!(outcome instanceof BitacoraError)) return outcome;
-      return { key: rows[i]!.isRefused || rows[i]!.isForeign ? undefined : rows[i]!.key, error: outcome };
+    if (left > 0) await ended;
+    return outcomes.map((outcome, i) => {
+      if (!(outcome instanceof Error)) return outcome;
+      return { key: rows[i]!.isRefused || rows[i]!.isForeign ? undefined : rows[i]!.key, error: asAnswer(outcome) };
     });
   }
 
   /**
-   * The most writes that a caller should start in one turn, for example with `setEach`. More would keep other requests
-   * waiting.
+   * The most writes that a caller should start in one turn, because more would keep other requests waiting.
    */
   get atOnceMax(): number {
     const { keys, shard } = this.table;
     return keys.areBytes && shard === undefined ? Number.POSITIVE_INFINITY : costlyWritesMax;
-  }
-
-  /**
-   * Sets many keys in one call, and returns an outcome for each. The keys must differ. All writes have started when the
-   * call returns, so later writes cannot overtake them.
-   */
-  async setEach(writes: readonly PlainWrite[], wait: Wait): Promise<readonly WriteOutcome[]> {
-    const { kind } = this.table;
-    if (kind.refusesRequests) checkTakesWrites(kind);
-    const outcomes = await joined([...this.#beginRuns(writes, wait)]);
-    if (this.#onWritten) for (const each of outcomes) if (!(each instanceof BitacoraError)) this.#onWritten(each);
-    return outcomes;
   }
 
   /** Rejects if a value does not fit the table's format. */
@@ -267,9 +278,9 @@ export class WriteApi extends ApiGroup {
     return this.table.writes.removeExpired(keys);
   }
 
-  #one(write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<Written> {
+  /** Writes to a row that may have other spellings. */
+  async #toRow(write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<Written> {
     const { keys, writes } = this.table;
-    if (keys.areBytes) return writes.write(this.#plainRecord(write), wait);
     if (write.isRefused) throw this.rights.refusal('write');
     const request = this.#withRights<Written>({
       changes: [changeOf(write)],
@@ -280,54 +291,68 @@ export class WriteApi extends ApiGroup {
     return keys.write(request, found);
   }
 
-  /**
-   * Starts the writes in order, and yields a promise of the outcomes for each group of them. Consecutive writes are
-   * grouped if each needs only one record. A write that needs more, such as the deletion of a row with several
-   * spellings, is a group by itself.
-   */
-  *#beginRuns(
-    all: readonly EncodedWrite[],
-    wait: Wait,
-    found?: readonly Row[],
-  ): Generator<Promise<readonly WriteOutcome[]>> {
-    const { keys, writes } = this.table;
-    const begun = new Set<string>();
-    for (let at = 0; at < all.length; ) {
-      const end = Math.min(all.length, at + this.atOnceMax);
-      const records: (OwnedWrite | BitacoraError)[] = [];
-      const rows: Row[] = [];
-      for (; at < end; at += 1) {
-        const write = all[at]!;
-        let direct: DirectPut | undefined;
-        if (!keys.areBytes) {
-          direct = this.#planDirectPut(write, found?.[at]);
-          if (direct === undefined || !isFirst(direct.row, begun)) break;
-          rows.push(direct.row);
-        }
-        try {
-          records.push(this.#plainRecord(write, direct?.plan.key ?? found?.[at]?.key, direct));
-        } catch (error) {
-          records.push(knownError(error));
-        }
-      }
-      if (records.length > 0) {
-        // Each row has its own queue, so that a slow partition does not delay later writes to rows in other partitions.
-        const onEnded = rows.map((row) => keys.takeTurn(row));
-        yield writes.writeEach(records, wait, onEnded);
-        continue;
-      }
-      const write = all[at]!;
-      const row = found?.[at];
-      at += 1;
-      // If an earlier write of this batch went to the same row, the row may have changed, and has to be looked up
-      // again.
-      const known = row && { rows: [row], mayBeOld: !isFirst(row, begun) };
-      yield errorAsAnswer(() => this.#one(write, wait, known)).then((outcome) => [outcome]);
+  /** Whether the records of a run are the writes as they are, and the client may write them all. */
+  #takesAsBytes({ bytes, bounds }: RecordRun): boolean {
+    const { rights, table } = this;
+    const isPlain = table.keys.areBytes && rights.author === undefined && rights.schemaTerms === undefined;
+    if (!isPlain || this.#onWritten !== undefined) return false;
+    const { granted } = rights.view('write');
+    for (let at = 0; granted !== undefined && at < bounds.length; at += 4) {
+      if (!hasSomePrefix(bytes, bounds[at]!, bounds[at + 1]!, granted)) return false;
     }
+    return true;
+  }
+
+  #beginAll(writes: readonly EncodedWrite[], wait: Wait, onEnded: OnEnded): void {
+    const begun = this.table.keys.areBytes ? undefined : new Set<string>();
+    const list = { writes, rows: undefined, begun, wait, onEnded };
+    for (let at = 0; at < writes.length; ) at = this.#beginSome(list, at);
+  }
+
+  /**
+   * Starts the next writes of a list, and returns the index behind them. Consecutive writes start together if each
+   * needs only one record. A write that needs more, such as the deletion of a row with several spellings, starts alone.
+   */
+  #beginSome({ writes, rows: found, begun, wait, onEnded }: WriteList, from: number): number {
+    const { keys } = this.table;
+    const end = Math.min(writes.length, from + this.atOnceMax);
+    const records: (OwnedWrite | BitacoraError)[] = [];
+    const rows: Row[] = [];
+    for (let at = from; at < end; at += 1) {
+      const write = writes[at]!;
+      let direct: DirectPut | undefined;
+      if (!keys.areBytes) {
+        direct = this.#planDirectPut(write, found?.[at]);
+        if (direct === undefined || !isFirst(direct.row, begun!)) break;
+        rows.push(direct.row);
+      }
+      try {
+        records.push(this.#plainRecord(write, direct?.plan.key ?? found?.[at]?.key, direct));
+      } catch (error) {
+        records.push(knownError(error));
+      }
+    }
+    if (records.length === 0) {
+      const row = found?.[from];
+      // If an earlier write of the list went to the same row, the row may have changed, and is looked up again.
+      this.#toRow(writes[from]!, wait, row && { rows: [row], mayBeOld: !isFirst(row, begun!) }).then(
+        (written) => onEnded(written, from, 1),
+        (error: unknown) => onEnded(asError(error), from, 1),
+      );
+      return from + 1;
+    }
+    // Each row has its own queue, so that a slow partition does not delay later writes to rows in other partitions.
+    const turnEnds = rows.map((row) => keys.takeTurn(row));
+    this.table.writes.submit(records, wait, (outcome, place) => {
+      turnEnds[place]?.();
+      onEnded(outcome, from + place, 1);
+    });
+    return from + records.length;
   }
 
   #planDirectPut({ key, value, onlyIf, keepsHeaders }: EncodedWrite, found: Row | undefined): DirectPut | undefined {
     if (value === null || onlyIf !== undefined || keepsHeaders) return undefined;
+    if (found === undefined && !Buffer.isBuffer(key)) return undefined;
     const direct = orError(() =>
       this.table.keys.planDirectPut(key, this.rights.view('write'), this.rights.rowRights, found),
     );
@@ -444,7 +469,8 @@ export class WriteApi extends ApiGroup {
   }
 
   #reporting(onEnded: OnEnded): OnEnded {
-    return (outcome) => onEnded(outcome instanceof Error ? outcome : this.#reportWritten([outcome], outcome));
+    return (outcome, ...which) =>
+      onEnded(outcome instanceof Error ? outcome : this.#reportWritten([outcome], outcome), ...which);
   }
 
   #reportWritten<T>(records: readonly Parameters<OnWritten>[0][], result: T): T {
@@ -460,8 +486,4 @@ function changeOf({ key, value, onlyIf }: EncodedWrite): RowChange {
 /** Notes that a write to the row begins. Returns false if the same batch has already begun a write to that row. */
 function isFirst({ value }: Row, begun: Set<string>): boolean {
   return value === undefined || begun.size < begun.add(value).size;
-}
-
-function joined(runs: readonly Promise<readonly WriteOutcome[]>[]): Promise<readonly WriteOutcome[]> {
-  return runs.length === 1 ? runs[0]! : Promise.all(runs).then((all) => all.flat());
 }

@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import type { Reached } from '../../formats/documents/path.ts';
 import { type Document, documentOf, missing, skipValue } from '../../formats/json/bytes.ts';
 import { timeForms } from '../../formats/times/time.ts';
-import { copyBytes } from '../../store/chunk-arena.ts';
+import { copyBytes } from '../../runtime/copy-bytes.ts';
 import { PagedUint32 } from '../../store/paged-uint32.ts';
 
 /** The reserved codes, which do not stand for entries of the dictionary. */

@@ -2,7 +2,7 @@ import type { WordBytes } from '../../formats/documents/sought.ts';
 import { headerMembers } from '../../formats/records/record-headers.ts';
 import { headBytes, rowKeyBytes, writeHead, writeRowKey } from '../../formats/records/record-row.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
-import { copyBytes } from '../../store/chunk-arena.ts';
+import { copyBytes } from '../../runtime/copy-bytes.ts';
 import { contentTypeOf } from '../protocol/records.ts';
 import type { PlacedRow } from '../row-bytes.ts';
 

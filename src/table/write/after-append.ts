@@ -19,9 +19,6 @@ interface Visibility {
 
 export type Written = Visibility & Omit<WrittenRecord, 'isDeletion'>;
 
-/** The outcome of one write among several. */
-export type WriteOutcome = Written | BitacoraError;
-
 export type Executed<Result> = Outcome<Result> & Visibility;
 
 type Records = readonly WrittenRecord[];

@@ -1,10 +1,10 @@
 import { plain } from '../../formats/format.ts';
-import type { Appended } from '../../kafka/log.ts';
+import { type Appended, RecordRun } from '../../kafka/log.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import { pause, withDeadline } from '../../runtime/clock.ts';
-import { asError, BitacoraError, type ErrorCode, hasCode, knownError, orThrow } from '../../runtime/errors.ts';
+import { asError, BitacoraError, type ErrorCode, hasCode, knownError, orError, orThrow } from '../../runtime/errors.ts';
 import { addToCount } from '../../runtime/maps.ts';
-import { isTracing, traced } from '../../runtime/tracing.ts';
+import { startCall, traced } from '../../runtime/tracing.ts';
 import { type CallOutcome, type OwnerCall, topicName } from '../peers.ts';
 import {
   impossible,
@@ -26,7 +26,6 @@ import {
   startAt,
   visible,
   type Wait,
-  type WriteOutcome,
   type Written,
   writtenOf,
 } from './after-append.ts';
@@ -38,6 +37,7 @@ import { readBackMsMax } from './operation-batch.ts';
 import { expireOperation, isExpiry, writeOperation } from './operations.ts';
 import type { WriteParts } from './parts.ts';
 import { patchOperation } from './patch.ts';
+import { homeRunsOf } from './plain-runs.ts';
 import { type Rehomed, type RehomeRequest, rehome } from './rehome.ts';
 import { Restorer } from './restorer.ts';
 import { revertOperation } from './revert.ts';
@@ -84,10 +84,11 @@ interface TableCalls {
 }
 
 /**
- * Receives the outcome of each write of one call, possibly before that call returns. `place` is the write's index in
- * the call. It must not throw, because the partition's queue calls it.
+ * Receives the outcomes of the writes of one call, possibly before that call returns. The outcome is that of `count`
+ * writes from the index `place` on. Only the writes of a `RecordRun` share one, which then describes the last of them.
+ * It must not throw, because the partition's queue calls it.
  */
-type OnEnded = (outcome: Written | Error, place: number) => void;
+export type OnEnded = (outcome: Written | Error, place: number, count: number) => void;
 
 interface Caller {
   readonly wait: Wait;
@@ -103,6 +104,8 @@ interface WriteLimits {
   readonly nowMs: number;
   readonly roomBytes: number | undefined;
 }
+
+const ownerSpan = 'write through owner';
 
 const unwritten: ReadonlySet<ErrorCode> = new Set([
   'log_rejected',
@@ -261,41 +264,47 @@ export class Writes {
   /** Writes one record. Rejects as `Log.append` does, or with `topic_unusable`. */
   write(write: OwnedWrite, wait: Wait): Promise<Written> {
     return new Promise((resolve, reject) => {
-      this.start([write], wait, (outcome) => (outcome instanceof Error ? reject(outcome) : resolve(outcome)));
+      this.submit([write], wait, (outcome) => (outcome instanceof Error ? reject(outcome) : resolve(outcome)));
     });
   }
 
   /**
-   * Writes as `start` does, and returns all outcomes. When a write ends, the callback at its index in `onEnded` is
-   * called. An unexpected error rejects the whole call.
+   * Starts independent writes with one shared deadline. An item of the list that is an error is its own outcome. The
+   * partitions' queues join the writes with those of other calls.
    */
-  writeEach(
-    writes: readonly (OwnedWrite | BitacoraError)[],
-    wait: Wait,
-    onEnded?: readonly (() => void)[],
-  ): Promise<WriteOutcome[]> {
-    return new Promise((resolve, reject) => {
-      const outcomes = new Array<WriteOutcome>(writes.length);
-      let left = writes.length;
-      if (left === 0) return resolve(outcomes);
-      this.start(writes, wait, (outcome, place) => {
-        if (outcome instanceof Error && !(outcome instanceof BitacoraError)) reject(outcome);
-        else outcomes[place] = outcome;
-        onEnded?.[place]?.();
-        left -= 1;
-        if (left === 0) resolve(outcomes);
-      });
-    });
-  }
-
-  /**
-   * Starts independent writes with one shared deadline, and calls `onEnded` once for each. An item of `writes` that is
-   * an error is its own outcome. The partitions' queues join the writes with those of other calls.
-   */
-  start(writes: readonly (OwnedWrite | BitacoraError)[], wait: Wait, onEnded: OnEnded): void {
+  submit(writes: readonly (OwnedWrite | BitacoraError)[] | RecordRun, wait: Wait, onEnded: OnEnded): void {
+    const caller = { wait, onEnded };
     const claim = this.hasConditions || this.isReadOnly ? undefined : this.#options.sizeLimit?.claim();
-    if (claim === undefined) this.#begin(writes, { wait, onEnded });
-    else this.#beginWithin(claim, writes, { wait, onEnded });
+    if (writes instanceof RecordRun && claim === undefined && this.#sendRun(writes, caller)) return;
+    const list = writes instanceof RecordRun ? writes.toList() : writes;
+    if (claim === undefined) this.#begin(list, caller);
+    else this.#beginWithin(claim, list, caller);
+  }
+
+  /**
+   * Sends a run straight to Kafka as bytes, if none of its writes has to wait or to be judged by itself. Otherwise it
+   * returns false, and has done nothing.
+   */
+  #sendRun(run: RecordRun, caller: Caller): boolean {
+    const { admission } = this;
+    if (this.#needsOwner({}) || this.#firstCalls.size > 0 || !this.#side.isKnown) return false;
+    const deadlineMs = orError(() => admission.begin());
+    const runs = deadlineMs instanceof Error || admission.isHeld ? undefined : homeRunsOf(run, this.#options);
+    for (const { records, places } of runs ?? []) {
+      const start = startAt(this.#options, records.partition, deadlineMs as number);
+      this.#options.log.beginAppend(records, start.deadlineMs, (outcome, from, count) => {
+        const onEnded: OnEnded = (ended) => {
+          if (places === undefined) caller.onEnded(ended, from, count);
+          else for (let i = from; i < from + count; i += 1) caller.onEnded(ended, places[i]!, 1);
+        };
+        if (outcome instanceof Error) return onEnded(outcome, from, count);
+        const { partition, offset, timestampMs } = outcome;
+        const last = { partition, offset, timestampMs, key: records.keyAt(from + count - 1), isDeletion: false };
+        // Only the last record is judged, and it lies `count - 1` offsets behind the first.
+        this.#complete(last, { ...start, position: start.position + count - 1 }, { wait: caller.wait, onEnded }, from);
+      });
+    }
+    return runs !== undefined;
   }
 
   /** Applies `sizeMax` to the writes that go straight to Kafka. `OperationBatch` applies it to all others. */
@@ -310,7 +319,7 @@ export class Writes {
       if (!(outcome instanceof Error)) written.push(outcome);
       left -= 1;
       if (left === 0) claim.release(written);
-      caller.onEnded(outcome, place);
+      caller.onEnded(outcome, place, 1);
     };
     this.#begin(judged, { wait: caller.wait, onEnded });
   }
@@ -323,7 +332,7 @@ export class Writes {
     let writes = given;
     const refuse = (error: unknown): void => {
       for (const [place, write] of writes.entries()) {
-        caller.onEnded(write instanceof BitacoraError ? write : asError(error), place);
+        caller.onEnded(write instanceof BitacoraError ? write : asError(error), place, 1);
       }
     };
     let deadlineMs: number;
@@ -344,7 +353,7 @@ export class Writes {
       try {
         this.#send(orThrow(writes[place]!), moment, caller, place);
       } catch (error) {
-        caller.onEnded(asError(error), place);
+        caller.onEnded(asError(error), place, 1);
       }
     }
   }
@@ -387,7 +396,7 @@ export class Writes {
         nowMs,
       );
       log.beginAppend(record, deadlineMs, (outcome) => {
-        if (outcome instanceof Error) caller.onEnded(outcome, place);
+        if (outcome instanceof Error) caller.onEnded(outcome, place, 1);
         else this.#complete(writtenRecordOf(record, outcome), start, caller, place);
       });
       return;
@@ -406,11 +415,29 @@ export class Writes {
         this.admission.begin();
         this.#send(write, { deadlineMs, nowMs: this.#options.clock.nowMs(), roomBytes: 0 }, caller, place, false);
       } catch (failure) {
-        caller.onEnded(asError(failure), place);
+        caller.onEnded(asError(failure), place, 1);
       }
     };
-    if (homes.agreed === undefined || isTracing()) this.#route(call).then(resolve, reject);
-    else this.#router.begin(call, home, resolve, reject);
+    if (homes.agreed === undefined) this.#route(call).then(resolve, reject);
+    else this.#toOwner(call, home, resolve, reject);
+  }
+
+  /** Passes a call to the router, within a span if the request is traced. */
+  #toOwner(call: Call, home: number, resolve: (outcome: Outcome) => void, reject: (error: unknown) => void): void {
+    const span = startCall('CLIENT', ownerSpan, {});
+    if (span === undefined) {
+      this.#router.begin(call, home, resolve, reject);
+      return;
+    }
+    const resolved = (outcome: Outcome): void => {
+      span.end();
+      resolve(outcome);
+    };
+    const rejected = (error: unknown): void => {
+      span.end(error);
+      reject(error);
+    };
+    span.run(() => this.#router.begin(call, home, resolved, rejected));
   }
 
   /**
@@ -432,10 +459,10 @@ export class Writes {
     const seen = afterAppend(this.#options, [record], caller.wait, start);
     if (seen instanceof Promise) {
       seen.then(
-        (visibility) => caller.onEnded(writtenOf(record, visibility), place),
-        (error: unknown) => caller.onEnded(asError(error), place),
+        (visibility) => caller.onEnded(writtenOf(record, visibility), place, 1),
+        (error: unknown) => caller.onEnded(asError(error), place, 1),
       );
-    } else caller.onEnded(writtenOf(record, seen), place);
+    } else caller.onEnded(writtenOf(record, seen), place, 1);
   }
 
   /**
@@ -527,7 +554,7 @@ export class Writes {
     return fetches.length === 0 ? undefined : Promise.allSettled(fetches);
   }
 
-  #needsOwner({ onlyIf, keepsHeaders = false }: OwnedWrite): boolean {
+  #needsOwner({ onlyIf, keepsHeaders = false }: Pick<OwnedWrite, 'onlyIf' | 'keepsHeaders'>): boolean {
     const { homes, holders, isOwner = true } = this.#options;
     return isOwner && (holders !== undefined || homes.agreed !== undefined || onlyIf !== undefined || keepsHeaders);
   }
@@ -543,9 +570,7 @@ export class Writes {
   }
 
   #route(call: Call): Promise<Outcome> {
-    const outcome = isTracing()
-      ? traced('CLIENT', 'write through owner', {}, async () => this.#router.run(call))
-      : this.#router.run(call);
+    const outcome = traced('CLIENT', ownerSpan, {}, () => this.#router.run(call));
     if (this.#options.homes.agreed !== undefined || call.mayBeOvertaken) return outcome;
     for (const name of call.names) addToCount(this.#firstCalls, name, 1);
     const end = (): void => {

@@ -20,6 +20,7 @@ import type {
   TransactionHolder,
 } from '../../../src/kafka/log.ts';
 import { fingerprintOf } from '../../../src/kafka/protocol/fingerprint.ts';
+import { RecordRun } from '../../../src/kafka/protocol/record-run.ts';
 import { GroupCommit } from '../../../src/kafka/write/group-commit.ts';
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
@@ -46,6 +47,22 @@ export class MemoryQueues {
       this.#queues.get(partition) ?? new GroupCommit(sender, { clock: this.clock, ...limits, budget: this.#budget });
     this.#queues.set(partition, queue);
     queue.submit(write);
+  }
+}
+
+/** Makes `beginAppend` of a log's `append`. */
+export function appendEach(
+  log: Log,
+  records: AppendRecord | RecordRun,
+  deadlineMs: number,
+  onSettled: OnAppended,
+): void {
+  const { partition, timestampMs } = records;
+  const all =
+    records instanceof RecordRun ? records.toList().map((each) => ({ ...each, partition, timestampMs })) : [records];
+  for (const [i, record] of all.entries()) {
+    const settled = (outcome: Parameters<OnAppended>[0]): void => onSettled(outcome, i, 1);
+    log.append(record, deadlineMs).then(settled, settled);
   }
 }
 
@@ -145,8 +162,8 @@ export class MemoryLog implements Log {
     });
   }
 
-  beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void {
-    (this as Log).append(record, deadlineMs).then(onSettled, onSettled);
+  beginAppend(records: AppendRecord | RecordRun, deadlineMs: number, onSettled: OnAppended): void {
+    appendEach(this, records, deadlineMs, onSettled);
   }
 
   readonly queues = new MemoryQueues();

@@ -10,6 +10,7 @@ import type {
   QueuedWrite,
   ReadFrom,
   ReadHandler,
+  RecordRun,
   Stretch,
   StretchRequest,
   TopicDescription,
@@ -17,7 +18,7 @@ import type {
   TransactionHolder,
 } from '../../../src/kafka/log.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
-import { MemoryLog, MemoryQueues } from './memory-log.ts';
+import { appendEach, MemoryLog, MemoryQueues } from './memory-log.ts';
 
 /** A memory log to which a test does what happens to logs: outages, other settings, a topic deleted or made anew. */
 export class SteeredLog implements Log {
@@ -108,8 +109,8 @@ export class SteeredLog implements Log {
     return this.#inner.append(record);
   }
 
-  beginAppend(record: AppendRecord, deadlineMs: number, onSettled: OnAppended): void {
-    (this as Log).append(record, deadlineMs).then(onSettled, onSettled);
+  beginAppend(records: AppendRecord | RecordRun, deadlineMs: number, onSettled: OnAppended): void {
+    appendEach(this, records, deadlineMs, onSettled);
   }
 
   readonly queues = new MemoryQueues();

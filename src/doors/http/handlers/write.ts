@@ -61,7 +61,7 @@ export function putKey(call: PlainCall<PutValues>): Handled {
 }
 
 function writeOne(call: PlainCall, write: Write, wait: Wait): Handled {
-  call.table.writes.start(write, wait, (outcome) => {
+  call.table.writes.submit([write], wait, (outcome) => {
     if (outcome instanceof Error) return call.end(outcome);
     try {
       sendWritten(call, outcome);

@@ -24,8 +24,9 @@ function pastOwners<T>(writes: readonly (OwnedWrite | Error)[], begin: () => T):
   }
 }
 
-const { start } = Writes.prototype;
-Writes.prototype.start = function (...args) {
-  pastOwners(args[0], () => start.apply(this, args));
+const { submit } = Writes.prototype;
+Writes.prototype.submit = function (writes, ...rest) {
+  const list = 'toList' in writes ? writes.toList() : writes;
+  pastOwners(list, () => submit.call(this, list, ...rest));
 };
 ignoreGaps();

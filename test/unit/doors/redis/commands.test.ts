@@ -123,9 +123,7 @@ describe('Redis commands', () => {
     });
 
     it('say that the fate of a write is unknown, and never that it was made or not', async () => {
-      rig.table.writes.start = (writes, _wait, onEnded) => {
-        for (const place of writes.keys()) onEnded(outcomeUnknown(), place);
-      };
+      rig.table.writes.submit = (writes, _wait, onEnded) => onEnded(outcomeUnknown(), 0, writes.length);
       rig.table.writes.execute = () => Promise.reject(outcomeUnknown());
       const writes = [
         ['SET', 'k', 1],

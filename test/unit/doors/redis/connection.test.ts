@@ -49,14 +49,15 @@ describe('a connection of a Redis client', () => {
     await client.ask('SET', 'first', 1);
     const { writes } = rig.table;
     const calls: string[] = [];
-    const start = writes.start.bind(writes);
-    writes.start = (all, ...rest) => {
-      calls.push(all.map((each) => ('key' in each ? each.key : '')).join(''));
-      start(all, ...rest);
+    const submit = writes.submit.bind(writes);
+    writes.submit = (all, ...rest) => {
+      calls.push(('toList' in all ? all.toList() : all).map((each) => ('key' in each ? each.key : '')).join(''));
+      submit(all, ...rest);
     };
     const commands = [
       'SET a 1',
       'SET  1',
+      'SET e 1',
       'SETEX b 90 2',
       'SET c 3 PX 90000',
       'SET x 1 EX 0',
@@ -68,9 +69,9 @@ describe('a connection of a Redis client', () => {
     client.socket.write(Buffer.concat(commands.map((command) => commandOf(...command.split(' ')))));
     await until(() => client.received.endsWith('5\r\n'));
     expect(client.received.replaceAll('\r', '')).to.match(
-      /^\+OK\n-ERR key_empty.*\n\+OK\n\+OK\n-ERR invalid expire.*\n\+OK\n\+OK\n:90\n\$1\n5\n$/,
+      /^\+OK\n-ERR key_empty.*\n\+OK\n\+OK\n\+OK\n-ERR invalid expire.*\n\+OK\n\+OK\n:90\n\$1\n5\n$/,
     );
-    expect(calls).to.deep.equal(['abc', 'd', 'a']);
+    expect(calls).to.deep.equal(['ae', 'bc', 'd', 'a']);
   });
 
   it('runs all that a client has sent before it ends its side', async () => {

@@ -10,6 +10,7 @@ import { testCount } from '../../../support/generators/counts.ts';
 import { startReadyNode } from '../../../support/nodes/http-node.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { ownerNodes } from '../../../support/rigs/owner-rig.ts';
+import { runOf, submitted } from '../../../support/submitted.ts';
 import { until } from '../../../support/until.ts';
 
 interface Rig {
@@ -118,7 +119,7 @@ describe('a batch of writes', () => {
       if (type === 'PROMISE') promises += 1;
     };
     const hook = createHook({ init }).enable();
-    api.writes.start(write, 'applied', () => {});
+    api.writes.submit([write], 'applied', () => {});
     hook.disable();
     await Promise.all([first, api.writes.one(write, 'applied')]);
     expect(promises).to.equal(0);
@@ -132,7 +133,7 @@ describe('a batch of writes', () => {
       const singles = [put('1'), { key, value: badValue }, { ...put('2'), ttlMs: 0 }, { key, value: null }];
       const outcomes = singles.map((): string[] => []);
       for (const [i, write] of singles.entries()) {
-        api.writes.start(write, 'applied', (outcome) => outcomes[i]!.push(shown(outcome)));
+        api.writes.submit([write], 'applied', (outcome) => outcomes[i]!.push(shown(outcome)));
       }
       await api.writes.each([put('last')], 'applied');
       await until(() => outcomes.every(({ length }) => length > 0));
@@ -147,7 +148,7 @@ describe('a batch of writes', () => {
       for (let round = 0; round < testCount(200); round += 1) {
         const isSets = round % 2 === 1;
         const drawn = Array.from({ length: random.below(14) }, () => drawWrite(random, kind.hasOwners, isSets));
-        // The keys of `setEach` must differ.
+        // The keys of `submit` must differ.
         const writes = isSets ? [...new Map(drawn.map((each) => [String(each.key), each])).values()] : drawn;
         const sets = writes.map(({ key, value }) => ({
           key: key as Buffer,
@@ -155,7 +156,7 @@ describe('a batch of writes', () => {
           expiresAtMs: undefined,
         }));
         const outcomes = await (isSets
-          ? batched.writes.setEach(sets, 'applied')
+          ? submitted(batched.writes, round % 4 === 1 ? sets : runOf(sets))
           : batched.writes.each(writes, 'applied'));
         const expected: object[] = [];
         for (const write of writes) expected.push(await errorAsAnswer(() => single.writes.one(write, 'applied')));
@@ -167,16 +168,17 @@ describe('a batch of writes', () => {
     it(`makes puts to different rows in one call, ${name}`, async () => {
       const { api, table } = await open(kind);
       const calls: number[] = [];
-      const writeEach = table.writes.writeEach.bind(table.writes);
-      table.writes.writeEach = (all, ...rest) => {
+      const submit = table.writes.submit.bind(table.writes);
+      table.writes.submit = (all, ...rest) => {
         calls.push(all.length);
-        return writeEach(all, ...rest);
+        submit(all, ...rest);
       };
       const keys = Array.from({ length: rows }, (_, row) => spellingsOf(row)[0]!);
       const puts = keys.map((key) => ({ key, value: key, expiresAtMs: undefined }));
       await api.writes.each(puts, 'applied');
-      await api.writes.setEach(puts, 'applied');
-      expect(calls).to.deep.equal([rows, rows]);
+      await submitted(api.writes, puts);
+      await submitted(api.writes, runOf(puts));
+      expect(calls).to.deep.equal([rows, rows, rows]);
     });
   }
 });

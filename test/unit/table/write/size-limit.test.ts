@@ -4,6 +4,7 @@ import { linearizable } from '../../../../src/table/consistency.ts';
 import { errorAsAnswer } from '../../../../src/table/slices.ts';
 import type { OwnedWrite, Table } from '../../../../src/table/table.ts';
 import { ownerNodes } from '../../../support/rigs/owner-rig.ts';
+import { submitted } from '../../../support/submitted.ts';
 
 /** Returns a write whose row counts with `bytes`, or a deletion. */
 const row = (key: string, bytes?: number): OwnedWrite => ({
@@ -37,7 +38,7 @@ for (const way of ['without owners', 'at the owner', 'forwarded to the owner']) 
 
     it('counts the writes of one batch together, over all partitions', async () => {
       await start(3);
-      const codes = (await writer.writes.writeEach(twenty, 'applied')).map(codeOf);
+      const codes = (await submitted(writer.writes, twenty)).map(codeOf);
       expect(codes.sort()).to.deep.equal([...Array(15).fill('memory_full'), ...Array(5).fill('ok')]);
       expect(judge.sizeLimit.usedBytes).to.equal(1_000);
     });

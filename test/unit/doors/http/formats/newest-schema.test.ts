@@ -30,6 +30,7 @@ import {
 } from '../../../../support/nodes/http-node.ts';
 import { silentLogger } from '../../../../support/rigs/kafka-log.ts';
 import { shardNodes } from '../../../../support/rigs/shard-rig.ts';
+import { runOf, submitted } from '../../../../support/submitted.ts';
 import { ignoreTimeout, until } from '../../../../support/until.ts';
 
 const J = JSON.stringify;
@@ -266,7 +267,8 @@ describe('the setting newestSchema', () => {
         () => writes.one(write, 'applied'),
         () => writes.one({ ...own, value: { text: write.value, form: 'json' } }, 'applied'),
         () => writes.all([write], 'applied'),
-        () => writes.setEach([write], 'applied'),
+        () => submitted(writes, [write]),
+        () => submitted(writes, runOf([write])),
         () => writes.amend({ ...own, patch: write.value, ttlMs: undefined }, 'applied'),
         () => writes.execute(swapOperation, { ...write, returnsOld: true }),
         () => peers.writeAsOwner({ topic: topicName(table.replica.topic!), partition: 0, calls, timeoutMs: 1_000 }),
