@@ -30,10 +30,13 @@ export interface HashSlots {
 
 const firstCapacity = 256;
 /** The keys of one step of a look-up. Their slots and entries stay in the processor's first cache. */
-const stepKeys = 32;
+const stepKeys = 64;
 const cacheLineBytes = 64;
 /** Takes a sum of the prefetched bytes, so that the compiler cannot remove their reads. */
 const touched = new Int32Array(1);
+/** Has the references that `prefetch` has found by their hashes alone. */
+const likely = new Int32Array(256);
+const probesMax = 32;
 const nothing = Buffer.alloc(0);
 
 /**
@@ -197,17 +200,23 @@ export function prefetch(table: HashSlots, places: EntryPlaces, hashes: Int32Arr
   let sum = 0;
   for (let i = 0; i < count; i += 1) {
     const slots = table.slotsOf(hashes[i]!);
-    sum |= slots[(hashes[i]! << 1) & (slots.length - 1)]!;
+    const mask = slots.length - 1;
+    // The search may go on into the next cache line.
+    sum |= slots[(hashes[i]! << 1) & mask]! | slots[((hashes[i]! << 1) + 6) & mask]!;
   }
-  for (let i = 0; i < count; i += 1) {
+  let found = 0;
+  for (let i = 0; i < count && found < likely.length; i += 1) {
     const hash = hashes[i]!;
     const slots = table.slotsOf(hash);
     const mask = slots.length - 1;
     let at = (hash << 1) & mask;
-    for (let left = 8; left > 0 && slots[at] !== hash && slots[at + 1] !== 0; left -= 1) at = (at + 2) & mask;
-    if (slots[at] !== hash || slots[at + 1] === 0) continue;
-    const { bytes } = places.chunkOf(slots[at + 1]!);
-    const position = places.positionOf(slots[at + 1]!);
+    for (let left = probesMax; left > 0 && slots[at] !== hash && slots[at + 1] !== 0; left -= 1) at = (at + 2) & mask;
+    if (slots[at] === hash && slots[at + 1] !== 0) likely[found++] = slots[at + 1]!;
+  }
+  // This loop has no branch that depends on the data, because a wrong guess of the processor would end the overlap.
+  for (let i = 0; i < found; i += 1) {
+    const { bytes } = places.chunkOf(likely[i]!);
+    const position = places.positionOf(likely[i]!);
     if (position + 2 * cacheLineBytes >= bytes.length) continue;
     sum |= bytes[position]! | bytes[position + cacheLineBytes]! | bytes[position + 2 * cacheLineBytes]!;
   }

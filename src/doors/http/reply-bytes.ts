@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { copyBytes, type Memory } from '../../store/chunk-arena.ts';
+import { copyBytes, type Memory } from '../../runtime/copy-bytes.ts';
 
 /** A constant text, as `ReplyBytes.piece` copies it: in words of four bytes, of which the last is padded. */
 export interface Piece {

@@ -3,6 +3,21 @@ import type { Reply } from './resp.ts';
 const writesMax = 1_000;
 const changesBytesMax = 4 * 1024 * 1024;
 
+/**
+ * A hash set of the keys that were added since the last `begin`, which all connections share. A slot is taken if it has
+ * the present `mark`, so a new mark empties the set. A `Set` would cost a twentieth of a write.
+ */
+const slotKeys = new Int32Array(4_096);
+const slotMarks = new Float64Array(slotKeys.length);
+let mark = 0;
+
+/** Returns the slot that has the key, or else the free slot for it. */
+function slotOf(key: number): number {
+  let slot = Math.imul(key, 0x9e37_79b1) >>> 20;
+  while (slotMarks[slot] === mark && slotKeys[slot] !== key) slot = (slot + 1) % slotKeys.length;
+  return slot;
+}
+
 /** Consecutive write commands that have begun together, or a finished reply that waits for earlier ones. */
 export interface Change {
   /** The hash of each command's key. */
@@ -25,9 +40,9 @@ export class SideBySide {
   /** The number of commands whose replies have not been taken. */
   length = 0;
   #changes: Change[] = [];
-  /** The keys of the commands, except for `#firstKey`. So a lone write needs no entry. */
+  /** The keys of the first `#listed` changes. Those of later ones are added when a command is compared with them. */
   readonly #keys = new Set<number>();
-  #firstKey: number | undefined;
+  #listed = 0;
   #added: number[] = [];
   #addedBytes = 0;
   readonly #onEnded: () => void;
@@ -46,13 +61,19 @@ export class SideBySide {
    * within its limits.
    */
   fits(key: number): boolean {
-    return this.#firstKey !== key && !this.#keys.has(key) && this.length < writesMax && this.bytes <= changesBytesMax;
+    for (; this.#listed < this.#changes.length; this.#listed += 1) {
+      for (const each of this.#changes[this.#listed]!.keys) this.#keys.add(each);
+    }
+    if (this.#added.length > 0 && slotMarks[slotOf(key)] === mark) return false;
+    return (this.#listed === 0 || !this.#keys.has(key)) && this.length < writesMax && this.bytes <= changesBytesMax;
   }
 
-  /** Adds a command to the change that the next `begin` returns. */
+  /** Adds a command to the change that the next `begin` returns. No other connection may run before that call. */
   add(key: number, bytes: number): void {
-    if (this.length === 0) this.#firstKey = key;
-    else this.#keys.add(key);
+    if (this.#added.length === 0) mark += 1;
+    const slot = slotOf(key);
+    slotKeys[slot] = key;
+    slotMarks[slot] = mark;
     this.#added.push(key);
     this.#addedBytes += bytes;
     this.bytes += bytes;
@@ -102,7 +123,7 @@ export class SideBySide {
       if (exceptions === undefined) put(reply as Reply, Math.max(1, keys.length));
       else for (const i of keys.keys()) put(exceptions.get(i) ?? (reply as Reply), 1);
     }
-    if (ended > 0) this.#firstKey = undefined;
+    this.#listed = Math.max(0, this.#listed - ended);
     if (ended === changes.length) {
       this.#changes = [];
       if (this.#keys.size > 0) this.#keys.clear();

@@ -82,8 +82,8 @@ export class WriteApi extends ApiGroup {
 
   /**
    * Sets or deletes rows. Each write succeeds or fails by itself, and has one outcome. All fail if a value does not fit
-   * the table's format. Deleting a missing row is a write like any other. The keys must differ, and the buffers must
-   * not change. Writes of bytes have started when the call returns, so later ones cannot overtake them.
+   * the table's format. Deleting a missing row is a write like any other. Writes to one row keep their order. The
+   * buffers must not change. Writes of bytes have started when the call returns, so later ones cannot overtake them.
    */
   submit(writes: readonly Write[] | RecordRun, wait: Wait, onEnded: OnEnded): void {
     const end = this.#onWritten === undefined ? onEnded : this.#reporting(onEnded);

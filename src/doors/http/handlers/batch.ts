@@ -1,9 +1,9 @@
 import { bytesMember, type TableFormat } from '../../../formats/format.ts';
 import { packedRowsType } from '../../../formats/packed-rows.ts';
+import type { Memory } from '../../../runtime/copy-bytes.ts';
 import { BitacoraError, errorTable } from '../../../runtime/errors.ts';
 import { raisePosition } from '../../../runtime/positions.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
-import type { Memory } from '../../../store/chunk-arena.ts';
 import { keyStates } from '../../../store/key-run.ts';
 import type { EachFound, Failed, Key, Measured, PageMemory, TableApi, Write } from '../../../table/api/table-api.ts';
 import { type Consistency, type Reading, ValueRoom, type Wait, type Written } from '../../../table/table.ts';

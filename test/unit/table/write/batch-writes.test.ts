@@ -147,9 +147,7 @@ describe('a batch of writes', () => {
       const random = new Random(58);
       for (let round = 0; round < testCount(200); round += 1) {
         const isSets = round % 2 === 1;
-        const drawn = Array.from({ length: random.below(14) }, () => drawWrite(random, kind.hasOwners, isSets));
-        // The keys of `submit` must differ.
-        const writes = isSets ? [...new Map(drawn.map((each) => [String(each.key), each])).values()] : drawn;
+        const writes = Array.from({ length: random.below(14) }, () => drawWrite(random, kind.hasOwners, isSets));
         const sets = writes.map(({ key, value }) => ({
           key: key as Buffer,
           value: value as Buffer,
