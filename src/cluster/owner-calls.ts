@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import type { HeaderList } from '../kafka/log.ts';
 import { BitacoraError, type ErrorCode, errorTable } from '../runtime/errors.ts';
 import {
@@ -45,7 +45,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** Returns the SHA-256 of a request's body in hex, for the parameter `sha256` of its URL. */
 export function sha256(body: Buffer): string {
-  return createHash('sha256').update(body).digest('hex');
+  return hash('sha256', body);
 }
 
 export function encodeCalls({ topic, partition, calls, ticket, timeoutMs }: OwnerCall): Buffer {

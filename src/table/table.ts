@@ -643,9 +643,12 @@ export class Table implements Service {
   async #catchUpWith(readings: readonly (Reading | BitacoraError | undefined)[]): Promise<void> {
     const { replica, peers } = this.#parts;
     if (readings.length < 2 || peers === undefined || !replica.hasCaughtUp) return;
-    const { positions } = sessionAfter(
-      readings.flatMap((each) => (each instanceof BitacoraError || each?.source !== 'peer' ? [] : (each.found ?? []))),
-    );
+    const values: StoredValue[] = [];
+    for (const each of readings) {
+      if (!(each instanceof BitacoraError) && each?.source === 'peer' && each.found) values.push(each.found);
+    }
+    if (values.length === 0) return;
+    const { positions } = sessionAfter(values);
     await Promise.all([...positions].map(([partition, to]) => replica.reaches(partition, to, peers.timeoutMs)));
   }
 
