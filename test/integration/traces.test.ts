@@ -6,6 +6,7 @@ import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import protobuf from 'protobufjs';
 import { connect } from '../../src/client/client.ts';
+import { longWayCount } from '../support/judges/short-way.ts';
 import { sharedKafka } from '../support/kafka/kafka.ts';
 import { freePort } from '../support/kafka/ports.ts';
 import { freshTopicName } from '../support/kafka/topics.ts';
@@ -132,6 +133,14 @@ describe('traces', () => {
       'http.response.status_code': 200,
     });
     expect((await spanOf('first', `send ${topic}`, traceId)).parentSpanId).to.equal(request.spanId);
+  });
+
+  it('are made on the short way too', async () => {
+    const parsed = async (): Promise<number> => longWayCount(await (await nodes[0]!.fetch('/metrics')).text());
+    const before = await parsed();
+    await nodes[0]!.fetch('/rpc?key=secret-key');
+    // node:http has parsed only the second request for the metrics.
+    expect(await parsed()).to.equal(before + 1);
   });
 
   it('go on at the nodes that are asked for a key', async () => {
