@@ -1,5 +1,5 @@
 /** Up to this length, copying word by word is faster than calling into V8. */
-const wordCopyBytesMax = 256;
+const wordCopyBytesMax = 144;
 
 /** A piece of memory, as both a Buffer and a DataView. */
 export interface Memory {
@@ -18,13 +18,19 @@ export function copyBytes(to: Memory, toStart: number, from: DataView, fromStart
     return;
   }
   const { view } = to;
-  let i = 0;
-  for (; i + 16 <= length; i += 16) {
-    view.setInt32(toStart + i, from.getInt32(fromStart + i, true), true);
-    view.setInt32(toStart + i + 4, from.getInt32(fromStart + i + 4, true), true);
-    view.setInt32(toStart + i + 8, from.getInt32(fromStart + i + 8, true), true);
-    view.setInt32(toStart + i + 12, from.getInt32(fromStart + i + 12, true), true);
+  if (length < 8) {
+    for (let i = 0; i < length; i += 1) view.setUint8(toStart + i, from.getUint8(fromStart + i));
+    return;
   }
-  for (; i + 4 <= length; i += 4) view.setInt32(toStart + i, from.getInt32(fromStart + i, true), true);
-  for (; i < length; i += 1) view.setUint8(toStart + i, from.getUint8(fromStart + i));
+  // A float is the widest word that V8 moves quickly. The last word may overlap the one before it.
+  for (let next = 0; next < length; next += 8) {
+    const i = Math.min(next, length - 8);
+    const word = from.getFloat64(fromStart + i, true);
+    if (!Number.isNaN(word)) view.setFloat64(toStart + i, word, true);
+    else {
+      // JavaScript may change the bits of a NaN.
+      view.setInt32(toStart + i, from.getInt32(fromStart + i, true), true);
+      view.setInt32(toStart + i + 4, from.getInt32(fromStart + i + 4, true), true);
+    }
+  }
 }

@@ -1,5 +1,5 @@
 import { strict as assert } from 'node:assert';
-import type { KeyedRecord, SendOutcome } from '../../../src/kafka/log.ts';
+import type { KeyedRecord, RecordRun, SendOutcome } from '../../../src/kafka/log.ts';
 import type { PlainSender } from '../../../src/kafka/write/group-commit.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { settled } from './fake-clock.ts';
@@ -20,10 +20,10 @@ export class ScriptedSender implements PlainSender {
   /** The batch that may only be repeated as it was. */
   #doubtful: readonly string[] | undefined;
 
-  send(batch: readonly KeyedRecord[]): Promise<SendOutcome> {
+  send(batch: readonly (KeyedRecord | RecordRun)[]): Promise<SendOutcome> {
     assert.equal(this.#answer, undefined, 'two batches in flight');
     assert.notEqual(batch.length, 0, 'an empty batch');
-    const keys = batch.map(({ key }) => key.toString());
+    const keys = batch.flatMap((each) => ('toList' in each ? each.toList() : [each]).map(({ key }) => key.toString()));
     if (this.#doubtful !== undefined) {
       assert.deepEqual(keys, this.#doubtful, 'another batch in place of a doubtful one');
     }

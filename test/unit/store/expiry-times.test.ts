@@ -42,6 +42,16 @@ describe('times of expiry in a store', () => {
     expect(store.expiries).to.include({ nextMs: Number.POSITIVE_INFINITY, bytes: 0 });
   });
 
+  it('reports values that were overwritten in place, in whatever order', () => {
+    const store = newStore(true);
+    const put = writerOf(store);
+    for (const key of 'abcde') put(key, 100);
+    expect(reported(store, 100)).to.have.length(5);
+    for (const key of 'cea') put(key, 200);
+    expect(store.memory.deadBytes).to.equal(0);
+    expect(reported(store, 200)).to.deep.equal(['a', 'c', 'e']);
+  });
+
   it('finds the expired values in one step, however many keys never expire', () => {
     const store = newStore(true);
     const put = writerOf(store);

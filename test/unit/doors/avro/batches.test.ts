@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { batchMax } from '../../../../src/doors/avro/messages.ts';
 import { AvroRig } from '../../../support/avro/avro-rig.ts';
+import { framed } from '../../../support/avro/avro-bytes.ts';
 import { TurnCounter } from '../../../support/judges/turn-counter.ts';
 
 describe('calls for thousands of keys', () => {
@@ -52,6 +53,34 @@ describe('calls for thousands of keys', () => {
       expect(turns.most).to.be.at.most(40);
     });
   }
+
+  it('are answered as runs if they are single calls that arrive together, and as they are alone', async () => {
+    const client = await rig.client();
+    const [short, long] = [Buffer.from('a'), Buffer.alloc(100, 'b')];
+    await client.value('put', { key: short, value: Buffer.from('1'), contentType: 'text/plain', ttlMs: 1e9 });
+    await client.value('put', { key: long, value: Buffer.alloc(500) });
+    const reads = [{ key: short }, { key: long }, { key: Buffer.from('none') }];
+    const calls = [...reads, { key: Buffer.alloc(0) }, { key: short, table: 'other' }, ...reads];
+    const alone: object[] = [];
+    for (const call of calls) alone.push(await client.call('get', call));
+    const frames: Buffer[] = [];
+    client.socket.ask = (serial, ...body) => void frames.push(framed(serial, Buffer.concat(body)));
+    const serials = calls.map((call) => client.send('get', call));
+    const counts: number[] = [];
+    const find = rig.table.find.bind(rig.table);
+    rig.table.find = (run) => {
+      counts.push(run.count);
+      find(run);
+    };
+    client.socket.send(...frames);
+    const together: object[] = [];
+    for (const _ of calls) {
+      const { serial, ...answer } = await client.next();
+      together[serials.indexOf(serial)] = answer;
+    }
+    expect(together).to.deep.equal(alone);
+    expect(counts[0]).to.equal(4);
+  });
 
   it('do not block other connections', async () => {
     const busy = await rig.client();

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { BatchEncoder, type EncodableRecord } from '../../../../src/kafka/protocol/batch-encoder.ts';
 import { hasSoundCrc, readHeader, writeBatch } from '../../../../src/kafka/protocol/record-batch.ts';
 import { fc } from '../../../support/generators/fast-check.ts';
+import { runOf } from '../../../support/submitted.ts';
 
 const producer = { producerId: 4_000_000_000, producerEpoch: 3, baseSequence: 2 ** 31 - 2 };
 
@@ -65,5 +66,20 @@ describe('the batch encoder', () => {
     encoder.encode([one, one], producer);
     const small = [{ key: Buffer.from('k'), value: null, timestampMs: 5 }];
     expect(encoder.encode(small, producer).equals(expected(small))).to.equal(true);
+  });
+
+  it('writes a run as it writes its records', () => {
+    const pairs = fc.array(fc.record({ key: bytes(100), value: bytes(300) }), {
+      minLength: 1,
+      maxLength: 100,
+      size: 'max',
+    });
+    fc.assert(
+      fc.property(record, pairs, record, (first, all, last) => {
+        const run = Object.assign(runOf(all), { timestampMs: last.timestampMs });
+        const each = all.map((pair) => ({ ...pair, timestampMs: last.timestampMs }));
+        return new BatchEncoder().encode([first, run, last], producer).equals(expected([first, ...each, last]));
+      }),
+    );
   });
 });

@@ -1,8 +1,10 @@
 import { expect } from 'chai';
+import { Append } from '../../../../src/kafka/write/appends.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { settled } from '../../../support/fakes/fake-clock.ts';
 import { appended, notSent, rejected, unknown } from '../../../support/fakes/scripted-sender.ts';
 import { GroupCommitRig, type RigOptions } from '../../../support/rigs/group-commit-rig.ts';
+import { runOf } from '../../../support/submitted.ts';
 
 /** Longer than the first pauses between tries, and short of the time after which the log counts as down. */
 const aTryMs = 200;
@@ -22,6 +24,61 @@ describe('group commit', () => {
     expect(rig.budget.bytes).to.equal(0);
     expect(rig.clock.pending).to.equal(0);
     expect(rig.commit.queued).to.equal(0);
+  });
+
+  describe('a run of records', () => {
+    /** Submits a run, and returns a list that gets a line for each outcome. */
+    function submit(keys: string): string[] {
+      const lines: string[] = [];
+      const run = runOf([...keys].map((key) => ({ key: Buffer.from(key), value: Buffer.from('v') })));
+      const append = new Append(run, rig.clock.monotonicMs() + 10_000, (outcome, from, count) => {
+        lines.push(`${keys.slice(from, from + count)} ${'offset' in outcome ? outcome.offset : outcome.code}`);
+      });
+      rig.commit.submit(append);
+      return lines;
+    }
+
+    it('has one outcome, and takes as many offsets as it has records', async () => {
+      rig.append('a');
+      const lines = submit('bcd');
+      rig.append('e');
+      for (const base of [0, 1]) await rig.sender.answer(appended(base));
+      expect([lines, rig.results.e, rig.commit.stats.appended]).to.deep.equal([['bcd 3'], 'offset 4', 5]);
+    });
+
+    it('is halved until a record that Kafka refuses fails alone, and keeps its order', async () => {
+      const lines = submit('abXcd');
+      rig.append('e');
+      for (let offset = 0; rig.sender.inFlight; ) {
+        const { keys } = rig.sender.attempts.at(-1)!;
+        await rig.sender.answer(keys.includes('X') ? rejected('split') : appended(offset));
+        if (!keys.includes('X')) offset += keys.length;
+      }
+      expect([lines, rig.results.e]).to.deep.equal([['ab 1', 'X log_rejected', 'cd 3'], 'offset 4']);
+    });
+
+    it('is divided if it is larger than a batch', async () => {
+      rig = new GroupCommitRig({ batchRecordsMax: 2 });
+      submit('abcd');
+      for (const base of [0, 2]) await rig.sender.answer(appended(base));
+      expect(rig.sender.transcript).to.deep.equal(['send a b', 'send c d']);
+    });
+  });
+
+  it('fails its writes if one is about to be sent twice, and then goes on', async () => {
+    const codes: unknown[] = [];
+    const record = { partition: 0, key: Buffer.from('twice'), value: null, timestampMs: 0 };
+    const twice = new Append(record, rig.clock.monotonicMs() + 10_000, (outcome) => codes.push(outcome));
+    rig.append('a');
+    rig.commit.submit(twice);
+    rig.append('b');
+    twice.state = 'sent';
+    await rig.sender.answer(appended(0));
+    expect(codes).to.have.length(1).and.have.nested.property('[0].code', 'write_outcome_unknown');
+    rig.append('c');
+    await rig.sender.answer(appended(1));
+    expect(rig.results).to.deep.equal({ a: 'offset 0', b: 'log_unavailable', c: 'offset 1' });
+    expect(rig.sender.transcript).to.deep.equal(['send a', 'forget', 'send c']);
   });
 
   describe('batches', () => {
