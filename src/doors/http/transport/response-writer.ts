@@ -2,7 +2,7 @@ import { type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse, ST
 import type { Socket } from 'node:net';
 import { piecesOf, wholeLengthMax } from '../../../client/wire/pieces.ts';
 import type { Clock } from '../../../runtime/clock.ts';
-import { copyBytes } from '../../../store/chunk-arena.ts';
+import { copyBytes } from '../../../runtime/copy-bytes.ts';
 import { resetOnDestroy } from '../../socket-reset.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
 import { pieceOf, ReplyBytes } from '../reply-bytes.ts';
