@@ -79,7 +79,7 @@ describe('calls for thousands of keys', () => {
       together[serials.indexOf(serial)] = answer;
     }
     expect(together).to.deep.equal(alone);
-    expect(counts[0]).to.equal(4);
+    expect(counts[0]).to.equal(reads.length);
   });
 
   it('do not block other connections', async () => {
