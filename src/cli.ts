@@ -21,15 +21,14 @@ function interrupted(): AbortSignal {
   return controller.signal;
 }
 
-/** Prepares the process for a command that may read a whole topic. Its modules must have been loaded. */
+/** Prepares the process for a command that may read a whole topic or file. Its modules must have been loaded. */
 async function tuneFor(word: string): Promise<void> {
-  if (!['search', 'query', 'sql', 'explore'].includes(word)) return;
-  const { collectSeldom } = await import('./runtime/garbage.ts');
+  const isReader = ['search', 'query', 'sql'].includes(word);
+  if (isReader || word === 'load') (await import('./runtime/garbage.ts')).collectSeldom();
+  if (!isReader && word !== 'explore') return;
   const { optimizeOnlyHotCode, trustKernels } = await import('./runtime/optimizer.ts');
   optimizeOnlyHotCode();
-  if (word === 'explore') return;
-  collectSeldom();
-  trustKernels();
+  if (isReader) trustKernels();
 }
 
 try {

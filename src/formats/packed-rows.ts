@@ -8,6 +8,8 @@ import { isUtf8 } from 'node:buffer';
 
 export const packedRowsType = 'application/vnd.bitacora.rows.v1';
 export const lengthBytes = 4;
+/** The most rows in one request. */
+export const packedRowsMax = 4_000;
 
 /** A node's answer to packed rows. It lists only the writes that have failed, or whose outcome is unknown. */
 export interface PackedRowsAnswer {
@@ -19,30 +21,28 @@ export function packedLength(length: number): number {
   return (length & 0x7f) | ((length & 0x3f80) << 1) | ((length & 0x1fc000) << 2) | ((length & 0xfe00000) << 3);
 }
 
-/** Returns the end of the text whose length is at `at`, or Infinity if no valid length is there. */
+/** Returns the end of the text whose length is at `at`, or a position beyond the bytes if no valid length is there. */
 export function packedEnd(bytes: Buffer, at: number): number {
-  if (at + lengthBytes > bytes.length) return Number.POSITIVE_INFINITY;
+  if (at + lengthBytes > bytes.length) return bytes.length + 1;
   const a = bytes[at]!;
   const b = bytes[at + 1]!;
   const c = bytes[at + 2]!;
   const d = bytes[at + 3]!;
-  return (a | b | c | d) > 0x7f ? Number.POSITIVE_INFINITY : at + lengthBytes + (a | (b << 7) | (c << 14) | (d << 21));
+  return (a | b | c | d) > 0x7f ? bytes.length + 1 : at + lengthBytes + (a | (b << 7) | (c << 14) | (d << 21));
 }
 
-/** Calls `make` with views of each key and value. Returns undefined if the bytes are invalid or have too many rows. */
-export function unpackRows<T>(
-  bytes: Buffer,
-  rowsMax: number,
-  make: (key: Buffer, value: Buffer) => T,
-): T[] | undefined {
-  if (!isUtf8(bytes)) return undefined;
-  const rows: T[] = [];
-  for (let at = 0; at < bytes.length; ) {
+export interface RowPlaces {
+  add(keyStart: number, keyEnd: number, valueStart: number, valueEnd: number): void;
+}
+
+/** Tells `places` where each row is. Returns false if the bytes are invalid, or have too many rows. */
+export function findRows(bytes: Buffer, places: RowPlaces): boolean {
+  for (let at = 0, rows = 0; at < bytes.length; rows += 1) {
     const keyEnd = packedEnd(bytes, at);
     const end = packedEnd(bytes, keyEnd);
-    if (end > bytes.length || rows.length === rowsMax) return undefined;
-    rows.push(make(bytes.subarray(at + lengthBytes, keyEnd), bytes.subarray(keyEnd + lengthBytes, end)));
+    if (end > bytes.length || rows === packedRowsMax) return false;
+    places.add(at + lengthBytes, keyEnd, keyEnd + lengthBytes, end);
     at = end;
   }
-  return rows;
+  return isUtf8(bytes);
 }

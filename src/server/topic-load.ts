@@ -1,11 +1,11 @@
 import type { TableFormat } from '../formats/format.ts';
 import { type SchemaFiles, tableFormat, textOfJson } from '../formats/formats.ts';
-import { unpackRows } from '../formats/packed-rows.ts';
+import { findRows } from '../formats/packed-rows.ts';
 import { type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
 import { KafkaClient } from '../kafka/client.ts';
 import { keptPastFault } from '../kafka/follow/kept-past.ts';
 import { unfit } from '../kafka/follow/topic-guard.ts';
-import type { AppendRecord, Log, TopicDescription } from '../kafka/log.ts';
+import { type Log, RecordRun, type TopicDescription } from '../kafka/log.ts';
 import type { KafkaConnection } from '../kafka/options.ts';
 import { partitioners } from '../kafka/partitioner.ts';
 import { loadRecord } from '../kafka/side-topic.ts';
@@ -190,18 +190,34 @@ export class TopicLoad {
   /** Writes packed rows whose values are stored as they are. Returns undefined if they need a format or the table. */
   async writeBlock({ bytes }: { readonly bytes: Buffer }): Promise<readonly Failure[] | undefined> {
     if (this.#table !== undefined || this.hasKeyFormat || this.hasValueFormat) return undefined;
-    const nowMs = clock.nowMs();
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
-    const records = unpackRows(bytes, Number.POSITIVE_INFINITY, (key, value) => this.#recordOf(key, value, nowMs))!;
+    const runs = new Map<number, { readonly run: RecordRun; readonly indexes: number[] }>();
+    const hasOnePartition = this.#description!.partitions === 1;
+    const timestampMs = clock.nowMs();
+    let left = 0;
+    findRows(bytes, {
+      add: (keyStart, keyEnd, valueStart, valueEnd) => {
+        const partition = hasOnePartition ? 0 : this.#partitionOf(bytes.subarray(keyStart, keyEnd));
+        let own = runs.get(partition);
+        if (own === undefined) {
+          own = { run: Object.assign(new RecordRun(bytes), { partition, timestampMs }), indexes: [] };
+          runs.set(partition, own);
+        }
+        own.run.add(keyStart, keyEnd, valueStart, valueEnd);
+        own.indexes.push(left++);
+      },
+    });
     const failures: Failure[] = [];
-    let left = records.length;
     return new Promise((resolve) => {
-      records.forEach((record, index) => {
-        this.#log.beginAppend(record, deadlineMs, (outcome) => {
-          if (outcome instanceof BitacoraError) failures.push({ index, code: outcome.code, detail: outcome.detail });
-          if (--left === 0) resolve(failures.sort((a, b) => a.index - b.index));
+      for (const { run, indexes } of runs.values()) {
+        this.#log.beginAppend(run, clock.monotonicMs() + timeoutMs, (outcome, from, count) => {
+          if (outcome instanceof BitacoraError) {
+            const { code, detail } = outcome;
+            for (const index of indexes.slice(from, from + count)) failures.push({ index, code, detail });
+          }
+          left -= count;
+          if (left === 0) resolve(failures.sort((a, b) => a.index - b.index));
         });
-      });
+      }
     });
   }
 
@@ -315,18 +331,18 @@ export class TopicLoad {
     const format = this.#format;
     const key = this.hasKeyFormat ? format.key.bytesOf(Buffer.from(text), 'text') : Buffer.from(text);
     const value = this.hasValueFormat ? format.value.bytesOf(this.#textOf(json!), 'text') : this.#textOf(json!);
-    if (!(key instanceof Promise || value instanceof Promise)) {
-      return this.#log.append(this.#recordOf(key, value, nowMs));
-    }
-    return Promise.all([key, value]).then((bytes) => this.#log.append(this.#recordOf(...bytes, nowMs)));
+    if (!(key instanceof Promise || value instanceof Promise)) return this.#appendBytes(key, value, nowMs);
+    return Promise.all([key, value]).then((bytes) => this.#appendBytes(...bytes, nowMs));
   }
 
-  #recordOf(key: Buffer, value: Buffer, timestampMs: number): AppendRecord {
+  #appendBytes(key: Buffer, value: Buffer, timestampMs: number): Promise<unknown> {
+    return this.#log.append({ partition: this.#partitionOf(key), key, value, timestampMs });
+  }
+
+  #partitionOf(key: Buffer): number {
     const { partitions } = this.#description!;
     const { partitioner } = this.#options;
-    const partition =
-      partitions === 1 ? 0 : partitioners[partitioner === 'auto' ? 'murmur2' : partitioner](key, partitions);
-    return { partition, key, value, timestampMs };
+    return partitions === 1 ? 0 : partitioners[partitioner === 'auto' ? 'murmur2' : partitioner](key, partitions);
   }
 
   /** Checks a row's key and value when the load has not read the topic into memory. Returns the bytes of the key. */

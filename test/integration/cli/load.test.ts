@@ -31,7 +31,19 @@ const numbered = (count: number) => Array.from({ length: count }, (_, n) => ({ i
 
 describe(`bitacora load with ${kafkaName}`, function () {
   this.timeout(120_000);
-  const names = ['plain', 'synced', 'large', 'longs', 'pairs', 'ids', 'texts', 'avro', 'flaky', 'guarded'] as const;
+  const names = [
+    'plain',
+    'synced',
+    'large',
+    'longs',
+    'pairs',
+    'ids',
+    'texts',
+    'avro',
+    'flaky',
+    'guarded',
+    'many',
+  ] as const;
   const tables = Object.fromEntries(names.map((name) => [name, freshTopicName(name)])) as Record<
     (typeof names)[number],
     string
@@ -245,6 +257,14 @@ describe(`bitacora load with ${kafkaName}`, function () {
       });
     }
 
+    it('sends more rows than a batch of JSON takes, also if their values are texts', async () => {
+      const rows = Array.from({ length: 5_000 }, (_, n) => ({ key: `k${n}`, value: n < 4_000 ? `é${n}` : { n } }));
+      expect((await load(lines(rows), ['--table', tables.many])).code).to.equal(0);
+      expect(await contentOf(tables.many)).to.deep.equal(
+        Object.fromEntries(rows.map(({ key, value }) => [key, value])),
+      );
+    });
+
     it('refuses an option that counts only with --topic', async () => {
       const { code, said } = await load('', ['--key', 'id', '--value-format', 'json']);
       expect(code).to.equal(2);
@@ -298,6 +318,17 @@ describe(`bitacora load with ${kafkaName}`, function () {
       const last = new Map(records.map(({ key, value }) => [String(key), value && JSON.parse(String(value))]));
       expect(old.map((key) => last.get(key))).to.deep.equal([...Array(10).fill(null), ...rows.slice(0, 190)]);
       expect(last.size).to.equal(210);
+    });
+
+    it('writes each row to the partition of its key, in batches that the topic takes', async () => {
+      const topic = freshTopicName('spread');
+      await createTopic(kafka, topic, { partitions: 3, config: { ...compact, 'max.message.bytes': '4000' } });
+      const rows = numbered(500);
+      const csv = `id,n\n${rows.map(({ id, n }) => `${id},"${n}"\n`).join('')}`;
+      expect((await load(csv, ['--key', 'id', '--topic', topic])).code).to.equal(0);
+      const found = (await rawRecords(kafka, topic)).map(({ partition, key, value }) => `${partition} ${key} ${value}`);
+      const homeOf = (id: string): number => partitioners.murmur2(Buffer.from(id), 3);
+      expect(found).to.have.members(rows.map((row) => `${homeOf(row.id)} ${row.id} ${JSON.stringify(row)}`));
     });
 
     it('creates nothing if a row does not fit the schema', async () => {

@@ -5,7 +5,7 @@ import { suggestion, type ValuesOf } from '../../../runtime/options/read-options
 import { askNode, NodeError, type nodeFlags } from '../../node-request.ts';
 import type { RowBlock } from '../row-files/row-block.ts';
 import { passingCodes, patiently } from './retries.ts';
-import type { Entry, Failure, LoadTarget } from './target.ts';
+import { type Entry, entriesMax, type Failure, type LoadTarget } from './target.ts';
 
 type NodeFlags = ValuesOf<typeof nodeFlags>;
 
@@ -108,15 +108,11 @@ export class NodeTarget implements LoadTarget {
   async begin(): Promise<void> {}
 
   async write(entries: readonly Entry[]): Promise<readonly Failure[]> {
+    if (entries.length > entriesMax) return this.#writeHalves(entries);
     const isBytes = entries[0]!.json === null && entries.some(({ key }) => key.startsWith(bytesMark));
     const body = Buffer.from(isBytes ? deletionsOfBytes(entries) : `{"writes":${this.#writes(entries)}}`);
     const isMixed = isBytes && !entries.every(({ key }) => key.startsWith(bytesMark));
-    if (entries.length > 1 && (isMixed || body.length > bodyBytesMax)) {
-      const half = entries.length >> 1;
-      const first = await this.write(entries.slice(0, half));
-      const second = await this.write(entries.slice(half));
-      return [...first, ...second.map((failure) => ({ ...failure, index: failure.index + half }))];
-    }
+    if (entries.length > 1 && (isMixed || body.length > bodyBytesMax)) return this.#writeHalves(entries);
     try {
       if (body.length > bodyBytesMax) return await this.#put(entries[0]!);
       const response = await this.#batch(body);
@@ -151,6 +147,13 @@ export class NodeTarget implements LoadTarget {
   }
 
   async close(): Promise<void> {}
+
+  async #writeHalves(entries: readonly Entry[]): Promise<readonly Failure[]> {
+    const half = entries.length >> 1;
+    const first = await this.write(entries.slice(0, half));
+    const second = await this.write(entries.slice(half));
+    return [...first, ...second.map((failure) => ({ ...failure, index: failure.index + half }))];
+  }
 
   async #findFormats(): Promise<void> {
     const { key, value } = this.#format;

@@ -1,5 +1,8 @@
 import type { RowBlock } from '../row-files/row-block.ts';
 
+/** The largest number of writes that a node takes in one batch of JSON. */
+export const entriesMax = 1_000;
+
 /** A row to write. */
 export interface Entry {
   /**

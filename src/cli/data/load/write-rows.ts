@@ -1,8 +1,8 @@
 import { FatalError } from '../../../runtime/errors.ts';
-import { blockBytes, blockRowsMax, RowBlock } from '../row-files/row-block.ts';
+import { blockBytes, RowBlock } from '../row-files/row-block.ts';
 import type { RowFile } from '../row-files/row-file.ts';
 import { passingCodes, Retries } from './retries.ts';
-import type { Entry, LoadTarget } from './target.ts';
+import { type Entry, entriesMax, type LoadTarget } from './target.ts';
 
 type Chunks<T> = AsyncIterable<readonly T[]> | Iterable<readonly T[]>;
 
@@ -17,7 +17,7 @@ export async function* chunksOf<T extends Entry>(groups: Chunks<T>): AsyncGenera
   for await (const group of groups) {
     for (const entry of group) {
       const own = entry.key.length + (entry.json?.length ?? 0);
-      if (chunk.length === blockRowsMax || (chunk.length > 0 && length + own > blockBytes)) {
+      if (chunk.length === entriesMax || (chunk.length > 0 && length + own > blockBytes)) {
         yield chunk;
         chunk = [];
         length = 0;

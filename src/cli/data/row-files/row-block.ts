@@ -1,8 +1,6 @@
-import { lengthBytes, packedEnd, packedLength } from '../../../formats/packed-rows.ts';
+import { lengthBytes, packedEnd, packedLength, packedRowsMax } from '../../../formats/packed-rows.ts';
 import type { Row } from './row.ts';
 
-/** The largest number of writes that a node takes in one batch. */
-export const blockRowsMax = 1_000;
 /** A block ends with the row that takes it beyond this size. */
 export const blockBytes = 512 * 1024;
 /** `copyWords` reads and writes up to this many bytes beyond the end of what it copies. */
@@ -88,7 +86,7 @@ export class BlockWriter {
   endRow(line: number): RowBlock | undefined {
     this.#endText();
     if (this.bytes[this.#textStart] === 0x22) this.#hasStrings = true;
-    return this.#lines.push(line) === blockRowsMax || this.at > blockBytes ? this.take() : undefined;
+    return this.#lines.push(line) === packedRowsMax || this.at > blockBytes ? this.take() : undefined;
   }
 
   /** Adds a whole row, and returns the block if the row has filled it. */

@@ -18,7 +18,7 @@ import { keyRun, putEntry, runBody, runBytesMax, storedFormOf } from '../run-ent
 import { ageFields, formatPositions, positionField } from '../session-position.ts';
 import { explained } from '../table-problem.ts';
 import { batchKeysMax, parseBatch } from './batch-body.ts';
-import { packedWrites, respondToPacked } from './packed-batch.ts';
+import { writePacked } from './packed-batch.ts';
 import { measuredOf } from './read.ts';
 import { simpleKeys } from './simple-batch.ts';
 import { writtenJson } from './write.ts';
@@ -60,7 +60,7 @@ export function runBatch(call: PlainCall<BatchValues>): void | Promise<void> {
   const isPacked = request.headers['content-type'] === packedRowsType;
   if (!isPacked) checkType(request.headers['content-type']);
   refuseCondition(request);
-  if (isPacked) return write(table, packedWrites(call.body), values).then((all) => respondToPacked(call, all));
+  if (isPacked) return writePacked(call);
   try {
     if (findsAtOnce(call, consistency) && sendsRun(call, consistency)) return;
   } finally {

@@ -1,25 +1,48 @@
-import { type PackedRowsAnswer, unpackRows } from '../../../formats/packed-rows.ts';
+import { asItIs } from '../../../formats/format.ts';
+import { findRows, type PackedRowsAnswer, packedRowsMax } from '../../../formats/packed-rows.ts';
+import { RecordRun } from '../../../kafka/log.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
-import type { Failed, Write } from '../../../table/api/table-api.ts';
-import type { Written } from '../../../table/table.ts';
+import type { TableApi, Write } from '../../../table/api/table-api.ts';
+import type { Wait } from '../../../table/table.ts';
 import { jsonField } from '../json.ts';
 import type { PlainCall } from '../operation.ts';
-import { batchKeysMax } from './batch-body.ts';
 
-/** Parses a body of packed rows, as `bitacora load` sends it. The writes refer to the body's bytes. */
-export function packedWrites(body: Buffer | undefined): Write[] {
-  const writeOf = (key: Buffer, text: Buffer): Write => ({ key: { text: key }, value: { text, form: 'text' } });
-  const writes = body && unpackRows(body, batchKeysMax, writeOf);
-  if (writes?.length) return writes;
-  const detail = `The body must have from 1 to ${batchKeysMax} packed rows in UTF-8. Nothing was written. Send the batch as JSON.`;
-  throw new BitacoraError('request_malformed', detail);
+type Failures = PackedRowsAnswer['failed'];
+
+/** Serves a batch of packed rows, as `bitacora load` sends it. Each write succeeds or fails by itself. */
+export async function writePacked(call: PlainCall<{ readonly wait: Wait; readonly atomic: boolean }>): Promise<void> {
+  const { api, table, values, body = Buffer.alloc(0), request, response } = call;
+  const run = new RecordRun(body);
+  if (!findRows(body, run) || run.length === 0 || values.atomic) {
+    const detail = `Packed rows must be from 1 to ${packedRowsMax} rows in UTF-8, and cannot be atomic. Nothing was written. Send the batch as JSON.`;
+    throw new BitacoraError('request_malformed', detail);
+  }
+  const { key, value, keyValues } = table.format;
+  const needsEncoding = key.bytesOf !== asItIs || value.bytesOf !== asItIs || keyValues !== undefined;
+  const failed = await (needsEncoding ? writeTexts : writeBytes)(table, run, values.wait);
+  api.responses.send(request, response, 200, jsonField, `${JSON.stringify({ failed })}\n`);
 }
 
-export function respondToPacked({ api, request, response }: PlainCall, outcomes: readonly (Written | Failed)[]): void {
-  const failed: PackedRowsAnswer['failed'][number][] = [];
-  outcomes.forEach((each, index) => {
-    if ('error' in each) failed.push({ index, code: each.error.code, detail: each.error.detail });
+function writeBytes(table: TableApi, run: RecordRun, wait: Wait): Promise<Failures> {
+  const failed: Failures[number][] = [];
+  let left = run.length;
+  return new Promise((resolve, reject) => {
+    table.writes.submit(run, wait, (outcome, place, count) => {
+      if (outcome instanceof BitacoraError) {
+        const { code, detail } = outcome;
+        for (let index = place; index < place + count; index += 1) failed.push({ index, code, detail });
+      } else if (outcome instanceof Error) reject(outcome);
+      left -= count;
+      if (left === 0) resolve(failed.sort((a, b) => a.index - b.index));
+    });
   });
-  const json = `${JSON.stringify({ failed })}\n`;
-  api.responses.send(request, response, 200, jsonField, json);
+}
+
+async function writeTexts(table: TableApi, run: RecordRun, wait: Wait): Promise<Failures> {
+  const writes = run
+    .toList()
+    .map(({ key, value }): Write => ({ key: { text: key }, value: { text: value, form: 'text' } }));
+  return (await table.writes.each(writes, wait)).flatMap((each, index) =>
+    'error' in each ? { index, code: each.error.code, detail: each.error.detail } : [],
+  );
 }

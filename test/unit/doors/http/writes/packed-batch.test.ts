@@ -36,7 +36,7 @@ describe('a batch of packed rows', () => {
       Buffer.concat([body.subarray(0, -1), Buffer.of(0xff)]),
       // The first length ends inside a character.
       Buffer.from('\x01\0\0\0é\0\0\0'),
-      packedRequest(Array.from({ length: 1_001 }, (_, i) => [`k${i}`, '1'])).body,
+      packedRequest(Array.from({ length: 4_001 }, (_, i) => [`k${i}`, '1'])).body,
     ];
     const { appends } = node.log;
     for (const each of bodies) {
