@@ -6,7 +6,7 @@ import { getOrAdd } from './maps.ts';
 
 /** The longest slice, and the time that newly arrived work may take in one turn. */
 export const turnMs = 5;
-/** The length of a slice while the node has little else to do. */
+/** The length of a slice beside light traffic. */
 export const sliceMsMin = 0.5;
 /** The length of the first slice of `SlicedWork`. Most work ends within it, and so never waits for a turn. */
 export const firstSliceMs = 2;
@@ -15,6 +15,8 @@ export const firstSliceMs = 2;
  * many new connections. A turn therefore goes on while connections arrive, for at most this long.
  */
 export const acceptingMsMax = 20;
+/** After this long without any I/O, nobody seems to wait. Slices then last `firstSliceMs`, which is cheaper. */
+export const quietMs = 20;
 
 /**
  * The amount of work to report to a `WorkBudget` for a step that has no size in bytes, such as one iteration of a loop.
@@ -62,6 +64,8 @@ const waitingQueries = new Rotation<string | undefined>();
 let turn: Turn | undefined;
 /** The length of the latest slice, and the time at which it was meant to end, by `performance.now()`. */
 let slice = { ms: sliceMsMin, endMs: 0 };
+/** The event loop's count of I/O events, and the time at which it was seen to change. */
+let io = { events: 0, atMs: 0 };
 
 interface Turn {
   readonly beganMs: number;
@@ -89,12 +93,19 @@ function endTurn(ending: Turn): void {
   }
   turn = undefined;
   if (waiting.isEmpty) return;
-  // A slice lasts as long as the requests before it did. Otherwise heavy reads would leave too little time to catch up.
-  const othersMs = nowMs - Math.max(ending.beganMs, slice.endMs);
-  const ms = Math.min(turnMs, Math.max(sliceMsMin, othersMs));
+  const ms = sliceMsAt(nowMs, ending);
   slice = { ms, endMs: nowMs + ms };
   waiting.resume();
   if (!waiting.isEmpty) currentTurn();
+}
+
+function sliceMsAt(nowMs: number, { beganMs }: Turn): number {
+  // Node.js 21 and early versions of 22 have no such count. NaN equals nothing, so they are never quiet.
+  const events = performance.nodeTiming.uvMetricsInfo?.events ?? Number.NaN;
+  if (events !== io.events) io = { events, atMs: nowMs };
+  // A slice lasts as long as the requests before it did. Otherwise heavy reads would leave too little time to catch up.
+  const othersMs = nowMs - Math.max(beganMs, slice.endMs);
+  return Math.min(turnMs, Math.max(nowMs - io.atMs < quietMs ? sliceMsMin : firstSliceMs, othersMs));
 }
 
 function wait(kind: Kind, user: string | undefined, resume: Resume): void {

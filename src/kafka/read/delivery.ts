@@ -1,5 +1,5 @@
 import { systemClock } from '../../runtime/clock.ts';
-import { SlicedWork, sliceMsMin } from '../../runtime/turns.ts';
+import { firstSliceMs, SlicedWork } from '../../runtime/turns.ts';
 import { type ReadHandler, type RecordSlices, wholeBatch } from '../log.ts';
 import { CodecError } from '../protocol/codecs.ts';
 import { type BatchHeader, hasSoundCrc, recordBytes } from '../protocol/record-batch.ts';
@@ -56,7 +56,7 @@ export class Delivery {
   readonly #options: DeliveryOptions;
   readonly #columns = new BatchColumns();
   #turn: Promise<void> = Promise.resolve();
-  /** How many records the handler takes in one short slice, judged by its last piece. */
+  /** How many records the handler takes in `firstSliceMs`, judged by its last piece. Less slows a replay down. */
   #pieceRecords = 4 * pieceRecordsMin;
 
   constructor(options: DeliveryOptions) {
@@ -167,7 +167,7 @@ export class Delivery {
         const slices = this.#next(cursor, header);
         if (slices === undefined) break;
         await handler.onBatch(slices);
-        this.#pieceRecords = Math.max(pieceRecordsMin, (slices.count * sliceMsMin) / (performance.now() - beganMs));
+        this.#pieceRecords = Math.max(pieceRecordsMin, (slices.count * firstSliceMs) / (performance.now() - beganMs));
         cursor.moved(slices.nextOffset, slices.leaderEpoch);
         if (!work.spend(0)) await work.next();
         if (signal.aborted) break;

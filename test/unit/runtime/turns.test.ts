@@ -9,6 +9,7 @@ import {
   noteConnection,
   paced,
   pacedInBackground,
+  quietMs,
   SlicedWork,
   sliceMsMin,
   turnMs,
@@ -88,11 +89,17 @@ describe('long work beside look-ups', () => {
   /** Stands for the requests of one round. */
   let onRound: () => void;
   let immediate: NodeJS.Immediate;
+  let hasTraffic: boolean;
+  const metrics = Object.getOwnPropertyDescriptor(performance.nodeTiming, 'uvMetricsInfo')!;
 
   beforeEach(async () => {
     await turn();
     nowMs = Math.ceil(nowMs) + 1_000;
     performance.now = () => nowMs;
+    hasTraffic = true;
+    let events = 0;
+    const get = () => ({ events: hasTraffic ? --events : events });
+    Object.defineProperty(performance.nodeTiming, 'uvMetricsInfo', { get });
     roundsMs = [0];
     onRound = () => {};
     immediate = setImmediate(function round() {
@@ -105,6 +112,7 @@ describe('long work beside look-ups', () => {
   afterEach(() => {
     clearImmediate(immediate);
     Reflect.deleteProperty(performance, 'now');
+    Object.defineProperty(performance.nodeTiming, 'uvMetricsInfo', metrics);
   });
 
   function step(): void {
@@ -167,6 +175,19 @@ describe('long work beside look-ups', () => {
       await nextTurn();
       expect(new WorkBudget(systemClock).leftMs).to.equal(sliceMs);
     }
+  });
+
+  it('gets longer slices only while no socket is active', async () => {
+    const long = work(3 * quietMs);
+    await turn();
+    await turn();
+    hasTraffic = false;
+    while (!roundsMs.slice(2).includes(firstSliceMs) && roundsMs.length < 3 * quietMs) await turn();
+    expect(roundsMs.slice(2)).to.include(firstSliceMs);
+    hasTraffic = true;
+    const round = roundsMs.length;
+    await long;
+    expect(Math.max(...roundsMs.slice(round + 1))).to.equal(sliceMsMin);
   });
 
   it('lets short queries that had to wait share a slice', async () => {
