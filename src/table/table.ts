@@ -24,7 +24,7 @@ import { ViewChecks } from './execute/view-checks.ts';
 import { History } from './history/history.ts';
 import type { Partitioning } from './homes.ts';
 import { FieldIndexes, type IndexList } from './index/field-indexes.ts';
-import { checkKey, keyBytesMax } from './key-limits.ts';
+import { checkKey, keyBytesMax, takesEmptyKey } from './key-limits.ts';
 import { Keys, RecordKeys } from './keys/keys.ts';
 import { KeysByValue } from './keys/keys-by-value.ts';
 import type { WatchedRows } from './keys/row-watch.ts';
@@ -480,7 +480,7 @@ export class Table implements Service {
       if (states[i] !== keyStates.unknown) continue;
       const length = ends[i]! - starts[i]!;
       isAbsent ??= replica.hasCaughtUp && !this.#lookups?.mayAsk;
-      if (length === 0 || length > keyBytesMax) states[i] = keyStates.unusual;
+      if (length === 0 ? !takesEmptyKey(this.format) : length > keyBytesMax) states[i] = keyStates.unusual;
       else if (isAbsent) states[i] = keyStates.absent;
     }
   }

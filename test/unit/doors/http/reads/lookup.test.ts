@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { plain } from '../../../../../src/formats/format.ts';
 import { ask } from '../../../../support/clients/http-client.ts';
 import { notFoundAnswer, ScriptedPeer, valueAnswer } from '../../../../support/fakes/scripted-peer.ts';
 import { HeldLog, startNode, startReadyNode, type TestNode } from '../../../../support/nodes/http-node.ts';
@@ -40,6 +41,20 @@ describe('a read that a peer answers', () => {
       etag: '"0-1-1-json-peer"',
       'content-length': String(answer.body.length),
     });
+  });
+
+  it('may be of the empty key, also among many, if the format has such a key', async () => {
+    const log = await logOf(['a', '', 'b']);
+    log.holdAfter(1);
+    const format = { ...plain, names: { key: 'registry', value: 'auto' } } as const;
+    const behind = await startNode({ log, format, peers: [peer.id] });
+    try {
+      await until(() => behind.table.status().partitions[0]?.position === 1);
+      const [, empty] = await behind.table.readMany([Buffer.from('a'), Buffer.alloc(0)], { level: 'local' }, 1_000);
+      expect(empty).to.include({ source: 'peer', position: 3 });
+    } finally {
+      await behind.stop();
+    }
   });
 
   it('answers HEAD with the headers of GET and no body', async () => {
