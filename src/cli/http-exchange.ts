@@ -1,6 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http';
 
 const connectTimeoutMs = 10_000;
+const redirectStatuses = [301, 302, 303, 307, 308];
+const redirectsMax = 20;
 
 export interface WholeRequest {
   readonly method?: string;
@@ -17,9 +19,23 @@ export interface WholeResponse {
 
 /**
  * Sends a request and reads the whole response. It uses node:http, because `fetch` takes longer to load than a short
- * command takes to run, and copies each body several times.
+ * command takes to run, and copies each body several times. It follows redirects by the rules of `fetch`.
  */
-export async function exchange(url: string, { body, ...options }: WholeRequest): Promise<WholeResponse> {
+export async function exchange(url: string, request: WholeRequest, redirects = 0): Promise<WholeResponse> {
+  const response = await send(url, request);
+  const { status, headers } = response;
+  if (!redirectStatuses.includes(status) || headers.location === undefined) return response;
+  if (redirects === redirectsMax) throw new Error('redirect count exceeded');
+  const next = new URL(headers.location, url);
+  const kept = { ...request.headers };
+  if (next.origin !== new URL(url).origin) delete kept.authorization;
+  const becomesGet = status === 303 || (status < 303 && request.method === 'POST');
+  if (becomesGet) delete kept['content-type'];
+  const { method, body, ...bare } = request;
+  return exchange(next.href, { ...(becomesGet ? bare : request), headers: kept }, redirects + 1);
+}
+
+async function send(url: string, { body, ...options }: WholeRequest): Promise<WholeResponse> {
   const { request } = await (/^https:/i.test(url) ? import('node:https') : import('node:http'));
   return new Promise((resolve, reject) => {
     const sent = request(url, options, (response) => {

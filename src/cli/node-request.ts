@@ -50,7 +50,6 @@ export interface NodeRequest {
 const timeoutMs = 30_000;
 /** Matches the network errors which prove that the request did not reach the node. */
 const notSent = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|(UND_ERR_)?CONNECT_TIMEOUT)$/;
-const redirects = [301, 302, 303, 307, 308];
 const topicIdHeader = 'bitacora-topic-id';
 
 /** The error for a request that the node has refused, or whose outcome is unknown. */
@@ -83,12 +82,9 @@ export class NodeError extends FatalError {
 export async function askNode(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest): Promise<string> {
   const timed = { signal: AbortSignal.timeout(timeoutMs), ...request };
   const failed = (error: Error): never => fail(flags.node, error, request);
-  // Only `fetch` follows redirects, and in some versions of Node.js only it uses a proxy.
-  const response = process.env.NODE_USE_ENV_PROXY ? undefined : await exchange(...httpOf(flags, timed)).catch(failed);
-  if (response === undefined || redirects.includes(response.status)) {
-    return (await (await openResponse(flags, timed)).text().catch(failed)).trimEnd();
-  }
-  const { status, headers, text } = response;
+  // In some versions of Node.js, only `fetch` uses a proxy.
+  if (process.env.NODE_USE_ENV_PROXY) return (await (await openResponse(flags, timed)).text().catch(failed)).trimEnd();
+  const { status, headers, text } = await exchange(...httpOf(flags, timed)).catch(failed);
   if (status >= 300) throw errorOf(flags.node, status, text);
   if (request.sameTopic) request.sameTopic.topicId ??= headers[topicIdHeader] as string | undefined;
   return text.trimEnd();
@@ -113,7 +109,8 @@ function httpOf({ node, table, token }: ValuesOf<typeof nodeFlags>, request: Nod
   );
   const login = token === undefined ? {} : { authorization: `Bearer ${token}` };
   const topic = sameTopic.topicId === undefined ? {} : { [topicIdHeader]: sameTopic.topicId };
-  const allHeaders: Record<string, string> = { accept: '*/*', ...login, ...topic, ...headers };
+  // Some firewalls refuse a request without a user agent.
+  const allHeaders: Record<string, string> = { accept: '*/*', 'user-agent': 'node', ...login, ...topic, ...headers };
   return [`${node}${page}?${parameters.join('&')}`, { ...init, headers: allHeaders }] as const;
 }
 

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer, type Server } from 'node:http';
+import { createServer, type RequestListener, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { askNode, type NodeError, type NodeRequest } from '../../../src/cli/node-request.ts';
@@ -11,14 +11,21 @@ describe('a request of the command line', () => {
   /** What the server responds; undefined: it closes the connection. */
   let response: { readonly status: number; readonly body: string } | undefined;
   let seen: string | undefined;
+  /** The response to the path `/moved`. */
+  let redirect: { readonly status: number; readonly location: string };
+  let heard: string[] = [];
+
+  const serve: RequestListener = ({ method, url, headers, socket }, answer) => {
+    seen = url;
+    const { 'user-agent': agent = '-', authorization = '-', 'content-length': length = '-' } = headers;
+    heard.push([method, url!.replace(/\?$/, ''), agent, authorization, length].join(' '));
+    if (url!.startsWith('/moved')) answer.writeHead(redirect.status, { location: redirect.location }).end();
+    else if (response === undefined) socket.destroy();
+    else answer.writeHead(response.status).end(response.body);
+  };
 
   before(async () => {
-    server = createServer((request, answer) => {
-      seen = request.url;
-      if (seen!.startsWith('/moved')) answer.writeHead(308, { location: '/rpc' }).end();
-      else if (response === undefined) request.socket.destroy();
-      else answer.writeHead(response.status).end(response.body);
-    });
+    server = createServer(serve);
     server.listen(0, '127.0.0.1');
     await once(server, 'listening');
     node = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -44,10 +51,30 @@ describe('a request of the command line', () => {
     expect(error).to.include({ message: 'No value.', exitCode: 1, isPassing: false });
   });
 
-  it('follows a redirect', async () => {
+  it('follows a redirect as fetch does, and sends a write only once to each place', async () => {
     response = { status: 200, body: '{}\n' };
-    const flags = { node, table: undefined, token: undefined, json: false };
-    expect([await askNode(flags, { page: '/moved', query: {} }), seen]).to.deep.equal(['{}', '/rpc']);
+    const other = createServer(serve).listen(0, '127.0.0.1');
+    await once(other, 'listening');
+    const flags = { node, table: undefined, token: 't', json: false };
+    const elsewhere = `http://127.0.0.1:${(other.address() as AddressInfo).port}/rpc`;
+    try {
+      for (const [method, status, location, second] of [
+        ['PUT', 308, '/rpc', 'PUT /rpc node Bearer t 1'],
+        ['PUT', 302, '/rpc', 'PUT /rpc node Bearer t 1'],
+        ['PUT', 303, '/rpc', 'GET /rpc node Bearer t -'],
+        ['POST', 301, '/rpc', 'GET /rpc node Bearer t -'],
+        ['POST', 307, elsewhere, 'POST /rpc node - 1'],
+      ] as const) {
+        heard = [];
+        redirect = { status, location };
+        expect(await askNode(flags, { method, page: '/moved', query: {}, body: Buffer.from('v') })).to.equal('{}');
+        expect(heard).to.deep.equal([`${method} /moved node Bearer t 1`, second]);
+      }
+    } finally {
+      other.close().closeAllConnections();
+    }
+    redirect = { status: 307, location: '/moved' };
+    expect((await failure({ page: '/moved' })).message).to.include('redirect count exceeded');
   });
 
   it('does not call a write failed that the node may have made', async () => {
