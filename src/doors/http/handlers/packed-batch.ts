@@ -19,7 +19,9 @@ export async function writePacked(call: PlainCall<{ readonly wait: Wait; readonl
   }
   const { key, value, keyValues } = table.format;
   const needsEncoding = key.bytesOf !== asItIs || value.bytesOf !== asItIs || keyValues !== undefined;
-  const failed = await (needsEncoding ? writeTexts : writeBytes)(table, run, values.wait);
+  // A run begins in one turn, which would keep other requests waiting if each write is costly, as with SHARD.
+  const isRun = !needsEncoding && run.length <= table.writes.atOnceMax;
+  const failed = await (isRun ? writeBytes : writeTexts)(table, run, values.wait);
   api.responses.send(request, response, 200, jsonField, `${JSON.stringify({ failed })}\n`);
 }
 

@@ -1,7 +1,10 @@
 import { expect } from 'chai';
+import { writePacked } from '../../../../../src/doors/http/handlers/packed-batch.ts';
+import { TableApi } from '../../../../../src/table/api/table-api.ts';
 import { ask } from '../../../../support/clients/http-client.ts';
 import { packedRequest } from '../../../../support/generators/packed-rows.ts';
 import { startReadyNode, type TestNode } from '../../../../support/nodes/http-node.ts';
+import { shardNodes } from '../../../../support/rigs/shard-rig.ts';
 
 describe('a batch of packed rows', () => {
   let node: TestNode;
@@ -24,6 +27,26 @@ describe('a batch of packed rows', () => {
     expect(failed[0]).to.include({ index: 1, code: 'key_reserved' });
     const stored = async (key: string) => JSON.parse((await ask(node, 'GET', `/rpc?key=${key}`)).text).value;
     expect([await stored('a%C3%B1o'), await stored('empty')]).to.deep.equal([long, '']);
+  });
+
+  it('begins only a few writes at a time with SHARD, where each is costly', async () => {
+    const { table } = (await shardNodes(1, { partitions: 1, replicas: 1 })).nodes[0]!;
+    try {
+      const sizes: number[] = [];
+      const submit = table.writes.submit.bind(table.writes);
+      table.writes.submit = (writes, ...rest) => {
+        sizes.push(writes.length);
+        submit(writes, ...rest);
+      };
+      const { body } = packedRequest(Array.from({ length: 100 }, (_, i) => [`k${i}`, '1']));
+      let text: unknown;
+      const api = { responses: { send: (...parts: unknown[]) => (text = parts.at(-1)) } };
+      const call = { api, table: new TableApi(table), values: { wait: 'applied' }, body };
+      await writePacked(call as unknown as Parameters<typeof writePacked>[0]);
+      expect([text, sizes]).to.deep.equal(['{"failed":[]}\n', [32, 32, 32, 4]]);
+    } finally {
+      await table.stop();
+    }
   });
 
   it('is refused as a whole if it is cut off, is not UTF-8, or has too many rows', async () => {
