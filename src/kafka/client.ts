@@ -474,7 +474,7 @@ class KafkaTopic implements Log {
     metrics.gauge(
       'bitacora_log_append_queue_records',
       'Writes that wait for the batch in flight.',
-      sum((commit) => commit.queued),
+      sum((commit) => commit.queuedWrites),
     );
     metrics.gauge('bitacora_log_append_queue_bytes', 'Bytes of writes that wait for Kafka.', () => this.#budget.bytes);
     registerReaderMetrics(metrics, this.#readerStats);

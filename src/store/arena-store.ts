@@ -1,5 +1,6 @@
 import { copyBytes } from '../runtime/copy-bytes.ts';
 import { type ArenaSizes, nodeSizes } from './arena-sizes.ts';
+import { granuleBytes } from './chunk-arena.ts';
 import { Compactor, type Room } from './compactor.ts';
 import { bestOf, valuesAmong } from './copies.ts';
 import { copyOfDrops, type Drops, type Forgetting } from './drops.ts';
@@ -502,6 +503,8 @@ export class ArenaStore implements Store {
     }
     const chunk = entries.arena.chunkOf(reference);
     const position = entries.arena.positionOf(reference);
+    // The entry's padding would otherwise keep the end of the old value, and take it into snapshots.
+    if (isInPlace) chunk.view.setFloat64(position + bytes - granuleBytes, 0);
     writeEntry(chunk, position, record, this.#sourceOf(buffer), isTombstone, droppableAtMs, id);
     if (!isTombstone && droppableAtMs !== undefined) this.expiries.add(reference, droppableAtMs);
     if (isBeaten) toggleBeaten(chunk, position);

@@ -7,7 +7,7 @@ export const granuleBytes = 8;
 const granuleBits = 3;
 const firstChunkBytes = 64 * 1024;
 
-/** A piece of memory that is filled once, front to back, and freed as a whole. */
+/** A piece of memory that is filled front to back, and freed as a whole. */
 export class Chunk implements Memory {
   readonly bytes: Buffer;
   readonly view: DataView;

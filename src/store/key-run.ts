@@ -41,7 +41,7 @@ const nothing = Buffer.alloc(0);
 
 /**
  * Keys that lie in one buffer, and what a store has for each. A door fills the run with the keys that one read of its
- * socket has brought, and reuses it, so a key allocates nothing. The results are valid only until other code runs.
+ * socket has brought, and reuses it, so a key allocates nothing. The results hold until the store changes.
  */
 export class KeyRun {
   /** Key i is `bytes[starts[i], ends[i])`. */

@@ -35,7 +35,7 @@ export interface Store {
    */
   view(key: Buffer, nowMs: () => number): ValueView | undefined;
 
-  /** Finds the records of all keys of a run, at one moment. Clients' reads use this call. */
+  /** Finds the records of all keys of a run, at one moment. */
   find(run: KeyRun, nowMs: () => number): void;
 
   /** Returns the last record of the key in each partition, the winning copy first. */

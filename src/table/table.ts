@@ -464,7 +464,7 @@ export class Table implements Service {
   }
 
   /**
-   * Finds the keys of a run in memory, for a local read. A key stays unknown only if other nodes may know more, and
+   * Finds the keys of a run in memory, for a local read. A key stays unknown if its absence is uncertain, but
    * never if a peer asks.
    */
   find(run: KeyRun, isForPeer = false): void {

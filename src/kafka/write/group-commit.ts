@@ -105,8 +105,14 @@ export class GroupCommit {
     this.#writes = new PendingWrites({ ...options, whyLate: (write) => this.#whyLate(write) });
   }
 
+  /** The number of items that wait. A run is one. */
   get queued(): number {
     return this.#writes.queue.length;
+  }
+
+  /** The number of writes that wait, with each record of a run. */
+  get queuedWrites(): number {
+    return this.#writes.queue.reduce((sum, { count = 1 }) => sum + count, 0);
   }
 
   get stats(): GroupCommitStats {

@@ -81,7 +81,7 @@ export class WriteApi extends ApiGroup {
   }
 
   /**
-   * Sets or deletes rows. Each write succeeds or fails by itself, and has one outcome. All fail if a value does not fit
+   * Sets or deletes rows. Each write has one outcome, and fails by itself, except that all fail if a value does not fit
    * the table's format. Deleting a missing row is a write like any other. Writes to one row keep their order. The
    * buffers must not change. Writes of bytes have started when the call returns, so later ones cannot overtake them.
    */
@@ -306,7 +306,13 @@ export class WriteApi extends ApiGroup {
   #beginAll(writes: readonly EncodedWrite[], wait: Wait, onEnded: OnEnded): void {
     const begun = this.table.keys.areBytes ? undefined : new Set<string>();
     const list = { writes, rows: undefined, begun, wait, onEnded };
-    for (let at = 0; at < writes.length; ) at = this.#beginSome(list, at);
+    let at = 0;
+    try {
+      while (at < writes.length) at = this.#beginSome(list, at);
+    } catch (error) {
+      // Only a bug gets here, before the next writes have started.
+      for (; at < writes.length; at += 1) onEnded(asError(error), at, 1);
+    }
   }
 
   /**

@@ -52,6 +52,15 @@ describe('times of expiry in a store', () => {
     expect(reported(store, 200)).to.deep.equal(['a', 'c', 'e']);
   });
 
+  it('keeps no byte of a value that was overwritten in place', () => {
+    const store = newStore(true);
+    for (const [offset, value] of ['password=hunter7', 'password=*'].entries()) {
+      new PlainStore(store).put(Buffer.from('j'), Buffer.from(value), { partition: 0, offset, timestampMs: 1 });
+    }
+    expect(store.memory.deadBytes).to.equal(0);
+    expect(store.rows!.valueOf(0)!.chunk.bytes.toString('latin1', 0, 64)).to.match(/password=\*\0+$/);
+  });
+
   it('finds the expired values in one step, however many keys never expire', () => {
     const store = newStore(true);
     const put = writerOf(store);

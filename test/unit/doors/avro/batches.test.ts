@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { batchMax } from '../../../../src/doors/avro/messages.ts';
-import { AvroRig } from '../../../support/avro/avro-rig.ts';
 import { framed } from '../../../support/avro/avro-bytes.ts';
+import { AvroRig } from '../../../support/avro/avro-rig.ts';
 import { TurnCounter } from '../../../support/judges/turn-counter.ts';
 
 describe('calls for thousands of keys', () => {

@@ -42,6 +42,7 @@ describe('group commit', () => {
       rig.append('a');
       const lines = submit('bcd');
       rig.append('e');
+      expect(rig.commit.queuedWrites).to.equal(4);
       for (const base of [0, 1]) await rig.sender.answer(appended(base));
       expect([lines, rig.results.e, rig.commit.stats.appended]).to.deep.equal([['bcd 3'], 'offset 4', 5]);
     });

@@ -52,7 +52,7 @@ describe('access control', () => {
           value: 'v',
           batch: '{"keys":["k"]}',
           groups,
-          question,
+          question: path.endsWith('look-ups') ? '{"keys":"aw==","lengths":[1]}' : question,
           query: '{}',
           queries,
           log: '{"tables":["other"]}',

@@ -145,7 +145,9 @@ describe('the memory budget', () => {
     let deadBytesMax = 0;
     for (let offset = 0; offset < 5_000; offset += 1) {
       const key = offset < count ? offset : draws.readUInt16LE(2 * offset) % count;
-      new PlainStore(store).put(Buffer.from(`${key}`), Buffer.alloc(1_000), { partition: 0, offset, timestampMs: 1 });
+      // A value of the same size would take the place of the old one.
+      const value = Buffer.alloc(940 + 8 * (offset % 16));
+      new PlainStore(store).put(Buffer.from(`${key}`), value, { partition: 0, offset, timestampMs: 1 });
       memory.takeBack();
       deadBytesMax = Math.max(deadBytesMax, store.memory.deadBytes);
     }
