@@ -9,7 +9,7 @@ import { typeScriptFlags } from '../test/support/typescript/flags.ts';
 import { benchmarks } from './benchmarks/all.ts';
 import type { Report, Task } from './child.ts';
 import { amountOf, type Result } from './figures.ts';
-import { allProgramsOf, publish, readResults, rowsOf, timeRowsOf } from './page.ts';
+import { allProgramsOf, publish, rowsOf, timeRowsOf } from './page.ts';
 import { type RunningKafka, startKafka } from './support/kafka-process.ts';
 
 const { positionals: names, values } = parseArgs({
@@ -25,10 +25,6 @@ const writesPage = !values.quick && (names.length === 0 || values.write);
 
 const machine = `${availableParallelism()} processors (${cpus()[0]?.model}) and ${Math.round(totalmem() / 2 ** 30)} GiB of memory`;
 const build = buildName();
-const isOfOtherMachine = Object.values(readResults()).some((result) => result.machine !== machine);
-if (writesPage && names.length > 0 && isOfOtherMachine) {
-  refuse('The page has the figures of another machine. Run "npm run bench" without names to replace them all.');
-}
 
 // All temporary files go into one folder, so that none stays after Ctrl-C. PostgreSQL's user must be able to enter it.
 const folder = mkdtempSync(join(tmpdir(), 'bitacora-bench-'));

@@ -18,18 +18,12 @@ export function readResults(): Results {
 
 /** Replaces one benchmark's result in results.json, on the page and in the picture. */
 export function publish(benchmarks: readonly Listed[], name: string, result: Result): void {
-  writeFileSync(resultsUrl, asJson(withResult(readResults(), name, result)));
+  writeFileSync(resultsUrl, asJson({ ...readResults(), [name]: result }));
   // The file has rounded numbers, and the page must follow from the file.
   const results = readResults();
   const page = pageUrl('docs/BENCHMARKS.md');
   writeFileSync(page, pageWith(readFileSync(page, 'utf8'), benchmarks, results));
   writeFileSync(pageUrl('docs/benchmarks.svg'), barChart(barsOf(benchmarks, results)));
-}
-
-/** Adds a result, and drops those of other machines. */
-export function withResult(results: Results, name: string, result: Result): Results {
-  const kept = Object.entries(results).filter(([, { machine }]) => machine === result.machine);
-  return { ...Object.fromEntries(kept), [name]: result };
 }
 
 /** Rounds the numbers, and puts each list of them on one line, as the formatter wants it. */
@@ -116,10 +110,14 @@ function captionOf(names: readonly string[], results: Results): string {
   const namesIn = (run: string): string => inCode(names.filter((name) => runOf(results[name]!) === run));
   const when = runs.map((run) => (runs.length === 1 ? run : `${run} for ${namesIn(run)}`)).join('; ');
   const programs = new Set(all.flatMap(({ versions }) => Object.entries(versions).map((pair) => pair.join(' '))));
+  const machines = [...new Set(all.map(({ machine }) => machine))];
   const minutes = Math.ceil(all.reduce((sum, { seconds }) => sum + seconds, 0) / 60);
   return [
     `Measured ${when}, in ${minutes} ${minutes === 1 ? 'minute' : 'minutes'}.`,
-    `The machine has ${all[0]!.machine}.`,
+    ...machines.map((machine) => {
+      const own = machines.length === 1 ? '' : ` of ${inCode(names.filter((name) => results[name]!.machine === machine))}`;
+      return `The machine${own} has ${machine}.`;
+    }),
     `The other programs are ${[...programs].join(', ')}.`,
   ].join('\n');
 }

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { barChart } from '../../../bench/bar-chart.ts';
 import { benchmarks as allBenchmarks } from '../../../bench/benchmarks/all.ts';
 import { type Figure, inDigits, type Result } from '../../../bench/figures.ts';
-import { barsOf, pageWith, readResults, rowsOf, withResult } from '../../../bench/page.ts';
+import { barsOf, pageWith, readResults, rowsOf } from '../../../bench/page.ts';
 import { pageUrl } from '../../../tools/write-docs.ts';
 
 const reads: Figure = {
@@ -73,10 +73,9 @@ describe('the page of the benchmarks', () => {
     expect(text).to.include('bitacora 1.0 for `a`; on 2027-01-01 with bitacora 1.1 for `b`, in 3 minutes.');
   });
 
-  it('keeps the other results of the same machine, and drops those of another', () => {
-    const results = { a: resultOf(reads) };
-    expect(withResult(results, 'b', resultOf(reads))).to.have.keys('a', 'b');
-    expect(withResult(results, 'b', resultOf(reads, { machine: 'another' }))).to.have.keys('b');
+  it('names the machine of each benchmark if they differ', () => {
+    const text = pageWith(page, benchmarks, { a: resultOf(reads), b: resultOf(reads, { machine: 'another' }) });
+    expect(text).to.include('The machine of `a` has').and.include('The machine of `b` has another.');
   });
 
   it('has the figures of results.json, as its picture does', () => {
