@@ -4,8 +4,10 @@ import { RecordRun } from '../../../kafka/log.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import type { TableApi, Write } from '../../../table/api/table-api.ts';
 import type { Wait } from '../../../table/table.ts';
+import { writeToOtherTopic } from '../../topic-in-positions.ts';
 import { jsonField } from '../json.ts';
 import type { PlainCall } from '../operation.ts';
+import { topicIdsOf } from '../request-head.ts';
 
 type Failures = PackedRowsAnswer['failed'];
 
@@ -17,6 +19,7 @@ export async function writePacked(call: PlainCall<{ readonly wait: Wait; readonl
     const detail = `Packed rows must be from 1 to ${packedRowsMax} rows in UTF-8, and cannot be atomic. Nothing was written. Send the batch as JSON.`;
     throw new BitacoraError('request_malformed', detail);
   }
+  if (table.isOtherTopic(topicIdsOf(request))) throw writeToOtherTopic();
   const { key, value, keyValues } = table.format;
   const needsEncoding = key.bytesOf !== asItIs || value.bytesOf !== asItIs || keyValues !== undefined;
   // A run begins in one turn, which would keep other requests waiting if each write is costly, as with SHARD.

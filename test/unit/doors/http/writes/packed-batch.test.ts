@@ -29,6 +29,17 @@ describe('a batch of packed rows', () => {
     expect([await stored('a%C3%B1o'), await stored('empty')]).to.deep.equal([long, '']);
   });
 
+  it('is refused if it names the id of another topic', async () => {
+    const { headers, body } = packedRequest([['meant', '1']]);
+    const send = (id: string) =>
+      ask(node, 'POST', '/rpc/batch', { headers: { ...headers, 'Bitacora-Topic-Id': id }, body });
+    const { appends } = node.log;
+    const refused = await send('another');
+    expect(JSON.parse(refused.text).code).to.equal('condition_failed');
+    expect(node.log.appends).to.equal(appends);
+    expect((await send(String(refused.headers['bitacora-topic-id']))).text).to.equal('{"failed":[]}\n');
+  });
+
   it('begins only a few writes at a time with SHARD, where each is costly', async () => {
     const { table } = (await shardNodes(1, { partitions: 1, replicas: 1 })).nodes[0]!;
     try {
@@ -41,7 +52,7 @@ describe('a batch of packed rows', () => {
       const { body } = packedRequest(Array.from({ length: 100 }, (_, i) => [`k${i}`, '1']));
       let text: unknown;
       const api = { responses: { send: (...parts: unknown[]) => (text = parts.at(-1)) } };
-      const call = { api, table: new TableApi(table), values: { wait: 'applied' }, body };
+      const call = { api, table: new TableApi(table), values: { wait: 'applied' }, body, request: { headers: {} } };
       await writePacked(call as unknown as Parameters<typeof writePacked>[0]);
       expect([text, sizes]).to.deep.equal(['{"failed":[]}\n', [32, 32, 32, 4]]);
     } finally {
