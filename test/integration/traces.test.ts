@@ -68,9 +68,23 @@ describe('traces', () => {
   const bodies: Buffer[] = [];
   let collector: Server;
   let redisPort: number;
+  let brokerList: string;
+
+  async function startNode(name: string, more: Record<string, string> = {}): Promise<NodeProcess> {
+    const node = await NodeProcess.start({
+      BROKER_LIST: brokerList,
+      KAFKA_TOPIC: topic,
+      OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,
+      OTEL_SERVICE_NAME: name,
+      OTEL_BSP_SCHEDULE_DELAY: '100',
+      ...more,
+    });
+    nodes.push(node);
+    return node.ready();
+  }
 
   before(async function () {
-    const kafka = await sharedKafka(this);
+    ({ brokerList } = await sharedKafka(this));
     collector = createServer(async (request, response) => {
       expect(request.url).to.equal('/v1/traces');
       const body = await buffer(request);
@@ -80,18 +94,7 @@ describe('traces', () => {
     }).listen(0, '127.0.0.1');
     await once(collector, 'listening');
     redisPort = await freePort();
-    const { port } = collector.address() as AddressInfo;
-    for (const name of ['first', 'second']) {
-      const environment = {
-        BROKER_LIST: kafka.brokerList,
-        KAFKA_TOPIC: topic,
-        OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${port}`,
-        OTEL_SERVICE_NAME: name,
-        OTEL_BSP_SCHEDULE_DELAY: '100',
-        ...(name === 'first' && { REDIS_PORT: String(redisPort) }),
-      };
-      nodes.push(await (await NodeProcess.start(environment)).ready());
-    }
+    await startNode('first', { REDIS_PORT: String(redisPort) });
   });
 
   after(async () => {
@@ -137,16 +140,19 @@ describe('traces', () => {
 
   it('are made on the short way too', async () => {
     const parsed = async (): Promise<number> => longWayCount(await (await nodes[0]!.fetch('/metrics')).text());
+    const { headers, traceId, spanId } = parent('e');
     const before = await parsed();
-    await nodes[0]!.fetch('/rpc?key=secret-key');
-    // node:http has parsed only the second request for the metrics.
+    await nodes[0]!.fetch('/rpc?key=secret-key', { headers });
+    // node:http has parsed only the second request for the metrics. No peer runs yet, whose health checks would count.
     expect(await parsed()).to.equal(before + 1);
+    expect((await spanOf('first', 'GET /rpc', traceId)).parentSpanId).to.equal(spanId);
   });
 
   it('go on at the nodes that are asked for a key', async () => {
     const { headers, traceId } = parent('b');
-    await nodes[1]!.until(async () => {
-      expect((await nodes[1]!.fetch('/rpc?key=secret-missing', { headers })).status).to.equal(404);
+    const second = await startNode('second');
+    await second.until(async () => {
+      expect((await second.fetch('/rpc?key=secret-missing', { headers })).status).to.equal(404);
       return spans.some(({ name, service }) => name === 'GET /rpc/cluster' && service === 'first');
     });
     const question = await spanOf('second', 'GET /rpc/cluster', traceId);
