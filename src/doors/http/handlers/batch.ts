@@ -1,6 +1,6 @@
 import { bytesMember, type TableFormat } from '../../../formats/format.ts';
 import { packedRowsType } from '../../../formats/packed-rows.ts';
-import type { Memory } from '../../../runtime/copy-bytes.ts';
+import { memoryOf } from '../../../runtime/copy-bytes.ts';
 import { BitacoraError, errorTable } from '../../../runtime/errors.ts';
 import { raisePosition } from '../../../runtime/positions.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
@@ -110,10 +110,6 @@ function sendsRun({ api, table, request, response }: PlainCall, { age }: Measure
   const fields = jsonField + positionField(position) + ageFields(table.facts, age.staleMs);
   api.responses.send(request, response, 200, fields, runBody);
   return true;
-}
-
-function memoryOf(bytes: Buffer): Memory {
-  return { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, bytes.length) };
 }
 
 function closingOf(position: string): string {
