@@ -42,6 +42,9 @@ export class BatchColumns {
   #reader = new WireReader(noBytes);
   #at = 0;
   #left = 0;
+  /** How many records, and how many bytes of headers, earlier pieces have taken of the current slice. */
+  #sliceRecords = 0;
+  #sliceHeaderBytes = 0;
   /** The next offset to deliver. */
   #position = 0;
   #baseOffset = 0;
@@ -61,6 +64,7 @@ export class BatchColumns {
     this.#reader = new WireReader(bytes);
     this.#at = 0;
     this.#left = header.count;
+    this.#beginSlice();
     this.#position = position;
     this.#baseOffset = header.baseOffset;
     this.#lastOffset = header.lastOffset;
@@ -83,11 +87,13 @@ export class BatchColumns {
 
   /**
    * Returns the next records, at most `countMax`, or undefined if there are no more. Throws a `WireError` if they do
-   * not match the batch's header.
+   * not match the batch's header. `countMax` only divides slices, and never moves their ends. `AppliedAhead` needs
+   * that to recognize the pieces of a batch that was applied in whole slices.
    */
   next(countMax: number = sliceRecordsMax): RecordSlices | undefined {
     this.#headers = undefined;
-    const count = this.#fill(Math.min(countMax, sliceRecordsMax));
+    if (this.#sliceRecords === sliceRecordsMax || this.#sliceHeaderBytes >= sliceHeaderBytesMax) this.#beginSlice();
+    const count = this.#fill(Math.min(countMax, sliceRecordsMax - this.#sliceRecords));
     if (this.#left === 0 && this.#at < this.#bytes.length) {
       throw new WireError(`${this.#bytes.length - this.#at} bytes follow the last record of a batch`);
     }
@@ -112,6 +118,11 @@ export class BatchColumns {
     };
   }
 
+  #beginSlice(): void {
+    this.#sliceRecords = 0;
+    this.#sliceHeaderBytes = 0;
+  }
+
   #fill(countMax: number): number {
     const bytes = this.#bytes;
     const reader = this.#reader;
@@ -131,7 +142,7 @@ export class BatchColumns {
     let left = this.#left;
     let at = this.#at;
     let count = 0;
-    let headerBytes = 0;
+    let headerBytes = this.#sliceHeaderBytes;
     while (left > 0 && count < countMax && headerBytes < sliceHeaderBytesMax) {
       left -= 1;
       // Read the record's length, a zigzag varint: `2n` stands for `n`, and `2n + 1` for `-n - 1`. Check the bounds
@@ -249,6 +260,8 @@ export class BatchColumns {
     }
     this.#position = position;
     this.#left = left;
+    this.#sliceRecords += count;
+    this.#sliceHeaderBytes = headerBytes;
     this.#at = at;
     return count;
   }

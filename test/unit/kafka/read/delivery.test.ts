@@ -1,10 +1,12 @@
 import { crc32c } from '@node-rs/crc32';
 import { expect } from 'chai';
-import { wholeBatch } from '../../../../src/kafka/log.ts';
+import { AppliedAhead } from '../../../../src/kafka/follow/applied-ahead.ts';
+import { type ReadHandler, type RecordSlices, wholeBatch } from '../../../../src/kafka/log.ts';
 import { BatchEncoder } from '../../../../src/kafka/protocol/batch-encoder.ts';
 import { assignOffset, readHeader } from '../../../../src/kafka/protocol/record-batch.ts';
 import { Delivery } from '../../../../src/kafka/read/delivery.ts';
 import { fetchedBatches } from '../../../../src/kafka/read/fetched-batches.ts';
+import { OwnBatches } from '../../../../src/kafka/read/own-batches.ts';
 import { PartitionCursor } from '../../../../src/kafka/read/partition-cursor.ts';
 import { TransactionFilter } from '../../../../src/kafka/read/transaction-filter.ts';
 import { UnreadableBatchError } from '../../../../src/kafka/read/unreadable-batch.ts';
@@ -35,14 +37,14 @@ function withSoundCrc(bytes: Buffer): Buffer {
 }
 
 /** The offsets that are handed on, and how it ends. */
-async function deliver(records: Buffer, position: number, onPiece = (_count: number): void => {}) {
+async function deliver(records: Buffer, position: number, onPiece = (_piece: RecordSlices): void => {}) {
   const cursor = new PartitionCursor(0, { offset: position, leaderEpoch: -1 });
   const offsets: number[] = [];
   const delivery = new Delivery({
     topic: 'topic',
     handler: {
       onBatch: async (slices) => {
-        onPiece(slices.count);
+        onPiece(slices);
         offsets.push(...copyRecords(slices).map(({ offset }) => offset));
         expect(slices.nextOffset).to.be.greaterThan(offsets.at(-1)!);
       },
@@ -99,7 +101,7 @@ describe('what was fetched', () => {
       const batch = Buffer.from(new BatchEncoder().encode(records, { producerId, producerEpoch: 0, baseSequence: 0 }));
       const pieces: number[] = [];
       const turns = new TurnCounter(turnMs / recordsPerTurn);
-      const { offsets } = await deliver(batch, 0, (size) => {
+      const { offsets } = await deliver(batch, 0, ({ count: size }) => {
         pieces.push(size);
         for (let i = 0; i < size; i += 1) turns.step();
       }).finally(() => turns.stop());
@@ -117,6 +119,25 @@ describe('what was fetched', () => {
         expect(most).to.be.below(pieces[0]! + recordsPerTurn);
       }
     });
+  });
+
+  it('is recognized in every piece of a large batch that was applied on its acknowledgement', async () => {
+    const producer = { producerId: 7, producerEpoch: 0, baseSequence: 0 };
+    for (const headers of [undefined, [['name', Buffer.alloc(40)]] as const]) {
+      const record = { key: Buffer.from('key'), value: null, timestampMs: 1, ...(headers && { headers }) };
+      const batch = Buffer.from(new BatchEncoder().encode(Array(10_000).fill(record), producer));
+      const ahead = new AppliedAhead();
+      const handler: Partial<ReadHandler> = { onAppended: (slices) => void ahead.add(slices) };
+      new OwnBatches(handler as ReadHandler).deliver(0, batch, {
+        kind: 'appended',
+        baseOffset: 0,
+        logAppendTimeMs: undefined,
+      });
+      const verdicts = new Set<string>();
+      const { offsets } = await deliver(batch, 0, (piece) => verdicts.add(ahead.judge(0, piece.nextOffset, piece)));
+      expect([offsets.length, ...verdicts]).to.deep.equal([10_000, 'applied']);
+      expect(ahead.judge(0, 10_001)).to.equal('new');
+    }
   });
 
   it('is handed on or refused, in order and by a typed error, whatever the bytes are [limits]', async function () {
