@@ -16,7 +16,7 @@ export interface IndexParts extends Pick<Basics, 'memory' | 'clock'> {
 
 type IndexBuilderOptions = IndexParts & { documentOf(entry: EntryCursor): Document | NoDocument };
 
-/** The builder checks its time budget each time that it has processed this many bytes of values and entries. */
+/** The builder checks its time and memory each time that it has processed this many bytes of values and entries. */
 const bytesPerLook = 32 * 1024;
 
 /**
@@ -59,7 +59,7 @@ export class IndexBuilder {
       for (const { sorter } of indexes) {
         if (!sorter!.isFull) continue;
         sorter!.endRun();
-        if (!this.#hasTime()) return false;
+        if (!this.#mayGoOn()) return false;
       }
       // Stop collecting index entries for the bulk sort if memory is short, because the sort may take more memory than
       // the finished index. The remaining rows are then inserted one by one. `ownBytes` is the memory that these
@@ -135,11 +135,13 @@ export class IndexBuilder {
   }
 
   #goesOn(): boolean {
-    return this.#schema === undefined && ((this.#bytes < bytesPerLook && !hasInflatedMuch()) || this.#hasTime());
+    return this.#schema === undefined && ((this.#bytes < bytesPerLook && !hasInflatedMuch()) || this.#mayGoOn());
   }
 
-  #hasTime(): boolean {
-    const goesOn = this.#budget.spend(this.#bytes);
+  /** A slice also ends when memory is full, so that the caller can make room before the budget drops the index. */
+  #mayGoOn(): boolean {
+    const { rows, memory } = this.#options;
+    const goesOn = this.#budget.spend(this.#bytes) && memory?.hasRoomForIndex(rows) !== false;
     this.#bytes = 0;
     return goesOn;
   }
