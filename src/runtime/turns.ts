@@ -64,6 +64,11 @@ const waitingQueries = new Rotation<string | undefined>();
 let turn: Turn | undefined;
 /** The length of the latest slice, and the time at which it was meant to end, by `performance.now()`. */
 let slice = { ms: sliceMsMin, endMs: 0 };
+/**
+ * The end of the slice that followed the last turn with many connections. No turn waits for connections until then.
+ * Otherwise, a steady stream of them would let only one task resume in `acceptingMsMax`, however short it is.
+ */
+let sharedEndMs = 0;
 /** The event loop's count of I/O events, and the time at which it was seen to change. */
 let io = { events: 0, atMs: 0 };
 
@@ -86,7 +91,7 @@ function currentTurn(): Turn {
 
 function endTurn(ending: Turn): void {
   const nowMs = performance.now();
-  if (ending.isAccepting && nowMs - ending.beganMs < acceptingMsMax) {
+  if (ending.isAccepting && nowMs >= sharedEndMs && nowMs - ending.beganMs < acceptingMsMax) {
     ending.isAccepting = false;
     setImmediate(endTurn, ending);
     return;
@@ -95,6 +100,7 @@ function endTurn(ending: Turn): void {
   if (waiting.isEmpty) return;
   const ms = sliceMsAt(nowMs, ending);
   slice = { ms, endMs: nowMs + ms };
+  if (ending.connections > 1) sharedEndMs = slice.endMs;
   waiting.resume();
   if (!waiting.isEmpty) currentTurn();
 }

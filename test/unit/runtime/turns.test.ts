@@ -226,4 +226,15 @@ describe('long work beside look-ups', () => {
     expect(await work(stepMs)).to.equal(acceptingMsMax);
     onRound = () => {};
   });
+
+  it('lets short tasks share a slice while connections keep arriving', async () => {
+    onRound = () => {
+      nowMs += stepMs;
+      noteConnection();
+    };
+    const beganMs = nowMs;
+    await many(10, () => nextTurn().then(step));
+    onRound = () => {};
+    expect(nowMs - beganMs).to.be.below(2 * acceptingMsMax);
+  });
 });
