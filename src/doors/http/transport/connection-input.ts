@@ -4,7 +4,7 @@ import type { Clock } from '../../../runtime/clock.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
 import { PlainResponse } from './plain-response.ts';
 import { type PlainRequest, Recognizer } from './recognizer.ts';
-import { RequestBorder } from './request-border.ts';
+import { isPadding, RequestBorder } from './request-border.ts';
 
 /** The receiver of the requests that take the short way. */
 export interface PlainHandler {
@@ -117,14 +117,10 @@ export class ConnectionInput {
     } else {
       const request = this.#border.isReached ? this.#recognizer?.read(bytes) : undefined;
       if (request !== undefined) this.#begin(request, bytes);
-      else if (this.#isPadding(bytes)) this.returnToReaderThread();
+      // Some clients send a line break after a body. node:http would then wait for a first request, and time out.
+      else if (this.isUnseen && isPadding(bytes)) this.returnToReaderThread();
       else this.#handOn(bytes);
     }
-  }
-
-  /** Some clients send a line break after a body. node:http would then wait for a first request, and time out. */
-  #isPadding(bytes: Buffer): boolean {
-    return this.isUnseen && bytes.every((byte) => byte === 0x0d || byte === 0x0a);
   }
 
   #begin(request: PlainRequest, bytes: Buffer): void {

@@ -33,6 +33,11 @@ function lacksChunks({ headers, rawTrailers }: IncomingMessage, bytes: Buffer): 
   return rawTrailers.length === 0 && !/\n0+(;.*)?\r\n\r\n$/.test(bytes.toString('latin1'));
 }
 
+/** Whether the bytes are only line breaks, which may lie between requests. */
+export function isPadding(bytes: Buffer): boolean {
+  return bytes.every((byte) => byte === 0x0d || byte === 0x0a);
+}
+
 function endsWithBlankLine(bytes: Buffer): boolean {
   return bytes.toString('latin1', bytes.length - blankLine.length) === blankLine;
 }
@@ -57,6 +62,8 @@ export class RequestBorder {
   #last: IncomingMessage | undefined;
   /** How many requests began in the bytes that were last passed to node:http. */
   #begun = 0;
+  /** Whether node:http surely has a part of a request's head. */
+  #isInHead = false;
 
   constructor(socket: Socket) {
     this.#socket = socket;
@@ -75,6 +82,7 @@ export class RequestBorder {
   saw(request: IncomingMessage): void {
     this.#last = request;
     this.#begun += 1;
+    this.#isInHead = false;
   }
 
   /**
@@ -100,10 +108,14 @@ export class RequestBorder {
     }
   }
 
-  /** Passes the end of the input to node:http, which would not notice a cut body in a request with `Upgrade`. */
+  /**
+   * Passes the end of the input to node:http, which would not notice a cut body in a request with `Upgrade`, or a cut
+   * head after such a request.
+   */
   passEnd(parseEnd: () => void): void {
     if (isRefused(this.#socket)) return;
-    if (this.#last?.complete === false) refuseMalformed(new Error('The input ends inside a body.'), this.#socket);
+    const isCut = this.#isInHead || this.#last?.complete === false;
+    if (isCut) refuseMalformed(new Error('The input ends inside a request.'), this.#socket);
     else parseEnd();
   }
 
@@ -127,6 +139,7 @@ export class RequestBorder {
     // between two requests then.
     this.#isWhole = false;
     this.#begun = 0;
+    if (this.#last === undefined && !isPadding(piece)) this.#isInHead = true;
     parse(piece);
     const taken = this.#parser.lastResult;
     // Without a result, the parser has failed, and node:http has reported that.
