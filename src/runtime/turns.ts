@@ -158,11 +158,13 @@ export function noteConnection(): void {
  */
 export class WorkBudget {
   readonly #clock: Clock;
+  readonly #beganMs: number;
   readonly #endMs: number;
 
   constructor(clock: Clock, sliceMs = clock === systemClock ? slice.ms : firstSliceMs) {
     this.#clock = clock;
-    this.#endMs = workMs(clock) + sliceMs;
+    this.#beganMs = workMs(clock);
+    this.#endMs = this.#beganMs + sliceMs;
   }
 
   /**
@@ -174,6 +176,11 @@ export class WorkBudget {
 
   get leftMs(): number {
     return this.#endMs - workMs(this.#clock);
+  }
+
+  /** The time since the slice began. It is at least `sliceMsMin`, so that a sum of idle slices grows too. */
+  get spentMs(): number {
+    return Math.max(sliceMsMin, workMs(this.#clock) - this.#beganMs);
   }
 }
 

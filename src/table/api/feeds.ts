@@ -16,7 +16,7 @@ import type { Rows } from '../../store/rows.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import { rowOf } from '../execute/search.ts';
 import { DueBlocks } from '../feed/due-blocks.ts';
-import { batchBytesMax, batchIdsMax, batchSlicesMax, stepWork } from '../feed/limits.ts';
+import { batchBytesMax, batchIdsMax, batchWorkMsMax, stepWork } from '../feed/limits.ts';
 import { type ListedBatch, ListedRows } from '../feed/listed-rows.ts';
 import { BatchWriter, type RowBatch, type RowWriter } from '../feed/row-batch.ts';
 import { type Lacking, RowDecoder, type StoredRow, shownKey } from '../feed/row-decoder.ts';
@@ -362,7 +362,7 @@ export class RowFeed {
       writer.byteLength + (vectors?.byteLength ?? 0) < batchBytesMax &&
       ids.length - (isFirst ? 0 : (vectors?.rowCount ?? 0)) < batchIdsMax &&
       !this.#isDone();
-    for (let slices = 0; slices < batchSlicesMax; slices += 1) {
+    for (let spentMs = 0; spentMs < batchWorkMsMax; ) {
       const budget = new WorkBudget(clock);
       let lacking: Lacking | undefined;
       for (let goesOn = true; goesOn && lacking === undefined && hasRoom(); ) {
@@ -379,6 +379,7 @@ export class RowFeed {
         }
       }
       if (lacking === undefined && !hasRoom()) break;
+      spentMs += budget.spentMs;
       await (lacking === undefined ? nextQueryTurn() : awaitSchema(...lacking));
       if (!this.#isOpen()) return undefined;
     }

@@ -5,4 +5,4 @@ export const stepWork = 32 * 1024;
 /** A batch ends at the first of these limits. */
 export const batchBytesMax = 1024 * 1024;
 export const batchIdsMax = 8_192;
-export const batchSlicesMax = 512;
+export const batchWorkMsMax = 256;

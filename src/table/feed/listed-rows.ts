@@ -3,7 +3,7 @@ import type { TableFormat } from '../../formats/format.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { View } from '../view.ts';
-import { batchBytesMax, batchSlicesMax, stepWork } from './limits.ts';
+import { batchBytesMax, batchWorkMsMax, stepWork } from './limits.ts';
 import { BatchWriter, type RowBatch } from './row-batch.ts';
 import { type Lacking, RowDecoder } from './row-decoder.ts';
 import { contentTypeOf, type FeedRows, StoredBlock } from './stored-block.ts';
@@ -50,7 +50,7 @@ export class ListedRows {
     this.#blockEnd = 0;
     const hasRoom = (): boolean =>
       this.#next < ids.length && writer.byteLength + (vectors?.byteLength ?? 0) < batchBytesMax;
-    for (let slices = 0; slices < batchSlicesMax && hasRoom(); slices += 1) {
+    for (let spentMs = 0; spentMs < batchWorkMsMax && hasRoom(); ) {
       await nextQueryTurn();
       const budget = new WorkBudget(clock);
       for (let goesOn = true; goesOn && hasRoom(); ) {
@@ -58,6 +58,7 @@ export class ListedRows {
         if (typeof work === 'object') await awaitSchema(...work);
         goesOn = typeof work === 'number' && budget.spend(work);
       }
+      spentMs += budget.spentMs;
     }
     return { count: this.#next, rows: writer.batch, vectors: vectors?.take() };
   }
