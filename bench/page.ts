@@ -115,7 +115,8 @@ function captionOf(names: readonly string[], results: Results): string {
   return [
     `Measured ${when}, in ${minutes} ${minutes === 1 ? 'minute' : 'minutes'}.`,
     ...machines.map((machine) => {
-      const own = machines.length === 1 ? '' : ` of ${inCode(names.filter((name) => results[name]!.machine === machine))}`;
+      const own =
+        machines.length === 1 ? '' : ` of ${inCode(names.filter((name) => results[name]!.machine === machine))}`;
       return `The machine${own} has ${machine}.`;
     }),
     `The other programs are ${[...programs].join(', ')}.`,

@@ -53,12 +53,12 @@ export class ListedRows {
     for (let spentMs = 0; spentMs < batchWorkMsMax && hasRoom(); ) {
       await nextQueryTurn();
       const budget = new WorkBudget(clock);
-      for (let goesOn = true; goesOn && hasRoom(); ) {
-        const work = this.#addVectors() || this.#addWhole(writer);
-        if (typeof work === 'object') await awaitSchema(...work);
-        goesOn = typeof work === 'number' && budget.spend(work);
-      }
+      let work: number | Lacking;
+      do {
+        work = this.#addVectors() || this.#addWhole(writer);
+      } while (typeof work === 'number' && budget.spend(work) && hasRoom());
       spentMs += budget.spentMs;
+      if (typeof work === 'object') await awaitSchema(...work);
     }
     return { count: this.#next, rows: writer.batch, vectors: vectors?.take() };
   }
