@@ -389,6 +389,10 @@ export class RegistryFormat implements Format {
       : this.#encode(text, form, answer);
   }
 
+  isExample(firstByte: number, contentType: string | undefined): boolean {
+    return this.#options.isAuto || this.#mayNameSchema(firstByte, contentType);
+  }
+
   checkWritable(): void {
     if (this.isGlue) refuseGlueWrite();
   }
@@ -684,8 +688,11 @@ export class RegistryFormat implements Format {
   }
 
   #beginsPlain(first: number, contentType: string | undefined): boolean {
-    if (first === glueByte && this.isGlue) return false;
-    return this.#options.isAuto && first !== 0 && first !== 1 && schemaIdIn(contentType) === undefined;
+    return this.#options.isAuto && !this.#mayNameSchema(first, contentType);
+  }
+
+  #mayNameSchema(first: number, contentType: string | undefined): boolean {
+    return first === 0 || first === 1 || (first === glueByte && this.isGlue) || schemaIdIn(contentType) !== undefined;
   }
 
   /**

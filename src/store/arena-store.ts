@@ -29,6 +29,7 @@ import type {
   KeyRange,
   KeyState,
   RecordView,
+  SampledEntry,
   ScanPage,
   Store,
   StoredValue,
@@ -41,6 +42,9 @@ import { type DumpTotals, StoreRestore } from './store-restore.ts';
 import { Sweeper } from './sweeper.ts';
 
 export { type ArenaSizes, sizesFor } from './arena-sizes.ts';
+
+/** A sample ends with the segment of the hash table in which it has passed over this many entries. */
+const sampleRefusalsMax = 4_096;
 
 export interface ArenaStoreOptions {
   readonly tombstoneRetentionMs: number;
@@ -187,14 +191,17 @@ export class ArenaStore implements Store {
     });
   }
 
-  sample(count: number): readonly { readonly key: Buffer; readonly partition: number }[] {
+  sample(count: number, accepts?: (entry: SampledEntry) => boolean): ReturnType<Store['sample']> {
     const keys: { readonly key: Buffer; readonly partition: number }[] = [];
-    for (let hash = 0; hash < 2 ** 32 && keys.length < count; ) {
+    let refused = 0;
+    for (let hash = 0; hash < 2 ** 32 && keys.length < count && refused < sampleRefusalsMax; ) {
       const { slots, end } = this.#table.segmentAt(hash);
       for (let at = 1; at < slots.length && keys.length < count; at += 2) {
         if (slots[at] === 0) continue;
-        const { isBeaten, partition, keyText } = this.#entries.read(slots[at]! >>> 0);
-        if (!isBeaten) keys.push({ key: Buffer.from(keyText, 'latin1'), partition });
+        const entry = this.#entries.read(slots[at]! >>> 0);
+        if (entry.isBeaten) continue;
+        if (accepts?.(entry) === false) refused += 1;
+        else keys.push({ key: entry.copyKey(), partition: entry.partition });
       }
       hash = end;
     }

@@ -353,6 +353,10 @@ export class EntryCursor {
     return this.valueEnd - this.keyEnd;
   }
 
+  get firstByte(): number {
+    return this.valueEnd > this.keyEnd ? this.chunk.bytes[this.keyEnd]! : -1;
+  }
+
   /** Copies the value and its version out of the arena. If `withValue` is false, the copied value is empty. */
   copy(withValue = true): StoredValue {
     return new CopiedValue(this, withValue);

@@ -43,9 +43,12 @@ export interface Store {
 
   /**
    * Returns up to `count` arbitrary keys, in roughly the order of their hashes. Each comes with the partition of its
-   * winning copy.
+   * winning copy. With `accepts`, it returns only keys whose winning copy passes that test, and tries some thousands.
    */
-  sample(count: number): readonly { readonly key: Buffer; readonly partition: number }[];
+  sample(
+    count: number,
+    accepts?: (entry: SampledEntry) => boolean,
+  ): readonly { readonly key: Buffer; readonly partition: number }[];
 
   /**
    * Does one step of a walk through the keys. Returns the unsigned hashes of up to a few thousand keys, and the `end`
@@ -305,6 +308,15 @@ export interface ValueView {
   readonly valueBytes: number;
   /** Copies the value and its version out of the store. If `withValue` is false, the copied value is empty. */
   copy(withValue?: boolean): StoredValue;
+}
+
+/** An entry that `Store.sample` has met. It is only valid during the call. */
+export interface SampledEntry {
+  readonly valueBytes: number;
+  /** The first byte of the value, or -1 if the value is empty. */
+  readonly firstByte: number;
+  readonly contentType: string | undefined;
+  isLive(nowMs: number): boolean;
 }
 
 export interface KeyCopy extends Copy {

@@ -1,11 +1,12 @@
 import type { Bytes } from '../formats/format.ts';
 import { betterFormats } from '../formats/formats.ts';
 import type { Logger } from '../runtime/logger.ts';
+import type { SampledEntry } from '../store/store.ts';
 import type { Basics } from './parts.ts';
 
 type SamplesOptions = Pick<Basics, 'store' | 'format' | 'clock'>;
 
-const sharedValuesMin = 1_000;
+const sharedKeysMin = 1_000;
 const sharedMs = 100;
 const sampledValues = 16;
 const sampledBytesMax = 64 * 1024;
@@ -26,7 +27,8 @@ export class Samples {
   get values(): readonly Bytes[] {
     const { store, clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (store.size.values < sharedValuesMin || nowMs >= this.#shared.untilMs) {
+    const { values, tombstones } = store.size;
+    if (values + tombstones < sharedKeysMin || nowMs >= this.#shared.untilMs) {
       this.#shared = { values: this.#take(), untilMs: nowMs + sharedMs };
     }
     return this.#shared.values;
@@ -61,11 +63,23 @@ export class Samples {
     }
   }
 
+  /** Passes over deleted keys and stray values, because a write would otherwise find the table's schema by chance. */
   #take(): (Bytes & { readonly key: Buffer })[] {
-    const { store, clock } = this.#options;
-    return store.sample(sampledValues).flatMap(({ key }) => {
-      const view = store.view(key, () => clock.nowMs());
-      const found = view !== undefined && view.valueBytes <= sampledBytesMax ? view.copy() : undefined;
+    const { store, format, clock } = this.#options;
+    const nowMs = clock.nowMs();
+    const fits = (entry: SampledEntry): boolean => entry.isLive(nowMs) && entry.valueBytes <= sampledBytesMax;
+    const usual = this.#valuesOf(store.sample(sampledValues, fits), nowMs);
+    const isExample = (first: number, type: string | undefined) => format.value.isExample?.(first, type) ?? true;
+    if (usual.length < sampledValues || usual.some((each) => isExample(each.latin1.charCodeAt(0), each.contentType))) {
+      return usual;
+    }
+    const rare = store.sample(sampledValues, (entry) => fits(entry) && isExample(entry.firstByte, entry.contentType));
+    return [...usual, ...this.#valuesOf(rare, nowMs)];
+  }
+
+  #valuesOf(keys: readonly { readonly key: Buffer }[], nowMs: number): (Bytes & { readonly key: Buffer })[] {
+    return keys.flatMap(({ key }) => {
+      const found = this.#options.store.get(key, nowMs);
       return found === undefined ? [] : [{ key, latin1: found.latin1, contentType: found.contentType }];
     });
   }

@@ -111,6 +111,18 @@ describe('a value that is read and written again', () => {
         422, 422,
       ]);
     });
+
+    const strays = { deletions: null, ...(format === 'registry' && { 'texts without a schema': Buffer.from('no') }) };
+    for (const [name, stray] of Object.entries(strays)) {
+      it(`lends its type to a new value among many ${name}, with ${format}`, async () => {
+        await start({}, format);
+        await store('cat', framed(3, '0241'));
+        await Promise.all(Array.from({ length: 3_000 }, (_, i) => store(`stray-${i}`, stray as Buffer)));
+        const answer = await put('new', { name: 'B' });
+        expect(answer.status, answer.text).to.equal(200);
+        expect(stored('new')).to.deep.equal(framed(3, '0242'));
+      });
+    }
   }
 
   it('may use the types for which serializers register no references', async () => {
