@@ -6,7 +6,7 @@ import { type Cancelable, runningJob } from './cancellation.ts';
 import { Postgres } from './catalogue/postgres.ts';
 import type { Task } from './child/duck.ts';
 import { Engine } from './child/engine.ts';
-import { startWatchdog } from './child/watchdog.ts';
+import { startWatchdog, type Watchdog } from './child/watchdog.ts';
 import { canceled, errorOf, type Outcome, outcomeOf, type Question, type ToChild, type ToNode } from './link.ts';
 
 /**
@@ -14,14 +14,21 @@ import { canceled, errorOf, type Outcome, outcomeOf, type Question, type ToChild
  * the node, and matches the replies.
  */
 class ChildJob implements Task, Cancelable {
-  isCanceled = false;
   readonly #id: number;
+  readonly #watchdog: Watchdog;
   readonly #ending = new AbortController();
   readonly #questions = new Map<number, (outcome: Outcome) => void>();
   #lastQuestion = 0;
+  #isCanceled = false;
 
-  constructor(id: number) {
+  constructor(id: number, watchdog: Watchdog) {
     this.#id = id;
+    this.#watchdog = watchdog;
+  }
+
+  get isCanceled(): boolean {
+    this.#isCanceled ||= this.#watchdog.isCanceled(this.#id);
+    return this.#isCanceled;
   }
 
   get signal(): AbortSignal {
@@ -50,7 +57,7 @@ class ChildJob implements Task, Cancelable {
 
   close(): void {
     const error = canceled();
-    this.isCanceled = true;
+    this.#isCanceled = true;
     this.#ending.abort(error);
     for (const id of this.#questions.keys()) this.answer(id, { fault: error.fault });
   }
@@ -67,13 +74,7 @@ function die(): void {
 
 async function serve(bytesMax: number, parentId: number): Promise<void> {
   const jobs = new Map<number, ChildJob>();
-  startWatchdog(bytesMax, parentId, (id) => {
-    const job = jobs.get(id);
-    if (job !== undefined) job.isCanceled = true;
-    const isBlocking = runningJob.getStore()?.isCanceled ?? false;
-    if (isBlocking) engine.interrupt();
-    return isBlocking;
-  });
+  const watchdog = startWatchdog(bytesMax, parentId);
   // Ctrl-C reaches all processes of a terminal. This process ignores the signal, and leaves the shutdown to the node.
   process.on('SIGINT', () => {});
   process.on('disconnect', die);
@@ -81,7 +82,7 @@ async function serve(bytesMax: number, parentId: number): Promise<void> {
   // version of Node.js that does not know it.
   setFlagsFromString('--wasm-lazy-validation');
   optimizeOnlyHotCode();
-  const engine = new Engine(bytesMax);
+  const engine = new Engine(bytesMax, watchdog.showLife);
   process.on('message', async (message: ToChild) => {
     const { job: id } = message;
     if (message.kind === 'answer') return jobs.get(id)?.answer(message.id, message.outcome);
@@ -90,7 +91,7 @@ async function serve(bytesMax: number, parentId: number): Promise<void> {
       jobs.delete(id);
       return;
     }
-    const job = jobs.get(id) ?? new ChildJob(id);
+    const job = jobs.get(id) ?? new ChildJob(id, watchdog);
     jobs.set(id, job);
     const outcome = await runningJob.run(job, outcomeOf, () => engine.answer(message.call, job));
     send({ kind: 'reply', job: id, outcome, health: engine.health });

@@ -1,5 +1,4 @@
 import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
-import { inMiB } from '../runtime/size-text.ts';
 import type { TableSample } from '../table/api/table-api.ts';
 import type { Parsed } from './command.ts';
 import type { FeedRequest } from './copy/messages.ts';
@@ -129,13 +128,5 @@ export function lostPins(cause: string): SqlError {
     state: '40001',
     message: `The transaction has lost the rows that it began with. ${cause.replace(/^The result/, 'Its copy')}`,
     hint: 'Roll back, and run the whole transaction again.',
-  });
-}
-
-export function outOfMemory(bytesMax: number): SqlError {
-  return new SqlError({
-    state: '53200',
-    message: `The SQL process needs more memory than its ${inMiB(bytesMax, Math.round)} MiB (BITACORA_SQL_MEMORY_MAX).`,
-    hint: 'Use fewer tables, groups or sorted rows, or raise BITACORA_SQL_MEMORY_MAX.',
   });
 }

@@ -41,3 +41,6 @@ export function checkSetting(name: string, value?: string): void {
   if (value === undefined || rule === undefined || rule.values.test(value)) return;
   throw unsupported(`The value "${value}" of ${name}`, `Set it to ${rule.example}.`);
 }
+
+/** PostgreSQL holds `Statement.ownSettings` as JSON in a setting of this name. */
+export const ownSettingsName = 'bitacora.own_settings';

@@ -1,4 +1,5 @@
 import type { TypeRemedy } from '../query/hints/type-remedy.ts';
+import { inMiB } from '../runtime/size-text.ts';
 
 /** The fields of a PostgreSQL error. It is plain data, so that it can be sent between processes. */
 export interface SqlFault {
@@ -36,4 +37,12 @@ export function unsupported(what: string, hint?: string, position?: number): Sql
 export function isOutOfMemory(error: unknown): boolean {
   if (error instanceof SqlError) return error.fault.state === '53200';
   return /Out of Memory|(failed to|could not) (allocate|pin)/i.test(String(error));
+}
+
+export function outOfMemory(bytesMax: number): SqlError {
+  return new SqlError({
+    state: '53200',
+    message: `The SQL process needs more memory than its ${inMiB(bytesMax, Math.round)} MiB (BITACORA_SQL_MEMORY_MAX).`,
+    hint: 'Use fewer tables, groups or sorted rows, or raise BITACORA_SQL_MEMORY_MAX.',
+  });
 }

@@ -30,8 +30,10 @@ const widerThanName = /(?:<>|!=|~\*?|\bnot\s+(?:in\s*\(|i?like))\s*'([^^'][^']*)
 const missingFile = 4_000_000_000;
 /** The type that briefly holds a table's new columns. No table has a space in its name. */
 const newColumns = 'public."new columns"';
-/** Tables are created in batches of this size, because a transaction can hold only a limited number of locks. */
-const tablesAtOnce = 50;
+/** Tables get their OIDs from here on, far above those that PostgreSQL gives out by itself. */
+const firstTableOid = 1_000_000_000;
+/** A table takes an OID for itself, for its row type, and for the array of that type. */
+const oidsOfTable = 3;
 
 /** Names the tables whose columns a statement on the catalogue needs, by the way in which they are found. */
 export interface Concerned {
@@ -47,11 +49,10 @@ export interface Concerned {
  */
 export class Catalogue {
   readonly #postgres: Postgres;
-  /**
-   * Holds the definition of each table's columns, by `shortName`. A definition is empty while the columns are not
-   * known.
-   */
-  readonly #defined = new Map<string, string>();
+  /** A table keeps its OID when PGlite is replaced, because clients and analysed statements remember it. */
+  readonly #oids = new Map<string, number>();
+  #nextOid = firstTableOid;
+  #made = { instance: 0, definitions: new Map<string, string>() };
   readonly #systemNames: ReadonlySet<Cell>;
   readonly #typeNames = new Map<string, string>();
 
@@ -59,6 +60,16 @@ export class Catalogue {
     this.#postgres = postgres;
     const text = "select relname from pg_class where relnamespace = 'pg_catalog'::regnamespace";
     this.#systemNames = new Set(postgres.rows({ text }).flat());
+  }
+
+  /**
+   * Holds the definition of the columns of each table that PGlite has, by `shortName`. A definition is empty while the
+   * columns are not known.
+   */
+  get #defined(): Map<string, string> {
+    const { instance } = this.#postgres;
+    if (this.#made.instance !== instance) this.#made = { instance, definitions: new Map() };
+    return this.#made.definitions;
   }
 
   /** Returns whether the relation belongs to PostgreSQL's system catalogue. */
@@ -94,13 +105,13 @@ export class Catalogue {
   /** Creates each listed table that PGlite lacks, without columns, and drops the tables that are not listed. */
   list(tables: readonly ListedTable[]): void {
     const names = new Set(tables.map(({ name }) => shortName(name)));
-    for (const name of this.#defined.keys()) {
+    for (const name of this.#oids.keys()) {
       if (names.has(name)) continue;
-      this.#postgres.define(`${withFile(name, 'oid')}; drop table public.${quoted(name)}`);
+      if (this.#defined.has(name)) this.#postgres.define(`${withFile(name, 'oid')}; drop table public.${quoted(name)}`);
       this.#defined.delete(name);
+      this.#oids.delete(name);
     }
-    const missing = [...names].filter((name) => !this.#defined.has(name));
-    while (missing.length > 0) this.#create(missing.splice(0, tablesAtOnce));
+    for (const name of names) if (!this.#defined.has(name)) this.#create(name);
   }
 
   /**
@@ -111,7 +122,7 @@ export class Catalogue {
     const name = shortName(fullName);
     const definition = columns.map((column) => `${quoted(column.name)} ${column.type}`).join();
     if (this.#defined.get(name) === definition) return;
-    if (!this.#defined.has(name)) this.#create([name]);
+    if (!this.#defined.has(name)) this.#create(name);
     const table = `public.${quoted(name)}`;
     const addKey = `alter table ${table} add constraint ${quoted(shortName(`${name}~pkey`))} primary key (_key)`;
     // ALTER TABLE reads all columns again for each one that it adds. So the columns are made at once, and then moved.
@@ -181,12 +192,14 @@ export class Catalogue {
     return getOrAdd(this.#typeNames, `${oid} ${modifier}`, () => this.#postgres.rows(statement)[0]![0] as string);
   }
 
-  #create(names: readonly string[]): void {
+  #create(name: string): void {
+    const oid = getOrAdd(this.#oids, name, () => this.#nextOid);
+    this.#nextOid = Math.max(this.#nextOid, oid + oidsOfTable);
+    const table = `public.${quoted(name)}`;
     // The role needs the REFERENCES privilege, or information_schema would hide the table's primary key.
-    const creation = (name: string): string =>
-      `create table public.${quoted(name)} (); grant select, references on public.${quoted(name)} to reader; ${withFile(name, missingFile)}`;
-    this.#postgres.define(names.map(creation).join(';'));
-    for (const name of names) this.#defined.set(name, '');
+    const grant = `grant select, references on ${table} to reader`;
+    this.#postgres.define(`create table ${table} (); ${grant}; ${withFile(name, missingFile)}`, oid);
+    this.#defined.set(name, '');
   }
 }
 

@@ -66,15 +66,14 @@ export class Engine {
   readonly #results = new WeakMap<Task, () => Promise<Batch>>();
   readonly #transactions = new Map<string, PinnedTables>();
   readonly #samples = new Samples(systemClock);
-  #postgres: Postgres | undefined;
 
-  constructor(bytesMax: number) {
+  /** `onLife` is called often while statements in PGlite keep the event loop from turning. */
+  constructor(bytesMax: number, onLife: () => void) {
     const onUnwell = (health: Health): void => {
       if (this.health !== 'broken') this.health = health;
     };
-    const starting = Postgres.start(() => onUnwell('broken'));
+    const starting = Postgres.start({ bytesMax, onLife });
     this.#parts = starting.then((postgres) => {
-      this.#postgres = postgres;
       const catalogue = new Catalogue(postgres);
       return {
         postgres,
@@ -85,11 +84,6 @@ export class Engine {
     });
     this.#duck = new Duck({ bytesMax, postgres: starting, clock: systemClock, onUnwell });
     this.started = Promise.all([this.#parser, this.#parts, this.#duck.started]);
-  }
-
-  /** Makes PGlite stop if it is working for a canceled job. */
-  interrupt(): void {
-    this.#postgres?.interrupt();
   }
 
   async answer(call: Call, task: Task): Promise<Replies[Call['kind']]> {

@@ -2,12 +2,20 @@ import { writeFile } from 'node:fs/promises';
 import { Worker } from 'node:worker_threads';
 import { memoryMark } from '../link.ts';
 
+export interface Watchdog {
+  /** Whether the node has canceled the job. It is true even before the main thread has read the node's message. */
+  isCanceled(job: number): boolean;
+  /** Tells the node that the main thread is not stuck, although its event loop is not turning. */
+  showLife(): void;
+}
+
 const lookEveryMs = 20;
-/** The name of the global function by which the watchdog calls `onCancel`. */
-const cancelName = 'bitacoraCancel';
+const showLifeEveryMs = 100;
+/** The size of the table of canceled jobs. A job that loses its place gets it back with the node's next reminder. */
+const places = 256;
 
 const program = `
-  const { bytesMax, parentId } = require('node:worker_threads').workerData;
+  const { bytesMax, parentId, canceled, signs } = require('node:worker_threads').workerData;
   setInterval(() => {
     const isOrphan = process.ppid !== parentId;
     if (!isOrphan && process.memoryUsage.rss() <= bytesMax) return;
@@ -19,27 +27,25 @@ const program = `
   }, ${lookEveryMs});
   const input = new (require('node:net').Socket)({ fd: 0, readable: true, writable: false });
   require('node:readline').createInterface({ input }).on('line', (job) => {
-    if (!process.features.inspector) return;
-    const session = new (require('node:inspector').Session)();
-    session.connectToMainThread();
-    session.post('Runtime.evaluate', { expression: '${cancelName}(' + Number(job) + ')' }, (_, reply) => {
-      session.disconnect();
-      if (reply?.result.value === false) require('node:fs').writeSync(1, '.');
-    });
+    Atomics.store(canceled, job % ${places}, Number(job));
+    if (Atomics.exchange(signs, 0, 0) !== 0) require('node:fs').writeSync(1, '.');
   });`;
 
 /**
  * Starts a thread that kills this process if its resident memory exceeds `bytesMax`, or if its node is gone. The check
- * needs its own thread, because PGlite blocks the main thread.
+ * needs its own thread, because statements block the main thread.
  *
- * The thread also reads the ids of canceled jobs from standard input, one on each line. For each, V8's inspector calls
- * `onCancel` on the main thread, in the middle of whatever that is doing. That opens no port. `onCancel`
- * returns whether a canceled job is blocking the main thread. If none is, the thread writes a dot to standard output.
+ * The thread also reads the ids of canceled jobs from standard input, one on each line. It answers a line with a dot on
+ * standard output if the main thread has shown life since the line before.
  */
-export function startWatchdog(bytesMax: number, parentId: number, onCancel: (job: number) => boolean): void {
-  Object.assign(globalThis, { [cancelName]: onCancel });
-  new Worker(program, { eval: true, workerData: { bytesMax, parentId } }).unref();
+export function startWatchdog(bytesMax: number, parentId: number): Watchdog {
+  const canceled = new Int32Array(new SharedArrayBuffer(4 * places));
+  const signs = new Int32Array(new SharedArrayBuffer(4));
+  new Worker(program, { eval: true, workerData: { bytesMax, parentId, canceled, signs } }).unref();
   // Ask Linux to kill this process rather than the node when memory runs out. Kubernetes may kill the whole container
   // regardless. Other systems lack the file, so errors are ignored.
   writeFile('/proc/self/oom_score_adj', '1000').catch(() => {});
+  const showLife = (): void => void Atomics.store(signs, 0, 1);
+  setInterval(showLife, showLifeEveryMs).unref();
+  return { isCanceled: (job) => Atomics.load(canceled, job % places) === (job | 0), showLife };
 }

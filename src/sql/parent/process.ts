@@ -4,17 +4,8 @@ import type { Logger } from '../../runtime/logger.ts';
 import { packageFile } from '../../runtime/package-file.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { Feeds } from '../copy/feeds.ts';
-import {
-  type Call,
-  memoryMark,
-  type Outcome,
-  outcomeOf,
-  outOfMemory,
-  type Question,
-  type ToChild,
-  type ToNode,
-} from '../link.ts';
-import { SqlError } from '../sql-error.ts';
+import { type Call, memoryMark, type Outcome, outcomeOf, type Question, type ToChild, type ToNode } from '../link.ts';
+import { outOfMemory, SqlError } from '../sql-error.ts';
 
 export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 
@@ -46,12 +37,13 @@ export interface SqlProcessOptions {
 
 /**
  * At most this many statements run concurrently in one SQL process. A statement that reads the log may take minutes, so
- * up to `readingMax` of those do not count. Neither do up to `straysMax` canceled calls that have not stopped at once.
- * Each statement takes one of libuv's threads, and one must stay free for short calls.
+ * up to `readingMax` of those do not count. Neither do strays, which are canceled calls that have not stopped at once.
+ * With `straysMax` of them, new statements are refused. Each statement takes one of libuv's threads, and one must stay
+ * free for short calls.
  */
 const runningMax = 3;
 const readingMax = 4;
-export const straysMax = 4;
+export const straysMax = 8;
 const threads = runningMax + readingMax + straysMax + 1;
 /**
  * The limit holds for statements and for transactions apart, so that the statement which ends a transaction has room.
@@ -59,10 +51,11 @@ const threads = runningMax + readingMax + straysMax + 1;
 const jobsMax = 100;
 /**
  * A canceled call usually stops within milliseconds. It cannot be interrupted while DuckDB plans it, or inside one long
- * function call. If it is still running after this long, the SQL process is killed as soon as it has no other job.
+ * call of a function of DuckDB. If it is still running after this long, the SQL process is killed as soon as it has no
+ * other job.
  */
 export const graceMs = 5_000;
-/** A process with other jobs is killed if canceled calls keep it from serving them for this long. */
+/** A process with other jobs is killed only if it is stuck: it has a canceled call, and shows no life for this long. */
 export const sharedGraceMs = 15_000;
 /** The node repeats a cancellation at this interval until the call has stopped. */
 export const remindEveryMs = 500;
@@ -92,7 +85,7 @@ export class SqlProcess {
    */
   readonly #sent = new Map<number, SentCall>();
   #lastJob = 0;
-  /** Counts the reports of the child's watchdog that no canceled call blocks the child. */
+  /** Counts the child's messages, and its watchdog's reports that it is not stuck. */
   #signsOfLife = 0;
   #errorOutput = '';
   #isReady = false;
@@ -196,8 +189,13 @@ export class SqlProcess {
     const reading = sent.filter(({ readsLog, strayMs }) => readsLog && strayMs === 0).length;
     const strays = sent.filter(({ strayMs }) => strayMs > 0).length;
     let running = sent.length - Math.min(readingMax, reading) - Math.min(straysMax, strays);
+    const hasNoTurnLeft = strays >= straysMax + runningMax;
     for (const [job, call] of this.#waiting) {
       const takesTurn = call.kind === 'run' || call.kind === 'next';
+      if (takesTurn && (call.kind === 'run' ? strays >= straysMax : hasNoTurnLeft)) {
+        this.#jobs.get(job)!.onEnd(tooManyStrays(strays));
+        continue;
+      }
       if (takesTurn && running++ >= runningMax) continue;
       this.#waiting.delete(job);
       this.#sent.set(job, { takesTurn, strayMs: 0 });
@@ -213,6 +211,7 @@ export class SqlProcess {
 
   #receive(message: ToNode): void {
     if (this.#hasEnded) return;
+    this.#signsOfLife += 1;
     if (message.kind === 'ready') {
       this.#isReady = true;
       this.#cancelStart();
@@ -230,7 +229,7 @@ export class SqlProcess {
       this.#sent.delete(job);
       this.#isFull = message.health === 'full';
       events?.onReply(message.outcome);
-      if (message.health === 'broken') this.#crashed('a statement has broken PGlite or DuckDB');
+      if (message.health === 'broken') this.#crashed('a statement has broken DuckDB');
       else this.#sendWaiting();
     } else if (events !== undefined) {
       const { question } = message;
@@ -247,9 +246,9 @@ export class SqlProcess {
 
   /**
    * Tells the child's watchdog of a canceled call until it stops, since the child reads no message while it is blocked.
-   * `hinderingMs` is how long canceled calls have kept the child from serving other jobs, without a break.
+   * `silentMs` is how long the child has shown no life.
    */
-  #killUnlessStopped(job: number, hinderingMs = 0): void {
+  #killUnlessStopped(job: number, silentMs = 0): void {
     const sent = this.#sent.get(job);
     if (sent === undefined) return;
     const signsBefore = this.#signsOfLife;
@@ -257,10 +256,10 @@ export class SqlProcess {
     sent.cancelKill = this.#options.clock.after(remindEveryMs, () => {
       sent.strayMs += remindEveryMs;
       const strays = [...this.#sent.values()].filter(({ takesTurn, strayMs }) => takesTurn && strayMs > 0).length;
-      const isHindering = this.#signsOfLife === signsBefore || strays >= straysMax + runningMax;
-      const hinderedMs = isHindering ? hinderingMs + remindEveryMs : 0;
-      if (hinderedMs >= sharedGraceMs || (this.#jobs.size === 0 && sent.strayMs >= graceMs)) return this.#killForTime();
-      this.#killUnlessStopped(job, hinderedMs);
+      const stuckMs = this.#signsOfLife === signsBefore ? silentMs + remindEveryMs : 0;
+      const isDue = this.#jobs.size === 0 && (sent.strayMs >= graceMs || strays >= straysMax);
+      if (isDue || stuckMs >= sharedGraceMs) return this.#killForTime();
+      this.#killUnlessStopped(job, stuckMs);
       this.#sendWaiting();
     });
   }
@@ -285,4 +284,10 @@ export class SqlProcess {
     const hint = 'Run the statement again. If that fails too, see the log of the node.';
     void this.end('crash', new SqlError({ state: '57P02', message, hint }));
   }
+}
+
+function tooManyStrays(count: number): SqlError {
+  const message = `${count} canceled statements of clients with these rights have not stopped yet.`;
+  const hint = 'Try again later. They are ended as soon as no cursor or transaction with these rights is open.';
+  return new SqlError({ state: '53300', message, hint });
 }

@@ -6,7 +6,7 @@ import { deferred } from '../../../src/runtime/promises.ts';
 import { UserLimits } from '../../../src/runtime/user-limits.ts';
 import { processBytesMin } from '../../../src/sql/limits.ts';
 import { messagesOf } from '../../../src/sql/notice.ts';
-import { graceMs, remindEveryMs, sharedGraceMs } from '../../../src/sql/parent/process.ts';
+import { graceMs, remindEveryMs, sharedGraceMs, straysMax } from '../../../src/sql/parent/process.ts';
 import { Pins, type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
@@ -259,10 +259,17 @@ describe('the guards of SQL', function () {
     ['while its constants are computed', `select count(*) from t where n < ${factorials((n) => `${10_000 + n}`)}`],
     ['while it is planned as a look-up', `select n from t where _key = (${factorials((n) => `${10_000 + n}`)})::text`],
     ['while DuckDB has it compute rows', 'select sum(length(factorial(10000 + n::int)::text)) from t'],
+    ['inside a function that never checks', "select translate(repeat('a', 300000), repeat('b', 300000), '')"],
+    [
+      'inside such a function for DuckDB',
+      "select max(length(translate(repeat('a', 900000), repeat('b', 900000) || _key, to_char(n, '9')))) from t",
+    ],
   ] as const) {
     it(`stop a canceled statement in PGlite ${where}, and spare the others`, async () => {
       const bystander = await run(manyRows);
       await bystander.next();
+      const identities = "select oid, reltype from pg_class where relname in ('t', 'starting') order by relname";
+      const oids = await rows(identities);
       const processes = sqlProcessesOf(process.pid);
       const leaving = new AbortController();
       const canceled = failure(sql.run(client, { text }, { signal: leaving.signal }));
@@ -272,6 +279,9 @@ describe('the guards of SQL', function () {
       expect(await rows('select sum(n) + length(factorial(5)::text) from t')).to.deep.equal([['499503']]);
       expect(await failure(bystander.next())).to.equal('no failure');
       bystander.close();
+      expect(await rows(identities))
+        .to.have.length(2)
+        .and.deep.equal(oids);
       expect(sqlProcessesOf(process.pid)).to.deep.equal(processes);
     });
   }
@@ -299,7 +309,7 @@ describe('the guards of SQL', function () {
     expect(await rows(text)).to.deep.equal([['100']]);
   });
 
-  it('kill a process that a canceled statement blocks, and start another for the next statement', async () => {
+  it('kill a process that is stuck, and start another for the next statement', async () => {
     const bystander = await run(manyRows);
     await bystander.next();
     const used = new Pins();
@@ -308,7 +318,6 @@ describe('the guards of SQL', function () {
     await sql.run(client, { text: 'select 1' }, { signal, pins: unused });
     const busy = failure(run(endlessInPostgres));
     await untilBusy();
-    // A stopped process stands for a function that never checks for a cancellation.
     process.kill(sqlProcessesOf(process.pid)[0]!, 'SIGSTOP');
     await clock.pass(timeoutMs);
     expect(await busy).to.match(/^57014/);
@@ -343,6 +352,51 @@ describe('the guards of SQL', function () {
     await clock.pass(remindEveryMs);
     await until(() => sqlProcessesOf(process.pid).length === 0);
   });
+
+  it('refuse new statements beside too many that DuckDB cannot stop, and keep open results', async () => {
+    const bystander = await run(manyRows);
+    await bystander.next();
+    const text = "select sum(strpos(repeat('a', 400000), repeat('a', 10000) || _key)) from t";
+    const isRefused = async () => (await failure(run('select sum(n) from t'))).startsWith('53300');
+    for (let canceledCount = 0; !(await isRefused()); canceledCount += 1) {
+      expect(canceledCount).to.be.below(2 * straysMax);
+      const leaving = new AbortController();
+      const canceled = failure(sql.run(client, { text }, { signal: leaving.signal }));
+      await untilBusy();
+      await rows('select sum(n + 1) from t');
+      leaving.abort();
+      await canceled;
+      await clock.pass(remindEveryMs);
+    }
+    for (let passedMs = 0; passedMs < 2 * sharedGraceMs; passedMs += graceMs) {
+      await clock.pass(graceMs);
+      expect(await failure(bystander.next())).to.equal('no failure');
+      await sql.describe(client, { text: 'select n + 1 from t' }, { signal });
+    }
+    bystander.close();
+    await clock.pass(remindEveryMs);
+    expect(await rows('select sum(n) from t')).to.deep.equal([['499500']]);
+  });
+
+  for (const [what, text, error] of [
+    ['is nested too deeply', "select repeat('[', 100000)::json", /^54001/],
+    ['needs too much memory', "select length(repeat('x', 900000000))", /^53200 .* 768 MiB \(BITACORA_SQL_MEMORY_MAX\)/],
+  ] as const) {
+    it(`fail only the statement that ${what} for PGlite`, async () => {
+      await sql.stop();
+      sql = serviceWith({ bytesMax: processBytesMin });
+      const bystander = await run(manyRows);
+      await bystander.next();
+      const pins = new Pins();
+      await countIn(pins);
+      expect(await failure(run(text))).to.match(error);
+      expect(await failure(bystander.next())).to.equal('no failure');
+      expect(await countIn(pins)).to.deep.equal([['1000']]);
+      expect(await rows("select to_char(max(n), '0000') from t")).to.deep.equal([[' 0999']]);
+      await sql.stop();
+      sql = serviceWith();
+    });
+  }
 
   it('refuse more conditions than fit into memory, unless they are one list of values', async () => {
     await sql.stop();
@@ -383,12 +437,11 @@ describe('the guards of SQL', function () {
     await until(() => sqlProcessesOf(process.pid).length === 0);
   });
 
-  it('end an idle process to make room, and one that a statement has broken [nightly]', async () => {
+  it('end an idle process to make room [nightly]', async () => {
     await rows('select 0 + 1');
     const [first] = sqlProcessesOf(process.pid);
     const other = clientWith(() => 'other');
-    expect(await failure(run("select repeat('[', 100000)::json", {}, other))).to.match(/^54001/);
-    expect(await rows('select 2', {}, other)).to.deep.equal([['2']]);
+    expect(await rows('select 0 + 2', {}, other)).to.deep.equal([['2']]);
     expect(sqlProcessesOf(process.pid)).to.have.length(1).and.not.include(first);
   });
 
@@ -429,7 +482,7 @@ describe('the guards of SQL', function () {
     expect(await failure(readAll())).to.match(/^40001 .* another statement needed its memory/);
   });
 
-  it('name the setting if DuckDB or PGlite takes too much memory [nightly]', async () => {
+  it('name the setting if DuckDB takes too much memory [nightly]', async () => {
     await sql.stop();
     sql = serviceWith({ bytesMax: processBytesMin });
     expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);
@@ -437,7 +490,6 @@ describe('the guards of SQL', function () {
     expect(await failure(run('select count(distinct a._key || b._key || c._key) from t a, t b, t c'))).to.match(
       tooMuch,
     );
-    expect(await failure(run("select length(repeat('x', 900000000))"))).to.match(tooMuch);
     expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);
   });
 });

@@ -1,0 +1,24 @@
+import type { MessagePort } from 'node:worker_threads';
+
+/** What PGlite's thread gets at its start. */
+export interface ThreadData {
+  readonly port: MessagePort;
+  /** Counts the replies that the thread has sent, so that the main thread can sleep until the next one. */
+  readonly replies: Int32Array;
+  /** PGlite gets no memory that would bring the process above this size. */
+  readonly bytesMax: number;
+}
+
+export interface Request {
+  readonly id: number;
+  /** Messages of PostgreSQL's protocol. */
+  readonly messages: Uint8Array;
+  readonly firstOid: number | undefined;
+}
+
+/** PostgreSQL's messages, or why there are none. After `lost`, the instance cannot be used again. */
+export type Result = ArrayBuffer | 'too large' | 'lost';
+
+export const replyBytesMax = 64 * 1024 * 1024;
+/** The name of the thread's global function that cancels the request with a given id. */
+export const cancelName = 'bitacoraCancel';

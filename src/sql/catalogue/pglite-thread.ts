@@ -1,0 +1,91 @@
+// The entry point of the thread that runs PGlite. A thread can be ended in the middle of any function, so no statement
+// can take the SQL process with it.
+import { parentPort, workerData } from 'node:worker_threads';
+import { openDatabase } from './database.ts';
+import { cancelName, type Request, type Result, replyBytesMax, type ThreadData } from './pglite-messages.ts';
+
+/** PGlite's memory, and the addresses of some of PostgreSQL's variables in it. */
+interface Variables {
+  readonly HEAPU8: Uint8Array;
+  readonly _InterruptPending: number;
+  readonly _QueryCancelPending: number;
+  /** Points to a struct whose first member is the next OID. */
+  readonly _TransamVariables: number;
+}
+
+declare const WebAssembly: { readonly Memory: { readonly prototype: { grow(pages: number): number } } };
+
+const pageBytes = 65_536;
+const { port, replies, bytesMax } = workerData as ThreadData;
+
+function reply(result: Result): void {
+  port.postMessage(result, typeof result === 'string' ? [] : [result]);
+  Atomics.add(replies, 0, 1);
+  Atomics.notify(replies, 0);
+}
+
+process.on('exit', () => reply('lost'));
+
+const database = await openDatabase();
+const variables = database.Module as unknown as Variables;
+let runningId = -1;
+let isLost = false;
+
+// PGlite ignores a crash, such as a stack overflow in V8, and continues with the next message. So we wrap its main
+// loop to detect crashes.
+const step = database.Module._PostgresMainLoopOnce;
+database.Module._PostgresMainLoopOnce = () => {
+  try {
+    step();
+  } catch (error) {
+    // An ordinary PostgreSQL error is not an instance of `Error`, so an `Error` means a crash.
+    isLost ||= error instanceof Error;
+    throw error;
+  }
+};
+
+// When its memory cannot grow, PostgreSQL fails the statement. Otherwise the watchdog would kill the whole process.
+const { grow } = WebAssembly.Memory.prototype;
+WebAssembly.Memory.prototype.grow = function (pages: number): number {
+  if (process.memoryUsage.rss() + pages * pageBytes > bytesMax) throw new RangeError('The process has no room.');
+  return grow.call(this, pages);
+};
+
+/**
+ * Sets the flags that PostgreSQL's own signal handler would set. It is called in the middle of any code, so it must do
+ * nothing else.
+ */
+function cancel(id: number): void {
+  if (id !== runningId) return;
+  variables.HEAPU8[variables._QueryCancelPending] = 1;
+  variables.HEAPU8[variables._InterruptPending] = 1;
+}
+Object.assign(globalThis, { [cancelName]: cancel });
+
+/** Sets the OID that PostgreSQL gives out next, and returns the one that it would have given. */
+function swapNextOid(oid: number): number {
+  const memory = new DataView(variables.HEAPU8.buffer);
+  const at = memory.getUint32(variables._TransamVariables, true);
+  const before = memory.getUint32(at, true);
+  memory.setUint32(at, oid, true);
+  return before;
+}
+
+function resultOf({ id, messages, firstOid }: Request): Result {
+  const ownOid = firstOid === undefined ? undefined : swapNextOid(firstOid);
+  try {
+    runningId = id;
+    const bytes = database.execProtocolRawSync(messages);
+    if (isLost) return 'lost';
+    return bytes.length > replyBytesMax ? 'too large' : new Uint8Array(bytes).buffer;
+  } catch {
+    return 'lost';
+  } finally {
+    runningId = -1;
+    variables.HEAPU8[variables._QueryCancelPending] = 0;
+    if (ownOid !== undefined) swapNextOid(ownOid);
+  }
+}
+
+port.on('message', (request: Request) => reply(resultOf(request)));
+parentPort!.postMessage('started');
