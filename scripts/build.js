@@ -18,6 +18,7 @@ const program = {
     'doors/threads/reader-thread.ts',
     'table/log/blocks/thread.ts',
     'sql/child.ts',
+    'sql/launcher.ts',
     'sql/catalogue/pglite-thread.ts',
   ]),
   splitting: true,

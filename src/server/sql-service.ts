@@ -9,8 +9,12 @@ interface SqlParts extends Pick<SqlServiceOptions, 'onGrowth' | 'clock' | 'logge
   readonly memory: MemoryBudget;
 }
 
+/** Below this size, starting a process stops the node for less than 20 ms. Only Linux needs a launcher. */
+const launcherFromBytes = 384 * 1024 * 1024;
+
 export function sqlServiceOf({ config, memory, onGrowth, clock, logger, metrics }: SqlParts): SqlService {
   return new SqlService({
+    launcherFromBytes: process.platform === 'linux' ? launcherFromBytes : undefined,
     processesMax: config.sqlProcessesMax ?? usualSqlProcesses,
     bytesMax: config.sqlMemoryMax,
     tablesBytesMax: memory.bytesMax,

@@ -1,9 +1,11 @@
 // The entry point of the child process in which a node runs SQL. When run by itself, without a node, it only creates
 // the cache of PGlite's files and exits. The Dockerfile runs it that way to put the cache into the image.
+import { Socket } from 'node:net';
 import { setFlagsFromString } from 'node:v8';
 import { optimizeOnlyHotCode } from '../runtime/optimizer.ts';
 import { type Cancelable, runningJob } from './cancellation.ts';
 import { Postgres } from './catalogue/postgres.ts';
+import { channelFd, openChannel } from './channel.ts';
 import type { Task } from './child/duck.ts';
 import { Engine } from './child/engine.ts';
 import { startWatchdog, type Watchdog } from './child/watchdog.ts';
@@ -63,27 +65,25 @@ class ChildJob implements Task, Cancelable {
   }
 }
 
-function send(message: ToNode): void {
-  process.send!(message);
-}
+let send: (message: ToNode) => void;
 
 /** Kills this process at once. `process.exit` would wait for DuckDB's threads. */
 function die(): void {
   process.kill(process.pid, 'SIGKILL');
 }
 
-async function serve(bytesMax: number, parentId: number): Promise<void> {
+function serve(bytesMax: number): void {
   const jobs = new Map<number, ChildJob>();
-  const watchdog = startWatchdog(bytesMax, parentId);
+  const watchdog = startWatchdog(bytesMax);
   // Ctrl-C reaches all processes of a terminal. This process ignores the signal, and leaves the shutdown to the node.
   process.on('SIGINT', () => {});
-  process.on('disconnect', die);
   // Most of PGlite's functions are never called, so V8 need not check them. On the command line, the flag would stop a
   // version of Node.js that does not know it.
   setFlagsFromString('--wasm-lazy-validation');
   optimizeOnlyHotCode();
   const engine = new Engine(bytesMax, watchdog.showLife);
-  process.on('message', async (message: ToChild) => {
+  const receive = async (message: ToChild): Promise<void> => {
+    if (message.kind === 'begin') return engine.started.then(() => send({ kind: 'ready' }));
     const { job: id } = message;
     if (message.kind === 'answer') return jobs.get(id)?.answer(message.id, message.outcome);
     if (message.kind === 'close') {
@@ -95,10 +95,10 @@ async function serve(bytesMax: number, parentId: number): Promise<void> {
     jobs.set(id, job);
     const outcome = await runningJob.run(job, outcomeOf, () => engine.answer(message.call, job));
     send({ kind: 'reply', job: id, outcome, health: engine.health });
-  });
-  await engine.started;
-  send({ kind: 'ready' });
+  };
+  const socket = new Socket({ fd: channelFd }).on('close', die);
+  send = openChannel<ToNode, ToChild>(socket, (message) => void receive(message));
 }
 
-if (process.send === undefined) await Postgres.start().then(() => process.exit(0));
-else await serve(Number(process.argv[2]), Number(process.argv[3]));
+if (process.argv.length === 2) await Postgres.start().then(() => process.exit(0));
+else serve(Number(process.argv[2]));

@@ -80,6 +80,7 @@ export type Outcome =
   | { readonly bug: string };
 
 export type ToChild =
+  | { readonly kind: 'begin' }
   | { readonly kind: 'call'; readonly job: number; readonly call: Call }
   /** Ends the job. A call that is under way still gets its reply, once its work has stopped. */
   | { readonly kind: 'close'; readonly job: number }

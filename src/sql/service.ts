@@ -1,3 +1,4 @@
+import { attempt } from '../formats/codec.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { BitacoraError, orError } from '../runtime/errors.ts';
 import type { Logger } from '../runtime/logger.ts';
@@ -15,10 +16,12 @@ import { cellsOf, type RowList } from './encoded-rows.ts';
 import type { Call, NamedDescription, Replies, ResultHead } from './link.ts';
 import { recordsModeOf } from './log/coverage.ts';
 import { Job, type ReadTable, rightsChanged, type StatementOptions } from './parent/job.ts';
+import { LauncherLink } from './parent/launcher-link.ts';
 import { checkPackages } from './parent/packages.ts';
 import type { Pins } from './parent/pins.ts';
 import { type EndReason, SqlProcess } from './parent/process.ts';
 import { type MemoryFacts, type Room, roomFor } from './parent/room.ts';
+import { spawnChild } from './parent/spawn.ts';
 import { SqlError } from './sql-error.ts';
 import type { Cell, Statement } from './statement.ts';
 
@@ -65,6 +68,8 @@ export interface SqlDemand {
 export interface SqlServiceOptions extends MemoryFacts {
   /** Called before a process starts, with all processes that will then run. */
   readonly onGrowth?: ((demand: SqlDemand) => void) | undefined;
+  /** The launcher starts once the node has this much resident memory. Until then, the node starts processes itself. */
+  readonly launcherFromBytes?: number | undefined;
   readonly timeoutMs: number;
   readonly idleMs: number;
   readonly clock: Clock;
@@ -80,6 +85,7 @@ const settingCharactersMax = 100_000;
 const givesWayAfterMs = 10_000;
 /** A process that has started ahead of any statement is listed under these rights, which no client has. */
 const noRights = '';
+const sizeCheckEveryMs = 250;
 
 /**
  * Runs SQL in child processes, one for each set of read rights, and simple statements in the node itself. Every door
@@ -101,6 +107,8 @@ export class SqlService {
     checkPackages();
     return true;
   });
+  #launcher: LauncherLink | undefined;
+  #stopWatching: () => void = () => {};
   #isStopped = false;
 
   constructor(options: SqlServiceOptions) {
@@ -127,6 +135,17 @@ export class SqlService {
       () => this.#ends,
       'reason',
     );
+    this.#watchSize();
+  }
+
+  /** Starts the launcher once the node has grown. If that fails, the node goes on starting each process itself. */
+  #watchSize(): void {
+    const { launcherFromBytes, clock } = this.#options;
+    if (launcherFromBytes === undefined) return;
+    this.#stopWatching = clock.after(sizeCheckEveryMs, () => {
+      if (process.memoryUsage.rss() < launcherFromBytes) this.#watchSize();
+      else if (this.warmUp({ onlyChecks: true }) === undefined) this.#launcher = attempt(() => new LauncherLink());
+    });
   }
 
   /** Throws unless the client has the right to SQL, and this node can run it. It starts no process. */
@@ -290,8 +309,10 @@ export class SqlService {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#stopWatching();
     this.#direct.stop();
     await Promise.all([...this.#processes.values()].map((each) => each.end('stop', shuttingDown())));
+    this.#launcher?.stop();
   }
 
   #asked(client: SqlClient, statement: Statement, { consistency, signal, pins }: RunOptions): Asked {
@@ -351,7 +372,9 @@ export class SqlService {
       for (const [rights, each] of this.#processes) if (each === process) this.#processes.delete(rights);
       this.#ends[reason] += 1;
     };
-    const process = new SqlProcess({ bytesMax: room.bytesMax, idleMs, onEnd, clock, logger });
+    if (this.#launcher?.isRunning === false) this.#launcher = new LauncherLink();
+    const spawn = this.#launcher?.spawn ?? spawnChild;
+    const process = new SqlProcess({ bytesMax: room.bytesMax, idleMs, spawn, onEnd, clock, logger });
     return process;
   }
 

@@ -32,16 +32,16 @@ const program = `
   });`;
 
 /**
- * Starts a thread that kills this process if its resident memory exceeds `bytesMax`, or if its node is gone. The check
+ * Starts a thread that kills this process if its resident memory exceeds `bytesMax`, or if its parent is gone. The check
  * needs its own thread, because statements block the main thread.
  *
  * The thread also reads the ids of canceled jobs from standard input, one on each line. It answers a line with a dot on
  * standard output if the main thread has shown life since the line before.
  */
-export function startWatchdog(bytesMax: number, parentId: number): Watchdog {
+export function startWatchdog(bytesMax: number): Watchdog {
   const canceled = new Int32Array(new SharedArrayBuffer(4 * places));
   const signs = new Int32Array(new SharedArrayBuffer(4));
-  new Worker(program, { eval: true, workerData: { bytesMax, parentId, canceled, signs } }).unref();
+  new Worker(program, { eval: true, workerData: { bytesMax, parentId: process.ppid, canceled, signs } }).unref();
   // Ask Linux to kill this process rather than the node when memory runs out. Kubernetes may kill the whole container
   // regardless. Other systems lack the file, so errors are ignored.
   writeFile('/proc/self/oom_score_adj', '1000').catch(() => {});

@@ -1,11 +1,12 @@
-import { type ChildProcess, fork } from 'node:child_process';
+import type { Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
-import { packageFile } from '../../runtime/package-file.ts';
 import { deferred } from '../../runtime/promises.ts';
+import { openChannel } from '../channel.ts';
 import { Feeds } from '../copy/feeds.ts';
 import { type Call, memoryMark, type Outcome, outcomeOf, type Question, type ToChild, type ToNode } from '../link.ts';
 import { outOfMemory, SqlError } from '../sql-error.ts';
+import type { ChildEvent, ChildOrder, Spawn } from './spawn.ts';
 
 export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 
@@ -30,6 +31,7 @@ export interface JobEvents {
 export interface SqlProcessOptions {
   readonly bytesMax: number;
   readonly idleMs: number;
+  readonly spawn: Spawn;
   onEnd(reason: EndReason): void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -74,7 +76,10 @@ interface SentCall {
 export class SqlProcess {
   readonly feeds = new Feeds();
   readonly #options: SqlProcessOptions;
-  readonly #child: ChildProcess;
+  readonly #give: (order: ChildOrder) => void;
+  /** The messages that wait for the channel. The child sends nothing until it has got the first. */
+  readonly #unsent: ToChild[] = [{ kind: 'begin' }];
+  #send = (message: ToChild): void => void this.#unsent.push(message);
   readonly #closed = deferred();
   readonly #jobs = new Map<number, JobEvents>();
   /** The calls that are queued to be sent to the child, by job, the oldest first. */
@@ -96,35 +101,10 @@ export class SqlProcess {
 
   constructor(options: SqlProcessOptions) {
     this.#options = options;
-    this.#child = fork(packageFile('dist/sql/child.js'), [String(options.bytesMax), String(process.pid)], {
-      // With Yarn's Plug'n'Play, the child needs NODE_OPTIONS to find the packages.
-      env: {
-        UV_THREADPOOL_SIZE: `${threads}`,
-        ...(process.versions.pnp && { NODE_OPTIONS: process.env.NODE_OPTIONS }),
-      },
-      execArgv: [
-        // Optimizing all of PGlite's WebAssembly would cost seconds of processor time and hundreds of megabytes.
-        '--liftoff-only',
-        // Buffers count against the heap's limit, so a small heap would be collected in full after every few batches.
-        '--initial-old-space-size=128',
-      ],
-      serialization: 'advanced',
-      stdio: ['pipe', 'pipe', 'pipe', 'ipc'],
-    });
-    // Writing fails only if the child has ended, which the event "close" reports.
-    this.#child.stdin?.on('error', () => {});
-    this.#child.stdout?.on('data', () => {
-      this.#signsOfLife += 1;
-    });
-    this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      this.#errorOutput = (this.#errorOutput + text).slice(-keptErrorChars);
-    });
-    this.#child.on('message', (message: ToNode) => this.#receive(message));
-    this.#child.on('error', ({ message }) => this.#crashed(message));
-    this.#child.on('close', (code, signal) => {
-      this.#crashed(signal ?? `exit code ${code}`);
-      this.#closed.resolve();
-    });
+    this.#give = options.spawn(
+      { bytesMax: options.bytesMax, threads, nodeId: process.pid },
+      { onChannel: (socket) => this.#open(socket), onEvent: (event) => this.#note(event) },
+    );
     this.#cancelStart = options.clock.after(startWithinMs, () => this.#crashed('it did not start in time'));
     this.#cancelIdle = options.clock.after(options.idleMs, () => void this.end('idle'));
   }
@@ -177,7 +157,7 @@ export class SqlProcess {
     this.#cancelStart();
     this.#cancelIdle();
     for (const { cancelKill } of this.#sent.values()) cancelKill?.();
-    if (!this.#child.kill('SIGKILL')) this.#closed.resolve();
+    this.#give({ kind: 'kill' });
     this.feeds.close();
     this.#options.onEnd(reason);
     for (const job of [...this.#jobs.values()]) job.onEnd(error!);
@@ -204,9 +184,18 @@ export class SqlProcess {
     }
   }
 
-  #send(message: ToChild): void {
-    // Sending fails only if the child has ended, which the event "close" reports with its reason.
-    if (this.#child.connected) this.#child.send(message, () => {});
+  #open(socket: Socket): void {
+    this.#send = openChannel<ToChild, ToNode>(socket, (message) => this.#receive(message));
+    for (const message of this.#unsent.splice(0)) this.#send(message);
+  }
+
+  #note(event: ChildEvent): void {
+    if (event.kind === 'life') this.#signsOfLife += 1;
+    else if (event.kind === 'errorOutput') this.#errorOutput = (this.#errorOutput + event.text).slice(-keptErrorChars);
+    else {
+      this.#crashed(event.cause);
+      this.#closed.resolve();
+    }
   }
 
   #receive(message: ToNode): void {
@@ -252,7 +241,7 @@ export class SqlProcess {
     const sent = this.#sent.get(job);
     if (sent === undefined) return;
     const signsBefore = this.#signsOfLife;
-    this.#child.stdin?.write(`${job}\n`);
+    this.#give({ kind: 'cancel', job });
     sent.cancelKill = this.#options.clock.after(remindEveryMs, () => {
       sent.strayMs += remindEveryMs;
       const strays = [...this.#sent.values()].filter(({ takesTurn, strayMs }) => takesTurn && strayMs > 0).length;

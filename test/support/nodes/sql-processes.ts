@@ -1,11 +1,19 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
-/** Returns the ids of the SQL processes that a process has started and that still run. */
-export function sqlProcessesOf(parentId: number): number[] {
+/** Returns the ids of a node's SQL processes that still run. */
+export function sqlProcessesOf(nodeId: number): number[] {
+  return processesOf(nodeId, 'dist/sql/child.js');
+}
+
+export function launchersOf(nodeId: number): number[] {
+  return processesOf(nodeId, 'dist/sql/launcher.js');
+}
+
+function processesOf(nodeId: number, program: string): number[] {
   const ids = readdirSync('/proc').filter((name) => /^\d+$/.test(name));
   return ids.map(Number).filter((id) => {
     const words = procFile(id, 'cmdline').split('\0');
-    return words.at(-4)?.endsWith('dist/sql/child.js') && words.at(-2) === String(parentId);
+    return words.some((word) => word.endsWith(program)) && words.at(-2) === String(nodeId);
   });
 }
 
