@@ -88,7 +88,7 @@ export interface Format {
   keyHeaders?(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined;
   /** Whether `bytesOf` needs examples of stored values (a `Likeness`) to choose the type and framing of a new value. */
   readonly followsStored?: boolean;
-  /** Whether a stored value that begins so can be such an example. Without this method, every value can. */
+  /** Whether a stored value with this first byte shows how to write new ones. Without this method, every value does. */
   isExample?(firstByte: number, contentType: string | undefined): boolean;
   /** Decodes values for queries. If it is absent, queries read each stored value as JSON. */
   readonly documents?: Documents | undefined;

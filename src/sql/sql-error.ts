@@ -34,8 +34,11 @@ export function unsupported(what: string, hint?: string, position?: number): Sql
 }
 
 /** Returns whether the error is a lack of memory. DuckDB has several wordings for that, for example during a commit. */
+const inPostgres = 'A function of PostgreSQL has asked for the memory.';
+
+/** Whether DuckDB lacks memory, so that dropping its copies or results may help. */
 export function isOutOfMemory(error: unknown): boolean {
-  if (error instanceof SqlError) return error.fault.state === '53200';
+  if (error instanceof SqlError) return error.fault.state === '53200' && error.fault.detail !== inPostgres;
   return /Out of Memory|(failed to|could not) (allocate|pin)/i.test(String(error));
 }
 
@@ -45,4 +48,9 @@ export function outOfMemory(bytesMax: number): SqlError {
     message: `The SQL process needs more memory than its ${inMiB(bytesMax, Math.round)} MiB (BITACORA_SQL_MEMORY_MAX).`,
     hint: 'Use fewer tables, groups or sorted rows, or raise BITACORA_SQL_MEMORY_MAX.',
   });
+}
+
+export function outOfMemoryInPostgres(bytesMax: number): SqlError {
+  const hint = 'Compute smaller values, or raise BITACORA_SQL_MEMORY_MAX.';
+  return new SqlError({ ...outOfMemory(bytesMax).fault, detail: inPostgres, hint });
 }

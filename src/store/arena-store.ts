@@ -29,7 +29,7 @@ import type {
   KeyRange,
   KeyState,
   RecordView,
-  SampledEntry,
+  SampleSearch,
   ScanPage,
   Store,
   StoredValue,
@@ -43,7 +43,7 @@ import { Sweeper } from './sweeper.ts';
 
 export { type ArenaSizes, sizesFor } from './arena-sizes.ts';
 
-/** A sample ends with the segment of the hash table in which it has passed over this many entries. */
+/** `sample` starts no further segment of the hash table once it has refused this many entries. */
 const sampleRefusalsMax = 4_096;
 
 export interface ArenaStoreOptions {
@@ -191,19 +191,20 @@ export class ArenaStore implements Store {
     });
   }
 
-  sample(count: number, accepts?: (entry: SampledEntry) => boolean): ReturnType<Store['sample']> {
+  sample(count: number, search?: SampleSearch): ReturnType<Store['sample']> {
     const keys: { readonly key: Buffer; readonly partition: number }[] = [];
     let refused = 0;
-    for (let hash = 0; hash < 2 ** 32 && keys.length < count && refused < sampleRefusalsMax; ) {
+    for (let hash = search?.from ?? 0; hash < 2 ** 32 && keys.length < count && refused < sampleRefusalsMax; ) {
       const { slots, end } = this.#table.segmentAt(hash);
       for (let at = 1; at < slots.length && keys.length < count; at += 2) {
         if (slots[at] === 0) continue;
         const entry = this.#entries.read(slots[at]! >>> 0);
         if (entry.isBeaten) continue;
-        if (accepts?.(entry) === false) refused += 1;
+        if (search?.accepts(entry) === false) refused += 1;
         else keys.push({ key: entry.copyKey(), partition: entry.partition });
       }
       hash = end;
+      if (search !== undefined) search.from = end;
     }
     return keys;
   }

@@ -43,12 +43,10 @@ export interface Store {
 
   /**
    * Returns up to `count` arbitrary keys, in roughly the order of their hashes. Each comes with the partition of its
-   * winning copy. With `accepts`, it returns only keys whose winning copy passes that test, and tries some thousands.
+   * winning copy. With `search`, it returns only keys whose winning copy passes its test, and stops after it has
+   * refused about 4,096 entries. A further call with the same `search` goes on from there.
    */
-  sample(
-    count: number,
-    accepts?: (entry: SampledEntry) => boolean,
-  ): readonly { readonly key: Buffer; readonly partition: number }[];
+  sample(count: number, search?: SampleSearch): readonly { readonly key: Buffer; readonly partition: number }[];
 
   /**
    * Does one step of a walk through the keys. Returns the unsigned hashes of up to a few thousand keys, and the `end`
@@ -308,6 +306,12 @@ export interface ValueView {
   readonly valueBytes: number;
   /** Copies the value and its version out of the store. If `withValue` is false, the copied value is empty. */
   copy(withValue?: boolean): StoredValue;
+}
+
+export interface SampleSearch {
+  accepts(entry: SampledEntry): boolean;
+  /** The hash at which the search goes on. It begins at 0, and is 2^32 at the end of the store. */
+  from: number;
 }
 
 /** An entry that `Store.sample` has met. It is only valid during the call. */

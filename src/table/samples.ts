@@ -1,20 +1,24 @@
 import type { Bytes } from '../formats/format.ts';
 import { betterFormats } from '../formats/formats.ts';
 import type { Logger } from '../runtime/logger.ts';
+import { nextTurn } from '../runtime/turns.ts';
 import type { SampledEntry } from '../store/store.ts';
 import type { Basics } from './parts.ts';
 
 type SamplesOptions = Pick<Basics, 'store' | 'format' | 'clock'>;
 
-const sharedKeysMin = 1_000;
+const sharedValuesMin = 1_000;
 const sharedMs = 100;
 const sampledValues = 16;
 const sampledBytesMax = 64 * 1024;
+const searchServesTimes = 20;
 
 /** Samples a few values to find out what the records of a table look like. */
 export class Samples {
   readonly #options: SamplesOptions;
   #shared: { readonly values: readonly Bytes[]; readonly untilMs: number } = { values: [], untilMs: 0 };
+  #searched: Promise<readonly Bytes[]> | undefined;
+  #searchAgainAtMs = 0;
 
   constructor(options: SamplesOptions) {
     this.#options = options;
@@ -27,11 +31,27 @@ export class Samples {
   get values(): readonly Bytes[] {
     const { store, clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    const { values, tombstones } = store.size;
-    if (values + tombstones < sharedKeysMin || nowMs >= this.#shared.untilMs) {
+    if (store.size.values < sharedValuesMin || nowMs >= this.#shared.untilMs) {
       this.#shared = { values: this.#take(), untilMs: nowMs + sharedMs };
     }
     return this.#shared.values;
+  }
+
+  /**
+   * Returns values that show a write which schema to use. If the sample met only deleted keys, it searches the whole
+   * table. If it met only values that name no schema, it looks at some thousand more.
+   */
+  async examples(): Promise<readonly Bytes[]> {
+    const { store, format, clock } = this.#options;
+    if (store.size.values === 0) return [];
+    const usual = this.values;
+    if (usual.length === 0) {
+      if (clock.monotonicMs() >= this.#searchAgainAtMs) this.#searched = this.#search();
+      return this.#searched!;
+    }
+    const isExample = (first: number, type: string | undefined) => format.value.isExample?.(first, type) ?? true;
+    if (usual.some(({ latin1, contentType }) => isExample(latin1.charCodeAt(0), contentType))) return usual;
+    return [...usual, ...this.#take({ from: 0 }, ({ firstByte, contentType }) => isExample(firstByte, contentType))];
   }
 
   /**
@@ -63,24 +83,29 @@ export class Samples {
     }
   }
 
-  /** Passes over deleted keys and stray values, because a write would otherwise find the table's schema by chance. */
-  #take(): (Bytes & { readonly key: Buffer })[] {
-    const { store, format, clock } = this.#options;
+  /** Takes values from the hash `place.from` on, and moves the place on. */
+  #take(place = { from: 0 }, isWanted?: (entry: SampledEntry) => boolean): (Bytes & { readonly key: Buffer })[] {
+    const { store, clock } = this.#options;
     const nowMs = clock.nowMs();
-    const fits = (entry: SampledEntry): boolean => entry.isLive(nowMs) && entry.valueBytes <= sampledBytesMax;
-    const usual = this.#valuesOf(store.sample(sampledValues, fits), nowMs);
-    const isExample = (first: number, type: string | undefined) => format.value.isExample?.(first, type) ?? true;
-    if (usual.length < sampledValues || usual.some((each) => isExample(each.latin1.charCodeAt(0), each.contentType))) {
-      return usual;
-    }
-    const rare = store.sample(sampledValues, (entry) => fits(entry) && isExample(entry.firstByte, entry.contentType));
-    return [...usual, ...this.#valuesOf(rare, nowMs)];
+    const accepts = (entry: SampledEntry): boolean =>
+      entry.isLive(nowMs) && entry.valueBytes <= sampledBytesMax && isWanted?.(entry) !== false;
+    return store.sample(sampledValues, Object.assign(place, { accepts })).map(({ key }) => {
+      const { latin1, contentType } = store.get(key, nowMs)!;
+      return { key, latin1, contentType };
+    });
   }
 
-  #valuesOf(keys: readonly { readonly key: Buffer }[], nowMs: number): (Bytes & { readonly key: Buffer })[] {
-    return keys.flatMap(({ key }) => {
-      const found = this.#options.store.get(key, nowMs);
-      return found === undefined ? [] : [{ key, latin1: found.latin1, contentType: found.contentType }];
-    });
+  /** Walks the table until it has found a value. The longer that takes, the longer its result is used. */
+  async #search(): Promise<readonly Bytes[]> {
+    const { clock } = this.#options;
+    const startMs = clock.monotonicMs();
+    this.#searchAgainAtMs = Number.POSITIVE_INFINITY;
+    let found: readonly Bytes[] = [];
+    for (const place = { from: 0 }; place.from < 2 ** 32 && found.length === 0; found = this.#take(place)) {
+      await nextTurn();
+    }
+    const endMs = clock.monotonicMs();
+    this.#searchAgainAtMs = endMs + searchServesTimes * (endMs - startMs);
+    return found;
   }
 }

@@ -30,10 +30,22 @@ const widerThanName = /(?:<>|!=|~\*?|\bnot\s+(?:in\s*\(|i?like))\s*'([^^'][^']*)
 const missingFile = 4_000_000_000;
 /** The type that briefly holds a table's new columns. No table has a space in its name. */
 const newColumns = 'public."new columns"';
-/** Tables get their OIDs from here on, far above those that PostgreSQL gives out by itself. */
-const firstTableOid = 1_000_000_000;
-/** A table takes an OID for itself, for its row type, and for the array of that type. */
-const oidsOfTable = 3;
+/** Our objects get their OIDs from here on, far above those that PostgreSQL gives out by itself. */
+const firstOid = 1_000_000_000;
+/** The most OIDs that one `Step` takes, for tables, types, indexes and constraints. */
+const oidsOfStep = 16;
+
+/** Statements that make a table or its columns. They give the same OIDs when they run again in a new PGlite. */
+interface Step {
+  readonly text: string;
+  readonly firstOid: number;
+}
+
+interface StandIn {
+  readonly creation: Step;
+  /** The table's columns, unless they are not known yet. */
+  columns?: Step & { readonly definition: string };
+}
 
 /** Names the tables whose columns a statement on the catalogue needs, by the way in which they are found. */
 export interface Concerned {
@@ -49,10 +61,9 @@ export interface Concerned {
  */
 export class Catalogue {
   readonly #postgres: Postgres;
-  /** A table keeps its OID when PGlite is replaced, because clients and analysed statements remember it. */
-  readonly #oids = new Map<string, number>();
-  #nextOid = firstTableOid;
-  #made = { instance: 0, definitions: new Map<string, string>() };
+  /** Holds the tables by `shortName`. */
+  readonly #tables = new Map<string, StandIn>();
+  #nextOid = firstOid;
   readonly #systemNames: ReadonlySet<Cell>;
   readonly #typeNames = new Map<string, string>();
 
@@ -60,16 +71,12 @@ export class Catalogue {
     this.#postgres = postgres;
     const text = "select relname from pg_class where relnamespace = 'pg_catalog'::regnamespace";
     this.#systemNames = new Set(postgres.rows({ text }).flat());
-  }
-
-  /**
-   * Holds the definition of the columns of each table that PGlite has, by `shortName`. A definition is empty while the
-   * columns are not known.
-   */
-  get #defined(): Map<string, string> {
-    const { instance } = this.#postgres;
-    if (this.#made.instance !== instance) this.#made = { instance, definitions: new Map() };
-    return this.#made.definitions;
+    // Clients and analysed statements remember OIDs, and a statement may be in the middle of its use of the tables.
+    postgres.restore = () => {
+      for (const { creation, columns } of this.#tables.values()) {
+        for (const step of columns ? [creation, columns] : [creation]) postgres.define(step.text, step.firstOid);
+      }
+    };
   }
 
   /** Returns whether the relation belongs to PostgreSQL's system catalogue. */
@@ -105,13 +112,12 @@ export class Catalogue {
   /** Creates each listed table that PGlite lacks, without columns, and drops the tables that are not listed. */
   list(tables: readonly ListedTable[]): void {
     const names = new Set(tables.map(({ name }) => shortName(name)));
-    for (const name of this.#oids.keys()) {
+    for (const name of this.#tables.keys()) {
       if (names.has(name)) continue;
-      if (this.#defined.has(name)) this.#postgres.define(`${withFile(name, 'oid')}; drop table public.${quoted(name)}`);
-      this.#defined.delete(name);
-      this.#oids.delete(name);
+      this.#postgres.define(`${withFile(name, 'oid')}; drop table public.${quoted(name)}`);
+      this.#tables.delete(name);
     }
-    for (const name of names) if (!this.#defined.has(name)) this.#create(name);
+    for (const name of names) this.#standIn(name);
   }
 
   /**
@@ -121,12 +127,12 @@ export class Catalogue {
   define({ name: fullName, columns }: TableShape): void {
     const name = shortName(fullName);
     const definition = columns.map((column) => `${quoted(column.name)} ${column.type}`).join();
-    if (this.#defined.get(name) === definition) return;
-    if (!this.#defined.has(name)) this.#create(name);
+    const standIn = this.#standIn(name);
+    if ((standIn.columns?.definition ?? '') === definition) return;
     const table = `public.${quoted(name)}`;
     const addKey = `alter table ${table} add constraint ${quoted(shortName(`${name}~pkey`))} primary key (_key)`;
     // ALTER TABLE reads all columns again for each one that it adds. So the columns are made at once, and then moved.
-    this.#postgres.define(`${withFile(name, 'oid')};
+    const step = this.#make(`${withFile(name, 'oid')};
       alter table ${table} drop if exists _key;
       delete from pg_attribute where attrelid = '${table}'::regclass and attnum > 0;
       create type ${newColumns} as (${definition});
@@ -136,7 +142,7 @@ export class Catalogue {
       drop type ${newColumns};
       ${columns.some((column) => column.name === '_key') ? addKey : ''};
       ${withFile(name, missingFile)}`);
-    this.#defined.set(name, definition);
+    standIn.columns = { ...step, definition };
   }
 
   /**
@@ -192,14 +198,21 @@ export class Catalogue {
     return getOrAdd(this.#typeNames, `${oid} ${modifier}`, () => this.#postgres.rows(statement)[0]![0] as string);
   }
 
-  #create(name: string): void {
-    const oid = getOrAdd(this.#oids, name, () => this.#nextOid);
-    this.#nextOid = Math.max(this.#nextOid, oid + oidsOfTable);
-    const table = `public.${quoted(name)}`;
-    // The role needs the REFERENCES privilege, or information_schema would hide the table's primary key.
-    const grant = `grant select, references on ${table} to reader`;
-    this.#postgres.define(`create table ${table} (); ${grant}; ${withFile(name, missingFile)}`, oid);
-    this.#defined.set(name, '');
+  /** Returns the table, and creates it if needed. */
+  #standIn(name: string): StandIn {
+    return getOrAdd(this.#tables, name, () => {
+      const table = `public.${quoted(name)}`;
+      // The role needs the REFERENCES privilege, or information_schema would hide the table's primary key.
+      const grant = `grant select, references on ${table} to reader`;
+      return { creation: this.#make(`create table ${table} (); ${grant}; ${withFile(name, missingFile)}`) };
+    });
+  }
+
+  #make(text: string): Step {
+    const step = { text, firstOid: this.#nextOid };
+    this.#nextOid += oidsOfStep;
+    this.#postgres.define(text, step.firstOid);
+    return step;
   }
 }
 

@@ -42,7 +42,7 @@ export class PGliteLink {
 
   /**
    * Sends messages to PostgreSQL, and returns its reply. With `isCancelable`, it gives up once the running job is
-   * canceled. If the result is `lost`, the thread has been replaced.
+   * canceled. If there is no reply, the thread has been replaced, which also frees the memory of a large one.
    */
   exchange(messages: readonly Uint8Array[], how: { isCancelable: boolean; firstOid: number | undefined }): Result {
     // A small Buffer lies in a pool, and all of that would be copied.
@@ -51,7 +51,7 @@ export class PGliteLink {
     this.#thread.port.postMessage(request, [joined.buffer]);
     const result = this.#resultOf(request.id, how.isCancelable);
     this.#options.onLife?.();
-    if (result === 'lost') this.replace();
+    if (typeof result === 'string') this.replace();
     return result;
   }
 

@@ -1,5 +1,5 @@
-// The entry point of the thread that runs PGlite. A thread can be ended in the middle of any function, so no statement
-// can take the SQL process with it.
+// The entry point of the thread that runs PGlite. A thread can be ended in the middle of any function, while the SQL
+// process goes on.
 import { parentPort, workerData } from 'node:worker_threads';
 import { openDatabase } from './database.ts';
 import { cancelName, type Request, type Result, replyBytesMax, type ThreadData } from './pglite-messages.ts';
@@ -16,6 +16,8 @@ interface Variables {
 declare const WebAssembly: { readonly Memory: { readonly prototype: { grow(pages: number): number } } };
 
 const pageBytes = 65_536;
+/** PGlite leaves this much of the process's memory free, for its temporary files and its reply. */
+const reserveBytes = 96 * 1024 * 1024;
 const { port, replies, bytesMax } = workerData as ThreadData;
 
 function reply(result: Result): void {
@@ -47,7 +49,8 @@ database.Module._PostgresMainLoopOnce = () => {
 // When its memory cannot grow, PostgreSQL fails the statement. Otherwise the watchdog would kill the whole process.
 const { grow } = WebAssembly.Memory.prototype;
 WebAssembly.Memory.prototype.grow = function (pages: number): number {
-  if (process.memoryUsage.rss() + pages * pageBytes > bytesMax) throw new RangeError('The process has no room.');
+  if (process.memoryUsage.rss() + pages * pageBytes + reserveBytes > bytesMax)
+    throw new RangeError('The process has no room.');
   return grow.call(this, pages);
 };
 
@@ -71,21 +74,34 @@ function swapNextOid(oid: number): number {
   return before;
 }
 
-function resultOf({ id, messages, firstOid }: Request): Result {
+async function resultOf({ id, messages, firstOid }: Request): Promise<Result> {
   const ownOid = firstOid === undefined ? undefined : swapNextOid(firstOid);
+  const pieces: Uint8Array[] = [];
+  let bytes = 0;
+  const onRawData = (piece: Uint8Array): void => {
+    bytes += piece.length;
+    if (bytes <= replyBytesMax) pieces.push(piece.slice());
+    else cancel(id);
+  };
   try {
     runningId = id;
-    const bytes = database.execProtocolRawSync(messages);
-    if (isLost) return 'lost';
-    return bytes.length > replyBytesMax ? 'too large' : new Uint8Array(bytes).buffer;
+    await database.execProtocolRawStream(messages, { syncToFs: false, onRawData });
   } catch {
-    return 'lost';
-  } finally {
-    runningId = -1;
-    variables.HEAPU8[variables._QueryCancelPending] = 0;
-    if (ownOid !== undefined) swapNextOid(ownOid);
+    isLost = true;
   }
+  runningId = -1;
+  variables.HEAPU8[variables._QueryCancelPending] = 0;
+  if (ownOid !== undefined) swapNextOid(ownOid);
+  if (isLost) return 'lost';
+  if (bytes > replyBytesMax) return 'too large';
+  const whole = new Uint8Array(bytes);
+  let at = 0;
+  for (const piece of pieces) {
+    whole.set(piece, at);
+    at += piece.length;
+  }
+  return whole.buffer;
 }
 
-port.on('message', (request: Request) => reply(resultOf(request)));
+port.on('message', (request: Request) => void resultOf(request).then(reply));
 parentPort!.postMessage('started');

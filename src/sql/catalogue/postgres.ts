@@ -4,7 +4,7 @@ import { withCommas } from '../../runtime/with-commas.ts';
 import { throwIfCanceled } from '../cancellation.ts';
 import { cellsAt, messageEnd } from '../encoded-rows.ts';
 import { ownSettingsName } from '../settings.ts';
-import { outOfMemory, SqlError } from '../sql-error.ts';
+import { outOfMemoryInPostgres, SqlError } from '../sql-error.ts';
 import type { Cell, Description, ResultColumn, SettingChange, Settings, Statement } from '../statement.ts';
 import { type LinkOptions, PGliteLink } from './pglite-link.ts';
 import { replyBytesMax } from './pglite-messages.ts';
@@ -38,9 +38,11 @@ const outOfMemoryState = '53200';
  * cannot disturb each other, and DuckDB can call a function here for each chunk of rows.
  */
 export class Postgres {
+  /** Is called before the first use of each later instance of PGlite, to make again what `define` has made. */
+  restore: () => void = () => {};
   readonly #link: PGliteLink;
   readonly #bytesMax: number;
-  /** The role and the settings that were last set, with the number of the instance that has them. */
+  #restoredInstance = 0;
   #state = '';
   /** Whether PostgreSQL is running a client's statement, or a part of one. */
   #isCancelable = false;
@@ -56,7 +58,7 @@ export class Postgres {
     return postgres;
   }
 
-  /** Counts how often PGlite has been replaced. A new instance has nothing of what `define` has made. */
+  /** Counts how often PGlite has been replaced. */
   get instance(): number {
     return this.#link.instance;
   }
@@ -145,17 +147,22 @@ export class Postgres {
   }
 
   #use(role: string, settings: Settings = {}): void {
+    if (this.#restoredInstance !== this.instance) {
+      this.#restoredInstance = this.instance;
+      this.#state = '';
+      this.restore();
+    }
     const state = JSON.stringify({
       timezone: 'UTC',
       ...settings,
       default_transaction_read_only: role !== 'none',
       role,
     });
-    if (this.instance + state === this.#state) return;
+    if (state === this.#state) return;
     this.#state = '';
     this.#send([], [serialize.query('reset all; reset role')]);
     this.#run('select real_set_config(key, value, false) from json_each_text($1)', [], [state], []);
-    this.#state = this.instance + state;
+    this.#state = state;
   }
 
   #run(
@@ -201,7 +208,7 @@ export class Postgres {
         if (C === outOfMemoryState && this.#bytesMax < Number.POSITIVE_INFINITY) {
           // WebAssembly never gives memory back, so only a new instance leaves room for other statements.
           this.#link.replace();
-          throw outOfMemory(this.#bytesMax);
+          throw outOfMemoryInPostgres(this.#bytesMax);
         }
         throw new SqlError({ state: C!, message: M!, detail: D, hint: H, position: P ? Number(P) : undefined });
       }

@@ -11,7 +11,7 @@ export interface Watchdog {
 
 const lookEveryMs = 20;
 const showLifeEveryMs = 100;
-/** The size of the table of canceled jobs. A job that loses its place gets it back with the node's next reminder. */
+/** The size of the table of canceled jobs. Two jobs may share a place, which is harmless, since the node repeats ids. */
 const places = 256;
 
 const program = `

@@ -62,7 +62,8 @@ export function fromText(type: string, sql: string): string {
  * not fail the statement.
  */
 export function failing(type: string, error: unknown): Value {
-  if (!(error instanceof SqlError)) throw error;
+  // A lack of memory may pass, so it must not become a part of a translation that is kept.
+  if (!(error instanceof SqlError) || error.fault.state === '53200') throw error;
   return { type, sql: `error(${quoted(faultMessage(error.fault))})::${duckType(type)}` };
 }
 

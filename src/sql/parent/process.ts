@@ -277,6 +277,7 @@ export class SqlProcess {
 
 function tooManyStrays(count: number): SqlError {
   const message = `${count} canceled statements of clients with these rights have not stopped yet.`;
-  const hint = 'Try again later. They are ended as soon as no cursor or transaction with these rights is open.';
+  const hint =
+    'Try again later. They are ended as soon as these clients have no other statement, cursor or transaction.';
   return new SqlError({ state: '53300', message, hint });
 }

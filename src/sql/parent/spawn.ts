@@ -41,11 +41,14 @@ const flags = [
   '--initial-old-space-size=128',
 ];
 
+/** Without these, glibc keeps the memory of each instance of PGlite that has been replaced. */
+const mallocSettings = { MALLOC_MMAP_THRESHOLD_: `${1024 * 1024}`, MALLOC_TRIM_THRESHOLD_: `${2 * 1024 * 1024}` };
+
 /** Starts the SQL process as a child of the calling process. */
 export const spawnChild: Spawn = ({ bytesMax, threads, nodeId }, { onChannel, onEvent }) => {
   const file = fileURLToPath(packageFile('dist/sql/child.js'));
   const child = spawn(process.execPath, [...flags, file, `${bytesMax}`, `${nodeId}`], {
-    env: { ...childEnvironment, UV_THREADPOOL_SIZE: `${threads}` },
+    env: { ...childEnvironment, ...mallocSettings, UV_THREADPOOL_SIZE: `${threads}` },
     stdio: ['pipe', 'pipe', 'pipe', 'overlapped'],
   });
   // Writing fails only if the child has ended, which the event "close" reports.

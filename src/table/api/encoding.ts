@@ -148,7 +148,11 @@ async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefine
   // write itself will report the error.
   return found === 'refused'
     ? undefined
-    : { key: bytes, stored: found instanceof BitacoraError ? undefined : found, others: table.samples.values };
+    : {
+        key: bytes,
+        stored: found instanceof BitacoraError ? undefined : found,
+        others: await table.samples.examples(),
+      };
 }
 
 /** Builds the encoded write. It lists each member, because a spread is slow. */

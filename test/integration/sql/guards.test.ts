@@ -380,6 +380,8 @@ describe('the guards of SQL', function () {
 
   for (const [what, text, error] of [
     ['is nested too deeply', "select repeat('[', 100000)::json", /^54001/],
+    ['has too large a result', "select repeat('x', 1000000) from generate_series(1, 3000)", /^54000/],
+    ['needs too much memory for a constant', "select length(repeat('x', 900000000)) from t", /^53200/],
     ['needs too much memory', "select length(repeat('x', 900000000))", /^53200 .* 768 MiB \(BITACORA_SQL_MEMORY_MAX\)/],
   ] as const) {
     it(`fail only the statement that ${what} for PGlite`, async () => {

@@ -32,19 +32,18 @@ describe("PGlite's thread", function () {
     expect(postgres.instance).to.equal(instance);
   });
 
-  it('is replaced if a function never checks, and the next one has the same role, settings and OIDs', () => {
+  it('is replaced if a function never checks, and the next one has the same role, settings, tables and OIDs', () => {
     const catalogue = new Catalogue(postgres);
     const shapes = ['a', 'b', 'c'].map((name) => ({ name, columns: [{ name: '_key', type: 'text' as const }] }));
     const text = `select relname, oid, reltype, relnatts, current_user, current_setting('timezone') from pg_class
-      where relnamespace = 'public'::regnamespace and relkind = 'r' order by 1`;
+      where relnamespace = 'public'::regnamespace order by 1`;
     const statement = { text, settings: { timezone: 'Asia/Tokyo' } };
     for (const shape of shapes) catalogue.define(shape);
+    catalogue.define({ name: 'a', columns: [...shapes[0]!.columns, { name: 'more', type: 'text' }] });
     const before = postgres.rows(statement);
     const { instance } = postgres;
     cancel("select translate(repeat('a', 300000), repeat('b', 300000), '')");
     expect(postgres.instance).to.equal(instance + 1);
-    catalogue.define({ name: 'new', columns: shapes[0]!.columns });
-    for (const shape of shapes.reverse()) catalogue.define(shape);
-    expect(postgres.rows(statement).slice(0, 3)).to.deep.equal(before);
+    expect(postgres.rows(statement)).to.have.length(6).and.deep.equal(before);
   });
 });

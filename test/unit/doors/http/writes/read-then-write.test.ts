@@ -117,7 +117,9 @@ describe('a value that is read and written again', () => {
       it(`lends its type to a new value among many ${name}, with ${format}`, async () => {
         await start({}, format);
         await store('cat', framed(3, '0241'));
-        await Promise.all(Array.from({ length: 3_000 }, (_, i) => store(`stray-${i}`, stray as Buffer)));
+        await Promise.all(
+          Array.from({ length: stray === null ? 40_000 : 3_000 }, (_, i) => store(`stray-${i}`, stray as Buffer)),
+        );
         const answer = await put('new', { name: 'B' });
         expect(answer.status, answer.text).to.equal(200);
         expect(stored('new')).to.deep.equal(framed(3, '0242'));
