@@ -49,8 +49,8 @@ database.Module._PostgresMainLoopOnce = () => {
 // When its memory cannot grow, PostgreSQL fails the statement. Otherwise the watchdog would kill the whole process.
 const { grow } = WebAssembly.Memory.prototype;
 WebAssembly.Memory.prototype.grow = function (pages: number): number {
-  if (process.memoryUsage.rss() + pages * pageBytes + reserveBytes > bytesMax)
-    throw new RangeError('The process has no room.');
+  const neededBytes = process.memoryUsage.rss() + pages * pageBytes + reserveBytes;
+  if (neededBytes > bytesMax) throw new RangeError('The process has no room.');
   return grow.call(this, pages);
 };
 

@@ -11,7 +11,7 @@ export interface Watchdog {
 
 const lookEveryMs = 20;
 const showLifeEveryMs = 100;
-/** The size of the table of canceled jobs. Two jobs may share a place, which is harmless, since the node repeats ids. */
+/** The size of the table of canceled jobs. Two jobs may share a place, since the node repeats each job's id. */
 const places = 256;
 
 const program = `
@@ -32,8 +32,8 @@ const program = `
   });`;
 
 /**
- * Starts a thread that kills this process if its resident memory exceeds `bytesMax`, or if its parent is gone. The check
- * needs its own thread, because statements block the main thread.
+ * Starts a thread that kills this process if its resident memory exceeds `bytesMax`, or if its parent is gone. The
+ * check needs its own thread, because statements block the main thread.
  *
  * The thread also reads the ids of canceled jobs from standard input, one on each line. It answers a line with a dot on
  * standard output if the main thread has shown life since the line before.

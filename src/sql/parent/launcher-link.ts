@@ -82,7 +82,7 @@ export class LauncherLink {
   }
 
   #ended(cause: string): void {
-    for (const id of [...this.#children.keys()])
-      this.#tell(id, { kind: 'ended', cause: `its launcher has ended: ${cause}` });
+    const event = { kind: 'ended', cause: `its launcher has ended: ${cause}` } as const;
+    for (const id of [...this.#children.keys()]) this.#tell(id, event);
   }
 }
