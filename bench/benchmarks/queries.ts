@@ -1,4 +1,4 @@
-import { deepStrictEqual } from 'node:assert/strict';
+import { deepStrictEqual, ok } from 'node:assert/strict';
 import type { Postgres } from '../../test/support/debezium/postgres.ts';
 import { TestIssuer } from '../../test/support/fakes/issuer.ts';
 import { freePort } from '../../test/support/kafka/ports.ts';
@@ -11,6 +11,7 @@ import { scattered } from '../support/keys.ts';
 import { whenIndexed } from '../support/nodes.ts';
 import { startDuckDb, startPostgres } from '../support/peers.ts';
 import { execution, withStatements } from '../support/postgres-wire.ts';
+import { perKey } from '../support/processor-time.ts';
 import { jsonProducts } from '../support/product-formats.ts';
 import {
   categories,
@@ -24,6 +25,7 @@ import {
   rowsAt,
 } from '../support/products.ts';
 import { filledTopic, flushDisks, writeLines } from '../support/topics.ts';
+import { prepareWrk } from '../support/wrk.ts';
 
 const connections = 16;
 const askedProducts = 50_000;
@@ -59,9 +61,10 @@ export async function queries(stage: Stage): Promise<Figure[]> {
   });
   await whenIndexed(node, indexes.length);
   const [one, top, bySql] = await indexed(shop, node, sqlPort);
+  const besideGet = await queryBesideGet(shop, node);
   const scans = await scanned(shop, node);
   await node.kill();
-  return [one!, top!, await throughView(shop), bySql!, ...scans];
+  return [one!, besideGet, top!, await throughView(shop), bySql!, ...scans];
 }
 
 async function openShop(stage: Stage): Promise<Shop> {
@@ -96,6 +99,23 @@ async function checkedLoad(server: Server, requests: readonly Buffer[], expected
     deepStrictEqual(new Set(answer.match(/SKU-[\da-f]{8}/g)), new Set(products.map(({ sku }) => sku)), answer);
   }
   return byteLoop(server, requests, connections);
+}
+
+/** Compares the node's processor time for one row: found by an index, and read by its key. */
+async function queryBesideGet({ stage, products }: Shop, node: NodeProcess): Promise<Figure> {
+  const asked = scattered(stage.size(askedProducts), products).map(productAt);
+  const loadOf = async (pathOf: (product: Product) => string): Promise<Load> => {
+    ok((await answerTo(httpServer(node.port), httpGet(pathOf(asked[0]!)))).includes(JSON.stringify(asked[0])));
+    const requests = asked.map((product) => ({ method: 'GET', path: pathOf(product) }));
+    return perKey((await prepareWrk(stage, node.url, requests)).load, 1, [node.pid]);
+  };
+  const what = 'The processor time for one row by an indexed field';
+  const loads = {
+    bitacora: await loadOf(({ ean }) => `/rpc/query?where=${encodeURIComponent(JSON.stringify({ ean }))}&limit=1`),
+    'a read by its key': await loadOf(({ sku }) => `/rpc?key=${sku}`),
+  };
+  const [figure] = await stage.ratesTogether({ [what]: loads }, { warmUpMs: 3_000, roundMs: 1_500, rounds: 7 });
+  return { what, unit: 'µs', rounds: figure!.processorUs! };
 }
 
 async function indexed(

@@ -15,7 +15,7 @@ import { hintsFor, needing } from './execute/hints.ts';
 import type { PinnedRows } from './execute/pinned-rows.ts';
 import { pageBytesMax, type QueryEntry, type QueryResult } from './execute/result.ts';
 import { typeHints } from './execute/typed-fields.ts';
-import { correctedHints, usedFieldHints } from './execute/used-field-hints.ts';
+import { correctedHints, hasNoFieldHints, usedFieldHints } from './execute/used-field-hints.ts';
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
 import type { PageMemory } from './memory/page-memory.ts';
 import { ShownValue } from './shown-value.ts';
@@ -97,13 +97,13 @@ export function* cutPage(
 ): Steps<QueryPage> {
   const { format, kind, topicId } = table;
   const { lengthMax, showsKeys, isLive, isKept = false, deadline, pinned, memory } = options;
-  const pace = paced(table.clock, query.user);
   const entries: Match[] = [];
   const { hidesFields } = query.view;
   let length = 0;
   let shownLength = 0;
   const { entries: copied, positions } = result;
   const matches = copied.length + (pinned?.size ?? 0);
+  const pace = matches > 1 ? paced(table.clock, query.user) : undefined;
   let last: Place | undefined;
   for (let i = 0; i < matches && shownLength < pageBytesMax && length < lengthMax; i += 1) {
     const mayEnd = i > 0 && !isLive;
@@ -116,7 +116,7 @@ export function* cutPage(
     if (match === undefined) {
       // Array destructuring would use the iterator, which is slow in a generator.
       const { 0: key, 1: stored } = entry;
-      const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace();
+      const waiting = (showsKeys ? format.key.prepare?.(key.toString('latin1')) : undefined) ?? pace?.();
       if (waiting !== undefined) yield waiting;
       // Fetches the value's schema, because the query may have matched a record without decoding its value.
       const schemas = kind.hasRecords ? format.value.prepare?.(stored.latin1, stored.contentType) : undefined;
@@ -197,10 +197,12 @@ export function* hintsOf(
   if (result.passedOver !== undefined) hints.push(...passedOverHints(query.grouping!, result.passedOver));
   if (explains && query.after === undefined) {
     if (!table.kind.hasRecords) hints.push(...keyFieldHints(query));
-    const sampled = yield* usedFieldHints(table, query, result.examined, deadline);
-    const outcome = { query, isEmpty, idleFields: result.idleFields ?? [] };
-    for (const hint of yield* correctedHints(table, outcome, result.entries, sampled)) {
-      if (hint.code !== 'field_unknown' || !hints.some(({ field }) => field === hint.field)) hints.push(hint);
+    if (!hasNoFieldHints(table, query)) {
+      const sampled = yield* usedFieldHints(table, query, result.examined, deadline);
+      const outcome = { query, isEmpty, idleFields: result.idleFields ?? [] };
+      for (const hint of yield* correctedHints(table, outcome, result.entries, sampled)) {
+        if (hint.code !== 'field_unknown' || !hints.some(({ field }) => field === hint.field)) hints.push(hint);
+      }
     }
     for (const hint of typeHints(table, query, result.examined)) hints.push(hint);
     if (inclusion !== undefined) hints.push(...(yield* inclusion.hints()));

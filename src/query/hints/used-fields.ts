@@ -1,7 +1,7 @@
 import { Path, shown } from '../../formats/documents/path.ts';
 import { type Document, documentOf, missing } from '../../formats/json/bytes.ts';
 import { addRepeatedPaths } from '../../formats/json/repeated-names.ts';
-import { neededBy } from '../expr.ts';
+import { type Expr, neededBy, type Test } from '../expr.ts';
 import type { Query } from '../query.ts';
 import { isValueField } from '../undecoded.ts';
 import type { Hint } from './field-check.ts';
@@ -34,28 +34,35 @@ export function leadsThrough({ name }: Path, field: string): boolean {
  * an `$or`, and of conditions such as `$ne`. Groups report their own idle fields.
  */
 export function optionalPaths({ filter, grouping, order, fields }: Query): Path[] {
+  const { expr } = filter;
+  // The most frequent query has one condition, which a row without its field fails.
+  const hasOneField = filter.fields.length === 1 && order.fields.length === 0 && fields === undefined;
+  if (hasOneField && isNeeded(expr) && expr.path === filter.fields[0]!.path) return [];
   const paths = new Map<string, Path>();
   for (const { path } of filter.fields) paths.set(path.name, path);
   if (grouping === undefined) for (const { path } of order.fields) paths.set(path.name, path);
   for (const name of fields?.names ?? []) paths.set(name, Path.of(name));
-  for (const each of neededBy(filter.expr)) {
-    if (each.op === 'test' && !each.visit(noFields, missing, false)) paths.delete(each.path.name);
-  }
+  for (const each of neededBy(expr)) if (isNeeded(each)) paths.delete(each.path.name);
   if (paths.size === 0) return [];
   return [...paths.values()].filter((path) => isValueField(path) || (path.readsKey && path.parts.length > 2));
+}
+
+/** Whether the expression is a test that only a row with its field passes. */
+function isNeeded(expr: Expr): expr is Test {
+  return expr.op === 'test' && !expr.visit(noFields, missing, false);
 }
 
 /** Lists the fields of values that a query compares or returns. */
 export function usedPaths(query: Query): Path[] {
   const paths = comparedPaths(query);
   for (const name of query.fields?.names ?? []) paths.push(Path.of(name));
-  return paths.filter(isValueField);
+  return paths.every(isValueField) ? paths : paths.filter(isValueField);
 }
 
 /** Returns a hint for each path of the key that the client has put in `fields`. Only records have their keys there. */
 export function keyFieldHints({ texts, fields }: Query): Hint[] {
-  const names = texts.fields === undefined ? [] : (fields?.names ?? []);
-  return names
+  if (texts.fields === undefined || fields === undefined) return [];
+  return fields.names
     .filter((name) => Path.of(name).readsKey)
     .map((field) => ({
       code: 'field_unknown',

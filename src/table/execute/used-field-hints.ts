@@ -36,14 +36,10 @@ export function* usedFieldHints(
 ): Generator<Promise<void>, readonly Hint[]> {
   const { store, clock } = table;
   const { view } = query;
-  // A named view has no sample.
-  if (view.filter !== undefined || !store.isOrdered) return [];
-  const optional = optionalPaths(query);
-  const used = usedPaths(query);
-  const ofKey = keyPathsOf(table, query);
-  if (optional.length + used.length + ofKey.length === 0) return [];
-  const affordable = Math.min(Math.floor(examined / examinedPerRow), sampleRows.long);
+  const name = sampleNameOf(table, query);
+  if (name === undefined) return [];
   if (view.hidesRows || !view.hasAllKeys) {
+    const affordable = Math.min(Math.floor(examined / examinedPerRow), sampleRows.long);
     const own = yield* sample(table, query, Math.max(affordable, sampleRows.ofSomeKeys), deadline);
     if (view.hidesRows || unknownFieldsIn(own).length === 0) return own;
     // The larger sample of the whole table tells a rare field from an unknown one.
@@ -51,18 +47,40 @@ export function* usedFieldHints(
     const unknown = unknownFieldsIn(yield* usedFieldHints(table, ofAll, examined, deadline));
     return own.filter(({ code, field }) => code !== 'field_unknown' || unknown.includes(field));
   }
-  const { idEnd } = store.rows!;
-  // In a tiny table, one new row may well change the hints.
-  const size = Math.min(idEnd, sampleRows.short + 1);
-  const name = sampleName(view, size, [optional, used, ofKey]);
-  const recent = getOrAdd(kept, store, () => new Map());
-  const known = recent.get(name);
+  const known = keptHints(table, name);
+  if (known !== undefined) return known;
   const atMs = clock.nowMs();
-  if (known !== undefined && Math.abs(atMs - known.atMs) < keptMs) return known.hints;
   const hints = yield* sample(table, query, sampleRows.long, deadline);
+  const recent = getOrAdd(kept, store, () => new Map());
   if (recent.size >= keptMax) recent.clear();
   if (name.length <= nameLengthMax) recent.set(name, { hints, atMs });
   return hints;
+}
+
+/** Whether it is known without a sample that `usedFieldHints` and `correctedHints` have nothing to say. */
+export function hasNoFieldHints(table: Sampled, query: ViewedQuery): boolean {
+  const { view } = query;
+  if (view.hidesRows || !view.hasAllKeys || usesKey(query)) return false;
+  const name = sampleNameOf(table, query);
+  return name === undefined || keptHints(table, name)?.length === 0;
+}
+
+function keptHints({ store, clock }: Sampled, name: string): readonly Hint[] | undefined {
+  const known = kept.get(store)?.get(name);
+  return known !== undefined && Math.abs(clock.nowMs() - known.atMs) < keptMs ? known.hints : undefined;
+}
+
+/** Names the sample that the query needs, or returns undefined if it gets none. */
+function sampleNameOf(table: Sampled, query: ViewedQuery): string | undefined {
+  const { store } = table;
+  // A named view has no sample.
+  if (query.view.filter !== undefined || !store.isOrdered) return undefined;
+  const optional = optionalPaths(query);
+  const used = usedPaths(query);
+  const ofKey = keyPathsOf(table, query);
+  if (optional.length + used.length + ofKey.length === 0) return undefined;
+  // In a tiny table, one new row may well change the hints.
+  return sampleName(query.view, Math.min(store.rows!.idEnd, sampleRows.short + 1), [optional, used, ofKey]);
 }
 
 let lastSample = { viewName: '', size: -1, lists: [] as readonly (readonly Path[])[], name: '' };
@@ -117,7 +135,12 @@ function traceOf({ name, readsKey }: Path): string {
 }
 
 function keyPathsOf({ format }: Sampled, query: ViewedQuery): Path[] {
-  return format.hasRecords ? [] : unguardedKeyPaths(query.filter, comparedPaths(query)).slice(0, fieldsPerSample);
+  if (format.hasRecords || !usesKey(query)) return [];
+  return unguardedKeyPaths(query.filter, comparedPaths(query)).slice(0, fieldsPerSample);
+}
+
+function usesKey(query: ViewedQuery): boolean {
+  return comparedPaths(query).some(({ readsKey }) => readsKey);
 }
 
 function* sample(

@@ -1,10 +1,11 @@
-import { sections, textBytesMax } from '../../index/field-index.ts';
+import { type FieldIndex, sections, textBytesMax } from '../../index/field-index.ts';
 import { compare } from '../../index/walk.ts';
 import type { ViewedQuery } from '../../view.ts';
 import type { QueryEntry, QueryResult } from '../result.ts';
 import { type QueryParts, rowOf } from '../search.ts';
 
-const otherSections = [sections.several, sections.unindexed].map((section) => section.charCodeAt(0));
+const severalByte = sections.several.charCodeAt(0);
+const unindexedByte = sections.unindexed.charCodeAt(0);
 
 /**
  * Answers a plain equality straight from the only index on its field, if at most one row has the value. Otherwise it
@@ -16,9 +17,9 @@ export function probe({ rows, indexes, clock, positions }: QueryParts, query: Vi
   if (points?.length !== 1 || points[0]!.length >= textBytesMax - 1) return undefined;
   if (order.fields.length > 0 || query.after || query.isCount || view.hidesRows || !view.hasAllRows) return undefined;
   const { name } = filter.conditions[0]!.path;
-  const { 0: index, length } = indexes.all.filter(({ isBuilt, fields }) => isBuilt && fields[0] === name);
-  if (index === undefined || length > 1 || (query.index ?? index.name) !== index.name) return undefined;
-  if (otherSections.some((section) => index.texts.mayBeginWith(section))) return undefined;
+  const index = onlyIndexOn(name, indexes.all);
+  if (index === undefined || (query.index ?? index.name) !== index.name) return undefined;
+  if (index.texts.mayBeginWith(severalByte) || index.texts.mayBeginWith(unindexedByte)) return undefined;
   const start = sections.single + points[0];
   const ids: number[] = [];
   index.texts.walkUp(
@@ -27,7 +28,8 @@ export function probe({ rows, indexes, clock, positions }: QueryParts, query: Vi
   );
   if (ids.length > 1) return undefined;
   const entries: QueryEntry[] = [];
-  for (const id of ids) {
+  const { 0: id } = ids;
+  if (id !== undefined) {
     const row = rowOf(rows, view, id, clock.nowMs());
     if (row === undefined || indexes.mayBeOutdated(id) || !indexes.isSurelyDocument(id, row)) return undefined;
     entries.push([row.copyKey(), row.copy(), { text: row.keyText, first: '' }]);
@@ -41,6 +43,16 @@ export function probe({ rows, indexes, clock, positions }: QueryParts, query: Vi
     examined: ids.length,
     notJson: 0,
     undecodedField: undefined,
-    positions: [...positions()],
+    positions: positions().slice(),
   };
+}
+
+function onlyIndexOn(field: string, all: readonly FieldIndex[]): FieldIndex | undefined {
+  let found: FieldIndex | undefined;
+  for (const index of all) {
+    if (!index.isBuilt || index.fields[0] !== field) continue;
+    if (found !== undefined) return undefined;
+    found = index;
+  }
+  return found;
 }
