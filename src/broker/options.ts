@@ -1,4 +1,4 @@
-import { logLevels } from '../runtime/logger.ts';
+import { logLevels } from '../runtime/log-levels.ts';
 import type { IssuerSettings } from '../runtime/logins/settings.ts';
 import {
   advertisedList,

@@ -1,13 +1,11 @@
 import { type Logger, pino } from 'pino';
 import { systemClock } from './clock.ts';
+import type { LogLevel } from './log-levels.ts';
 import { standardOutput } from './log-output.ts';
 import { RepeatedLines } from './repeated-lines.ts';
 import { printable } from './terminal-text.ts';
 
 export type { Logger } from 'pino';
-
-export const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const;
-export type LogLevel = (typeof logLevels)[number];
 
 interface LogEntry {
   readonly level: number;

@@ -1,6 +1,6 @@
 import type { BitacoraError } from '../runtime/errors.ts';
 import { keyBytesMax } from '../table/key-limits.ts';
-import { checkWrittenKey } from '../table/write/write-checks.ts';
+import { checkWrittenKey } from '../table/write/written-key.ts';
 
 /** Returns a sentence that says why no table accepts this key, or undefined if the key is acceptable. */
 export function keyProblem(key: string): string | undefined {

@@ -20,7 +20,8 @@ import type { TableApi, Write } from '../table/api/table-api.ts';
 import { maxMessageBytesFor } from '../table/key-limits.ts';
 import type { Table } from '../table/table.ts';
 import { SideTopic } from '../table/write/side-topic.ts';
-import { checkValueSize, checkWrittenKey } from '../table/write/write-checks.ts';
+import { checkValueSize } from '../table/write/write-checks.ts';
+import { checkWrittenKey } from '../table/write/written-key.ts';
 
 export interface TopicLoadOptions
   extends Pick<

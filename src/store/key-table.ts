@@ -235,8 +235,9 @@ export class KeyTable {
   #split(segment: Segment, hash: number): void {
     if (segment.depth === this.#depth) {
       // Double the directory, by repeating each of its pointers to a segment.
-      const doubled = new Array<Segment>(this.#directory.length * 2);
-      for (let i = 0; i < doubled.length; i += 1) doubled[i] = this.#directory[i >>> 1]!;
+      // An array that was made with a length has another kind in V8, and all look-ups would be compiled again.
+      const doubled: Segment[] = [];
+      for (const each of this.#directory) doubled.push(each, each);
       this.#directory = doubled;
       this.#depth += 1;
       if (this.#isShown) this.#share?.tell({ isDoubled: true });

@@ -2,7 +2,7 @@ import { embeddedBrokerOptions } from '../../broker/options.ts';
 import { keepPastType } from '../../kafka/follow/kept-past.ts';
 import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { defaultTopic } from '../../node/table-settings.ts';
-import { logLevels } from '../../runtime/logger.ts';
+import { logLevels } from '../../runtime/log-levels.ts';
 import { defaultsType } from '../../runtime/options/defaults.ts';
 import {
   boolean,

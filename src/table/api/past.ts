@@ -25,7 +25,7 @@ import type { PastRecord } from '../past/rows.ts';
 import { liveAt } from '../past/states.ts';
 import { contradictionOf, cutJson, type PositionText, summaryOf } from '../past/summary.ts';
 import type { Rights } from '../rights.ts';
-import { checkWrittenKey } from '../write/write-checks.ts';
+import { checkWrittenKey } from '../write/written-key.ts';
 import { ApiGroup } from './api-group.ts';
 import { FieldUndo } from './undo/field-undo.ts';
 import { RowUndo } from './undo/row-undo.ts';

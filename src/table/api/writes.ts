@@ -16,8 +16,9 @@ import { expireOperation } from '../write/operations.ts';
 import { patchOperation } from '../write/patch.ts';
 import type { Reversion } from '../write/revert.ts';
 import { isFrom, type Revival, writtenSince } from '../write/revive.ts';
-import { checkHash, checkSchema, checkValueSize, checkWrittenKey, outsidePrefixes } from '../write/write-checks.ts';
+import { checkHash, checkSchema, checkValueSize, outsidePrefixes } from '../write/write-checks.ts';
 import type { OnEnded } from '../write/writes.ts';
+import { checkWrittenKey } from '../write/written-key.ts';
 import { ApiGroup } from './api-group.ts';
 import { type EncodedWrite, encodeAll, expiryOf, type Write } from './encoding.ts';
 

@@ -113,7 +113,8 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
       counters.headersTooLong += 1;
       continue;
     }
-    const keyStart = keyStarts[i]!;
+    // The shifts turn doubles into integers. V8 would otherwise compile the whole store for positions that are doubles.
+    const keyStart = keyStarts[i]! >>> 0;
     const keyEnd = keyStart + keyLength;
     if (isReserved(buffer, keyStart, keyEnd)) {
       const { key, value, offset } = recordAt(slices, i);
@@ -143,7 +144,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
       record.hasHeaders = headers !== undefined && hasForeignHeaders(headers, context);
     }
     record.timestampMs = asOfMs ?? timestampsMs[i]!;
-    record.valueStart = valueStarts[i]!;
+    record.valueStart = valueStarts[i]! >>> 0;
     record.valueEnd = record.valueStart + valueLengths[i]!;
     record.contentType = contentType;
     seen?.note(buffer, record.valueStart, record.valueEnd, contentType, record);
@@ -215,7 +216,7 @@ function touchGroup(store: Store, slices: RecordSlices, first: number, hashes: I
   const { count, buffer, keyStarts, keyLengths } = slices;
   const groupCount = Math.min(groupRecords, count - first);
   for (let i = 0; i < groupCount; i += 1) {
-    const keyStart = keyStarts[first + i]!;
+    const keyStart = keyStarts[first + i]! >>> 0;
     const keyLength = keyLengths[first + i]!;
     hashes[i] = keyLength > keyBytesMax ? 0 : store.hashOf(buffer, keyStart, keyStart + keyLength);
   }

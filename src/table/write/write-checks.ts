@@ -2,10 +2,10 @@ import type { TableFormat } from '../../formats/format.ts';
 import { isJson } from '../../formats/json/text.ts';
 import { type HeaderList, wholeBatch } from '../../kafka/log.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import { checkKey, type KeyRules } from '../key-limits.ts';
-import { isReserved } from '../protocol/old-records.ts';
+import type { KeyRules } from '../key-limits.ts';
 import type { KeyWrite, RowTerms, WriteGroup } from '../protocol/operation.ts';
 import { type Authorship, headersOf, isOwnHeader } from '../protocol/records.ts';
+import { checkWrittenKey } from './written-key.ts';
 
 /** The content type of a value that Redis clients see as a hash. */
 export const hashType = 'application/vnd.bitacora.hash.v1+json';
@@ -17,12 +17,6 @@ export const headerBytesMax = 2_048;
 export interface WriteRules extends Authorship {
   readonly valueBytesMax: number;
   readonly format?: KeyRules;
-}
-
-export function checkWrittenKey(key: Buffer, format: KeyRules): void {
-  checkKey(key, format);
-  if (!isReserved(key, 0, key.length)) return;
-  throw new BitacoraError('key_reserved', 'Keys that begin with "\\0bitacora/" are for the nodes. Use another key.');
 }
 
 /** Whether nodes accept this content type in a write that another node has forwarded. */

@@ -46,7 +46,8 @@ import { Router } from './router.ts';
 import { lookEveryMs, SideTopic } from './side-topic.ts';
 import type { Claim } from './size-limit.ts';
 import { viewChangeOperation, viewInsertOperation } from './view-write.ts';
-import { checkGroup, checkWrite, checkWrittenKey } from './write-checks.ts';
+import { checkGroup, checkWrite } from './write-checks.ts';
+import { checkWrittenKey } from './written-key.ts';
 
 export interface WritesOptions extends WriteParts {
   /** If true, all writes are refused. */

@@ -7,7 +7,7 @@ export const hasHighBytes = 2;
 export const hasDoubledQuotes = 4;
 const endsCell = 8;
 
-/** What the reader of text knows about the rows below a header. */
+/** Describes the rows below the header, so that the cursor finds the same rows as the reader of text. */
 export interface BodyRules {
   readonly header: Header;
   /** The position in the UTF-8 of the text at which the header begins, or the first row if there is no header. */

@@ -275,6 +275,7 @@ class Survey {
       if (length > this.lengthMax) this.lengthMax = length;
       for (const column of this.#toVerify) verify(column, cursor.cell(column.index), line, this.#decimal);
     }
+    this.keys.settle();
   }
 
   #addKey({ line, cells }: CsvRecord): void {

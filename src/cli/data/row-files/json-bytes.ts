@@ -44,6 +44,7 @@ export async function checkJsonBytes(text: FileText, options: RowOptions): Promi
   const checker = new LineChecker(survey);
   for await (const _ of checker.lines.window.moves(text, false)) {
     checker.checkAll();
+    survey.keys.settle();
     options.onProgress?.(survey.keys.size);
   }
   const { bytesMax, isCompact } = checker;

@@ -1,5 +1,6 @@
 import { membersOf } from '../../../formats/json/text.ts';
 import { plainNumber } from '../../../formats/numbers.ts';
+import { UnusualFile } from './byte-window.ts';
 import { RowError, shown } from './row.ts';
 
 const keyBytesMax = 65_536;
@@ -28,13 +29,16 @@ export class KeySet {
   #slots = new Int32Array(1024 * slotWords);
   #size = 0;
   readonly #hash = new Int32Array(3);
+  /** The keys of `addAscii` that are not checked yet, each in the form of a slot. */
+  readonly #waiting = new Int32Array(64 * slotWords);
+  #waitingEnd = 0;
 
   constructor(isComposite: boolean) {
     this.#isComposite = isComposite;
   }
 
   get size(): number {
-    return this.#size;
+    return this.#size + this.#waitingEnd / slotWords;
   }
 
   /**
@@ -45,6 +49,7 @@ export class KeySet {
     if (key.length * 3 > keyBytesMax && Buffer.byteLength(key) > keyBytesMax) {
       throw new RowError(`the key on line ${line} has more than ${keyBytesMax} bytes: choose another --key`);
     }
+    this.settle();
     const at = this.#slotOfKey(key);
     const slots = this.#slots;
     if (slots[at + 3] !== 0) {
@@ -54,8 +59,12 @@ export class KeySet {
     this.#fill(at, line);
   }
 
-  /** Adds a key that is not composite and has only ASCII, as `add` does. */
+  /**
+   * Adds a key that is not composite and has only ASCII. The key is checked together with the next ones, at the latest
+   * by `settle`. A fault is then reported as an `UnusualFile`.
+   */
   addAscii(bytes: Buffer, start: number, end: number, line: number): void {
+    if (end - start > keyBytesMax) throw new UnusualFile();
     let a = seedA;
     let b = seedB;
     let c = end - start;
@@ -65,9 +74,30 @@ export class KeySet {
       b = mixedB(b, unit);
       c = mixedC(c, unit);
     }
-    const at = this.#slotOfHash(a, b, c);
-    if (this.#slots[at + 3] === 0 && end - start <= keyBytesMax) this.#fill(at, line);
-    else this.add(bytes.toString('latin1', start, end), line);
+    const waiting = this.#waiting;
+    const at = this.#waitingEnd;
+    waiting[at] = a;
+    waiting[at + 1] = b;
+    waiting[at + 2] = c;
+    waiting[at + 3] = line;
+    this.#waitingEnd += slotWords;
+    if (this.#waitingEnd === waiting.length) this.settle();
+  }
+
+  /** Checks the keys that wait. Their slots are read first, so that the cache misses overlap. */
+  settle(): void {
+    const waiting = this.#waiting;
+    const end = this.#waitingEnd;
+    const slots = this.#slots;
+    let sum = 0;
+    for (let at = 0; at < end; at += slotWords) sum |= slots[firstSlotOf(slots, waiting[at]!, waiting[at + 1]!)]!;
+    this.#hash[0] = sum;
+    this.#waitingEnd = 0;
+    for (let at = 0; at < end; at += slotWords) {
+      const slot = this.#slotOfHash(waiting[at]!, waiting[at + 1]!, waiting[at + 2]!);
+      if (this.#slots[slot + 3] !== 0) throw new UnusualFile();
+      this.#fill(slot, waiting[at + 3]!);
+    }
   }
 
   /** Puts the last hash into a free slot. */
@@ -118,10 +148,14 @@ export class KeySet {
   }
 }
 
+function firstSlotOf(slots: Int32Array, a: number, b: number): number {
+  return ((a ^ b) << 2) & (slots.length - 1);
+}
+
 /** Returns the slot that has this hash, or the free slot where the hash belongs. */
 function slotOf(slots: Int32Array, a: number, b: number, c: number): number {
   const mask = slots.length - 1;
-  let at = ((a ^ b) << 2) & mask;
+  let at = firstSlotOf(slots, a, b);
   while (slots[at + 3] !== 0 && (slots[at] !== a || slots[at + 1] !== b || slots[at + 2] !== c)) {
     at = (at + slotWords) & mask;
   }
