@@ -1,4 +1,8 @@
 import type { KeysById } from './entries.ts';
+import { copyText, sharedLength, TextList } from './texts/text-list.ts';
+
+/** A longer key is not worth copying, only to save the search for the next one. */
+const highestBytesMax = 256;
 
 /** Ids in the order of their keys. */
 class Leaf {
@@ -32,10 +36,10 @@ export class OrderedIndex {
   #leaf = 0;
   #at = 0;
   /**
-   * Whether the last added key sorted after all others. Keys often arrive in order, so `add` then tries the end before
-   * it searches.
+   * Holds the last added key if that sorted after all others. Keys often arrive in order, so `add` then tries the end
+   * before it searches.
    */
-  #isAtEnd = false;
+  readonly #highest = new TextList();
 
   /** `leafIds` is the capacity of a leaf, 4 or more. */
   constructor(keys: KeysById, leafIds: number) {
@@ -56,6 +60,7 @@ export class OrderedIndex {
 
   /** Appends ids to the end of the index. Their keys must be in order, and must sort after all keys in the index. */
   append(ids: Uint32Array): void {
+    this.#highest.clear();
     // Leave some room in each leaf, or the next key that is inserted would split it.
     const countMax = Math.ceil((this.#leafIds * 7) / 8);
     for (let at = 0; at < ids.length; ) {
@@ -75,9 +80,12 @@ export class OrderedIndex {
   /** Inserts an id with the key `bytes[start, end)`. The key must not be in the index yet. */
   add(id: number, bytes: Buffer, start: number, end: number): void {
     if (this.#leaves.length === 0) this.#leaves.push(new Leaf(this.#leafIds, ''));
-    if (!this.#isAtEnd || !this.#seekEnd(bytes, start, end)) this.#seek(bytes, start, end);
+    if (!this.#seekEnd(bytes, start, end)) this.#seek(bytes, start, end);
     let leaf = this.#leaves[this.#leaf]!;
-    this.#isAtEnd = this.#at === leaf.count && this.#leaf === this.#leaves.length - 1;
+    const highest = this.#highest.clear();
+    if (this.#at === leaf.count && this.#leaf === this.#leaves.length - 1 && end - start <= highestBytesMax) {
+      highest.push(copyText(highest.reserve(end - start), 0, bytes, start, end));
+    }
     if (leaf.count === this.#leafIds) {
       this.#split(this.#leaf);
       if (this.#at > leaf.count) {
@@ -155,6 +163,7 @@ export class OrderedIndex {
   clear(): void {
     this.#leaves = [];
     this.#count = 0;
+    this.#highest.clear();
   }
 
   /**
@@ -189,10 +198,12 @@ export class OrderedIndex {
    * others.
    */
   #seekEnd(bytes: Buffer, start: number, end: number): boolean {
+    const highest = this.#highest;
+    if (highest.count === 0) return false;
     this.#leaf = this.#leaves.length - 1;
-    const { ids, count } = this.#leaves[this.#leaf]!;
-    this.#at = count;
-    return count > 0 && this.#keys.compareKey(ids[count - 1]!, bytes, start, end) < 0;
+    this.#at = this.#leaves[this.#leaf]!.count;
+    const same = sharedLength(highest.bytes, 0, bytes, start, Math.min(highest.end, end - start));
+    return same < end - start && (same === highest.end || highest.bytes[same]! < bytes[start + same]!);
   }
 
   #split(number: number): void {

@@ -343,7 +343,7 @@ export class Follower implements Service {
         memory.clear(reason);
       }
       await this.#reader.stop();
-      // The same fault may end the next reading too, so do not fetch the topic again and again without a pause.
+      // Pause before reading the topic again, because the same bug may stop that reading too.
       if (this.#wentBack !== undefined) await pause(clock, lookEveryMs, signal);
     }
   }

@@ -50,16 +50,20 @@ async function* chunksOf(bytes: Buffer): AsyncIterable<Buffer> {
 
 async function fileChunks(file: FileHandle): Promise<() => AsyncIterable<Buffer>> {
   const { size, mtimeMs } = await file.stat();
+  const readAt = (position: number) => {
+    const reading = Promise.all([file.read(Buffer.allocUnsafe(readBytes), 0, readBytes, position), file.stat()]);
+    // A reader that stops early never asks for the result.
+    reading.catch(() => {});
+    return reading;
+  };
   return async function* () {
-    for (let position = 0; position < size; ) {
-      const [{ buffer, bytesRead }, now] = await Promise.all([
-        file.read(Buffer.allocUnsafe(readBytes), 0, readBytes, position),
-        file.stat(),
-      ]);
+    for (let position = 0, next = readAt(0); position < size; ) {
+      const [{ buffer, bytesRead }, now] = await next;
       if (bytesRead === 0 || now.size !== size || now.mtimeMs !== mtimeMs) {
         throw new RowError('the file changed while it was read: load it again when it is complete');
       }
       position += bytesRead;
+      if (position < size) next = readAt(position);
       for (let at = 0; at < bytesRead; at += chunkBytes) {
         yield buffer.subarray(at, Math.min(at + chunkBytes, bytesRead));
       }

@@ -107,7 +107,8 @@ export class CsvCursor {
   /** Finds the cells of the next record, and returns their number. Returns 0 if the record is incomplete. */
   #split(): number {
     const { window, starts, ends, flags } = this;
-    const { bytes, end } = window;
+    const { bytes, view, end } = window;
+    const delimiters = Math.imul(this.#delimiter, 0x01010101);
     const byteFlags = this.#byteFlags;
     const quote = this.#quote;
     let { at } = window;
@@ -132,8 +133,13 @@ export class CsvCursor {
         if (!(byteFlags[bytes[at]!]! & endsCell) || (lines > 1 && this.#delimiter === 0x09)) throw new UnusualFile();
       } else {
         starts[count] = at;
-        // This loop needs no bound, because the window ends with a line feed. 8 is `endsCell`.
-        for (let own = byteFlags[bytes[at]!]!; own < 8; own = byteFlags[bytes[++at]!]!) seen |= own;
+        // This loop needs no bound, because the window ends with a line feed.
+        for (; ; at += 1) {
+          at = nextFlagged(view, at, delimiters);
+          const own = byteFlags[bytes[at]!]!;
+          if (own & endsCell) break;
+          seen |= own;
+        }
         ends[count] = at;
       }
       flags[count] = seen & ~endsCell;
@@ -144,5 +150,19 @@ export class CsvCursor {
       return count + 1;
     }
     throw new UnusualFile();
+  }
+}
+
+/**
+ * Returns the position of the next byte that has a flag: a control character, a byte beyond ASCII, a quote, a backslash
+ * or the delimiter. It tests four bytes at a time. `delimiters` has the delimiter in each of its bytes.
+ */
+function nextFlagged(view: DataView, start: number, delimiters: number): number {
+  for (let at = start; ; at += 4) {
+    const word = view.getInt32(at, true);
+    // Subtracting sets the top bit of each byte that is too low. Only bytes after such a one may be marked wrongly.
+    const low = (word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101);
+    const marks = (word | low | ((word ^ delimiters) - 0x01010101)) & 0x80808080;
+    if (marks !== 0) return at + ((31 - Math.clz32(marks & -marks)) >>> 3);
   }
 }
