@@ -33,7 +33,7 @@ async function tuneFor(word: string): Promise<void> {
 
 try {
   const words = withDefault(process.argv.slice(2));
-  const commands = isVersionAlone(words) ? [] : await commandsFor(words[0]!);
+  const commands = isVersionAlone(words) ? [] : await commandsFor(words[0]!, words);
   await tuneFor(words[0]!);
   const code = await dispatch(commands, words, {
     environment: process.env,

@@ -5,6 +5,9 @@ import { checkTable, command } from '../support/nodes.ts';
 import { startPostgres } from '../support/peers.ts';
 import { flushDisks, newTopic, writeLines } from '../support/topics.ts';
 
+const warmUpLoads = 3;
+const rounds = 7;
+
 /** Returns a row of about 150 bytes as JSON. */
 function rowAt(i: number) {
   return {
@@ -44,11 +47,14 @@ export async function load(stage: Stage): Promise<Figure[]> {
       (lines) => deepStrictEqual(lines, [`COPY ${rows}`]),
     );
   };
-  const { throughNode, intoTopic, PostgreSQL } = await stage.alternate({
+  // Kafka's JVM needs some seconds to optimize its code. Each round still has a new node and a new command.
+  for (let i = 0; i < warmUpLoads; i += 1) await loadMs(true);
+  const programs = {
     throughNode: () => loadMs(true),
     PostgreSQL: copyMs,
     intoTopic: () => loadMs(false),
-  });
+  };
+  const { throughNode, intoTopic, PostgreSQL } = await stage.alternate(programs, rounds);
   const what = `\`load\` of a CSV file with ${inWords(rows)} rows`;
   return [
     { what: `${what}, through a node`, unit: 'ms', rounds: { bitacora: throughNode, PostgreSQL } },

@@ -1,8 +1,18 @@
+import { flagOf } from '../runtime/options/read-options.ts';
 import type { Command } from './command.ts';
 
-type Loader = () => Promise<Command | readonly Command[]>;
+type Loader = (argv?: readonly string[]) => Promise<Command | readonly Command[]>;
 
 const keyCommands: Loader = async () => (await import('./data/key-commands.ts')).keyCommands;
+
+/** Returns the short form of `load` if that knows all the flags, and no configuration file has to be checked. */
+const loadFor: Loader = async (argv) => {
+  const { nodeLoadCommand } = await import('./data/load/load.ts');
+  const known = ['-', ...Object.entries(nodeLoadCommand.flags).map(([name, flag]) => flagOf(name, flag))];
+  const fits = argv?.every((word) => !word.startsWith('-') || known.includes(word.split('=')[0]!));
+  if (fits && process.env.CONFIG_FILE === undefined) return nodeLoadCommand;
+  return (await import('./data/load/load-command.ts')).loadCommand;
+};
 
 /** Loads the commands that begin with a word, and no code that only others need. commands.ts lists them all. */
 export const loaders: Readonly<Record<string, Loader>> = {
@@ -21,7 +31,7 @@ export const loaders: Readonly<Record<string, Loader>> = {
   history: async () => (await import('./data/history-command.ts')).historyCommand,
   diff: async () => (await import('./data/past/diff-command.ts')).diffCommand,
   undo: async () => (await import('./data/past/undo-command.ts')).undoCommand,
-  load: async () => (await import('./data/load/load-command.ts')).loadCommand,
+  load: loadFor,
   dump: async () => (await import('./data/dump-command.ts')).dumpCommand,
   export: async () => (await import('./kafka/export-command.ts')).exportCommand,
   import: async () => (await import('./kafka/import-command.ts')).importCommand,
@@ -48,7 +58,7 @@ export const loaders: Readonly<Record<string, Loader>> = {
 };
 
 /** Loads the commands among which the first word chooses. The overview and a wrong word need them all. */
-export async function commandsFor(word: string): Promise<readonly Command[]> {
-  if (Object.hasOwn(loaders, word)) return [await loaders[word]!()].flat();
+export async function commandsFor(word: string, argv?: readonly string[]): Promise<readonly Command[]> {
+  if (Object.hasOwn(loaders, word)) return [await loaders[word]!(argv)].flat();
   return (await import('./commands.ts')).commands;
 }

@@ -193,15 +193,6 @@ function jsonLastFormat(misfit: Misfit): Format {
   };
 }
 
-/**
- * Converts a value's JSON, as responses show it, to the text that a write takes. A string loses its quotes if the
- * format stores plain text or bytes.
- */
-export function textOfJson(json: string, format: string): string {
-  const isText = json.startsWith('"') && ['auto', 'string', 'bytes', 'gzip'].includes(format);
-  return isText ? (JSON.parse(json) as string) : json;
-}
-
 /** Returns the size of a value after decompression, for a table whose format `inflates`. */
 export function contentBytes(bytes: Buffer, format: string): number {
   if (format === 'gzip') return isGzipped(bytes) ? inflatedBytes(bytes, 'gzip') : bytes.length;

@@ -1,7 +1,8 @@
 import type { TableFormat } from '../formats/format.ts';
-import { type SchemaFiles, tableFormat, textOfJson } from '../formats/formats.ts';
+import { type SchemaFiles, tableFormat } from '../formats/formats.ts';
 import { findRows } from '../formats/packed-rows.ts';
 import { type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
+import { textOfJson } from '../formats/text-of-json.ts';
 import { KafkaClient } from '../kafka/client.ts';
 import { keptPastFault } from '../kafka/follow/kept-past.ts';
 import { unfit } from '../kafka/follow/topic-guard.ts';

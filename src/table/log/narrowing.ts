@@ -1,8 +1,9 @@
 import { invalid } from '../../formats/documents/path.ts';
 import type { TableFormat } from '../../formats/format.ts';
-import { tableFormat, textOfJson } from '../../formats/formats.ts';
+import { tableFormat } from '../../formats/formats.ts';
 import { documentOf } from '../../formats/json/bytes.ts';
 import { itemsOf, membersOf } from '../../formats/json/text.ts';
+import { textOfJson } from '../../formats/text-of-json.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import type { OffsetRange } from '../../kafka/read/partition-reader.ts';
 import { type Expr, holds, needsShownRow, type Test } from '../../query/expr.ts';

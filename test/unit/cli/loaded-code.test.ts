@@ -35,8 +35,9 @@ describe('the code that a command loads', function () {
   it('is small for --version, get and load', async () => {
     const server = createServer((_, response) => response.end('{"key":"k","value":"v"}')).listen(0, '127.0.0.1');
     await once(server, 'listening');
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
     try {
-      const get = await loadedBy('get', 'k', '--node', `http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+      const get = await loadedBy('get', 'k', '--node', url);
       expect(get.bytes).to.be.within(10_000, 200_000);
       // Later versions of Node.js load undici for every program that imports node:http.
       if (process.versions.node.startsWith('20.')) expect(get.urls).not.to.include('undici');
@@ -44,6 +45,9 @@ describe('the code that a command loads', function () {
       server.close();
     }
     expect((await loadedBy('--version')).bytes).to.be.within(10_000, 100_000);
+    const file = fileURLToPath(new URL('../../../package.json', import.meta.url));
+    const throughNode = await loadedBy('load', file, '--key', 'name', '--dry-run', `--node=${url}`);
+    expect(throughNode.bytes).to.be.within(10_000, 400_000);
     const load = await loadedBy('load', '--help');
     expect(load.bytes).to.be.below(1_500_000);
     expect(load.urls).not.to.include('kafkajs');

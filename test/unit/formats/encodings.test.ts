@@ -1,7 +1,8 @@
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { formatNamed } from '../../../src/embed/embed.ts';
-import { type EncodingName, encodingNames, tableFormat, textOfJson } from '../../../src/formats/formats.ts';
+import { type EncodingName, encodingNames, tableFormat } from '../../../src/formats/formats.ts';
+import { textOfJson } from '../../../src/formats/text-of-json.ts';
 import { withoutTimeMarks } from '../../../src/formats/times/time.ts';
 import { BitacoraError } from '../../../src/runtime/errors.ts';
 import { fc } from '../../support/generators/fast-check.ts';

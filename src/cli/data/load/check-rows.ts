@@ -1,4 +1,3 @@
-import { jsonKeyValue } from '../../../formats/formats.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { keyProblem } from '../../../server/key-problem.ts';
 import { NodeError } from '../../node-request.ts';
@@ -28,6 +27,7 @@ export async function checkRows(
   const { hasKeyFormat, hasValueFormat } = target;
   const asksTarget = hasKeyFormat || hasValueFormat || stale.size > 0;
   if (!asksTarget && (file.bytesMax ?? Number.POSITIVE_INFINITY) <= Math.min(smallBytes, target.valueBytesMax)) return;
+  const { jsonKeyValue } = await import('../../../formats/formats.ts');
   const lines = new Map<string, number>();
   let checked = 0;
   for await (const rows of chunksOf(file.rows())) {

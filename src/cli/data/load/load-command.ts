@@ -1,45 +1,13 @@
-import type { ReadStream } from 'node:tty';
-import { BitacoraError, FatalError } from '../../../runtime/errors.ts';
-import { integer, topicName } from '../../../runtime/options/option-types.ts';
+import { topicName } from '../../../runtime/options/option-types.ts';
 import { UsageError } from '../../../runtime/options/read-options.ts';
-import { counted, withCommas } from '../../../runtime/with-commas.ts';
-import { type CliContext, command } from '../../command.ts';
-import { NodeError, nodeFlags } from '../../node-request.ts';
-import { printableJson } from '../../print/escapes.ts';
-import { type Output, progressTo, textTable } from '../../print/output.ts';
-import { checkRowFile, type RowFile, rowFlags, rowOptionsOf } from '../row-files/row-file.ts';
-import { checkRows } from './check-rows.ts';
-import { confirmDeletions } from './confirm-deletions.ts';
-import { NodeTarget } from './node-target.ts';
-import { keysWithOtherSpellings } from './other-spellings.ts';
-import type { Entry, LoadTarget } from './target.ts';
+import { command } from '../../command.ts';
+import { load, loadFlags, loadHead } from './load.ts';
 import { openTopic, topicFlags } from './topic-target.ts';
-import { EntryWriter } from './write-rows.ts';
-
-const previewRows = 5;
-const previewLengthMax = 500;
-const { node, table, token } = nodeFlags;
 
 export const loadCommand = command({
-  path: ['load'],
-  summary: 'write the rows of a CSV or JSON file to a table',
-  takes: 'FILE',
+  ...loadHead,
   flags: {
-    ...rowFlags,
-    sync: {
-      help: 'Also delete the keys that the file lacks. On a terminal, it asks before it deletes more than a tenth. If the variable CI is set, it goes on after 30 s without an answer.',
-    },
-    maxDeletes: {
-      type: integer(0, 1_000_000_000),
-      help: 'Change nothing if --sync would delete more keys than this. Up to this number, it does not ask.',
-    },
-    dryRun: { help: 'Show the types and the first rows, check all rows, and write nothing.' },
-    table: {
-      ...table,
-      help: 'Table to write to. Default: the first one of the node. With --topic, the table in CONFIG_FILE whose settings count.',
-    },
-    node,
-    token,
+    ...loadFlags,
     topic: {
       type: topicName,
       help: 'Write straight to this Kafka topic, not through a node. It is created if it does not exist. The options below count only with this one.',
@@ -58,143 +26,13 @@ export const loadCommand = command({
     'bitacora load products.csv.gz --key sku --topic products-2026-12-25',
   ],
   async run(input, context) {
-    const {
-      flags,
-      positionals: [path = ''],
-      sources,
-    } = input;
-    const { topic, sync, maxDeletes, dryRun } = flags;
-    const { note, output, stdin } = context;
-    if (path === '-' && (stdin as Partial<ReadStream>).isTTY) throw new UsageError('standard input is a terminal');
+    const { topic } = input.flags;
     const unused = (topic === undefined ? Object.keys(topicFlags) : ['node'])
-      .map((name) => sources?.get(name))
+      .map((name) => input.sources?.get(name))
       .find((source) => source?.startsWith('--'));
     if (unused !== undefined) {
       throw new UsageError(`${unused} has no effect ${topic === undefined ? 'without' : 'with'} --topic: remove it`);
     }
-    if (maxDeletes !== undefined && !sync) {
-      throw new UsageError('--max-deletes has no effect without --sync: remove it');
-    }
-    const rowOptions = rowOptionsOf(flags);
-    const progress = progressTo(note);
-    const open = async (): Promise<LoadTarget> =>
-      topic === undefined ? NodeTarget.open({ ...flags, json: false }) : openTopic(topic, input, context);
-    let target: LoadTarget | undefined;
-    let file: RowFile | undefined;
-    try {
-      // The target is opened first, so that a wrong address or table is reported before a large file has been read.
-      if (!dryRun) target = await open();
-      const onProgress = (rows: number): void => progress(`${counted(rows, 'row')} read`);
-      file = await checkRowFile(path === '-' ? stdin : path, { ...rowOptions, onProgress });
-      for (const line of file.notes) note(line);
-      if (dryRun) await preview(file, output);
-      target ??= await open().catch((error: unknown) => {
-        if (sync || !(error instanceof NodeError) || error.code !== undefined) throw error;
-        note(`The rows were not compared with a table: ${error.message}`);
-        return undefined;
-      });
-      if (target === undefined) return await output.line(`The file has ${counted(file.count, 'row')}.`);
-      const stale = sync ? await target.storedKeys() : new Set<string>();
-      const storedCount = stale.size;
-      await check(file, target, stale, progress);
-      const { keyDoubt } = target;
-      const hidden = keyDoubt && (await keysWithOtherSpellings(file, stale, keyDoubt));
-      const loss = `--sync would delete ${withCommas(stale.size)} of ${counted(storedCount, 'key')} in ${target.name}`;
-      if (maxDeletes !== undefined && stale.size > maxDeletes) {
-        throw new FatalError(
-          `${loss}, and --max-deletes allows ${maxDeletes}: check the file, or raise the limit. Nothing was changed`,
-        );
-      }
-      const deletions = sync ? ` and delete ${counted(stale.size, 'key')}` : '';
-      const plan = `write ${counted(file.count, 'row')} to ${target.name}${deletions}`;
-      if (dryRun) return await output.line(`Without --dry-run, this would ${plan}.`);
-      if (maxDeletes === undefined && stale.size * 10 > storedCount) {
-        await confirmDeletions(loss, path === '-', context);
-      }
-      if (sync) note(`Going to ${plan}.`);
-      await write(file, stale, hidden, target, context);
-      const deleted = sync ? ` and deleted ${counted(stale.size, 'key')}` : '';
-      await output.line(`Wrote ${counted(file.count, 'row')} to ${target.name}${deleted}.`);
-    } catch (error) {
-      throw error instanceof BitacoraError ? new FatalError(error.detail, { cause: error }) : error;
-    } finally {
-      await Promise.all([file?.close(), target?.close()]);
-    }
+    await (topic === undefined ? load(input, context) : load(input, context, () => openTopic(topic, input, context)));
   },
 });
-
-async function preview(file: RowFile, output: Output): Promise<void> {
-  const columns = file.columns.map(({ name, type }) => [name, file.keyColumns.includes(name) ? `${type}, key` : type]);
-  if (columns.length > 0) await output.line(`${textTable(['COLUMN', 'TYPE'], columns)}\n`);
-  let left = previewRows;
-  for await (const rows of file.rows()) {
-    for (const { key, json } of rows.slice(0, left)) {
-      const line = printableJson(`{"key":${JSON.stringify(key)},"value":${json}}`);
-      await output.line(line.length > previewLengthMax ? `${line.slice(0, previewLengthMax)}…` : line);
-    }
-    left -= rows.length;
-    if (left <= 0) break;
-  }
-}
-
-/**
- * Checks that the target accepts all rows. With --sync, `stale` must hold the canonical texts of all stored keys. The
- * file's keys are removed from that set, which leaves the keys to delete.
- */
-async function check(
-  file: RowFile,
-  target: LoadTarget,
-  stale: Set<string>,
-  progress: (line: string) => void,
-): Promise<void> {
-  if (file.count === 0 && stale.size > 0) {
-    throw new FatalError(
-      `the file has no rows, so --sync would delete everything in ${target.name}: check the file. Nothing was deleted`,
-    );
-  }
-  await checkRows(file, target, stale, (rows) => progress(`${counted(rows, 'row')} checked`));
-}
-
-/**
- * Writes the file's rows, and then deletes the `stale` keys, which are the stored keys that the file lacks. Last, it
- * writes the rows with the `hidden` keys a second time.
- *
- * `hidden` has the keys of the file that a deletion may hit by accident. For example, nodes may treat the deleted key
- * `1.0` and the file's key `1` as the same key.
- */
-async function write(
-  file: RowFile,
-  stale: ReadonlySet<string>,
-  hidden: ReadonlySet<string> | undefined,
-  target: LoadTarget,
-  { note, interrupted }: CliContext,
-): Promise<void> {
-  const progress = progressTo(note);
-  await target.begin();
-  const signal = interrupted();
-  const rows = new EntryWriter(target, signal);
-  const deletions = new EntryWriter(target, signal);
-  const rowsProgress = (): string => `${withCommas(rows.written)} of ${counted(file.count, 'row')} written`;
-  const deletionsProgress = (): string => `${withCommas(deletions.written)} of ${counted(stale.size, 'key')} deleted`;
-  try {
-    await rows.writeFile(file, () => progress(rowsProgress()));
-    await deletions.writeAll(deletionsOf(stale), () => progress(deletionsProgress()));
-    if (hidden?.size) await new EntryWriter(target, signal).writeAll(rowsWith(hidden, file), () => {});
-    await target.finish();
-  } catch (error) {
-    const unknown = rows.unknown + deletions.unknown;
-    const doubt = unknown === 0 ? '' : `; the outcome of ${counted(unknown, 'more write')} is unknown`;
-    note(
-      `${rowsProgress()}${stale.size === 0 ? '' : `, ${deletionsProgress()}`}${doubt}. Run the command again to finish the load.`,
-    );
-    throw error;
-  }
-}
-
-async function* rowsWith(keys: ReadonlySet<string>, file: RowFile): AsyncGenerator<readonly Entry[]> {
-  for await (const rows of file.rows()) yield rows.filter(({ key }) => keys.has(key));
-}
-
-function* deletionsOf(ids: Iterable<string>): Generator<readonly Entry[]> {
-  for (const key of ids) yield [{ key, json: null }];
-}

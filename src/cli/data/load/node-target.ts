@@ -1,5 +1,5 @@
-import { textOfJson } from '../../../formats/formats.ts';
 import { type PackedRowsAnswer, packedRowsType } from '../../../formats/packed-rows.ts';
+import { textOfJson } from '../../../formats/text-of-json.ts';
 import { FatalError } from '../../../runtime/errors.ts';
 import { suggestion, type ValuesOf } from '../../../runtime/options/read-options.ts';
 import { askNode, NodeError, type nodeFlags } from '../../node-request.ts';
