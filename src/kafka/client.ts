@@ -426,17 +426,25 @@ class KafkaTopic implements Log {
     const known = this.#writers.get(partition);
     if (known !== undefined) return known;
     const { writeTimeoutMs, clock } = this.#options;
-    const writer = new GroupCommit(new PartitionWriter(this.#writerOptions(partition)), {
-      clock,
-      writeTimeoutMs,
-      batchBytesMax: batchRoomBytes(this.#brokers, this.#maxMessageBytes),
-      batchRecordsMax,
-      budget: this.#budget,
-      quotaError: () => this.quotaError(),
-      onBug: (err) =>
-        this.#options.logger.error({ err }, `internal error in the writes to partition ${partition} of ${this.#topic}`),
-      gather: () => new Promise((resolve) => setImmediate(resolve)),
-    });
+    const onAppended: PartitionWriterOptions['onAppended'] = (bytes, appended) =>
+      this.#ownBatches?.[writer.isBusy ? 'deliverSoon' : 'deliver'](partition, bytes, appended);
+    const writer: GroupCommit = new GroupCommit(
+      new PartitionWriter({ ...this.#writerOptions(partition), onAppended }),
+      {
+        clock,
+        writeTimeoutMs,
+        batchBytesMax: batchRoomBytes(this.#brokers, this.#maxMessageBytes),
+        batchRecordsMax,
+        budget: this.#budget,
+        quotaError: () => this.quotaError(),
+        onBug: (err) =>
+          this.#options.logger.error(
+            { err },
+            `internal error in the writes to partition ${partition} of ${this.#topic}`,
+          ),
+        gather: () => new Promise((resolve) => setImmediate(resolve)),
+      },
+    );
     if (this.#draining) writer.stop();
     this.#writers.set(partition, writer);
     return writer;

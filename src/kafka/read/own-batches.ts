@@ -4,6 +4,8 @@ import { BatchColumns } from './batch-columns.ts';
 
 /** The parser for batches. All topics can share it, because it is only used within one synchronous call. */
 let columns: BatchColumns | undefined;
+/** The buffer of the last batch that was delivered from a copy. */
+let spare: Buffer | undefined;
 
 /**
  * Passes this process's own writes to a reader's handler as soon as Kafka acknowledges them, so that they can be
@@ -31,6 +33,18 @@ export class OwnBatches {
     columns.start(partition, bytes.subarray(batchHeaderBytes), header, baseOffset);
     for (let slices = columns.next(); slices !== undefined; slices = columns.next()) handler.onAppended(slices);
     columns.end();
+  }
+
+  /** Delivers a copy of the batch at the end of this turn. By then, Kafka is at work on the partition's next batch. */
+  deliverSoon(partition: number, bytes: Buffer, appended: AppendedBatch): void {
+    if (this.#handler.onAppended === undefined) return;
+    const copy = spare !== undefined && spare.length >= bytes.length ? spare : Buffer.allocUnsafeSlow(bytes.length);
+    const length = bytes.copy(copy);
+    spare = undefined;
+    setImmediate(() => {
+      this.deliver(partition, copy.subarray(0, length), appended);
+      spare = copy;
+    });
   }
 
   /** Whether this process wrote all of the first `count` batches. Their headers must be valid. */

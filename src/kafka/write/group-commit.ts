@@ -62,6 +62,8 @@ const answerFraction = 0.5;
  * equals the cost of about this many writes.
  */
 const fewWrites = 64;
+/** A queue that begins with an item of this size, such as a run of `load`, needs no more writes to fill a batch. */
+const largeBytes = 256 * 1024;
 
 /**
  * The write queue of one partition, for both plain writes and the operations of an owner. One batch is in flight, and
@@ -113,6 +115,11 @@ export class GroupCommit {
   /** The number of writes that wait, with each record of a run. */
   get queuedWrites(): number {
     return this.#writes.queue.reduce((sum, { count = 1 }) => sum + count, 0);
+  }
+
+  /** Whether a large batch is ready to go as soon as the one in flight is answered. */
+  get isBusy(): boolean {
+    return (this.#writes.queue[0]?.bytes ?? 0) >= largeBytes;
   }
 
   get stats(): GroupCommitStats {
@@ -205,6 +212,7 @@ export class GroupCommit {
       } catch (error) {
         this.#giveUp(batch, error);
       }
+      if (this.isBusy) continue;
       if (gather !== undefined && this.queued < fewWrites) await gather();
       // The clients of the last batch now have their responses. After one more turn, their next writes can go too.
       if (gather !== undefined && this.queued > 0 && this.queued < fewWrites) await gather();
