@@ -140,6 +140,28 @@ describe('what was fetched', () => {
     }
   });
 
+  it('keeps its records if it is applied after its buffer has gone to the next batch', async () => {
+    const encoder = new BatchEncoder();
+    const producer = { producerId: 7, producerEpoch: 0, baseSequence: 0 };
+    const seen: string[] = [];
+    const onAppended: ReadHandler['onAppended'] = ({ partition, offsets, buffer, keyStarts, keyLengths }) => {
+      seen.push(`${partition} ${offsets[0]} ${buffer.subarray(keyStarts[0], keyStarts[0]! + keyLengths[0]!)}`);
+    };
+    const batches = new OwnBatches({ onAppended } as ReadHandler);
+    for (const [baseOffset, keys] of [
+      ['long one', 'b'],
+      ['c', 'an even longer one'],
+    ].entries()) {
+      for (const [partition, key] of keys.entries()) {
+        const batch = encoder.encode([{ key: Buffer.from(key), value: null, timestampMs: 1 }], producer);
+        batches.deliverSoon(partition, batch, { kind: 'appended', baseOffset, logAppendTimeMs: undefined });
+        batch.fill(0);
+      }
+      await new Promise(setImmediate);
+    }
+    expect(seen).to.deep.equal(['0 0 long one', '1 0 b', '0 1 c', '1 1 an even longer one']);
+  });
+
   it('is handed on or refused, in order and by a typed error, whatever the bytes are [limits]', async function () {
     this.timeout(60_000 + count * 2);
     const log = goldenLog();
