@@ -90,6 +90,13 @@ export class KeyRun {
     this.#cursor = undefined;
   }
 
+  get isAscii(): boolean {
+    const { bytes, starts, ends } = this;
+    let all = 0;
+    for (let i = 0; i < this.count; i += 1) for (let at = starts[i]!; at < ends[i]!; at += 1) all |= bytes[at]!;
+    return all < 0x80;
+  }
+
   keyAt(i: number): Buffer {
     return this.bytes.subarray(this.starts[i], this.ends[i]);
   }

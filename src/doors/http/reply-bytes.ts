@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { copyBytes, type Memory } from '../../runtime/copy-bytes.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 
 /** A constant text, as `ReplyBytes.piece` copies it: in words of four bytes, of which the last is padded. */
 export interface Piece {
@@ -13,12 +14,20 @@ export function pieceOf(text: string): Piece {
   return { words: Int32Array.from({ length: Math.ceil(length / 4) }, (_, i) => bytes.readInt32LE(4 * i)), length };
 }
 
-const phrases = new Map<string, Piece>();
-const phrasesMax = 1_000;
+const piecesMax = 1_000;
 
-function newPhrase(text: string): Piece {
-  if (phrases.size === phrasesMax) phrases.clear();
-  return phrases.set(text, pieceOf(text)).get(text)!;
+/** Returns a function that caches the pieces of texts that many responses have, such as a field with a topic's name. */
+export function piecesBy<Key>(textOf: (key: Key) => string): (key: Key) => Piece {
+  const pieces = new Map<Key, Piece>();
+  let lastKey: Key | undefined;
+  let last: Piece | undefined;
+  return (key) => {
+    if (last !== undefined && key === lastKey) return last;
+    if (pieces.size === piecesMax) pieces.clear();
+    last = getOrAdd(pieces, key, () => pieceOf(textOf(key)));
+    lastKey = key;
+    return last;
+  };
 }
 
 /** Has the JSON of each control character. */
@@ -59,11 +68,6 @@ export class ReplyBytes implements Memory {
     this.length = at + length;
   }
 
-  /** Appends a text that many responses have, such as a constant or the name of a topic. */
-  phrase(text: string): void {
-    this.piece(phrases.get(text) ?? newPhrase(text));
-  }
-
   text(text: string, encoding: 'utf8' | 'latin1' = 'utf8'): void {
     if (text === '') return;
     this.#reserve(3 * text.length);
@@ -81,9 +85,11 @@ export class ReplyBytes implements Memory {
     this.#reserve(numberBytesMax);
     if ((number | 0) === number && number >= 0) this.#digits(number | 0, 1);
     else if (number > 0 && Number.isSafeInteger(number)) {
-      const low = number % 1e9;
-      this.#digits(((number - low) / 1e9) | 0, 1);
-      this.#digits(low | 0, 9);
+      // The quotient may be rounded up, but the operator % is slow for doubles.
+      let high = Math.floor(number / 1e9);
+      if (high * 1e9 > number) high -= 1;
+      this.#digits(high | 0, 1);
+      this.#digits((number - high * 1e9) | 0, 9);
     } else this.text(String(number));
   }
 

@@ -3,7 +3,7 @@ import { documentOf, isValid, skipSpace } from '../../formats/json/bytes.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { KeyRun } from '../../store/key-run.ts';
 import { jsonEntry, typeMember } from './json.ts';
-import { type Piece, pieceOf, ReplyBytes } from './reply-bytes.ts';
+import { type Piece, pieceOf, piecesBy, ReplyBytes } from './reply-bytes.ts';
 
 // This file turns the entries that a run of reads has found into JSON, straight from the bytes in the store.
 
@@ -22,6 +22,7 @@ const beforeOffset = pieceOf(',"offset":');
 const beforeTimestamp = pieceOf(',"timestamp":');
 const beforeExpiry = pieceOf(',"expiresAt":');
 const closing = pieceOf(',"source":"log"}');
+const topicMemberOf = piecesBy((topic: string) => `,"topic":"${topic}"`);
 
 /** Caches the members of the last few content types. */
 const types: { readonly name: string; readonly member: Piece }[] = [];
@@ -30,9 +31,9 @@ const document = documentOf('');
 const { bytes: noBytes } = document;
 
 /** Says how responses show the stored bytes of values. Returns undefined if keys or values have to be decoded. */
-export function storedFormOf({ key, value, names, keep }: TableFormat): Form | undefined {
-  if (key !== plain.key || keep !== undefined) return undefined;
-  if (value.members === plain.value.members) return 'text';
+export function storedFormOf({ key, value, names, keep, hasRecords }: TableFormat): Form | undefined {
+  if ((key !== plain.key && names.key !== 'string') || keep !== undefined || hasRecords) return undefined;
+  if (value.members === plain.value.members || names.value === 'string') return 'text';
   return names.value === 'json' ? 'json' : undefined;
 }
 
@@ -55,11 +56,7 @@ export function putEntry(
   body.number(entry.offset);
   body.piece(beforeTimestamp);
   body.number(entry.timestampMs);
-  if (topic !== undefined) {
-    body.phrase(',"topic":"');
-    body.phrase(topic);
-    body.phrase('"');
-  }
+  if (topic !== undefined) body.piece(topicMemberOf(topic));
   if (entry.droppableAtMs !== Number.POSITIVE_INFINITY) {
     body.piece(beforeExpiry);
     body.number(entry.droppableAtMs);

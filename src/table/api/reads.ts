@@ -59,7 +59,9 @@ export class ReadApi extends ApiGroup {
       return;
     }
     const view = rights.view('read');
-    const isSpelled = form === 'text' && table.format.key !== plain.key;
+    const { key, names } = table.format;
+    // The format `string` stores a text as it is, once it has checked that it is UTF-8.
+    const isSpelled = form === 'text' && key !== plain.key && !(names.key === 'string' && run.isAscii);
     if (isSpelled) this.#spell(run, view);
     if (view.granted !== undefined) run.keepWithin(view.granted);
     table.find(run);

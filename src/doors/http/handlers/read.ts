@@ -14,7 +14,7 @@ import { includedMembers, positionsMember } from '../included.ts';
 import { hintsMember, jsonEntry, prepareEntries } from '../json.ts';
 import type { ApiContext, PlainCall } from '../operation.ts';
 import { problemOf } from '../problem.ts';
-import { ReplyBytes } from '../reply-bytes.ts';
+import { type Piece, pieceOf, piecesBy, ReplyBytes } from '../reply-bytes.ts';
 import type { RequestHead } from '../request-head.ts';
 import { keyRun, putEntry, runBody, runBytesMax } from '../run-entries.ts';
 import { ageFields, formatPosition, parsePositions, viewField } from '../session-position.ts';
@@ -52,6 +52,23 @@ interface Sending extends Pick<PlainCall, 'request' | 'response'> {
 }
 
 const head = new ReplyBytes();
+const pieces = {
+  partition: pieceOf('Bitacora-Partition: '),
+  position: pieceOf('\r\nBitacora-Position: '),
+  offset: pieceOf('\r\nBitacora-Offset: '),
+  timestamp: pieceOf('\r\nBitacora-Timestamp: '),
+  expiry: pieceOf('\r\nBitacora-Expires-At: '),
+  vary: pieceOf('\r\nVary: Accept, Origin\r\n'),
+  lineEnd: pieceOf('\r\n'),
+  lineFeed: pieceOf('\n'),
+  colon: pieceOf(':'),
+  dash: pieceOf('-'),
+  quote: pieceOf('"'),
+};
+const beforeTagOf = piecesBy((source: Reading['source']) => `Bitacora-Source: ${source}\r\nETag: `);
+const typeFieldOf = piecesBy((representation: Representation) => typeFields[representation]);
+const atTopic = piecesBy((topic: string) => `@${topic}`);
+const afterDash = piecesBy((form: string) => `-${form}`);
 
 /**
  * Serves `GET /rpc`, which reads a key. If the value is in memory, the response is usually sent synchronously, without
@@ -124,7 +141,7 @@ export function sendEntry(
   runBody.clear();
   if (representation === 'json') {
     putEntry(runBody, format, entry, topic);
-    runBody.phrase('\n');
+    runBody.piece(pieces.lineFeed);
   } else runBody.copy(entry.chunk, entry.valueStart, entry.valueEnd);
   sendValue(call, reading, showing, runBody);
 }
@@ -238,52 +255,49 @@ function sendValue({ api, request, response }: Sending, reading: Reading, showin
   head.clear();
   if (!showing.isForPeer) putVersionFields(reading, showing.topic);
   head.text(showing.fields);
-  head.phrase(reading.source === 'log' ? 'Bitacora-Source: log\r\nETag: ' : 'Bitacora-Source: peer\r\nETag: ');
+  head.piece(beforeTagOf(reading.source));
   const tagStart = head.length;
   putTag(reading, showing, body);
   const condition = request.headers['if-none-match'];
   const isKnown = condition !== undefined && matches(condition, head.bytes.toString('latin1', tagStart, head.length));
-  head.phrase('\r\nVary: Accept, Origin\r\n');
-  if (!isKnown) head.phrase(typeFields[showing.representation]);
+  head.piece(pieces.vary);
+  if (!isKnown) head.piece(typeFieldOf(showing.representation));
   api.responses.send(request, response, isKnown ? 304 : 200, head, isKnown ? undefined : body);
 }
 
 /** Appends the same fields as `fieldsOf` gives for a reading with a value. */
 function putVersionFields({ partition, position, found }: Reading, topic: string | undefined): void {
   const { offset, timestampMs, expiresAtMs, contentType } = found!;
-  putNumber('Bitacora-Partition: ', partition);
-  putNumber('\r\nBitacora-Position: ', partition);
-  putNumber(':', position);
+  putNumber(pieces.partition, partition);
+  putNumber(pieces.position, partition);
+  putNumber(pieces.colon, position);
   putTopic(topic);
-  putNumber('\r\nBitacora-Offset: ', offset);
-  putNumber('\r\nBitacora-Timestamp: ', timestampMs);
-  if (expiresAtMs !== undefined) putNumber('\r\nBitacora-Expires-At: ', expiresAtMs);
-  head.phrase('\r\n');
+  putNumber(pieces.offset, offset);
+  putNumber(pieces.timestamp, timestampMs);
+  if (expiresAtMs !== undefined) putNumber(pieces.expiry, expiresAtMs);
+  head.piece(pieces.lineEnd);
   head.text(contentTypeField(contentType));
 }
 
-function putNumber(before: string, number: number): void {
-  head.phrase(before);
+function putNumber(before: Piece, number: number): void {
+  head.piece(before);
   head.number(number);
 }
 
 function putTopic(topic: string | undefined): void {
-  if (topic === undefined) return;
-  head.phrase('@');
-  head.phrase(topic);
+  if (topic !== undefined) head.piece(atTopic(topic));
 }
 
 function putTag(reading: Reading, { representation, format, topic, headers, more }: Showing, body: Body): void {
   const found = reading.found!;
-  putNumber('"', found.partition);
-  putNumber('-', found.offset);
-  putNumber('-', found.timestampMs);
-  head.phrase('-');
+  putNumber(pieces.quote, found.partition);
+  putNumber(pieces.dash, found.offset);
+  putNumber(pieces.dash, found.timestampMs);
   // Add the part of the ETag that names the body's form, because a strong ETag must differ whenever the body does.
   // The form is the representation, and whether the JSON has the record's headers. The JSON also has a member `source`,
   // so a value from a peer gets the suffix `-peer`.
-  head.phrase(headers === undefined ? representation : 'json-headers');
-  if (representation === 'json' && reading.source === 'peer') head.phrase('-peer');
+  head.piece(afterDash(headers === undefined ? representation : 'json-headers'));
+  if (representation === 'json' && reading.source === 'peer') head.piece(afterDash('peer'));
   // Add a checksum to the ETag if the same version of a value can give different bodies:
   // - The JSON is decoded, or has joined rows of other tables. A schema may arrive later, other nodes may use other
   //   formats, and the joined rows may change.
@@ -293,7 +307,7 @@ function putTag(reading: Reading, { representation, format, topic, headers, more
   const varying = json ?? ((format.keep ?? format.isOfView) && found.latin1);
   if (varying !== undefined) head.text(`-${crc32(varying).toString(36)}`);
   putTopic(topic);
-  head.phrase('"');
+  head.piece(pieces.quote);
 }
 
 /**

@@ -5,7 +5,7 @@ import type { Clock } from '../../../runtime/clock.ts';
 import { copyBytes } from '../../../runtime/copy-bytes.ts';
 import { resetOnDestroy } from '../../socket-reset.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
-import { pieceOf, ReplyBytes } from '../reply-bytes.ts';
+import { type Piece, pieceOf, piecesBy, ReplyBytes } from '../reply-bytes.ts';
 import type { RequestHead } from '../request-head.ts';
 import { Outbox, outboxBytesMax } from './outbox.ts';
 import { PlainResponse, type Reply } from './plain-response.ts';
@@ -48,9 +48,13 @@ const noStore: FieldText = 'Cache-Control: no-store\r\n';
  * compared with the cost of their bytes.
  */
 const lengthMax = 16 * 1024;
-const statusLines = new Map<number, string>();
 const topicIdName = 'Bitacora-Topic-Id';
-const topicIdStart = `${topicIdName}: `;
+const statusPieceOf = piecesBy(statusLine);
+const topicIdFieldOf = piecesBy((topicIds: string) => `${topicIdName}: ${topicIds}\r\n`);
+const cachingFieldOf = piecesBy((field: FieldText) => field);
+const beforeLength = pieceOf('Content-Length: ');
+const lineEnd = pieceOf('\r\n');
+const closing = pieceOf('Connection: close\r\n\r\n');
 
 /**
  * Gives the response the header `Bitacora-Topic-Id`, however it is sent. Call this before reading the table. If the
@@ -61,10 +65,7 @@ export function nameTopics(response: Reply, topicIds: string | undefined): void 
 }
 
 function putTopicId(head: ReplyBytes, { topicIds }: Reply): void {
-  if (!topicIds) return;
-  head.phrase(topicIdStart);
-  head.phrase(topicIds);
-  head.phrase('\r\n');
+  if (topicIds) head.piece(topicIdFieldOf(topicIds));
 }
 
 /**
@@ -85,7 +86,7 @@ function putTopicId(head: ReplyBytes, { topicIds }: Reply): void {
  */
 export class ResponseWriter {
   readonly #clock: Clock;
-  readonly #keepAlive: FieldText;
+  readonly #keepAlive: Piece;
   readonly #outbox = new Outbox();
   readonly #head = new ReplyBytes();
   #second = Number.NaN;
@@ -93,7 +94,8 @@ export class ResponseWriter {
 
   constructor({ clock, keepAliveTimeoutMs }: ResponseWriterOptions) {
     this.#clock = clock;
-    this.#keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(keepAliveTimeoutMs / 1_000)}\r\n\r\n`;
+    const seconds = Math.floor(keepAliveTimeoutMs / 1_000);
+    this.#keepAlive = pieceOf(`Connection: keep-alive\r\nKeep-Alive: timeout=${seconds}\r\n\r\n`);
   }
 
   /** Sends a response. `body` is undefined for a status without one. A HEAD request gets only the body's length. */
@@ -109,11 +111,11 @@ export class ResponseWriter {
     const sent = request.method === 'HEAD' ? undefined : body;
     const head = this.#begin(status, given);
     putTopicId(head, response);
-    head.phrase(cachingOf(response));
+    head.piece(cachingFieldOf(cachingOf(response)));
     if (body !== undefined) {
-      head.phrase('Content-Length: ');
+      head.piece(beforeLength);
       head.number(length);
-      head.phrase('\r\n');
+      head.piece(lineEnd);
     }
     response.statusCode = status;
     if (isPlain) {
@@ -150,7 +152,7 @@ export class ResponseWriter {
   #begin(status: number, fields: FieldText | ReplyBytes): ReplyBytes {
     const head = this.#head;
     head.clear();
-    head.phrase(statusLine(status));
+    head.piece(statusPieceOf(status));
     if (typeof fields === 'string') head.text(fields, 'latin1');
     else head.copy(fields, 0, fields.length);
     return head;
@@ -164,7 +166,7 @@ export class ResponseWriter {
       this.#date = pieceOf(`Date: ${new Date(second * 1_000).toUTCString()}\r\n`);
     }
     this.#head.piece(this.#date);
-    this.#head.phrase(closes ? 'Connection: close\r\n\r\n' : this.#keepAlive);
+    this.#head.piece(closes ? closing : this.#keepAlive);
   }
 
   /** Writes the head and the body. */
@@ -256,12 +258,7 @@ function finishWhenWritten(socket: Socket, response: ServerResponse): void {
 }
 
 function statusLine(status: number): string {
-  let line = statusLines.get(status);
-  if (line === undefined) {
-    line = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`;
-    statusLines.set(status, line);
-  }
-  return line;
+  return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`;
 }
 
 /** Splits header fields into the flat list that `writeHead` takes: name, value, name, value. */
