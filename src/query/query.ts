@@ -46,9 +46,7 @@ export function parseQuery(texts: QueryTexts): Query {
     ? (['group', 'sort', 'fields', 'limit', 'after', 'include'] as const).find((name) => texts[name] !== undefined)
     : undefined;
   if (useless !== undefined) throw invalid(`A count returns no entries, so leave "${useless}" out.`);
-  if (!Number.isInteger(limit) || limit < 1 || limit > queryLimitMax) {
-    throw invalid(`"limit" must be a whole number from 1 to ${queryLimitMax}.`);
-  }
+  if (!isLimit(limit)) throw invalid(`"limit" must be a whole number from 1 to ${queryLimitMax}.`);
   const order = new Order(sort);
   const grouping = texts.group === undefined ? undefined : new Grouping(texts.group);
   if (grouping !== undefined) checkGrouped(grouping, order, texts);
@@ -62,6 +60,10 @@ export function parseQuery(texts: QueryTexts): Query {
     after: after === undefined ? undefined : order.parseCursor(after),
     isCount: count,
   };
+}
+
+export function isLimit(limit: number): boolean {
+  return Number.isInteger(limit) && limit >= 1 && limit <= queryLimitMax;
 }
 
 /** Returns the query with its `$now` constants resolved for the time `nowMs`. */

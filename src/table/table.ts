@@ -15,9 +15,10 @@ import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import { Columns } from './columns/columns.ts';
 import { type Consistency, local, sessionAfter, timed } from './consistency.ts';
 import { PagingIndex } from './execute/paths/paging-index.ts';
+import type { Probed } from './execute/paths/probe.ts';
 import { QueryLog } from './execute/query-log.ts';
 import type { QueryResult } from './execute/result.ts';
-import { runAtOnce, runQuery } from './execute/run.ts';
+import { probeAtOnce, runAtOnce, runQuery } from './execute/run.ts';
 import type { QueryParts } from './execute/search.ts';
 import type { GroupsEnd } from './execute/sinks/groups.ts';
 import { ViewChecks } from './execute/view-checks.ts';
@@ -700,10 +701,18 @@ export class Table implements Service {
    * Runs a local query if an index can answer it without any wait. Otherwise it returns undefined; call `query` then.
    */
   queryAtOnce(query: ViewedQuery): QueryResult | undefined {
-    const isWhole = this.shard === undefined && this.replica.hasCaughtUp && this.store.isOrdered;
-    const result = isWhole ? runAtOnce(this.#queryParts, query) : undefined;
+    const result = this.#answersAtOnce ? runAtOnce(this.#queryParts, query) : undefined;
     if (result !== undefined) this.indexes?.replacePlaceholders();
     return result;
+  }
+
+  /** Finds the only row of an equality as `queryAtOnce` does, and leaves it in the store. */
+  probe(query: ViewedQuery, point: string): Probed | undefined {
+    return this.#answersAtOnce ? probeAtOnce(this.#queryParts, query, point) : undefined;
+  }
+
+  get #answersAtOnce(): boolean {
+    return this.shard === undefined && this.replica.hasCaughtUp && this.store.isOrdered;
   }
 
   /**

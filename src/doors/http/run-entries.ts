@@ -22,6 +22,7 @@ const beforeOffset = pieceOf(',"offset":');
 const beforeTimestamp = pieceOf(',"timestamp":');
 const beforeExpiry = pieceOf(',"expiresAt":');
 const closing = pieceOf(',"source":"log"}');
+const matchClosing = pieceOf('}');
 const topicMemberOf = piecesBy((topic: string) => `,"topic":"${topic}"`);
 
 /** Caches the members of the last few content types. */
@@ -51,6 +52,19 @@ export function putEntry(
     body.text(jsonEntry(format, entry.copyKey(), entry.copy(), { source: 'log', topic }));
     return;
   }
+  putVersion(body, entry, topic);
+  body.piece(closing);
+}
+
+/** Appends the match of a query, whose value is known to be JSON. Returns false if its key is not UTF-8. */
+export function putMatch(body: ReplyBytes, entry: EntryCursor, topic: string | undefined): boolean {
+  if (!putKeyAndValue(body, 'checked json', entry)) return false;
+  putVersion(body, entry, topic);
+  body.piece(matchClosing);
+  return true;
+}
+
+function putVersion(body: ReplyBytes, entry: EntryCursor, topic: string | undefined): void {
   body.number(entry.partition);
   body.piece(beforeOffset);
   body.number(entry.offset);
@@ -62,11 +76,10 @@ export function putEntry(
     body.number(entry.droppableAtMs);
   }
   if (entry.hasContentType) body.piece(typeMemberOf(entry));
-  body.piece(closing);
 }
 
 /** Returns false if the key or the value does not fit its form. */
-function putKeyAndValue(body: ReplyBytes, form: Form, entry: EntryCursor): boolean {
+function putKeyAndValue(body: ReplyBytes, form: Form | 'checked json', entry: EntryCursor): boolean {
   const { chunk, keyStart, keyEnd, valueEnd } = entry;
   body.piece(beforeKey);
   if (!body.escaped(chunk, keyStart, keyEnd)) return false;
@@ -76,7 +89,7 @@ function putKeyAndValue(body: ReplyBytes, form: Form, entry: EntryCursor): boole
     body.piece(afterText);
     return true;
   }
-  if (!hasJson(entry)) return false;
+  if (form === 'json' && !hasJson(entry)) return false;
   body.piece(beforeJson);
   body.copy(chunk, keyEnd, valueEnd);
   body.piece(afterJson);

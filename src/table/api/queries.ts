@@ -1,9 +1,11 @@
 import type { DeclaredFields } from '../../formats/declared.ts';
 import { membersOf } from '../../formats/json/text.ts';
+import type { Equality } from '../../query/equality.ts';
 import { type Include, parseIncludes } from '../../query/include.ts';
 import { type Query, queryAt, typedQuery } from '../../query/query.ts';
 import { BitacoraError, orError } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
+import type { EntryCursor } from '../../store/entry-layout.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import { PinnedRows } from '../execute/pinned-rows.ts';
 import type { SlowQuery } from '../execute/query-log.ts';
@@ -27,6 +29,19 @@ const atOnceBytesMax = 128 * 1024;
  * have to read its whole table each time.
  */
 const timeFieldsWithinMs = 250;
+
+/** Stands for any result with one row, since the hints about such a result do not depend on its constant. */
+const oneRow: QueryResult = {
+  entries: [],
+  after: undefined,
+  count: 1,
+  index: undefined,
+  examined: 1,
+  notJson: 0,
+  undecodedField: undefined,
+  positions: [],
+};
+const withHints = { explains: true };
 
 /** Answers queries from the rows that the client may read. */
 export class QueryApi extends ApiGroup {
@@ -112,6 +127,29 @@ export class QueryApi extends ApiGroup {
     const page = atOnce(cutPage(table, within, result, options, includes && new Inclusion(includes)));
     if (page !== undefined) table.queryLog.note(within, false, startMs, page);
     return page;
+  }
+
+  /**
+   * Takes the steps of `pageAtOnce` for an equality with exactly one match and no hints, and lets `show` copy that row
+   * from the store. Returns false if the result is of another kind, or if `show` does; call `pageAtOnce` then.
+   */
+  rowAtOnce(
+    { like, point }: Equality,
+    show: (row: EntryCursor, index: string, positions: readonly number[]) => boolean,
+  ): boolean {
+    const { table, rights } = this;
+    if (rights.named !== undefined || !rights.mayRead || !table.indexes?.all.length || table.kind.hasRecords)
+      return false;
+    const startMs = table.clock.monotonicMs();
+    const within = this.#viewed(like);
+    // The table's types may give the constant another meaning.
+    if (within.filter !== like.filter || within.view.hidesRows || !within.view.hasAllRows) return false;
+    if (atOnce(hintsOf(table, within, oneRow, withHints))?.length !== 0) return false;
+    const { row, index = '' } = table.probe(within, point) ?? {};
+    if (row === undefined || row.valueBytes > atOnceBytesMax || !show(row, index, table.replica.positions))
+      return false;
+    table.queryLog.note(within, false, startMs, { index, examined: 1, count: undefined, after: undefined });
+    return true;
   }
 
   /**

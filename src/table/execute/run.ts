@@ -17,7 +17,7 @@ import type { ViewedQuery } from '../view.ts';
 import { indexAdvice, wantedIndexes } from './index-advice.ts';
 import { Beginning, End, type Moment } from './moments.ts';
 import { throughIndexes } from './paths/indexes.ts';
-import { probe } from './paths/probe.ts';
+import { type Probed, probe, resultOf } from './paths/probe.ts';
 import { throughAllRows } from './paths/rows.ts';
 import { cheapest, pays, walkOf } from './planner.ts';
 import { QueryColumns } from './query-columns.ts';
@@ -81,15 +81,24 @@ export function runQuery(
  * fits, or if the query would have to wait or to run for longer than one slice.
  */
 export function runAtOnce(parts: QueryParts, query: ViewedQuery): QueryResult | undefined {
-  if (query.grouping !== undefined || parts.indexes.backlog.size > 0 || lacksKeys(parts)) return undefined;
+  if (!mayRunAtOnce(parts, query)) return undefined;
   const probed = probe(parts, query);
-  if (probed !== undefined) return probed;
+  if (probed !== undefined) return resultOf(probed, parts.positions());
   const work = new SlicedWork(parts.clock, 'queries');
   try {
     return work.begin() ? new Run(parts, query, sinkOf(parts, query), work).atOnce() : undefined;
   } finally {
     work.end();
   }
+}
+
+/** Takes only the first step of `runAtOnce`, with `point` in the place of the filter's constant. */
+export function probeAtOnce(parts: QueryParts, query: ViewedQuery, point: string): Probed | undefined {
+  return mayRunAtOnce(parts, query) ? probe(parts, query, point) : undefined;
+}
+
+function mayRunAtOnce(parts: QueryParts, { grouping }: ViewedQuery): boolean {
+  return grouping === undefined && parts.indexes.backlog.size === 0 && !lacksKeys(parts);
 }
 
 /**

@@ -1,4 +1,5 @@
 import { documentOf, isValid, openBrace } from '../../../formats/json/bytes.ts';
+import { equalityOf } from '../../../query/equality.ts';
 import { parseQuery, type Query, type QueryTexts } from '../../../query/query.ts';
 import { BitacoraError, orError } from '../../../runtime/errors.ts';
 import { getOrAdd } from '../../../runtime/maps.ts';
@@ -10,6 +11,8 @@ import { includedMembers, positionsMember } from '../included.ts';
 import { hintsMember, jsonEntry } from '../json.ts';
 import { invalid, memberTexts, text } from '../json-members.ts';
 import type { PlainCall } from '../operation.ts';
+import { pieceOf, piecesBy } from '../reply-bytes.ts';
+import { putMatch, runBody, storedFormOf } from '../run-entries.ts';
 import { ageFields, formatAllPositions, positionField, sinceMember, viewField } from '../session-position.ts';
 import type { FieldText } from '../transport/response-writer.ts';
 import { bodyInUtf8 } from './batch-body.ts';
@@ -20,6 +23,10 @@ type Match = QueryPage['entries'][number];
 const bodyBytesMax = 256 * 1024;
 export const pageOptions = { lengthMax: 16 * 1024 * 1024, showsKeys: true, explains: true };
 const members = ['where', 'group', 'sort', 'fields', 'limit', 'after', 'prefix', 'count', 'include'];
+
+const beforeEntries = pieceOf('{"entries":[');
+const beforePosition = pieceOf('],"position":"');
+const afterPosition = piecesBy((index: string) => `","index":${JSON.stringify(index)},"examined":1}\n`);
 
 export const queryBodyLimit: BodyLimit = {
   bytesMax: bodyBytesMax,
@@ -118,13 +125,38 @@ function namesIn(value: unknown, place: string): readonly string[] | undefined {
 /** Answers at once if the query is local, takes little work, and has nothing to wait for. */
 function respond(call: PlainCall<QueryValues>, texts: QueryTexts): void | Promise<void> {
   const { api, table, values, request, response } = call;
-  const query = parseQuery(texts);
   const mayBeShort = values.consistency === 'local' && values.maxStaleMs === undefined && !values.types;
+  if (mayBeShort && sendOnlyRow(call, texts)) return;
+  const query = parseQuery(texts);
   // `pageAtOnce` logs no refusal, so `page` has to meet its error again.
   const page = mayBeShort ? orError(() => table.queries.pageAtOnce(query, pageOptions)) : undefined;
   if (page === undefined || page instanceof BitacoraError) return respondLater(call, query);
   const { fields, body } = responseOf(table, page, table.facts.staleMs);
   api.responses.send(request, response, 200, fields, body);
+}
+
+/** Sends the only match of an equality straight from the store. It gives the same bytes as `responseOf`. */
+function sendOnlyRow({ api, table, request, response }: PlainCall<QueryValues>, texts: QueryTexts): boolean {
+  const equality = storedFormOf(table.format) && equalityOf(texts);
+  if (equality === undefined) return false;
+  const topic = namedTopic(table);
+  let position = '';
+  const isFound = table.queries.rowAtOnce(equality, (row, index, positions) => {
+    runBody.clear();
+    runBody.piece(beforeEntries);
+    if (!putMatch(runBody, row, topic)) return false;
+    position = formatAllPositions(positions, topic);
+    runBody.piece(beforePosition);
+    runBody.text(position, 'latin1');
+    runBody.piece(afterPosition(index));
+    return true;
+  });
+  if (isFound) api.responses.send(request, response, 200, fieldsOf(table, position, table.facts.staleMs), runBody);
+  return isFound;
+}
+
+function fieldsOf(table: TableApi, position: string, ...agesMs: readonly (number | undefined)[]): FieldText {
+  return `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${viewField(table)}${ageFields(table.facts, ...agesMs)}`;
 }
 
 async function respondLater({ api, table, values, request, response }: PlainCall<QueryValues>, query: Query) {
@@ -155,7 +187,7 @@ export function responseOf(table: TableApi, page: QueryPage, staleMs?: number, m
   const topic = namedTopic(table);
   const position = formatAllPositions(page.positions, topic);
   return {
-    fields: `Content-Type: application/json; charset=utf-8\r\n${positionField(position)}${viewField(table)}${ageFields(table.facts, staleMs, page.included?.staleMs)}`,
+    fields: fieldsOf(table, position, staleMs, page.included?.staleMs),
     body: `${pageJson(table, page, position, (match) => matchJson(table, match, topic), moreMembers)}\n`,
   };
 }

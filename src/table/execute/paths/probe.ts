@@ -1,49 +1,61 @@
+import type { EntryCursor } from '../../../store/entry-layout.ts';
 import { type FieldIndex, sections, textBytesMax } from '../../index/field-index.ts';
 import { compare } from '../../index/walk.ts';
 import type { ViewedQuery } from '../../view.ts';
-import type { QueryEntry, QueryResult } from '../result.ts';
+import type { QueryResult } from '../result.ts';
 import { type QueryParts, rowOf } from '../search.ts';
 
 const severalByte = sections.several.charCodeAt(0);
 const unindexedByte = sections.unindexed.charCodeAt(0);
 
+/** The only match of an equality. */
+export interface Probed {
+  /** The name of the index. */
+  readonly index: string;
+  /** It is undefined if no row matches, and valid until the store is used again. */
+  readonly row: EntryCursor | undefined;
+}
+
 /**
  * Answers a plain equality straight from the only index on its field, if at most one row has the value. Otherwise it
- * returns undefined. The result is the one that a run would give.
+ * returns undefined. A `point` takes the place of the filter's constant.
  */
-export function probe({ rows, indexes, clock, positions }: QueryParts, query: ViewedQuery): QueryResult | undefined {
+export function probe({ rows, indexes, clock }: QueryParts, query: ViewedQuery, point?: string): Probed | undefined {
   const { filter, order, view } = query;
   const points = filter.isExact && filter.conditions.length === 1 ? filter.conditions[0]!.points : undefined;
-  if (points?.length !== 1 || points[0]!.length >= textBytesMax - 1) return undefined;
+  const sought = points?.length === 1 ? (point ?? points[0]!) : undefined;
+  if (sought === undefined || sought.length >= textBytesMax - 1) return undefined;
   if (order.fields.length > 0 || query.after || query.isCount || view.hidesRows || !view.hasAllRows) return undefined;
-  const { name } = filter.conditions[0]!.path;
-  const index = onlyIndexOn(name, indexes.all);
+  const index = onlyIndexOn(filter.conditions[0]!.path.name, indexes.all);
   if (index === undefined || (query.index ?? index.name) !== index.name) return undefined;
   if (index.texts.mayBeginWith(severalByte) || index.texts.mayBeginWith(unindexedByte)) return undefined;
-  const start = sections.single + points[0];
-  const ids: number[] = [];
-  index.texts.walkUp(
-    start,
-    ({ text, length, id }) => compare(text, 0, Math.min(length, start.length), start) === 0 && ids.push(id) < 2,
-  );
-  if (ids.length > 1) return undefined;
-  const entries: QueryEntry[] = [];
-  const { 0: id } = ids;
-  if (id !== undefined) {
-    const row = rowOf(rows, view, id, clock.nowMs());
-    if (row === undefined || indexes.mayBeOutdated(id) || !indexes.isSurelyDocument(id, row)) return undefined;
-    entries.push([row.copyKey(), row.copy(), { text: row.keyText, first: '' }]);
-  }
+  const start = sections.single + sought;
+  let found = 0;
+  let count = 0;
+  index.texts.walkUp(start, ({ text, length, id }) => {
+    if (compare(text, 0, Math.min(length, start.length), start) !== 0) return false;
+    found = id;
+    count += 1;
+    return count === 1;
+  });
+  if (count !== 1) return count === 0 ? { index: index.name, row: undefined } : undefined;
+  const row = rowOf(rows, view, found, clock.nowMs());
+  if (row === undefined || indexes.mayBeOutdated(found) || !indexes.isSurelyDocument(found, row)) return undefined;
+  return { index: index.name, row };
+}
+
+/** Returns the result that a run would give. */
+export function resultOf({ index, row }: Probed, positions: readonly number[]): QueryResult {
   return {
-    entries,
+    entries: row === undefined ? [] : [[row.copyKey(), row.copy(), { text: row.keyText, first: '' }]],
     after: undefined,
     horizon: undefined,
     count: undefined,
-    index: index.name,
-    examined: ids.length,
+    index,
+    examined: row === undefined ? 0 : 1,
     notJson: 0,
     undecodedField: undefined,
-    positions: positions().slice(),
+    positions: positions.slice(),
   };
 }
 
