@@ -18,10 +18,9 @@ const parsed = new Recent<Query>(fieldsMax);
 
 /** Returns the query as an equality, or undefined if it has any other form. Only `parseQuery` reports faults. */
 export function equalityOf(texts: QueryTexts): Equality | undefined {
-  const { where, limit, group, sort, fields, after, prefix, count, include } = texts;
+  const { where, limit = 1, group, sort, fields, after, prefix, count, include } = texts;
   if (count || (group ?? sort ?? fields ?? after ?? prefix ?? include) !== undefined) return undefined;
-  if (where === undefined || where.length > filterLengthMax || (limit !== undefined && !isLimit(limit)))
-    return undefined;
+  if (where === undefined || where.length > filterLengthMax || !isLimit(limit)) return undefined;
   const match = oneEquality.exec(where);
   const constant = match && new Constant(match[2]!);
   if (!constant?.isPlain) return undefined;

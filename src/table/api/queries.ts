@@ -138,16 +138,16 @@ export class QueryApi extends ApiGroup {
     show: (row: EntryCursor, index: string, positions: readonly number[]) => boolean,
   ): boolean {
     const { table, rights } = this;
-    if (rights.named !== undefined || !rights.mayRead || !table.indexes?.all.length || table.kind.hasRecords)
-      return false;
+    if (rights.named !== undefined || !rights.mayRead) return false;
+    if (!table.indexes?.all.length || table.kind.hasRecords) return false;
     const startMs = table.clock.monotonicMs();
     const within = this.#viewed(like);
     // The table's types may give the constant another meaning.
     if (within.filter !== like.filter || within.view.hidesRows || !within.view.hasAllRows) return false;
     if (atOnce(hintsOf(table, within, oneRow, withHints))?.length !== 0) return false;
     const { row, index = '' } = table.probe(within, point) ?? {};
-    if (row === undefined || row.valueBytes > atOnceBytesMax || !show(row, index, table.replica.positions))
-      return false;
+    if (row === undefined || row.valueBytes > atOnceBytesMax) return false;
+    if (!show(row, index, table.replica.positions)) return false;
     table.queryLog.note(within, false, startMs, { index, examined: 1, count: undefined, after: undefined });
     return true;
   }
