@@ -4,7 +4,7 @@ import { isLimit, parseQuery, type Query, type QueryTexts } from './query.ts';
 
 /** A query for the rows in which one field equals a number or a text, such as `{"email":"a@example.com"}`. */
 export interface Equality {
-  /** The same query with another constant. It is parsed once for each field, and serves all checks of the query. */
+  /** A query for the same field with the constant 0. It is parsed only once, and is used to check rights and hints. */
   readonly like: Query;
   /** The sort text of the constant, by which an index finds it. */
   readonly point: string;

@@ -198,6 +198,7 @@ export function createNode(
   const sql = sqlServiceOf({
     config: { ...config, ...limits },
     memory,
+    isProgram,
     onGrowth: (demand) => plan.check(demand),
     clock,
     logger,

@@ -7,14 +7,16 @@ import { usualSqlProcesses } from './config/sql-options.ts';
 interface SqlParts extends Pick<SqlServiceOptions, 'onGrowth' | 'clock' | 'logger' | 'metrics'> {
   readonly config: Config;
   readonly memory: MemoryBudget;
+  /** Whether the process is a node and nothing else, so that it may start a launcher. */
+  readonly isProgram?: boolean;
 }
 
 /** Below this size, starting a process stops the node for less than 20 ms. Only Linux needs a launcher. */
 const launcherFromBytes = 384 * 1024 * 1024;
 
-export function sqlServiceOf({ config, memory, onGrowth, clock, logger, metrics }: SqlParts): SqlService {
+export function sqlServiceOf({ config, memory, isProgram, onGrowth, clock, logger, metrics }: SqlParts): SqlService {
   return new SqlService({
-    launcherFromBytes: process.platform === 'linux' ? launcherFromBytes : undefined,
+    launcherFromBytes: isProgram && process.platform === 'linux' ? launcherFromBytes : undefined,
     processesMax: config.sqlProcessesMax ?? usualSqlProcesses,
     bytesMax: config.sqlMemoryMax,
     tablesBytesMax: memory.bytesMax,

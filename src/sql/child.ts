@@ -81,7 +81,7 @@ function serve(bytesMax: number): void {
   // version of Node.js that does not know it.
   setFlagsFromString('--wasm-lazy-validation');
   optimizeOnlyHotCode();
-  const engine = new Engine(bytesMax, watchdog.showLife);
+  const engine = new Engine({ bytesMax, onLife: watchdog.showLife, isShared: () => jobs.size > 1 });
   const receive = async (message: ToChild): Promise<void> => {
     if (message.kind === 'begin') return engine.started.then(() => send({ kind: 'ready' }));
     const { job: id } = message;

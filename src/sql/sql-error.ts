@@ -33,10 +33,12 @@ export function unsupported(what: string, hint?: string, position?: number): Sql
   return new SqlError({ state: '0A000', message: `${what} is not supported.`, hint, position });
 }
 
-/** Returns whether the error is a lack of memory. DuckDB has several wordings for that, for example during a commit. */
 const inPostgres = 'A function of PostgreSQL has asked for the memory.';
 
-/** Whether DuckDB lacks memory, so that dropping its copies or results may help. */
+/**
+ * Returns whether DuckDB lacks memory, so that dropping its copies or results may help. DuckDB has several wordings for
+ * that, for example during a commit.
+ */
 export function isOutOfMemory(error: unknown): boolean {
   if (error instanceof SqlError) return error.fault.state === '53200' && error.fault.detail !== inPostgres;
   return /Out of Memory|(failed to|could not) (allocate|pin)/i.test(String(error));

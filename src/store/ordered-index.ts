@@ -1,7 +1,7 @@
 import type { KeysById } from './entries.ts';
 import { copyText, sharedLength, TextList } from './texts/text-list.ts';
 
-/** A longer key is not worth copying, only to save the search for the next one. */
+/** The index remembers its highest key only up to this length. Copying a longer one costs more than a search. */
 const highestBytesMax = 256;
 
 /** Ids in the order of their keys. */

@@ -7,16 +7,26 @@ import type { Basics } from './parts.ts';
 
 type SamplesOptions = Pick<Basics, 'store' | 'format' | 'clock'>;
 
-const sharedValuesMin = 1_000;
+const sharedKeysMin = 1_000;
 const sharedMs = 100;
 const sampledValues = 16;
 const sampledBytesMax = 64 * 1024;
+/** The result of a search serves this many times as long as the search has taken. */
 const searchServesTimes = 20;
+
+interface Shared {
+  readonly values: readonly Bytes[];
+  readonly untilMs: number;
+  /** Whether the table had no value. */
+  readonly wasEmpty: boolean;
+  /** The values with the examples that a wider look has added. */
+  widened?: readonly Bytes[];
+}
 
 /** Samples a few values to find out what the records of a table look like. */
 export class Samples {
   readonly #options: SamplesOptions;
-  #shared: { readonly values: readonly Bytes[]; readonly untilMs: number } = { values: [], untilMs: 0 };
+  #shared: Shared = { values: [], untilMs: 0, wasEmpty: true };
   #searched: Promise<readonly Bytes[]> | undefined;
   #searchAgainAtMs = 0;
 
@@ -31,15 +41,17 @@ export class Samples {
   get values(): readonly Bytes[] {
     const { store, clock } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (store.size.values < sharedValuesMin || nowMs >= this.#shared.untilMs) {
-      this.#shared = { values: this.#take(), untilMs: nowMs + sharedMs };
+    const { values, tombstones } = store.size;
+    const isLarge = values + tombstones >= sharedKeysMin;
+    if (!isLarge || nowMs >= this.#shared.untilMs || (values > 0 && this.#shared.wasEmpty)) {
+      this.#shared = { values: this.#take(), untilMs: nowMs + sharedMs, wasEmpty: values === 0 };
     }
     return this.#shared.values;
   }
 
   /**
    * Returns values that show a write which schema to use. If the sample met only deleted keys, it searches the whole
-   * table. If it met only values that name no schema, it looks at some thousand more.
+   * table. If it met only values that name no schema, it tries about 4,000 further keys.
    */
   async examples(): Promise<readonly Bytes[]> {
     const { store, format, clock } = this.#options;
@@ -51,7 +63,9 @@ export class Samples {
     }
     const isExample = (first: number, type: string | undefined) => format.value.isExample?.(first, type) ?? true;
     if (usual.some(({ latin1, contentType }) => isExample(latin1.charCodeAt(0), contentType))) return usual;
-    return [...usual, ...this.#take({ from: 0 }, ({ firstByte, contentType }) => isExample(firstByte, contentType))];
+    const isWanted = ({ firstByte, contentType }: SampledEntry): boolean => isExample(firstByte, contentType);
+    this.#shared.widened ??= [...usual, ...this.#take({ from: 0 }, isWanted)];
+    return this.#shared.widened;
   }
 
   /**
@@ -83,7 +97,7 @@ export class Samples {
     }
   }
 
-  /** Takes values from the hash `place.from` on, and moves the place on. */
+  /** Takes a sample that begins at the hash `place.from`, and sets that to where the next one would begin. */
   #take(place = { from: 0 }, isWanted?: (entry: SampledEntry) => boolean): (Bytes & { readonly key: Buffer })[] {
     const { store, clock } = this.#options;
     const nowMs = clock.nowMs();
@@ -95,7 +109,7 @@ export class Samples {
     });
   }
 
-  /** Walks the table until it has found a value. The longer that takes, the longer its result is used. */
+  /** Walks the table until it has found a value. */
   async #search(): Promise<readonly Bytes[]> {
     const { clock } = this.#options;
     const startMs = clock.monotonicMs();

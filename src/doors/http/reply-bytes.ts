@@ -85,7 +85,7 @@ export class ReplyBytes implements Memory {
     this.#reserve(numberBytesMax);
     if ((number | 0) === number && number >= 0) this.#digits(number | 0, 1);
     else if (number > 0 && Number.isSafeInteger(number)) {
-      // The quotient may be rounded up, but the operator % is slow for doubles.
+      // The operator % is slow for doubles, so divide, and correct a quotient that was rounded up.
       let high = Math.floor(number / 1e9);
       if (high * 1e9 > number) high -= 1;
       this.#digits(high | 0, 1);

@@ -1,3 +1,4 @@
+import { rootMessage } from '../../runtime/errors.ts';
 import type { AppendedBatch, ProducerEpoch, ReadHandler } from '../log.ts';
 import { announcedBytes, assignOffset, batchHeaderBytes, readHeader } from '../protocol/record-batch.ts';
 import { BatchColumns } from './batch-columns.ts';
@@ -35,15 +36,20 @@ export class OwnBatches {
     columns.end();
   }
 
-  /** Delivers a copy of the batch at the end of this turn. By then, Kafka is at work on the partition's next batch. */
+  /** Delivers a copy of the batch at the end of this turn. By then, the partition's next batch has been sent. */
   deliverSoon(partition: number, bytes: Buffer, appended: AppendedBatch): void {
     if (this.#handler.onAppended === undefined) return;
     const copy = spare !== undefined && spare.length >= bytes.length ? spare : Buffer.allocUnsafeSlow(bytes.length);
     const length = bytes.copy(copy);
     spare = undefined;
     setImmediate(() => {
-      this.deliver(partition, copy.subarray(0, length), appended);
-      spare = copy;
+      try {
+        this.deliver(partition, copy.subarray(0, length), appended);
+        spare = copy;
+      } catch (error) {
+        // Memory may lack a part of the batch, which the reader would then skip.
+        this.#handler.onLineageLost(`a batch of partition ${partition} could not be applied (${rootMessage(error)})`);
+      }
     });
   }
 

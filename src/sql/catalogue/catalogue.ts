@@ -71,7 +71,7 @@ export class Catalogue {
     this.#postgres = postgres;
     const text = "select relname from pg_class where relnamespace = 'pg_catalog'::regnamespace";
     this.#systemNames = new Set(postgres.rows({ text }).flat());
-    // Clients and analysed statements remember OIDs, and a statement may be in the middle of its use of the tables.
+    // A new PGlite gets all tables again, with the same OIDs, because clients and running statements remember those.
     postgres.restore = () => {
       for (const { creation, columns } of this.#tables.values()) {
         for (const step of columns ? [creation, columns] : [creation]) postgres.define(step.text, step.firstOid);

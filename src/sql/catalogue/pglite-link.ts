@@ -10,6 +10,8 @@ export interface LinkOptions {
   readonly bytesMax: number;
   /** Is called for each request, and often while this thread waits for one that can be canceled. */
   readonly onLife?: () => void;
+  /** Returns whether the process has more than one job. */
+  readonly isShared?: () => boolean;
 }
 
 interface Thread {
@@ -47,7 +49,8 @@ export class PGliteLink {
   exchange(messages: readonly Uint8Array[], how: { isCancelable: boolean; firstOid: number | undefined }): Result {
     // A small Buffer lies in a pool, and all of that would be copied.
     const joined = new Uint8Array(Buffer.concat(messages));
-    const request: Request = { id: ++this.#lastId, messages: joined, firstOid: how.firstOid };
+    const isShared = this.#options.isShared?.() ?? false;
+    const request: Request = { id: ++this.#lastId, messages: joined, firstOid: how.firstOid, isShared };
     this.#thread.port.postMessage(request, [joined.buffer]);
     const result = this.#resultOf(request.id, how.isCancelable);
     this.#options.onLife?.();

@@ -14,6 +14,8 @@ export interface Request {
   /** Messages of PostgreSQL's protocol. */
   readonly messages: Uint8Array;
   readonly firstOid: number | undefined;
+  /** Whether the process has other jobs, which would fail if it were killed for its memory. */
+  readonly isShared: boolean;
 }
 
 /** PostgreSQL's messages, or why there are none. After `lost`, the instance cannot be used again. */

@@ -16,7 +16,7 @@ interface Variables {
 declare const WebAssembly: { readonly Memory: { readonly prototype: { grow(pages: number): number } } };
 
 const pageBytes = 65_536;
-/** PGlite leaves this much of the process's memory free, for its temporary files and its reply. */
+/** Beside other jobs, PGlite leaves this much of the process's memory free for its temporary files and its reply. */
 const reserveBytes = 96 * 1024 * 1024;
 const { port, replies, bytesMax } = workerData as ThreadData;
 
@@ -31,6 +31,7 @@ process.on('exit', () => reply('lost'));
 const database = await openDatabase();
 const variables = database.Module as unknown as Variables;
 let runningId = -1;
+let keptFreeBytes = 0;
 let isLost = false;
 
 // PGlite ignores a crash, such as a stack overflow in V8, and continues with the next message. So we wrap its main
@@ -49,7 +50,7 @@ database.Module._PostgresMainLoopOnce = () => {
 // When its memory cannot grow, PostgreSQL fails the statement. Otherwise the watchdog would kill the whole process.
 const { grow } = WebAssembly.Memory.prototype;
 WebAssembly.Memory.prototype.grow = function (pages: number): number {
-  const neededBytes = process.memoryUsage.rss() + pages * pageBytes + reserveBytes;
+  const neededBytes = process.memoryUsage.rss() + pages * pageBytes + keptFreeBytes;
   if (neededBytes > bytesMax) throw new RangeError('The process has no room.');
   return grow.call(this, pages);
 };
@@ -74,7 +75,8 @@ function swapNextOid(oid: number): number {
   return before;
 }
 
-async function resultOf({ id, messages, firstOid }: Request): Promise<Result> {
+async function resultOf({ id, messages, firstOid, isShared }: Request): Promise<Result> {
+  keptFreeBytes = isShared ? reserveBytes : 0;
   const ownOid = firstOid === undefined ? undefined : swapNextOid(firstOid);
   const pieces: Uint8Array[] = [];
   let bytes = 0;

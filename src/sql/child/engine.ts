@@ -5,6 +5,7 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import { withHint } from '../advice/hints.ts';
 import { binaryForms } from '../binary-forms.ts';
 import { Catalogue, type Concerned } from '../catalogue/catalogue.ts';
+import type { LinkOptions } from '../catalogue/pglite-link.ts';
 import { Postgres, settingsFor } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
 import type { TableShape } from '../copy/shape.ts';
@@ -67,12 +68,12 @@ export class Engine {
   readonly #transactions = new Map<string, PinnedTables>();
   readonly #samples = new Samples(systemClock);
 
-  /** `onLife` is called often while statements in PGlite keep the event loop from turning. */
-  constructor(bytesMax: number, onLife: () => void) {
+  constructor(options: LinkOptions) {
+    const { bytesMax } = options;
     const onUnwell = (health: Health): void => {
       if (this.health !== 'broken') this.health = health;
     };
-    const starting = Postgres.start({ bytesMax, onLife });
+    const starting = Postgres.start(options);
     this.#parts = starting.then((postgres) => {
       const catalogue = new Catalogue(postgres);
       return {

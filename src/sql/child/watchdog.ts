@@ -11,7 +11,7 @@ export interface Watchdog {
 
 const lookEveryMs = 20;
 const showLifeEveryMs = 100;
-/** The size of the table of canceled jobs. Two jobs may share a place, since the node repeats each job's id. */
+/** The size of the table of canceled jobs. If one id overwrites another, the node's next reminder restores it. */
 const places = 256;
 
 const program = `

@@ -131,7 +131,8 @@ export class QueryApi extends ApiGroup {
 
   /**
    * Takes the steps of `pageAtOnce` for an equality with exactly one match and no hints, and lets `show` copy that row
-   * from the store. Returns false if the result is of another kind, or if `show` does; call `pageAtOnce` then.
+   * from the store. Returns false if the result is of another kind, or if `show` returns false. The caller must then
+   * use `pageAtOnce`.
    */
   rowAtOnce(
     { like, point }: Equality,

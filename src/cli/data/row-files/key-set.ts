@@ -91,6 +91,7 @@ export class KeySet {
     const slots = this.#slots;
     let sum = 0;
     for (let at = 0; at < end; at += slotWords) sum |= slots[firstSlotOf(slots, waiting[at]!, waiting[at + 1]!)]!;
+    // Storing the sum keeps V8 from dropping the reads.
     this.#hash[0] = sum;
     this.#waitingEnd = 0;
     for (let at = 0; at < end; at += slotWords) {
