@@ -89,9 +89,16 @@ export class CopyRig {
   /** It is called with each reply on its way to the child. */
   onReply: ((reply: FeedReply, request: FeedRequest) => unknown) | undefined;
   readonly #started: CopiedTopic[] = [];
+  readonly #connecting = new Set<Promise<unknown>>();
 
   private constructor(instance: DuckDBInstance) {
     this.instance = instance;
+    const connect = instance.connect.bind(instance);
+    instance.connect = () => {
+      const connecting = connect().finally(() => this.#connecting.delete(connecting));
+      this.#connecting.add(connecting);
+      return connecting;
+    };
     this.copies = new Copies(instance);
   }
 
@@ -139,6 +146,8 @@ export class CopyRig {
   async stop(): Promise<void> {
     this.feeds.close();
     for (const { table } of this.#started) await table.stop();
+    // Copies drop old rows in the background. DuckDB crashes if its instance is closed while another thread connects.
+    while (this.#connecting.size > 0) await Promise.allSettled(this.#connecting);
     this.instance.closeSync();
   }
 }
