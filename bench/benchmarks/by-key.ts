@@ -17,7 +17,7 @@ import { prepareWrk } from '../support/wrk.ts';
 /** One kind of request, as the load of each program. */
 type Work = (servers: KeyServers) => Promise<Record<string, Load>>;
 
-const timing = { warmUpMs: 1_500, roundMs: 800, rounds: 5 };
+const timing = { warmUpMs: 1_500, roundMs: 800, rounds: 9 };
 const preparedKeys = 200_000;
 const batchKeys = 100;
 const batchConnections = 8;

@@ -6,6 +6,9 @@ import { type HeaderList, scanLimitMax } from '../../table/table.ts';
 import { ttlMsMax } from '../../table/write/write-checks.ts';
 import { parseHeaders } from './record-headers.ts';
 
+/** Up to this length, a loop turns a text into bytes faster than a call into Node.js does. */
+const loopedLengthMax = 32;
+
 /** Describes a query parameter for the OpenAPI document, and turns its bytes into a value. */
 export interface Parameter<Value> {
   readonly description: string;
@@ -138,7 +141,10 @@ function bytes(description: string): Parameter<Buffer | undefined> {
 }
 
 function bytesOf(latin1: string): Buffer {
-  return Buffer.from(latin1, 'latin1');
+  if (latin1.length > loopedLengthMax) return Buffer.from(latin1, 'latin1');
+  const bytes = Buffer.allocUnsafe(latin1.length);
+  for (let at = 0; at < latin1.length; at += 1) bytes[at] = latin1.charCodeAt(at);
+  return bytes;
 }
 
 function text(description: string): Parameter<string | undefined> {

@@ -38,6 +38,12 @@ const escapes = Array.from({ length: 0x20 }, (_, byte) =>
 const escapeBytesMax = 6;
 const numberBytesMax = 32;
 const wordBytes = 4;
+const groupUnit = 10_000;
+/** Has the four digits of each number below `groupUnit`, as a word with the first digit in its lowest byte. */
+const groups = new Int32Array(groupUnit).map((_, n) => {
+  const digit = (unit: number): number => ((n / unit) | 0) % 10;
+  return 0x30303030 + digit(1_000) + (digit(100) << 8) + (digit(10) << 16) + (digit(1) << 24);
+});
 const firstBytes = 4 * 1024;
 const keptBytesMax = 2 * 1024 * 1024;
 
@@ -83,13 +89,16 @@ export class ReplyBytes implements Memory {
   /** Appends the same text as `String` gives. */
   number(number: number): void {
     this.#reserve(numberBytesMax);
-    if ((number | 0) === number && number >= 0) this.#digits(number | 0, 1);
+    if ((number | 0) === number && number >= 0) this.#digits(number | 0);
     else if (number > 0 && Number.isSafeInteger(number)) {
       // The operator % is slow for doubles, so divide, and correct a quotient that was rounded up.
-      let high = Math.floor(number / 1e9);
-      if (high * 1e9 > number) high -= 1;
-      this.#digits(high | 0, 1);
-      this.#digits((number - high * 1e9) | 0, 9);
+      let high = Math.floor(number / 1e8);
+      if (high * 1e8 > number) high -= 1;
+      const low = (number - high * 1e8) | 0;
+      const middle = (low / groupUnit) | 0;
+      this.#digits(high | 0);
+      this.#group(middle);
+      this.#group(low - middle * groupUnit);
     } else this.text(String(number));
   }
 
@@ -124,16 +133,23 @@ export class ReplyBytes implements Memory {
     return all < 0x80 || isUtf8(source.subarray(start, end));
   }
 
-  #digits(number: number, widthMin: number): void {
-    const { bytes, length: start } = this;
-    let width = 1;
-    for (let unit = 10; unit <= number; unit *= 10) width += 1;
-    this.length += Math.max(width, widthMin);
-    for (let at = this.length - 1, rest = number; at >= start; at -= 1) {
-      const higher = (rest / 10) | 0;
-      bytes[at] = 0x30 + rest - 10 * higher;
-      rest = higher;
+  /** Appends the digits of a number below 2^31. */
+  #digits(number: number): void {
+    if (number < groupUnit) {
+      const zeros = number < 10 ? 3 : number < 100 ? 2 : number < 1_000 ? 1 : 0;
+      this.view.setInt32(this.length, groups[number]! >> (8 * zeros), true);
+      this.length += wordBytes - zeros;
+      return;
     }
+    const higher = (number / groupUnit) | 0;
+    this.#digits(higher);
+    this.#group(number - higher * groupUnit);
+  }
+
+  /** Appends a number below 10,000 as four digits. */
+  #group(number: number): void {
+    this.view.setInt32(this.length, groups[number]!, true);
+    this.length += wordBytes;
   }
 
   /** Makes room for `count` more bytes, and for the padding of a piece. */

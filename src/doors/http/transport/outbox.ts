@@ -5,7 +5,7 @@ const bufferBytes = 64 * 1024;
 /** The largest response that fits. */
 export const outboxBytesMax = bufferBytes / 2;
 /** Held responses leave early once there are this many, so that the oldest does not wait long. */
-const heldMax = 32;
+const heldMax = 64;
 
 /**
  * The buffer in which a thread's responses are made, and from which the sockets send them. It is used again as soon as
