@@ -97,6 +97,7 @@ describe('the responses that are copied from a run of reads', () => {
 describe('the bytes of a body', () => {
   it('have numbers as String writes them', () => {
     const numbers = [0, 9, 10, 999_999_999, 1e9, 2 ** 31 - 1, 2 ** 31, 1e12 + 5, 2 ** 53 - 1, 2 ** 53, 1e21, -1, 0.5];
+    for (let unit = 10; unit < 1e16; unit *= 10) numbers.push(unit - 1, unit, 7 * unit + 42);
     const body = new ReplyBytes();
     for (const number of numbers) body.number(number);
     expect(body.whole.toString()).to.equal(numbers.join(''));
