@@ -432,8 +432,8 @@ export interface ReadHandler {
    */
   onUnreadable?(partition: number, reason: string): void;
   /**
-   * Called when records that were read are no longer in the topic, because it was truncated or recreated. The reader
-   * delivers nothing more.
+   * Called when records that were read are no longer in the topic, because it was truncated or recreated, or when an
+   * own batch could not be applied. The handler must then start over with a new reader.
    */
   onLineageLost(reason: string): void;
 }

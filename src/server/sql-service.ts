@@ -7,7 +7,7 @@ import { usualSqlProcesses } from './config/sql-options.ts';
 interface SqlParts extends Pick<SqlServiceOptions, 'onGrowth' | 'clock' | 'logger' | 'metrics'> {
   readonly config: Config;
   readonly memory: MemoryBudget;
-  /** Whether the process is a node and nothing else, so that it may start a launcher. */
+  /** Whether the node runs as its own program, and not inside an application. Only then may it start a launcher. */
   readonly isProgram?: boolean;
 }
 

@@ -11,22 +11,23 @@ const sharedKeysMin = 1_000;
 const sharedMs = 100;
 const sampledValues = 16;
 const sampledBytesMax = 64 * 1024;
-/** The result of a search serves this many times as long as the search has taken. */
+/** A search's result is reused for this multiple of the search's duration. */
 const searchServesTimes = 20;
 
 interface Shared {
   readonly values: readonly Bytes[];
   readonly untilMs: number;
-  /** Whether the table had no value. */
-  readonly wasEmpty: boolean;
-  /** The values with the examples that a wider look has added. */
+  /** The table's number of values, and the revision of its schemas, when the sample was taken. */
+  readonly valueCount: number;
+  readonly revision: number | undefined;
+  /** The sample, plus values that name a schema from about 4,000 further keys. */
   widened?: readonly Bytes[];
 }
 
 /** Samples a few values to find out what the records of a table look like. */
 export class Samples {
   readonly #options: SamplesOptions;
-  #shared: Shared = { values: [], untilMs: 0, wasEmpty: true };
+  #shared: Shared = { values: [], untilMs: 0, valueCount: 0, revision: undefined };
   #searched: Promise<readonly Bytes[]> | undefined;
   #searchAgainAtMs = 0;
 
@@ -36,15 +37,18 @@ export class Samples {
 
   /**
    * Returns a sample of the values. A large table reuses its sample for `sharedMs`, because a few writes hardly change
-   * what it looks like.
+   * what it looks like. A new schema does, and so does one more value among few.
    */
   get values(): readonly Bytes[] {
-    const { store, clock } = this.#options;
+    const { store, format, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const { values, tombstones } = store.size;
+    const revision = format.versions?.seen.revision;
+    const shared = this.#shared;
     const isLarge = values + tombstones >= sharedKeysMin;
-    if (!isLarge || nowMs >= this.#shared.untilMs || (values > 0 && this.#shared.wasEmpty)) {
-      this.#shared = { values: this.#take(), untilMs: nowMs + sharedMs, wasEmpty: values === 0 };
+    const hasGrown = shared.valueCount < sharedKeysMin && values > shared.valueCount;
+    if (!isLarge || nowMs >= shared.untilMs || hasGrown || revision !== shared.revision) {
+      this.#shared = { values: this.#take(), untilMs: nowMs + sharedMs, valueCount: values, revision };
     }
     return this.#shared.values;
   }
@@ -97,7 +101,7 @@ export class Samples {
     }
   }
 
-  /** Takes a sample that begins at the hash `place.from`, and sets that to where the next one would begin. */
+  /** Takes a sample that begins at the hash `place.from`, and advances `place.from` past it. */
   #take(place = { from: 0 }, isWanted?: (entry: SampledEntry) => boolean): (Bytes & { readonly key: Buffer })[] {
     const { store, clock } = this.#options;
     const nowMs = clock.nowMs();

@@ -22,7 +22,16 @@ export class OwnBatches {
   }
 
   /** Delivers an acknowledged batch as a reader would. The batch must be uncompressed. */
-  deliver(partition: number, bytes: Buffer, { baseOffset, logAppendTimeMs }: AppendedBatch): void {
+  deliver(partition: number, bytes: Buffer, appended: AppendedBatch): void {
+    try {
+      this.#apply(partition, bytes, appended);
+    } catch (error) {
+      // The batch may be only partly applied, and the reader would skip it. So the topic must be read again.
+      this.#handler.onLineageLost(`a batch of partition ${partition} could not be applied (${rootMessage(error)})`);
+    }
+  }
+
+  #apply(partition: number, bytes: Buffer, { baseOffset, logAppendTimeMs }: AppendedBatch): void {
     const handler = this.#handler;
     if (handler.onAppended === undefined) return;
     assignOffset(bytes, 0, baseOffset, -1);
@@ -43,13 +52,8 @@ export class OwnBatches {
     const length = bytes.copy(copy);
     spare = undefined;
     setImmediate(() => {
-      try {
-        this.deliver(partition, copy.subarray(0, length), appended);
-        spare = copy;
-      } catch (error) {
-        // Memory may lack a part of the batch, which the reader would then skip.
-        this.#handler.onLineageLost(`a batch of partition ${partition} could not be applied (${rootMessage(error)})`);
-      }
+      this.deliver(partition, copy.subarray(0, length), appended);
+      spare = copy;
     });
   }
 

@@ -16,7 +16,7 @@ interface Variables {
 declare const WebAssembly: { readonly Memory: { readonly prototype: { grow(pages: number): number } } };
 
 const pageBytes = 65_536;
-/** Beside other jobs, PGlite leaves this much of the process's memory free for its temporary files and its reply. */
+/** While the process has other jobs, PGlite leaves this much memory free for its temporary files and its reply. */
 const reserveBytes = 96 * 1024 * 1024;
 const { port, replies, bytesMax } = workerData as ThreadData;
 

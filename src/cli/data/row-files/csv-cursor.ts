@@ -160,7 +160,7 @@ export class CsvCursor {
 function nextFlagged(view: DataView, start: number, delimiters: number): number {
   for (let at = start; ; at += 4) {
     const word = view.getInt32(at, true);
-    // The subtractions set the top bit of each byte that is sought. A borrow may also mark later bytes, but no earlier.
+    // The subtractions set the top bit of each byte that is sought. A borrow may mark later bytes too.
     const low = (word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101);
     const marks = (word | low | ((word ^ delimiters) - 0x01010101)) & 0x80808080;
     if (marks !== 0) return at + ((31 - Math.clz32(marks & -marks)) >>> 3);

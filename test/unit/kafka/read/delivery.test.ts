@@ -162,6 +162,24 @@ describe('what was fetched', () => {
     expect(seen).to.deep.equal(['0 0 long one', '1 0 b', '0 1 c', '1 1 an even longer one']);
   });
 
+  for (const way of ['deliver', 'deliverSoon'] as const) {
+    it(`has the topic read again if ${way} cannot apply it`, async () => {
+      const producer = { producerId: 7, producerEpoch: 0, baseSequence: 0 };
+      const batch = new BatchEncoder().encode([{ key: Buffer.from('k'), value: null, timestampMs: 1 }], producer);
+      const reasons: string[] = [];
+      const handler: Partial<ReadHandler> = {
+        onAppended() {
+          throw new RangeError('no memory');
+        },
+        onLineageLost: (reason) => void reasons.push(reason),
+      };
+      const appended = { kind: 'appended', baseOffset: 0, logAppendTimeMs: undefined } as const;
+      new OwnBatches(handler as ReadHandler)[way](3, batch, appended);
+      await new Promise(setImmediate);
+      expect(reasons).to.deep.equal(['a batch of partition 3 could not be applied (no memory)']);
+    });
+  }
+
   it('is handed on or refused, in order and by a typed error, whatever the bytes are [limits]', async function () {
     this.timeout(60_000 + count * 2);
     const log = goldenLog();

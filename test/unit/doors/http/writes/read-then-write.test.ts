@@ -127,6 +127,24 @@ describe('a value that is read and written again', () => {
     }
   }
 
+  for (const [format, rows, tombstones] of [
+    ['auto', 2, 2_000],
+    ['registry', 2_000, 0],
+  ] as const) {
+    it(`lends its type at once if it is the first with a schema after ${rows} plain rows`, async () => {
+      await start({}, format);
+      const plain = Buffer.from('{"name":"A"}');
+      await Promise.all(
+        Array.from({ length: rows + tombstones }, (_, i) => store(`old-${i}`, (i < rows ? plain : null) as Buffer)),
+      );
+      node.clock.monotonicMs = () => 1;
+      await put('old-0', { name: 'A' });
+      await store('old-1', framed(3, '0241'));
+      await put('new', { name: 'B' });
+      expect(stored('new')).to.deep.equal(framed(3, '0242'));
+    });
+  }
+
   it('may use the types for which serializers register no references', async () => {
     await start({ 'test-value': 5 });
     await expectKept('a', framed(5, '00' + '0a0508e80f1003' + '12050a017d1803'));
