@@ -77,7 +77,7 @@ describe('SQL over HTTP', function () {
     expect(sqlProcessesOf(process.pid)).to.deep.equal([]);
   });
 
-  it('joins two tables, in a process without an environment', async () => {
+  it('joins two tables, in a process that inherits no variables', async () => {
     const sql = `select name, sum(items) as items from "${orders}" join "${people}" p on p._key = buyer where items > $1 group by 1`;
     const reply = await ask({ sql, parameters: [1] });
     expect(reply.rows, JSON.stringify(reply)).to.deep.equal([['Ana', 5]]);
@@ -89,7 +89,7 @@ describe('SQL over HTTP', function () {
       procFile(child!, 'environ')
         .split('\0')
         .filter((each) => !/^(NODE_CHANNEL|UV_THREADPOOL_SIZE=|$)/.test(each)),
-    ).to.deep.equal([]);
+    ).to.deep.equal(['MALLOC_MMAP_THRESHOLD_=1048576', 'MALLOC_TRIM_THRESHOLD_=2097152']);
   });
 
   it('writes values as JSON or CSV, with all digits', async () => {
