@@ -45,6 +45,7 @@ export class Samples {
     const { values, tombstones } = store.size;
     const revision = format.versions?.seen.revision;
     const shared = this.#shared;
+    if (revision !== shared.revision) this.#searchAgainAtMs = 0;
     const isLarge = values + tombstones >= sharedKeysMin;
     const hasGrown = shared.valueCount < sharedKeysMin && values > shared.valueCount;
     if (!isLarge || nowMs >= shared.untilMs || hasGrown || revision !== shared.revision) {

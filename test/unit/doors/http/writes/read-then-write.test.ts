@@ -130,16 +130,20 @@ describe('a value that is read and written again', () => {
   for (const [format, rows, tombstones] of [
     ['auto', 2, 2_000],
     ['registry', 2_000, 0],
+    ['registry', 1, 40_000],
   ] as const) {
-    it(`lends its type at once if it is the first with a schema after ${rows} plain rows`, async () => {
+    it(`lends its type at once if it is the first with a schema among ${rows + tombstones} keys`, async () => {
       await start({}, format);
       const plain = Buffer.from('{"name":"A"}');
       await Promise.all(
         Array.from({ length: rows + tombstones }, (_, i) => store(`old-${i}`, (i < rows ? plain : null) as Buffer)),
       );
-      node.clock.monotonicMs = () => 1;
+      let nowMs = 0;
+      node.clock.monotonicMs = () => (nowMs += 0.001);
       await put('old-0', { name: 'A' });
-      await store('old-1', framed(3, '0241'));
+      // No sample and no search may run out by time.
+      node.clock.monotonicMs = () => 0;
+      await store('old-0', framed(3, '0241'));
       await put('new', { name: 'B' });
       expect(stored('new')).to.deep.equal(framed(3, '0242'));
     });
