@@ -1,6 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 
-/** What PGlite's thread gets at its start. */
+/** The settings and shared objects that the main thread passes to a new thread of PGlite. */
 export interface ThreadData {
   readonly port: MessagePort;
   /** Counts the replies that the thread has sent, so that the main thread can sleep until the next one. */
