@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 
 /** A job of the SQL process, as far as PGlite needs to know it. */
 export interface Cancelable {
+  readonly id: number;
   /** Is set once the node has closed the job. That may happen in the middle of any synchronous work. */
   readonly isCanceled: boolean;
 }

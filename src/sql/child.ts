@@ -16,7 +16,7 @@ import { canceled, errorOf, type Outcome, outcomeOf, type Question, type ToChild
  * the node, and matches the replies.
  */
 class ChildJob implements Task, Cancelable {
-  readonly #id: number;
+  readonly id: number;
   readonly #watchdog: Watchdog;
   readonly #ending = new AbortController();
   readonly #questions = new Map<number, (outcome: Outcome) => void>();
@@ -24,12 +24,12 @@ class ChildJob implements Task, Cancelable {
   #isCanceled = false;
 
   constructor(id: number, watchdog: Watchdog) {
-    this.#id = id;
+    this.id = id;
     this.#watchdog = watchdog;
   }
 
   get isCanceled(): boolean {
-    this.#isCanceled ||= this.#watchdog.isCanceled(this.#id);
+    this.#isCanceled ||= this.#watchdog.isCanceled(this.id);
     return this.#isCanceled;
   }
 
@@ -44,12 +44,12 @@ class ChildJob implements Task, Cancelable {
       this.#questions.set(id, (outcome) =>
         'value' in outcome ? resolve(outcome.value as T) : reject(errorOf(outcome)),
       );
-      send({ kind: 'question', job: this.#id, id, question });
+      send({ kind: 'question', job: this.id, id, question });
     });
   }
 
   onWorking(): void {
-    send({ kind: 'working', job: this.#id });
+    send({ kind: 'working', job: this.id });
   }
 
   answer(id: number, outcome: Outcome): void {
@@ -81,7 +81,12 @@ function serve(bytesMax: number): void {
   // version of Node.js that does not know it.
   setFlagsFromString('--wasm-lazy-validation');
   optimizeOnlyHotCode();
-  const engine = new Engine({ bytesMax, onLife: watchdog.showLife, isShared: () => jobs.size > 1 });
+  const engine = new Engine({
+    bytesMax,
+    onLife: watchdog.showLife,
+    onHold: (job) => watchdog.hold(job?.id ?? 0),
+    isShared: () => jobs.size > 1,
+  });
   const receive = async (message: ToChild): Promise<void> => {
     if (message.kind === 'begin') return engine.started.then(() => send({ kind: 'ready' }));
     const { job: id } = message;

@@ -34,6 +34,8 @@ const newColumns = 'public."new columns"';
 const firstOid = 1_000_000_000;
 /** The most OIDs that one `Step` takes, for tables, types, indexes and constraints. */
 const oidsOfStep = 16;
+/** PGlite takes about this long to make a table with its columns. */
+const standInMs = 15;
 
 /** Statements that make a table or its columns. They give the same OIDs when they run again in a new PGlite. */
 interface Step {
@@ -77,6 +79,7 @@ export class Catalogue {
         for (const step of columns ? [creation, columns] : [creation]) postgres.define(step.text, step.firstOid);
       }
     };
+    postgres.restoreMs = () => this.#tables.size * standInMs;
   }
 
   /** Returns whether the relation belongs to PostgreSQL's system catalogue. */
@@ -174,9 +177,9 @@ export class Catalogue {
   }
 
   /** Runs a statement that names none of our tables. */
-  answer(statement: Statement): Answer {
+  async answer(statement: Statement): Promise<Answer> {
     try {
-      return this.#postgres.answer(statement);
+      return await this.#postgres.answer(statement);
     } catch (error) {
       if (!(error instanceof SqlError)) throw error;
       const { state, message } = error.fault;

@@ -31,16 +31,18 @@ export function readCache(file: string): Buffer | undefined {
   return archive.length > 0 && checksumOf(archive).equals(bytes.subarray(-checksumBytes)) ? archive : undefined;
 }
 
-/** Writes the cache, or does nothing if the folder is not writable. Several processes may write at once. */
-export async function writeCache(file: string, dump: () => Buffer): Promise<void> {
+/** Writes the cache, or returns false if the folder is not writable. Several processes may write at once. */
+export async function writeCache(file: string, dump: () => Buffer): Promise<boolean> {
   const part = `${file}.${randomUUID()}`;
   try {
     await mkdir(dirname(file), { recursive: true });
     const archive = dump();
     await writeFile(part, [archive, checksumOf(archive)]);
     await rename(part, file);
+    return true;
   } catch {
     await rm(part, { force: true }).catch(() => {});
+    return false;
   }
 }
 

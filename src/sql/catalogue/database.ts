@@ -99,8 +99,11 @@ class BarePGlite extends PGlite {
   override async _initArrayTypes(): Promise<void> {}
 }
 
-/** Starts PGlite with a prepared database, which comes from the cache if that has it. */
-export async function openDatabase(): Promise<PGlite> {
+/**
+ * Starts PGlite with a prepared database, which comes from the cache if that has it. `isCached` tells whether
+ * the next start will find it there.
+ */
+export async function openDatabase(): Promise<{ database: PGlite; isCached: boolean }> {
   const file = cacheFile(JSON.stringify([initDbStartParams, setUp]));
   const kept = readCache(file);
   const startParams = [...PGlite.defaultStartParams, ...serverSettings.flatMap((setting) => ['-c', setting])];
@@ -110,10 +113,8 @@ export async function openDatabase(): Promise<PGlite> {
     ...(kept && { fs: new ArchivedFiles(kept), database: databaseName }),
   });
   await database.waitReady;
-  if (kept === undefined) {
-    await database.exec(setUp);
-    await database.exec('checkpoint');
-    await writeCache(file, () => archiveOf(database));
-  }
-  return database;
+  if (kept !== undefined) return { database, isCached: true };
+  await database.exec(setUp);
+  await database.exec('checkpoint');
+  return { database, isCached: await writeCache(file, () => archiveOf(database)) };
 }

@@ -1,120 +1,118 @@
-import { once } from 'node:events';
-import { createRequire } from 'node:module';
-import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
-import { packageFile } from '../../runtime/package-file.ts';
-import { runningJob } from '../cancellation.ts';
-import { cancelName, type Request, type Result, type ThreadData } from './pglite-messages.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Cancelable, runningJob } from '../cancellation.ts';
+import { type Exchange, PGliteInstance } from './pglite-instance.ts';
+import { type Result, reserveBytes } from './pglite-messages.ts';
 
 export interface LinkOptions {
   /** The limit for the resident memory of the whole process. */
   readonly bytesMax: number;
   /** Is called for each request, and often while this thread waits for one that can be canceled. */
   readonly onLife?: () => void;
+  /** Is called when this thread begins to block for the job. */
+  readonly onHold?: (job: Cancelable | undefined) => void;
   /** Returns whether the process has more than one job. */
   readonly isShared?: () => boolean;
 }
 
-interface Thread {
-  readonly worker: Worker;
-  readonly port: MessagePort;
-  readonly replies: Int32Array;
-}
-
 const lookEveryMs = 10;
-/** The thread is replaced if PostgreSQL has not given up a canceled statement after this long. */
-const stopsWithinMs = 500;
-/** Node.js gives its main thread about this much. PostgreSQL's own limit of depth does not see V8's stack. */
-const stackSizeMb = 1.25;
+/** An instance takes about this much time and memory to start from the cache. */
+const startMs = 500;
+const instanceBytes = 160 * 1024 * 1024;
 
-/** Runs PGlite in a thread, and blocks the calling thread until each reply has come. */
+/**
+ * Sends requests to the current instance of PGlite. An instance is replaced if it fails, or if it is busy with a long
+ * statement. It then ends with that statement.
+ */
 export class PGliteLink {
   /** Resolves when the first instance is ready. Later ones start while requests wait for them. */
-  readonly started: Promise<unknown>;
-  /** Counts how often the thread has been replaced. */
+  readonly started: Promise<void>;
+  /** Counts how often the instance has been replaced. */
   instance = 0;
   readonly #options: LinkOptions;
-  #thread: Thread;
-  #lastId = 0;
+  #current: PGliteInstance;
+  /** Without the cache, a start takes most of the process's memory. */
+  #isCached = false;
 
   constructor(options: LinkOptions) {
     this.#options = options;
-    this.#thread = this.#start();
-    this.started = once(this.#thread.worker, 'message');
+    this.#current = new PGliteInstance(options.bytesMax);
+    this.started = this.#current.started().then((isCached) => {
+      this.#isCached = isCached;
+    });
   }
 
   /**
-   * Sends messages to PostgreSQL, and returns its reply. With `isCancelable`, it gives up once the running job is
-   * canceled. If there is no reply, the thread has been replaced, which also frees the memory of a large one.
+   * Blocks until the current instance can take a request. Call it before every series of requests. A statement that has
+   * run for longer than a new instance would take to start and to be restored keeps the old one for itself.
+   */
+  makeFree(restoreMs: number): void {
+    const instance = this.#current;
+    if (!instance.isBusy) return;
+    const exchange = instance.exchange!;
+    const mayReplace = (): boolean =>
+      ageMsOf(exchange) >= startMs + restoreMs && this.#isCached && this.#freeBytes() >= instanceBytes + reserveBytes;
+    this.#options.onHold?.(exchange.job);
+    do this.#look(instance, lookEveryMs);
+    while (exchange.result === undefined && !mayReplace());
+    if (exchange.result === undefined) this.replace();
+  }
+
+  /**
+   * Sends messages to PostgreSQL, and blocks until its reply has come. With `isCancelable`, it gives up once the running
+   * job is canceled. If there is no reply, the instance has been replaced, which also frees the memory of a large one.
    */
   exchange(messages: readonly Uint8Array[], how: { isCancelable: boolean; firstOid: number | undefined }): Result {
-    // A small Buffer lies in a pool, and all of that would be copied.
-    const joined = new Uint8Array(Buffer.concat(messages));
-    const isShared = this.#options.isShared?.() ?? false;
-    const request: Request = { id: ++this.#lastId, messages: joined, firstOid: how.firstOid, isShared };
-    this.#thread.port.postMessage(request, [joined.buffer]);
-    const result = this.#resultOf(request.id, how.isCancelable);
-    this.#options.onLife?.();
-    if (typeof result === 'string') this.replace();
-    return result;
+    const instance = this.#current;
+    const exchange = this.#send(messages, how.isCancelable, how.firstOid);
+    while (exchange.result === undefined) this.#look(instance, lookEveryMs);
+    return exchange.result;
+  }
+
+  /** Works like `exchange` for a request that can be canceled, but blocks only briefly. */
+  async exchangeLater(messages: readonly Uint8Array[]): Promise<Result> {
+    const instance = this.#current;
+    const exchange = this.#send(messages, true);
+    this.#look(instance, lookEveryMs);
+    while (exchange.result === undefined) {
+      await sleep(ageMsOf(exchange) < startMs ? 1 : lookEveryMs);
+      if (exchange.result === undefined) this.#look(instance, 0);
+      // DuckDB's limit leaves no room for a second instance, so that gives way before the process would be killed.
+      if (instance !== this.#current && this.#freeBytes() < reserveBytes / 2) exchange.result ??= 'no memory';
+    }
+    if (instance !== this.#current && !instance.isBusy) void instance.stop();
+    return exchange.result;
   }
 
   replace(): void {
-    void this.stop();
+    if (!this.#current.isBusy) void this.#current.stop();
     this.instance += 1;
-    this.#thread = this.#start();
+    this.#current = new PGliteInstance(this.#options.bytesMax);
   }
 
-  async stop(): Promise<void> {
-    this.#thread.port.close();
-    await this.#thread.worker.terminate();
+  stop(): Promise<void> {
+    return this.#current.stop();
   }
 
-  #start(): Thread {
-    const { port1, port2 } = new MessageChannel();
-    const replies = new Int32Array(new SharedArrayBuffer(4));
-    const workerData: ThreadData = { port: port2, replies, bytesMax: this.#options.bytesMax };
-    const worker = new Worker(packageFile('dist/sql/catalogue/pglite-thread.js'), {
-      workerData,
-      transferList: [port2],
-      execArgv: [],
-      resourceLimits: { stackSizeMb, maxYoungGenerationSizeMb: 4 },
-    });
-    // A thread that fails says so by its last reply.
-    worker.on('error', () => {});
-    return { worker, port: port1, replies };
+  #send(messages: readonly Uint8Array[], isCancelable: boolean, firstOid?: number): Exchange {
+    const job = runningJob.getStore();
+    this.#options.onHold?.(job);
+    this.#current.isShared = this.#options.isShared?.() ?? false;
+    return this.#current.send(messages, isCancelable ? job : undefined, firstOid);
   }
 
-  #resultOf(id: number, isCancelable: boolean): Result {
-    const { port, replies } = this.#thread;
-    const job = isCancelable ? runningJob.getStore() : undefined;
-    let giveUpAtMs: number | undefined;
-    for (;;) {
-      const seen = Atomics.load(replies, 0);
-      const received = receiveMessageOnPort(port);
-      if (received !== undefined) return received.message as Result;
-      if (Atomics.wait(replies, 0, seen, lookEveryMs) !== 'timed-out' || !isCancelable) continue;
-      this.#options.onLife?.();
-      if (!job?.isCanceled) continue;
-      giveUpAtMs ??= performance.now() + stopsWithinMs;
-      if (performance.now() >= giveUpAtMs) return 'lost';
-      evaluateInThreads(`globalThis.${cancelName}?.(${id})`);
-    }
+  #look(instance: PGliteInstance, waitMs: number): void {
+    instance.isShared = this.#options.isShared?.() ?? false;
+    instance.look(waitMs);
+    const { job, result } = instance.exchange!;
+    if (job !== undefined || result !== undefined) this.#options.onLife?.();
+    if (typeof result === 'string' && instance === this.#current) this.replace();
+  }
+
+  #freeBytes(): number {
+    return this.#options.bytesMax - process.memoryUsage.rss();
   }
 }
 
-/**
- * Has all other threads evaluate an expression in the middle of whatever they are doing, because WebAssembly has no
- * signals. It uses V8's inspector, and opens no port. It does nothing if Node.js was built without the inspector.
- */
-function evaluateInThreads(expression: string): void {
-  if (!process.features.inspector) return;
-  const { Session } = createRequire(import.meta.url)('node:inspector') as typeof import('node:inspector');
-  const session = new Session();
-  session.connect();
-  session.on('NodeWorker.attachedToWorker', ({ params: { sessionId } }) => {
-    const message = JSON.stringify({ id: 1, method: 'Runtime.evaluate', params: { expression } });
-    session.post('NodeWorker.sendMessageToWorker', { sessionId, message });
-  });
-  session.post('NodeWorker.enable', { waitForDebuggerOnStart: false });
-  session.disconnect();
+function ageMsOf({ sentAtMs }: Exchange): number {
+  return performance.now() - sentAtMs;
 }

@@ -2,7 +2,14 @@
 // process goes on.
 import { parentPort, workerData } from 'node:worker_threads';
 import { openDatabase } from './database.ts';
-import { cancelName, type Request, type Result, replyBytesMax, type ThreadData } from './pglite-messages.ts';
+import {
+  cancelName,
+  type Request,
+  type Result,
+  replyBytesMax,
+  reserveBytes,
+  type ThreadData,
+} from './pglite-messages.ts';
 
 /** PGlite's memory, and the addresses of some of PostgreSQL's variables in it. */
 interface Variables {
@@ -16,9 +23,7 @@ interface Variables {
 declare const WebAssembly: { readonly Memory: { readonly prototype: { grow(pages: number): number } } };
 
 const pageBytes = 65_536;
-/** While the process has other jobs, PGlite leaves this much memory free for its temporary files and its reply. */
-const reserveBytes = 96 * 1024 * 1024;
-const { port, replies, bytesMax } = workerData as ThreadData;
+const { port, replies, isShared, bytesMax } = workerData as ThreadData;
 
 function reply(result: Result): void {
   port.postMessage(result, typeof result === 'string' ? [] : [result]);
@@ -28,10 +33,9 @@ function reply(result: Result): void {
 
 process.on('exit', () => reply('lost'));
 
-const database = await openDatabase();
+const { database, isCached } = await openDatabase();
 const variables = database.Module as unknown as Variables;
 let runningId = -1;
-let keptFreeBytes = 0;
 let isLost = false;
 
 // PGlite ignores a crash, such as a stack overflow in V8, and continues with the next message. So we wrap its main
@@ -50,6 +54,7 @@ database.Module._PostgresMainLoopOnce = () => {
 // When its memory cannot grow, PostgreSQL fails the statement. Otherwise the watchdog would kill the whole process.
 const { grow } = WebAssembly.Memory.prototype;
 WebAssembly.Memory.prototype.grow = function (pages: number): number {
+  const keptFreeBytes = Atomics.load(isShared, 0) * reserveBytes;
   const neededBytes = process.memoryUsage.rss() + pages * pageBytes + keptFreeBytes;
   if (neededBytes > bytesMax) throw new RangeError('The process has no room.');
   return grow.call(this, pages);
@@ -75,8 +80,7 @@ function swapNextOid(oid: number): number {
   return before;
 }
 
-async function resultOf({ id, messages, firstOid, isShared }: Request): Promise<Result> {
-  keptFreeBytes = isShared ? reserveBytes : 0;
+async function resultOf({ id, messages, firstOid }: Request): Promise<Result> {
   const ownOid = firstOid === undefined ? undefined : swapNextOid(firstOid);
   const pieces: Uint8Array[] = [];
   let bytes = 0;
@@ -106,4 +110,4 @@ async function resultOf({ id, messages, firstOid, isShared }: Request): Promise<
 }
 
 port.on('message', (request: Request) => void resultOf(request).then(reply));
-parentPort!.postMessage('started');
+parentPort!.postMessage(isCached);

@@ -7,7 +7,7 @@ import { ownSettingsName } from '../settings.ts';
 import { outOfMemoryInPostgres, SqlError } from '../sql-error.ts';
 import type { Cell, Description, ResultColumn, SettingChange, Settings, Statement } from '../statement.ts';
 import { type LinkOptions, PGliteLink } from './pglite-link.ts';
-import { replyBytesMax } from './pglite-messages.ts';
+import { type Result, replyBytesMax } from './pglite-messages.ts';
 
 export interface Analysis extends Description {
   /** The statement's parse tree as PostgreSQL prints it, with all names and types resolved. */
@@ -34,12 +34,14 @@ const rowsMax = 100_000;
 const outOfMemoryState = '53200';
 
 /**
- * PostgreSQL inside this process, with empty tables. All calls are synchronous, so statements that run at the same time
- * cannot disturb each other, and DuckDB can call a function here for each chunk of rows.
+ * PostgreSQL inside this process, with empty tables. All calls but `answer` are synchronous, so statements that run at
+ * the same time cannot disturb each other, and DuckDB can call a function here for each chunk of rows.
  */
 export class Postgres {
   /** Is called before the first use of each later instance of PGlite, to make again what `define` has made. */
   restore: () => void = () => {};
+  /** Estimates how long `restore` takes. */
+  restoreMs: () => number = () => 0;
   readonly #link: PGliteLink;
   readonly #bytesMax: number;
   #restoredInstance = 0;
@@ -90,12 +92,19 @@ export class Postgres {
 
   /**
    * Runs a client's statement under the read-only database role `reader`, and returns its columns and rows. The result
-   * is limited in size. Throws a `SqlError`.
+   * is limited in size. The statement sees the tables as they are at the call. Rejects with a `SqlError`.
    */
-  answer({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Answer {
+  async answer({ text, parameterTypes = [], parameters = [], binary = [], settings }: Statement): Promise<Answer> {
     this.#use('reader', settings);
     const rest = [serialize.describe({ type: 'P' }), serialize.execute({ rows: rowsMax + 1 })];
-    return this.#cancelable(() => this.#run(text, parameterTypes, parameters, binary, rest));
+    const { instance } = this;
+    throwIfCanceled();
+    try {
+      const result = await this.#link.exchangeLater(runMessages(text, parameterTypes, parameters, binary, rest));
+      return this.#replyOf(result, binary, instance);
+    } finally {
+      throwIfCanceled();
+    }
   }
 
   /** Checks a statement, and returns the types of its parameters and columns. Throws a `SqlError`. */
@@ -147,6 +156,7 @@ export class Postgres {
   }
 
   #use(role: string, settings: Settings = {}): void {
+    this.#link.makeFree(this.restoreMs());
     if (this.#restoredInstance !== this.instance) {
       this.#restoredInstance = this.instance;
       this.#state = '';
@@ -165,27 +175,17 @@ export class Postgres {
     this.#state = state;
   }
 
-  #run(
-    text: string,
-    types: readonly number[],
-    values: readonly Cell[],
-    binary: readonly boolean[],
-    rest: readonly Uint8Array[] = [serialize.execute({})],
-  ): Reply {
-    // The protocol library can only request one format, text or binary, for all columns. To choose per column, we
-    // replace the end of its Bind message.
-    const bound = serialize.bind({ values: values as (string | Uint8Array | null)[] });
-    const forms = Buffer.alloc(2 + 2 * binary.length);
-    forms.writeUInt16BE(binary.length);
-    for (const [index, isBinary] of binary.entries()) forms[3 + 2 * index] = Number(isBinary);
-    const bind = Buffer.concat([bound.subarray(0, -2), forms]);
-    bind.writeInt32BE(bind.length - 1, 1);
-    const parse = serialize.parse({ text, types: [...types] });
-    return this.#send(binary, [parse, bind, ...rest, serialize.sync()]);
+  #run(text: string, types: readonly number[], values: readonly Cell[], binary: readonly boolean[]): Reply {
+    return this.#send(binary, runMessages(text, types, values, binary, [serialize.execute({})]));
   }
 
   #send(binary: readonly boolean[], messages: readonly Uint8Array[], firstOid?: number): Reply {
-    const result = this.#link.exchange(messages, { isCancelable: this.#isCancelable, firstOid });
+    return this.#replyOf(this.#link.exchange(messages, { isCancelable: this.#isCancelable, firstOid }), binary);
+  }
+
+  /** Parses the reply that `instance` has given, and throws the error in it. */
+  #replyOf(result: Result, binary: readonly boolean[], instance = this.instance): Reply {
+    if (result === 'no memory') throw outOfMemoryInPostgres(this.#bytesMax);
     if (result === 'lost') throw broken();
     if (result === 'too large') throw tooLarge();
     const bytes = Buffer.from(result);
@@ -207,7 +207,7 @@ export class Postgres {
         const { C, M, D, H, P } = fieldsOf(body);
         if (C === outOfMemoryState && this.#bytesMax < Number.POSITIVE_INFINITY) {
           // WebAssembly never gives memory back, so only a new instance leaves room for other statements.
-          this.#link.replace();
+          if (instance === this.instance) this.#link.replace();
           throw outOfMemoryInPostgres(this.#bytesMax);
         }
         throw new SqlError({ state: C!, message: M!, detail: D, hint: H, position: P ? Number(P) : undefined });
@@ -224,6 +224,25 @@ export class Postgres {
 export function settingsFor({ settings, ownSettings }: Statement, words: ReadonlySet<string>): Settings | undefined {
   const needsOwn = ownSettings !== undefined && (words.has('set_config') || words.has('current_setting'));
   return needsOwn ? { ...settings, [ownSettingsName]: JSON.stringify(ownSettings) } : settings;
+}
+
+function runMessages(
+  text: string,
+  types: readonly number[],
+  values: readonly Cell[],
+  binary: readonly boolean[],
+  rest: readonly Uint8Array[],
+): Uint8Array[] {
+  // The protocol library can only request one format, text or binary, for all columns. To choose per column, we
+  // replace the end of its Bind message.
+  const bound = serialize.bind({ values: values as (string | Uint8Array | null)[] });
+  const forms = Buffer.alloc(2 + 2 * binary.length);
+  forms.writeUInt16BE(binary.length);
+  for (const [index, isBinary] of binary.entries()) forms[3 + 2 * index] = Number(isBinary);
+  const bind = Buffer.concat([bound.subarray(0, -2), forms]);
+  bind.writeInt32BE(bind.length - 1, 1);
+  const parse = serialize.parse({ text, types: [...types] });
+  return [parse, bind, ...rest, serialize.sync()];
 }
 
 function broken(): SqlError {

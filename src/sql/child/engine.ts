@@ -131,7 +131,7 @@ export class Engine {
     const outline = outlineOf(route);
     if (outline === 'constant') {
       if (statement.parameterTypes?.length) return { plan: { kind: 'refusal', why: 'A parameter is not used.' } };
-      return { plan: (await this.#parts).planner.constant(statement) };
+      return { plan: await (await this.#parts).planner.constant(statement) };
     }
     if (outline.kind === 'refusal' || facts === undefined) return { plan: outline };
     const select = (shape: TableShape, { catalogue, planner }: Parts) => {
@@ -304,8 +304,8 @@ export class Engine {
     task: Task,
   ): Promise<Replies['run']> {
     // Do not run the statement before this process has sent `ready` to the node, because the node starts the
-    // statement's timer only after that message. PGlite blocks the process, so a statement that began sooner would hold
-    // up the message, and run without a time limit.
+    // statement's timer only after that message. A statement that began sooner could hold up the message, and
+    // run without a time limit.
     await this.started;
     const { catalogue } = await this.#parts;
     const needs = catalogue.needsOf(route);
@@ -318,10 +318,10 @@ export class Engine {
       : undefined;
     task.signal.throwIfAborted();
     task.onWorking();
-    // Nothing is awaited from here to the answer, because another statement could define other columns meanwhile.
+    // Nothing is awaited from here until PGlite has the statement, because another one could define other columns.
     for (const shape of shapes) catalogue.define(shape);
     if (estimates !== undefined) catalogue.estimate(estimates);
-    const { columns, rows, changes } = catalogue.answer(statement);
+    const { columns, rows, changes } = await catalogue.answer(statement);
     const chunks = [dataRows(rows, [], [])];
     const batches = new Batches(async () => chunks.pop());
     const next = async (): Promise<Batch> => {

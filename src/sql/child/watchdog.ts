@@ -7,15 +7,26 @@ export interface Watchdog {
   isCanceled(job: number): boolean;
   /** Tells the node that the main thread is not stuck, although its event loop is not turning. */
   showLife(): void;
+  /** Notes that the main thread works only for this job, until its synchronous work ends. No job has the id 0. */
+  hold(job: number): void;
 }
 
 const lookEveryMs = 20;
 const showLifeEveryMs = 100;
+/** The node hears of a hold that has lasted for this many looks. */
+const looksOfHold = 5;
 /** The size of the table of canceled jobs. If one id overwrites another, the node's next reminder restores it. */
 const places = 256;
 
 const program = `
-  const { bytesMax, parentId, canceled, signs } = require('node:worker_threads').workerData;
+  const { bytesMax, parentId, canceled, signs, holder } = require('node:worker_threads').workerData;
+  let [seen, looks, told] = [0, 0, 0];
+  setInterval(() => {
+    const job = Number(Atomics.load(holder, 0));
+    [seen, looks] = [job, job === seen ? looks + 1 : 0];
+    const held = looks >= ${looksOfHold} ? job : 0;
+    if (held !== told) require('node:fs').writeSync(1, (told = held) + '\\n');
+  }, ${lookEveryMs});
   setInterval(() => {
     const isOrphan = process.ppid !== parentId;
     if (!isOrphan && process.memoryUsage.rss() <= bytesMax) return;
@@ -28,7 +39,7 @@ const program = `
   const input = new (require('node:net').Socket)({ fd: 0, readable: true, writable: false });
   require('node:readline').createInterface({ input }).on('line', (job) => {
     Atomics.store(canceled, job % ${places}, Number(job));
-    if (Atomics.exchange(signs, 0, 0) !== 0) require('node:fs').writeSync(1, '.');
+    if (Atomics.exchange(signs, 0, 0) !== 0) require('node:fs').writeSync(1, '.\\n');
   });`;
 
 /**
@@ -36,16 +47,22 @@ const program = `
  * check needs its own thread, because statements block the main thread.
  *
  * The thread also reads the ids of canceled jobs from standard input, one on each line. It answers a line with a dot on
- * standard output if the main thread has shown life since the line before.
+ * standard output if the main thread has shown life since the line before. Any other line there has the id of the job
+ * that has begun to hold the main thread, or 0 when that is over.
  */
 export function startWatchdog(bytesMax: number): Watchdog {
   const canceled = new Int32Array(new SharedArrayBuffer(4 * places));
   const signs = new Int32Array(new SharedArrayBuffer(4));
-  new Worker(program, { eval: true, workerData: { bytesMax, parentId: process.ppid, canceled, signs } }).unref();
+  const holder = new BigInt64Array(new SharedArrayBuffer(8));
+  const workerData = { bytesMax, parentId: process.ppid, canceled, signs, holder };
+  new Worker(program, { eval: true, workerData }).unref();
   // Ask Linux to kill this process rather than the node when memory runs out. Kubernetes may kill the whole container
   // regardless. Other systems lack the file, so errors are ignored.
   writeFile('/proc/self/oom_score_adj', '1000').catch(() => {});
   const showLife = (): void => void Atomics.store(signs, 0, 1);
   setInterval(showLife, showLifeEveryMs).unref();
-  return { isCanceled: (job) => Atomics.load(canceled, job % places) === (job | 0), showLife };
+  const hold = (job: number): void => {
+    if (Atomics.exchange(holder, 0, BigInt(job)) === 0n) queueMicrotask(() => Atomics.store(holder, 0, 0n));
+  };
+  return { isCanceled: (job) => Atomics.load(canceled, job % places) === (job | 0), showLife, hold };
 }

@@ -50,8 +50,8 @@ export class Planner {
   }
 
   /** The statement must select nothing but literals. */
-  constant({ text, settings }: Statement): Constant {
-    const { columns, rows } = this.#catalogue.answer({ text, settings });
+  async constant({ text, settings }: Statement): Promise<Constant> {
+    const { columns, rows } = await this.#catalogue.answer({ text, settings });
     const description = { parameterTypes: [], columns: this.#catalogue.named(columns) };
     return { kind: 'constant', description, row: rows[0] as (string | null)[] };
   }

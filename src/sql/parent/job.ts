@@ -19,7 +19,7 @@ import { LogAnswers, type OnLogProgress } from '../log/answers.ts';
 import type { LogClient } from '../log/coverage.ts';
 import type { Notice } from '../notice.ts';
 import { SqlError } from '../sql-error.ts';
-import type { JobEvents, SqlProcess } from './process.ts';
+import type { Holder, JobEvents, SqlProcess } from './process.ts';
 
 /** A client that sends SQL statements. Each method uses the rights that the client has at the time of the call. */
 export interface SqlClient extends LogClient {
@@ -116,6 +116,7 @@ export class Job implements JobEvents {
   #topics: Promise<string[]> | undefined;
   #isRunning = false;
   #isCopying = false;
+  #heldBy: Holder;
   #usedMs = 0;
   #readAtMs: number;
   #stopTimer: () => void = () => {};
@@ -196,6 +197,12 @@ export class Job implements JobEvents {
 
   onWorking(): void {
     this.#isCopying = false;
+    this.#setTimer();
+  }
+
+  onHold(by: Holder): void {
+    if (by === this.#heldBy) return;
+    this.#heldBy = by;
     this.#setTimer();
   }
 
@@ -282,18 +289,20 @@ export class Job implements JobEvents {
   };
 
   /**
-   * Restarts the job's timer. While the SQL process works on a call, the timer enforces the rest of `timeoutMs`.
-   * Between calls, it enforces `idleMs`. No timer runs while a call is queued or is copying tables.
+   * Restarts the job's timer. While the SQL process works for the job, the timer enforces the rest of `timeoutMs`.
+   * Between calls, it enforces `idleMs`. No timer runs while a call is queued, is copying tables, or waits for another
+   * job that holds the process.
    */
   #setTimer(): void {
     const { timeoutMs, idleMs, clock } = this.#options;
     this.#stopTimer();
     this.#stopTimer = () => {};
     if (this.#ending.signal.aborted) return;
-    if (this.#pending === undefined) {
+    const isHolder = this.#heldBy === 'this job';
+    if (this.#pending === undefined && !isHolder) {
       const check = (): void => (this.unreadMs < idleMs ? this.#setTimer() : this.onEnd(unread(idleMs)));
       this.#stopTimer = clock.after(Math.max(0, idleMs - this.unreadMs), check);
-    } else if (this.#isRunning && !this.#isCopying) {
+    } else if (isHolder || (this.#isRunning && !this.#isCopying && this.#heldBy === undefined)) {
       const sinceMs = clock.monotonicMs();
       const cancel = clock.after(Math.max(0, timeoutMs - this.#usedMs), () => this.onEnd(tooSlow(timeoutMs)));
       this.#stopTimer = () => {

@@ -10,6 +10,9 @@ import type { ChildEvent, ChildOrder, Spawn } from './spawn.ts';
 
 export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 
+/** The job for which the process works alone, because it waits for PGlite. It is undefined if all jobs are served. */
+export type Holder = 'this job' | 'another job' | undefined;
+
 /** A job as a `SqlProcess` sees it, with the callbacks by which the process reports events. */
 export interface JobEvents {
   /** Whether the job keeps the pinned tables of a transaction. Otherwise it is a statement. */
@@ -23,6 +26,7 @@ export interface JobEvents {
   onRunning(): void;
   /** The call has finished copying tables, so its time limit applies again. */
   onWorking(): void;
+  onHold(by: Holder): void;
   onReply(outcome: Outcome): void;
   onQuestion(question: Question): Promise<unknown>;
   onEnd(error: Error): void;
@@ -90,6 +94,8 @@ export class SqlProcess {
    */
   readonly #sent = new Map<number, SentCall>();
   #lastJob = 0;
+  /** The job that keeps the child from working for others, or 0. */
+  #holder = 0;
   /** Counts the child's messages, and its watchdog's reports that it is not stuck. */
   #signsOfLife = 0;
   #errorOutput = '';
@@ -180,6 +186,7 @@ export class SqlProcess {
       this.#waiting.delete(job);
       this.#sent.set(job, { takesTurn, strayMs: 0 });
       this.#send({ kind: 'call', job, call });
+      this.#tellHolder(job);
       if (this.#isReady) this.#jobs.get(job)!.onRunning();
     }
   }
@@ -191,11 +198,21 @@ export class SqlProcess {
 
   #note(event: ChildEvent): void {
     if (event.kind === 'life') this.#signsOfLife += 1;
+    else if (event.kind === 'held') this.#setHolder(event.job);
     else if (event.kind === 'errorOutput') this.#errorOutput = (this.#errorOutput + event.text).slice(-keptErrorChars);
     else {
       this.#crashed(event.cause);
       this.#closed.resolve();
     }
+  }
+
+  #setHolder(holder: number): void {
+    this.#holder = holder;
+    for (const job of this.#jobs.keys()) this.#tellHolder(job);
+  }
+
+  #tellHolder(job: number): void {
+    this.#jobs.get(job)!.onHold(this.#holder === 0 ? undefined : this.#holder === job ? 'this job' : 'another job');
   }
 
   #receive(message: ToNode): void {
@@ -243,7 +260,8 @@ export class SqlProcess {
     const signsBefore = this.#signsOfLife;
     this.#give({ kind: 'cancel', job });
     sent.cancelKill = this.#options.clock.after(remindEveryMs, () => {
-      sent.strayMs += remindEveryMs;
+      // A call cannot stop while an open job holds the child.
+      if (!this.#jobs.has(this.#holder)) sent.strayMs += remindEveryMs;
       const strays = [...this.#sent.values()].filter(({ takesTurn, strayMs }) => takesTurn && strayMs > 0).length;
       const stuckMs = this.#signsOfLife === signsBefore ? silentMs + remindEveryMs : 0;
       const isDue = this.#jobs.size === 0 && (sent.strayMs >= graceMs || strays >= straysMax);

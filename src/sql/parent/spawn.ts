@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { packageFile } from '../../runtime/package-file.ts';
 import { channelFd } from '../channel.ts';
@@ -15,6 +16,8 @@ export interface ChildSettings {
 export type ChildEvent =
   /** The watchdog has seen that the child is not stuck. */
   | { readonly kind: 'life' }
+  /** The child has begun to work only for this job, or with 0, serves all jobs again. */
+  | { readonly kind: 'held'; readonly job: number }
   | { readonly kind: 'errorOutput'; readonly text: string }
   | { readonly kind: 'ended'; readonly cause: string };
 
@@ -53,7 +56,11 @@ export const spawnChild: Spawn = ({ bytesMax, threads, nodeId }, { onChannel, on
   });
   // Writing fails only if the child has ended, which the event "close" reports.
   child.stdin?.on('error', () => {});
-  child.stdout?.on('data', () => onEvent({ kind: 'life' }));
+  if (child.stdout) {
+    createInterface({ input: child.stdout }).on('line', (line) =>
+      onEvent(/^\d+$/.test(line) ? { kind: 'held', job: Number(line) } : { kind: 'life' }),
+    );
+  }
   child.stderr?.setEncoding('utf8').on('data', (text: string) => onEvent({ kind: 'errorOutput', text }));
   child.on('error', ({ message }) => onEvent({ kind: 'ended', cause: message }));
   child.on('close', (code, signal) => onEvent({ kind: 'ended', cause: signal ?? `exit code ${code}` }));

@@ -252,6 +252,8 @@ describe('the guards of SQL', function () {
     expect(await failure(result.next())).to.match(/^40001 .*other rights/);
   });
 
+  const uncheckedForRow =
+    "select btrim(repeat('a', 400000)::bytea, (repeat('b', 400000) || _key || 'a')::bytea) from t where n + 1 = 1";
   const factorials = (of: (n: number) => string): string =>
     Array.from({ length: 1_000 }, (_, n) => `length(factorial(${of(n)})::text)`).join(' + ');
   for (const [where, text] of [
@@ -260,10 +262,7 @@ describe('the guards of SQL', function () {
     ['while it is planned as a look-up', `select n from t where _key = (${factorials((n) => `${10_000 + n}`)})::text`],
     ['while DuckDB has it compute rows', 'select sum(length(factorial(10000 + n::int)::text)) from t'],
     ['inside a function that never checks', "select translate(repeat('a', 300000), repeat('b', 300000), '')"],
-    [
-      'inside such a function for DuckDB',
-      "select max(length(translate(repeat('a', 900000), repeat('b', 900000) || _key, to_char(n, '9')))) from t",
-    ],
+    ['inside such a function for DuckDB', uncheckedForRow],
   ] as const) {
     it(`stop a canceled statement in PGlite ${where}, and spare the others`, async () => {
       const bystander = await run(manyRows);
@@ -283,6 +282,49 @@ describe('the guards of SQL', function () {
         .to.have.length(2)
         .and.deep.equal(oids);
       expect(sqlProcessesOf(process.pid)).to.deep.equal(processes);
+    });
+  }
+
+  for (const [what, text] of [
+    ['checks for a cancellation', endlessInPostgres],
+    ['never checks', "select translate(repeat('a', 900000), repeat('b', 900000), '')"],
+  ] as const) {
+    it(`answer others while a statement without tables runs in PGlite and ${what}`, async () => {
+      const bystander = await run(manyRows);
+      await bystander.next();
+      const leaving = new AbortController();
+      const long = failure(sql.run(client, { text }, { signal: leaving.signal }));
+      await untilBusy();
+      expect(await rows('select sum(n) + length(factorial(6)::text) from t')).to.deep.equal([['499503']]);
+      expect(await rows("select count(*) from pg_class where relname = 't'")).to.deep.equal([['1']]);
+      expect(await failure(bystander.next())).to.equal('no failure');
+      bystander.close();
+      leaving.abort();
+      expect(await long).to.match(/^57014 .*user request/);
+    });
+  }
+
+  it('give a long statement without tables its result after others have got another PGlite', async () => {
+    const long = rows('select count(*) from (select generate_series(1, 20000000)) n');
+    await untilBusy();
+    expect(await rows('select sum(n) + length(factorial(7)::text) from t')).to.deep.equal([['499504']]);
+    expect(await long).to.deep.equal([['20000000']]);
+  });
+
+  for (const [what, text] of [
+    ['a constant', "select count(*) from t where _key = translate(repeat('a', 900000), repeat('b', 900000), '')"],
+    ['a row', uncheckedForRow],
+  ] as const) {
+    it(`count no time of others while PGlite computes ${what} for a statement on tables`, async () => {
+      const bystander = await run(manyRows);
+      await bystander.next();
+      const long = failure(run(text));
+      for (let i = 0; i < 3; i += 1) await untilBusy();
+      const others = Promise.all([failure(bystander.next()), rows('select sum(n + 2) from t')]);
+      await clock.pass(timeoutMs);
+      expect(await long).to.match(/^57014 .*BITACORA_SQL_TIMEOUT_MS/);
+      expect(await others).to.deep.equal(['no failure', [['501500']]]);
+      bystander.close();
     });
   }
 

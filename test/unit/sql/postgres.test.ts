@@ -15,24 +15,27 @@ describe("PGlite's thread", function () {
   after(() => postgres?.stop());
 
   /** Cancels the statement once it has used half a second of processor time, so that it has got past its start. */
-  function cancel(text: string): void {
+  async function cancel(text: string) {
     const before = process.cpuUsage();
     const job = {
+      id: 1,
       get isCanceled() {
         return process.cpuUsage(before).user > 500_000;
       },
     };
-    expect(() => runningJob.run(job, () => postgres.answer({ text }))).to.throw(Canceled);
+    expect(await runningJob.run(job, () => postgres.answer({ text })).catch((error) => error)).to.be.instanceOf(
+      Canceled,
+    );
   }
 
-  it('stays if PostgreSQL notices a cancellation', () => {
+  it('stays if PostgreSQL notices a cancellation', async () => {
     const { instance } = postgres;
-    cancel('select count(*) from (select generate_series(1, 1e15::bigint)) n');
+    await cancel('select count(*) from (select generate_series(1, 1e15::bigint)) n');
     expect(postgres.rows({ text: 'select 1' })).to.deep.equal([['1']]);
     expect(postgres.instance).to.equal(instance);
   });
 
-  it('is replaced if a function never checks, and the next one has the same role, settings, tables and OIDs', () => {
+  it('is replaced if a function never checks, and the next one has the same role, settings, tables and OIDs', async () => {
     const catalogue = new Catalogue(postgres);
     const shapes = ['a', 'b', 'c'].map((name) => ({ name, columns: [{ name: '_key', type: 'text' as const }] }));
     const text = `select relname, oid, reltype, relnatts, current_user, current_setting('timezone') from pg_class
@@ -42,7 +45,7 @@ describe("PGlite's thread", function () {
     catalogue.define({ name: 'a', columns: [...shapes[0]!.columns, { name: 'more', type: 'text' }] });
     const before = postgres.rows(statement);
     const { instance } = postgres;
-    cancel("select translate(repeat('a', 300000), repeat('b', 300000), '')");
+    await cancel("select translate(repeat('a', 300000), repeat('b', 300000), '')");
     expect(postgres.instance).to.equal(instance + 1);
     expect(postgres.rows(statement)).to.have.length(6).and.deep.equal(before);
   });
