@@ -1,5 +1,6 @@
 import { RecordRun } from '../../src/kafka/log.ts';
-import type { OnEnded } from '../../src/table/write/writes.ts';
+import type { OwnedWrite, Table } from '../../src/table/table.ts';
+import { allWritten, type OnEnded } from '../../src/table/write/outcomes.ts';
 
 type Outcome = Parameters<OnEnded>[0];
 
@@ -21,6 +22,10 @@ export function submitted<Writes extends { readonly length: number }>(
       if (left === 0) resolve(outcomes);
     });
   });
+}
+
+export function writtenTogether({ writes }: Table, group: readonly OwnedWrite[]) {
+  return allWritten(group.length, (onEnded) => writes.submit(group, 'applied', onEnded, true));
 }
 
 export function runOf(writes: readonly { readonly key: Buffer; readonly value: Buffer }[]): RecordRun {

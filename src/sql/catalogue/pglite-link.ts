@@ -58,8 +58,8 @@ export class PGliteLink {
   }
 
   /**
-   * Sends messages to PostgreSQL, and blocks until its reply has come. With `isCancelable`, it gives up once the running
-   * job is canceled. If there is no reply, the instance has been replaced, which also frees the memory of a large one.
+   * Sends messages to PostgreSQL, and blocks until its reply has come. With `isCancelable`, it gives up once the
+   * running job is canceled. If there is no reply, the instance has been replaced, which also frees its memory.
    */
   exchange(messages: readonly Uint8Array[], how: { isCancelable: boolean; firstOid: number | undefined }): Result {
     const instance = this.#current;

@@ -13,11 +13,11 @@ import type { Rights } from '../rights.ts';
 import { asAnswer } from '../slices.ts';
 import { type Executed, type Wait, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
+import { allWritten, failAll, type OnEnded, reportTo } from '../write/outcomes.ts';
 import { patchOperation } from '../write/patch.ts';
 import type { Reversion } from '../write/revert.ts';
 import { isFrom, type Revival, writtenSince } from '../write/revive.ts';
 import { checkHash, checkSchema, checkValueSize, outsidePrefixes } from '../write/write-checks.ts';
-import type { OnEnded } from '../write/writes.ts';
 import { checkWrittenKey } from '../write/written-key.ts';
 import { ApiGroup } from './api-group.ts';
 import { type EncodedWrite, encodeAll, expiryOf, type Write } from './encoding.ts';
@@ -85,12 +85,13 @@ export class WriteApi extends ApiGroup {
    * Sets or deletes rows. Each write has one outcome, and fails by itself, except that all fail if a value does not fit
    * the table's format. Deleting a missing row is a write like any other. Writes to one row keep their order. The
    * buffers must not change. Writes of bytes have started when the call returns, so later ones cannot overtake them.
+   *
+   * With `isAtomic`, all writes are made or none, and no reader sees only some of them. They fail with
+   * `partitions_differ` unless their keys belong to one partition. `beginsAtOnce` tells whether they have started.
    */
-  submit(writes: readonly Write[] | RecordRun, wait: Wait, onEnded: OnEnded): void {
+  submit(writes: readonly Write[] | RecordRun, wait: Wait, onEnded: OnEnded, isAtomic = false): void {
     const end = this.#onWritten === undefined ? onEnded : this.#reporting(onEnded);
-    const fail = (error: unknown): void => {
-      for (let place = 0; place < writes.length; place += 1) onEnded(asError(error), place, 1);
-    };
+    const fail = (error: unknown): void => failAll(onEnded, writes.length, error);
     let encoded: ReturnType<typeof encodeAll> | RecordRun;
     try {
       const isRun = writes instanceof RecordRun;
@@ -99,9 +100,9 @@ export class WriteApi extends ApiGroup {
       fail(error);
       return;
     }
-    if (encoded instanceof RecordRun) this.table.writes.submit(encoded, wait, end);
-    else if (encoded instanceof Promise) encoded.then((all) => this.#beginAll(all, wait, end), fail);
-    else this.#beginAll(encoded, wait, end);
+    if (encoded instanceof RecordRun) this.table.writes.submit(encoded, wait, end, isAtomic);
+    else if (encoded instanceof Promise) encoded.then((all) => this.#beginAll(all, wait, end, isAtomic), fail);
+    else this.#beginAll(encoded, wait, end, isAtomic);
   }
 
   /** Submits one write, and returns a promise of its outcome. */
@@ -111,27 +112,13 @@ export class WriteApi extends ApiGroup {
     });
   }
 
-  /**
-   * Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong
-   * to one partition.
-   */
-  async all(given: readonly Write[], wait: Wait): Promise<readonly Written[]> {
-    const encoded = encodeAll(this.rights, given);
-    const writes = encoded instanceof Promise ? await encoded : encoded;
-    if (writes.some(({ isRefused }) => isRefused)) throw this.rights.refusal('write');
-    const make = (plans: readonly WritePlan[], terms?: RowTerms): Promise<readonly Written[]> => {
-      const group = writes.map((write, i) => this.#recordOf(write, plans[i]!, terms));
-      return this.table.writes.writeTogether(group, this.#waitFor(writes, wait));
-    };
-    const recordsOf = (all: readonly Written[]) => all.map(({ key }, i) => ({ key, isDeletion: !writes[i]!.value }));
-    const written = await this.table.keys.writeMany(
-      this.#withRights({ changes: writes.map(changeOf), wait, make, recordsOf }),
-    );
-    return this.#reportWritten(written, written);
+  /** Submits atomic writes, and returns a promise of their outcomes. */
+  all(writes: readonly Write[], wait: Wait): Promise<readonly Written[]> {
+    return allWritten(writes.length, (onEnded) => this.submit(writes, wait, onEnded, true));
   }
 
   /**
-   * Returns whether the method `all()` would start these writes synchronously, so that later writes cannot overtake
+   * Returns whether these atomic writes would start synchronously, so that later writes cannot overtake
    * them. The answer holds only for keys that are given as bytes, not as text.
    */
   beginsAtOnce(writes: readonly Write[]): boolean {
@@ -279,17 +266,22 @@ export class WriteApi extends ApiGroup {
     return this.table.writes.removeExpired(keys);
   }
 
-  /** Writes to a row that may have other spellings. */
-  async #toRow(write: EncodedWrite, wait: Wait, found?: FoundRows): Promise<Written> {
-    const { keys, writes } = this.table;
-    if (write.isRefused) throw this.rights.refusal('write');
-    const request = this.#withRights<Written>({
-      changes: [changeOf(write)],
-      wait,
-      make: ([plan], terms) => writes.write(this.#recordOf(write, plan!, terms), this.#waitFor([write], wait)),
-      recordsOf: ({ key }) => [{ key, isDeletion: write.value === null }],
-    });
-    return keys.write(request, found);
+  /** Starts writes that `Keys` has to plan: atomic ones, or a single one to a row that may have other spellings. */
+  #beginPlanned(writes: readonly EncodedWrite[], wait: Wait, onEnded: OnEnded, how: 'atomic' | FoundRows | undefined) {
+    const { keys } = this.table;
+    const isAtomic = how === 'atomic';
+    const make = (plans: readonly WritePlan[], terms?: RowTerms): Promise<readonly Written[]> => {
+      const records = writes.map((write, i) => this.#recordOf(write, plans[i]!, terms));
+      const waited = this.#waitFor(writes, wait);
+      return allWritten(records.length, (ended) => this.table.writes.submit(records, waited, ended, isAtomic));
+    };
+    const recordsOf = (all: readonly Written[]) => all.map(({ key }, i) => ({ key, isDeletion: !writes[i]!.value }));
+    const write = async (): Promise<readonly Written[]> => {
+      if (writes.some(({ isRefused }) => isRefused)) throw this.rights.refusal('write');
+      const request = this.#withRights({ changes: writes.map(changeOf), wait, make, recordsOf });
+      return isAtomic ? keys.writeMany(request) : keys.write(request, how);
+    };
+    reportTo(onEnded, writes.length, write());
   }
 
   /** Whether the records of a run are the writes as they are, and the client may write them all. */
@@ -304,7 +296,11 @@ export class WriteApi extends ApiGroup {
     return true;
   }
 
-  #beginAll(writes: readonly EncodedWrite[], wait: Wait, onEnded: OnEnded): void {
+  #beginAll(writes: readonly EncodedWrite[], wait: Wait, onEnded: OnEnded, isAtomic: boolean): void {
+    if (isAtomic) {
+      this.#beginPlanned(writes, wait, onEnded, 'atomic');
+      return;
+    }
     const begun = this.table.keys.areBytes ? undefined : new Set<string>();
     const list = { writes, rows: undefined, begun, wait, onEnded };
     let at = 0;
@@ -342,10 +338,8 @@ export class WriteApi extends ApiGroup {
     if (records.length === 0) {
       const row = found?.[from];
       // If an earlier write of the list went to the same row, the row may have changed, and is looked up again.
-      this.#toRow(writes[from]!, wait, row && { rows: [row], mayBeOld: !isFirst(row, begun!) }).then(
-        (written) => onEnded(written, from, 1),
-        (error: unknown) => onEnded(asError(error), from, 1),
-      );
+      const known = row && { rows: [row], mayBeOld: !isFirst(row, begun!) };
+      this.#beginPlanned([writes[from]!], wait, (outcome) => onEnded(outcome, from, 1), known);
       return from + 1;
     }
     // Each row has its own queue, so that a slow partition does not delay later writes to rows in other partitions.

@@ -12,7 +12,6 @@ import {
   type OperationKeys,
   type Outcome,
   type OwnedWrite,
-  type WriteGroup,
   type WrittenRecord,
 } from '../protocol/operation.ts';
 import { type HomeRecord, homeRecord, noCopies } from '../protocol/records.ts';
@@ -35,6 +34,7 @@ import { Expiry } from './expiry.ts';
 import type { OldOwner } from './old-owners.ts';
 import { readBackMsMax } from './operation-batch.ts';
 import { expireOperation, isExpiry, writeOperation } from './operations.ts';
+import { type OnEnded, reportTo } from './outcomes.ts';
 import type { WriteParts } from './parts.ts';
 import { patchOperation } from './patch.ts';
 import { homeRunsOf } from './plain-runs.ts';
@@ -83,13 +83,6 @@ interface TableCalls {
   readonly keyIndex: OwnerParts['keyIndex'];
   expire(tombstone: OwnedWrite): Promise<unknown>;
 }
-
-/**
- * Receives the outcomes of the writes of one call, possibly before that call returns. The outcome is that of `count`
- * writes from the index `place` on. Only the writes of a `RecordRun` share one, which then describes the last of them.
- * It must not throw, because the partition's queue calls it.
- */
-export type OnEnded = (outcome: Written | Error, place: number, count: number) => void;
 
 interface Caller {
   readonly wait: Wait;
@@ -270,10 +263,19 @@ export class Writes {
   }
 
   /**
-   * Starts independent writes with one shared deadline. An item of the list that is an error is its own outcome. The
-   * partitions' queues join the writes with those of other calls.
+   * Starts writes with one shared deadline. An item of the list that is an error is its own outcome, or with `isAtomic`
+   * that of all. The partitions' queues join the writes with those of other calls.
    */
-  submit(writes: readonly (OwnedWrite | BitacoraError)[] | RecordRun, wait: Wait, onEnded: OnEnded): void {
+  submit(
+    writes: readonly (OwnedWrite | BitacoraError)[] | RecordRun,
+    wait: Wait,
+    onEnded: OnEnded,
+    isAtomic = false,
+  ): void {
+    if (isAtomic) {
+      reportTo(onEnded, writes.length, this.#together(writes instanceof RecordRun ? writes.toList() : writes, wait));
+      return;
+    }
     const caller = { wait, onEnded };
     const claim = this.hasConditions || this.isReadOnly ? undefined : this.#options.sizeLimit?.claim();
     if (writes instanceof RecordRun && claim === undefined && this.#sendRun(writes, caller)) return;
@@ -466,11 +468,9 @@ export class Writes {
     } else caller.onEnded(writtenOf(record, seen), place, 1);
   }
 
-  /**
-   * Makes all writes or none; no reader sees only some of them. Rejects with `partitions_differ` unless the keys belong
-   * to one partition.
-   */
-  async writeTogether(group: WriteGroup, wait: Wait): Promise<readonly Written[]> {
+  /** Atomic writes are one operation, because only an owner can keep them in one batch. */
+  async #together(writes: readonly (OwnedWrite | BitacoraError)[], wait: Wait): Promise<readonly Written[]> {
+    const group = writes.map(orThrow<OwnedWrite>);
     this.admission.begin();
     checkGroup(group, this.#options);
     for (const write of group) this.admission.homeFor(write);

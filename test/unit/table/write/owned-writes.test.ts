@@ -8,6 +8,7 @@ import { MemoryLog } from '../../../support/fakes/memory-log.ts';
 import { SteeredLog } from '../../../support/fakes/steered-log.ts';
 import { OwnerNode, ownerNodes, writeTimeoutMs } from '../../../support/rigs/owner-rig.ts';
 import { deleteIn, putIn } from '../../../support/rigs/table-writes.ts';
+import { writtenTogether } from '../../../support/submitted.ts';
 import { until } from '../../../support/until.ts';
 
 describe('conditional writes', () => {
@@ -305,7 +306,7 @@ describe('conditional writes', () => {
       { key: bytes('a'), value: bytes('2'), onlyIf: 'present' as const },
       { key: bytes('a2'), value: bytes('2'), onlyIf: 'present' as const },
     ];
-    const code = await outcome(second.table.writes.writeTogether(group, 'applied'));
+    const code = await outcome(writtenTogether(second.table, group));
     expect(['condition_failed', 'partitions_differ']).to.include(code);
     expect(valueAt(first, 'a')).to.equal('1');
   });
@@ -319,9 +320,9 @@ describe('conditional writes', () => {
     const near = others.find((key) => homeOf(key) === homeOf(a))!;
     const far = others.find((key) => homeOf(key) !== homeOf(a))!;
     const together = (...names: string[]) =>
-      second.table.writes.writeTogether(
+      writtenTogether(
+        second.table,
         names.map((key) => ({ key: bytes(key), value: bytes('v') })),
-        'applied',
       );
     const written = await together(a, near);
     expect(written[1]!.offset).to.equal(written[0]!.offset + 1);

@@ -4,7 +4,7 @@ import { linearizable } from '../../../../src/table/consistency.ts';
 import { errorAsAnswer } from '../../../../src/table/slices.ts';
 import type { OwnedWrite, Table } from '../../../../src/table/table.ts';
 import { ownerNodes } from '../../../support/rigs/owner-rig.ts';
-import { submitted } from '../../../support/submitted.ts';
+import { submitted, writtenTogether } from '../../../support/submitted.ts';
 
 /** Returns a write whose row counts with `bytes`, or a deletion. */
 const row = (key: string, bytes?: number): OwnedWrite => ({
@@ -34,7 +34,7 @@ for (const way of ['without owners', 'at the owner', 'forwarded to the owner']) 
 
     const write = async (each: OwnedWrite) => codeOf(await errorAsAnswer(() => writer.writes.write(each, 'applied')));
     const together = async (...group: [OwnedWrite, ...OwnedWrite[]]) =>
-      codeOf(await errorAsAnswer(() => writer.writes.writeTogether(group, 'applied')));
+      codeOf(await errorAsAnswer(() => writtenTogether(writer, group)));
 
     it('counts the writes of one batch together, over all partitions', async () => {
       await start(3);
