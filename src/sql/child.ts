@@ -84,7 +84,7 @@ function serve(bytesMax: number): void {
   const engine = new Engine({
     bytesMax,
     onLife: watchdog.showLife,
-    onHold: (job) => watchdog.hold(job?.id ?? 0),
+    onHold: (job) => watchdog.hold(job?.id),
     isShared: () => jobs.size > 1,
   });
   const receive = async (message: ToChild): Promise<void> => {

@@ -30,6 +30,8 @@ export class PGliteLink {
   instance = 0;
   readonly #options: LinkOptions;
   #current: PGliteInstance;
+  /** The replaced instances that are still busy with their last statement. */
+  readonly #retired = new Set<PGliteInstance>();
   /** Without the cache, a start takes most of the process's memory. */
   #isCached = false;
 
@@ -75,22 +77,21 @@ export class PGliteLink {
     this.#look(instance, lookEveryMs);
     while (exchange.result === undefined) {
       await sleep(ageMsOf(exchange) < startMs ? 1 : lookEveryMs);
-      if (exchange.result === undefined) this.#look(instance, 0);
-      // DuckDB's limit leaves no room for a second instance, so that gives way before the process would be killed.
-      if (instance !== this.#current && this.#freeBytes() < reserveBytes / 2) exchange.result ??= 'no memory';
+      if (instance !== this.#current) this.#lookAtRetired();
+      else if (exchange.result === undefined) this.#look(instance, 0);
     }
-    if (instance !== this.#current && !instance.isBusy) void instance.stop();
     return exchange.result;
   }
 
   replace(): void {
-    if (!this.#current.isBusy) void this.#current.stop();
+    if (this.#current.isBusy) this.#retired.add(this.#current);
+    else void this.#current.stop();
     this.instance += 1;
     this.#current = new PGliteInstance(this.#options.bytesMax);
   }
 
-  stop(): Promise<void> {
-    return this.#current.stop();
+  async stop(): Promise<void> {
+    await Promise.all([this.#current, ...this.#retired].map((instance) => instance.stop()));
   }
 
   #send(messages: readonly Uint8Array[], isCancelable: boolean, firstOid?: number): Exchange {
@@ -105,7 +106,20 @@ export class PGliteLink {
     instance.look(waitMs);
     const { job, result } = instance.exchange!;
     if (job !== undefined || result !== undefined) this.#options.onLife?.();
-    if (typeof result === 'string' && instance === this.#current) this.replace();
+    if (typeof result === 'string') this.replace();
+    this.#lookAtRetired();
+  }
+
+  #lookAtRetired(): void {
+    for (const instance of this.#retired) {
+      instance.isShared = this.#options.isShared?.() ?? false;
+      instance.look(0);
+      // DuckDB's limit leaves no room for a second instance, so that gives way before the process would be killed.
+      if (this.#freeBytes() < reserveBytes / 2) instance.exchange!.result ??= 'no memory';
+      if (instance.isBusy) continue;
+      this.#retired.delete(instance);
+      void instance.stop();
+    }
   }
 
   #freeBytes(): number {

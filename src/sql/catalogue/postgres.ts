@@ -1,7 +1,7 @@
 import { protocol } from '@electric-sql/pglite';
 import { inMiB } from '../../runtime/size-text.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import { throwIfCanceled } from '../cancellation.ts';
+import { runningJob, throwIfCanceled } from '../cancellation.ts';
 import { cellsAt, messageEnd } from '../encoded-rows.ts';
 import { ownSettingsName } from '../settings.ts';
 import { outOfMemoryInPostgres, SqlError } from '../sql-error.ts';
@@ -160,7 +160,11 @@ export class Postgres {
     if (this.#restoredInstance !== this.instance) {
       this.#restoredInstance = this.instance;
       this.#state = '';
-      this.restore();
+      // The start of the instance is not this job's work, and must not count against its time.
+      runningJob.run(undefined, () => {
+        this.#use('none');
+        this.restore();
+      });
     }
     const state = JSON.stringify({
       timezone: 'UTC',
@@ -185,7 +189,7 @@ export class Postgres {
 
   /** Parses the reply that `instance` has given, and throws the error in it. */
   #replyOf(result: Result, binary: readonly boolean[], instance = this.instance): Reply {
-    if (result === 'no memory') throw outOfMemoryInPostgres(this.#bytesMax);
+    if (result === 'no memory') throw displaced();
     if (result === 'lost') throw broken();
     if (result === 'too large') throw tooLarge();
     const bytes = Buffer.from(result);
@@ -249,6 +253,11 @@ function broken(): SqlError {
   const message =
     'PostgreSQL has failed in the middle of a statement. A statement or a value may be nested too deeply.';
   return new SqlError({ state: '54001', message });
+}
+
+function displaced(): SqlError {
+  const message = 'The statement was ended, because the SQL process had too little memory for it beside others.';
+  return new SqlError({ state: outOfMemoryState, message, hint: 'Run it again, or raise BITACORA_SQL_MEMORY_MAX.' });
 }
 
 function tooLarge(): SqlError {

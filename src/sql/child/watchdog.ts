@@ -7,25 +7,22 @@ export interface Watchdog {
   isCanceled(job: number): boolean;
   /** Tells the node that the main thread is not stuck, although its event loop is not turning. */
   showLife(): void;
-  /** Notes that the main thread works only for this job, until its synchronous work ends. No job has the id 0. */
-  hold(job: number): void;
+  /** Notes that the main thread works only for this job, or for none, until its synchronous work ends. */
+  hold(job: number | undefined): void;
 }
 
 const lookEveryMs = 20;
 const showLifeEveryMs = 100;
-/** The node hears of a hold that has lasted for this many looks. */
-const looksOfHold = 5;
 /** The size of the table of canceled jobs. If one id overwrites another, the node's next reminder restores it. */
 const places = 256;
 
 const program = `
   const { bytesMax, parentId, canceled, signs, holder } = require('node:worker_threads').workerData;
-  let [seen, looks, told] = [0, 0, 0];
+  let lookedMs = performance.now();
   setInterval(() => {
-    const job = Number(Atomics.load(holder, 0));
-    [seen, looks] = [job, job === seen ? looks + 1 : 0];
-    const held = looks >= ${looksOfHold} ? job : 0;
-    if (held !== told) require('node:fs').writeSync(1, (told = held) + '\\n');
+    const [job, beforeMs] = [Atomics.load(holder, 0), lookedMs];
+    lookedMs = performance.now();
+    if (job !== 0n) require('node:fs').writeSync(1, job + ' ' + Math.round(lookedMs - beforeMs) + '\\n');
   }, ${lookEveryMs});
   setInterval(() => {
     const isOrphan = process.ppid !== parentId;
@@ -47,8 +44,8 @@ const program = `
  * check needs its own thread, because statements block the main thread.
  *
  * The thread also reads the ids of canceled jobs from standard input, one on each line. It answers a line with a dot on
- * standard output if the main thread has shown life since the line before. Any other line there has the id of the job
- * that has begun to hold the main thread, or 0 when that is over.
+ * standard output if the main thread has shown life since the line before. Whenever it finds the main thread held, it
+ * writes the holder's id, or -1, and the milliseconds since its last look.
  */
 export function startWatchdog(bytesMax: number): Watchdog {
   const canceled = new Int32Array(new SharedArrayBuffer(4 * places));
@@ -61,7 +58,7 @@ export function startWatchdog(bytesMax: number): Watchdog {
   writeFile('/proc/self/oom_score_adj', '1000').catch(() => {});
   const showLife = (): void => void Atomics.store(signs, 0, 1);
   setInterval(showLife, showLifeEveryMs).unref();
-  const hold = (job: number): void => {
+  const hold = (job = -1): void => {
     if (Atomics.exchange(holder, 0, BigInt(job)) === 0n) queueMicrotask(() => Atomics.store(holder, 0, 0n));
   };
   return { isCanceled: (job) => Atomics.load(canceled, job % places) === (job | 0), showLife, hold };

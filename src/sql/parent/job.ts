@@ -19,7 +19,7 @@ import { LogAnswers, type OnLogProgress } from '../log/answers.ts';
 import type { LogClient } from '../log/coverage.ts';
 import type { Notice } from '../notice.ts';
 import { SqlError } from '../sql-error.ts';
-import type { Holder, JobEvents, SqlProcess } from './process.ts';
+import type { JobEvents, SqlProcess } from './process.ts';
 
 /** A client that sends SQL statements. Each method uses the rights that the client has at the time of the call. */
 export interface SqlClient extends LogClient {
@@ -93,6 +93,12 @@ interface JobOptions extends StatementOptions {
 }
 
 /**
+ * A statement may wait for other statements' calls of PGlite for this many times its time limit. There is a limit,
+ * because DuckDB may go on computing for it meanwhile.
+ */
+const waitsMax = 10;
+
+/**
  * One statement in the node, from its first call until its result is closed. The job enforces the time limits, and
  * checks the client's rights. A transaction that pins tables has a job too, and the jobs of its statements share that
  * job's knowledge of tables and views.
@@ -116,8 +122,9 @@ export class Job implements JobEvents {
   #topics: Promise<string[]> | undefined;
   #isRunning = false;
   #isCopying = false;
-  #heldBy: Holder;
   #usedMs = 0;
+  /** The part of `#usedMs` in which the process was held by other jobs. */
+  #waitedMs = 0;
   #readAtMs: number;
   #stopTimer: () => void = () => {};
 
@@ -200,10 +207,23 @@ export class Job implements JobEvents {
     this.#setTimer();
   }
 
-  onHold(by: Holder): void {
-    if (by === this.#heldBy) return;
-    this.#heldBy = by;
-    this.#setTimer();
+  onHeld(ms: number, isHolder: boolean): void {
+    const { timeoutMs } = this.#options;
+    if (this.#isTimed) {
+      if (!isHolder) this.#waitedMs = Math.min(this.#waitedMs + ms, waitsMax * timeoutMs);
+    } else if (isHolder) {
+      // DuckDB computes ahead between calls, and a read of the log may need constants while it counts as copying.
+      this.#usedMs += ms;
+      if (this.#leftMs <= 0) this.onEnd(tooSlow(timeoutMs));
+    }
+  }
+
+  get #isTimed(): boolean {
+    return this.#pending !== undefined && this.#isRunning && !this.#isCopying;
+  }
+
+  get #leftMs(): number {
+    return this.#options.timeoutMs + this.#waitedMs - this.#usedMs;
   }
 
   onReply(outcome: Outcome): void {
@@ -289,22 +309,22 @@ export class Job implements JobEvents {
   };
 
   /**
-   * Restarts the job's timer. While the SQL process works for the job, the timer enforces the rest of `timeoutMs`.
-   * Between calls, it enforces `idleMs`. No timer runs while a call is queued, is copying tables, or waits for another
-   * job that holds the process.
+   * Restarts the job's timer. While the SQL process works on a call, the timer enforces the rest of `timeoutMs`.
+   * Between calls, it enforces `idleMs`. No timer runs while a call is queued or is copying tables.
    */
   #setTimer(): void {
     const { timeoutMs, idleMs, clock } = this.#options;
     this.#stopTimer();
     this.#stopTimer = () => {};
     if (this.#ending.signal.aborted) return;
-    const isHolder = this.#heldBy === 'this job';
-    if (this.#pending === undefined && !isHolder) {
+    if (this.#pending === undefined) {
       const check = (): void => (this.unreadMs < idleMs ? this.#setTimer() : this.onEnd(unread(idleMs)));
       this.#stopTimer = clock.after(Math.max(0, idleMs - this.unreadMs), check);
-    } else if (isHolder || (this.#isRunning && !this.#isCopying && this.#heldBy === undefined)) {
+    } else if (this.#isTimed) {
       const sinceMs = clock.monotonicMs();
-      const cancel = clock.after(Math.max(0, timeoutMs - this.#usedMs), () => this.onEnd(tooSlow(timeoutMs)));
+      const waitedMs = this.#waitedMs;
+      const check = (): void => (this.#waitedMs > waitedMs ? this.#setTimer() : this.onEnd(tooSlow(timeoutMs)));
+      const cancel = clock.after(Math.max(0, this.#leftMs), check);
       this.#stopTimer = () => {
         cancel();
         this.#usedMs += clock.monotonicMs() - sinceMs;

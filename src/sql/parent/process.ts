@@ -10,9 +10,6 @@ import type { ChildEvent, ChildOrder, Spawn } from './spawn.ts';
 
 export type EndReason = 'idle' | 'room' | 'time' | 'memory' | 'crash' | 'stop';
 
-/** The job for which the process works alone, because it waits for PGlite. It is undefined if all jobs are served. */
-export type Holder = 'this job' | 'another job' | undefined;
-
 /** A job as a `SqlProcess` sees it, with the callbacks by which the process reports events. */
 export interface JobEvents {
   /** Whether the job keeps the pinned tables of a transaction. Otherwise it is a statement. */
@@ -26,7 +23,8 @@ export interface JobEvents {
   onRunning(): void;
   /** The call has finished copying tables, so its time limit applies again. */
   onWorking(): void;
-  onHold(by: Holder): void;
+  /** For this long, the process has waited for PGlite, either for this job or instead of working for it. */
+  onHeld(ms: number, isHolder: boolean): void;
   onReply(outcome: Outcome): void;
   onQuestion(question: Question): Promise<unknown>;
   onEnd(error: Error): void;
@@ -94,8 +92,8 @@ export class SqlProcess {
    */
   readonly #sent = new Map<number, SentCall>();
   #lastJob = 0;
-  /** The job that keeps the child from working for others, or 0. */
-  #holder = 0;
+  /** How long the child has been held in all, apart from holds by canceled jobs. */
+  #heldMs = 0;
   /** Counts the child's messages, and its watchdog's reports that it is not stuck. */
   #signsOfLife = 0;
   #errorOutput = '';
@@ -186,7 +184,6 @@ export class SqlProcess {
       this.#waiting.delete(job);
       this.#sent.set(job, { takesTurn, strayMs: 0 });
       this.#send({ kind: 'call', job, call });
-      this.#tellHolder(job);
       if (this.#isReady) this.#jobs.get(job)!.onRunning();
     }
   }
@@ -198,7 +195,7 @@ export class SqlProcess {
 
   #note(event: ChildEvent): void {
     if (event.kind === 'life') this.#signsOfLife += 1;
-    else if (event.kind === 'held') this.#setHolder(event.job);
+    else if (event.kind === 'held') this.#held(event.job, event.ms);
     else if (event.kind === 'errorOutput') this.#errorOutput = (this.#errorOutput + event.text).slice(-keptErrorChars);
     else {
       this.#crashed(event.cause);
@@ -206,13 +203,9 @@ export class SqlProcess {
     }
   }
 
-  #setHolder(holder: number): void {
-    this.#holder = holder;
-    for (const job of this.#jobs.keys()) this.#tellHolder(job);
-  }
-
-  #tellHolder(job: number): void {
-    this.#jobs.get(job)!.onHold(this.#holder === 0 ? undefined : this.#holder === job ? 'this job' : 'another job');
+  #held(holder: number, ms: number): void {
+    if (holder < 0 || this.#jobs.has(holder)) this.#heldMs += ms;
+    for (const [job, events] of this.#jobs) events.onHeld(ms, job === holder);
   }
 
   #receive(message: ToNode): void {
@@ -258,10 +251,11 @@ export class SqlProcess {
     const sent = this.#sent.get(job);
     if (sent === undefined) return;
     const signsBefore = this.#signsOfLife;
+    const heldBeforeMs = this.#heldMs;
     this.#give({ kind: 'cancel', job });
     sent.cancelKill = this.#options.clock.after(remindEveryMs, () => {
-      // A call cannot stop while an open job holds the child.
-      if (!this.#jobs.has(this.#holder)) sent.strayMs += remindEveryMs;
+      // A call cannot stop while another job holds the child.
+      if (this.#heldMs - heldBeforeMs < remindEveryMs / 2) sent.strayMs += remindEveryMs;
       const strays = [...this.#sent.values()].filter(({ takesTurn, strayMs }) => takesTurn && strayMs > 0).length;
       const stuckMs = this.#signsOfLife === signsBefore ? silentMs + remindEveryMs : 0;
       const isDue = this.#jobs.size === 0 && (sent.strayMs >= graceMs || strays >= straysMax);

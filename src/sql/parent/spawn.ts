@@ -16,8 +16,8 @@ export interface ChildSettings {
 export type ChildEvent =
   /** The watchdog has seen that the child is not stuck. */
   | { readonly kind: 'life' }
-  /** The child has begun to work only for this job, or with 0, serves all jobs again. */
-  | { readonly kind: 'held'; readonly job: number }
+  /** For this long, the child has worked only for this job, or with -1 for none. */
+  | { readonly kind: 'held'; readonly job: number; readonly ms: number }
   | { readonly kind: 'errorOutput'; readonly text: string }
   | { readonly kind: 'ended'; readonly cause: string };
 
@@ -57,9 +57,10 @@ export const spawnChild: Spawn = ({ bytesMax, threads, nodeId }, { onChannel, on
   // Writing fails only if the child has ended, which the event "close" reports.
   child.stdin?.on('error', () => {});
   if (child.stdout) {
-    createInterface({ input: child.stdout }).on('line', (line) =>
-      onEvent(/^\d+$/.test(line) ? { kind: 'held', job: Number(line) } : { kind: 'life' }),
-    );
+    createInterface({ input: child.stdout }).on('line', (line) => {
+      const [, job, ms] = /^(-?\d+) (\d+)$/.exec(line) ?? [];
+      onEvent(job === undefined ? { kind: 'life' } : { kind: 'held', job: Number(job), ms: Number(ms) });
+    });
   }
   child.stderr?.setEncoding('utf8').on('data', (text: string) => onEvent({ kind: 'errorOutput', text }));
   child.on('error', ({ message }) => onEvent({ kind: 'ended', cause: message }));

@@ -321,6 +321,7 @@ describe('the guards of SQL', function () {
       const long = failure(run(text));
       for (let i = 0; i < 3; i += 1) await untilBusy();
       const others = Promise.all([failure(bystander.next()), rows('select sum(n + 2) from t')]);
+      await untilBusy();
       await clock.pass(timeoutMs);
       expect(await long).to.match(/^57014 .*BITACORA_SQL_TIMEOUT_MS/);
       expect(await others).to.deep.equal(['no failure', [['501500']]]);
