@@ -3,8 +3,8 @@ import { readdirSync, statSync } from 'node:fs';
 
 // Warning 112 concerns vectors that cross to the host, but is also given between a kernel's own files.
 const flags = ['-O3', '--enable', 'simd', '--runtime', 'stub', '--noAssert', '--disableWarning', '112'];
-// The kernels share one memory, which src/runtime/kernels.ts makes. Its first 64 KiB have the constants of both.
-const constantsAt = { 'json.ts': '1024', 'block.ts': '32768' };
+// The first 64 KiB of a kernel's memory have its constants. The first two share one, which src/runtime/kernels.ts makes.
+const constantsAt = { 'json.ts': '1024', 'block.ts': '32768', 'packing.ts': '1024' };
 const changedMsOf = (path) => statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0;
 const sources = readdirSync('kernels', { recursive: true }).map((name) => `kernels/${name}`);
 const changedMs = Math.max(...[...sources, 'package.json', 'scripts/build-kernels.js'].map(changedMsOf));

@@ -33,6 +33,7 @@ export interface TableSettings {
   readonly keepPast: number | undefined;
   readonly partitioner: 'auto' | 'murmur2' | 'crc32' | 'fnv1a' | 'murmur2-tag';
   readonly orderedIndex: 'on' | 'off';
+  readonly pack: boolean;
   readonly types: TypeList;
   /** The fields of `types` that were not declared for this table in particular. */
   readonly optionalFields?: readonly string[];

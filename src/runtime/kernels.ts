@@ -20,12 +20,19 @@ const memory = onDemand(() => new WebAssembly.Memory({ initial: 1_152 }));
 
 /**
  * Starts the kernel that was built from kernels/NAME.ts. Returns undefined if it cannot run, as in a program that was
- * bundled into one file, or with too little address space. The caller must then use plain code.
+ * bundled into one file, or with too little address space. The caller must then use plain code. With `ownPages`, the
+ * kernel gets a memory of its own.
  */
-export function startKernel<Exports>(name: string, host: object = {}): (Exports & KernelMemory) | undefined {
+export function startKernel<Exports>(
+  name: string,
+  host: object = {},
+  ownPages?: number,
+): (Exports & KernelMemory) | undefined {
   try {
     const module = new WebAssembly.Module(readFileSync(packageFile(`dist/kernels/${name}.wasm`)));
-    return new WebAssembly.Instance(module, { host, env: { memory: memory() } }).exports as Exports & KernelMemory;
+    const own = ownPages === undefined ? undefined : new WebAssembly.Memory({ initial: ownPages });
+    return new WebAssembly.Instance(module, { host, env: { memory: own ?? memory() } }).exports as Exports &
+      KernelMemory;
   } catch {
     return undefined;
   }

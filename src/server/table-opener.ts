@@ -82,6 +82,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       sizeMax: settings.sizeMax,
       partitioner: settings.partitioner,
       ordered: settings.orderedIndex === 'on',
+      packs: settings.pack,
       indexes: settings.indexes,
       columns: settings.columns,
       strictColumns: settings.strictColumns,

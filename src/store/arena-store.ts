@@ -1,4 +1,3 @@
-import { copyBytes } from '../runtime/copy-bytes.ts';
 import { type ArenaSizes, nodeSizes } from './arena-sizes.ts';
 import { granuleBytes } from './chunk-arena.ts';
 import { Compactor, type Room } from './compactor.ts';
@@ -16,6 +15,10 @@ import { KeyRuns } from './key-runs.ts';
 import { KeyTable } from './key-table.ts';
 import { Listeners } from './listeners.ts';
 import { OrderedIndex } from './ordered-index.ts';
+import type { ModelList } from './packing/model.ts';
+import { type PackRules, usualRules } from './packing/pack-rules.ts';
+import { Packer } from './packing/packer.ts';
+import { copyEntry } from './packing/repack.ts';
 import { Rows } from './rows.ts';
 import type { NewsPort, Share, SharedStore } from './share.ts';
 import type {
@@ -55,6 +58,9 @@ export interface ArenaStoreOptions {
   readonly share?: Share | undefined;
   readonly sizes?: ArenaSizes | undefined;
   readonly room?: Room | undefined;
+  /** Whether a large store packs its values. The default is true. */
+  readonly packs?: boolean | undefined;
+  readonly packRules?: PackRules | undefined;
 }
 
 const empty = Buffer.alloc(0);
@@ -95,6 +101,8 @@ export class ArenaStore implements Store {
   readonly #share: Share | undefined;
   #table: KeyTable;
   readonly #compactor: Compactor;
+  readonly #packer: Packer;
+  readonly #grainBytes: number;
   readonly #index: OrderedIndex | undefined;
   #runs: KeyRuns;
   #isIndexed = false;
@@ -114,7 +122,8 @@ export class ArenaStore implements Store {
   #keyBytes = 0;
   #valueBytes = 0;
 
-  constructor({ tombstoneRetentionMs, hash, ordered, share, sizes = nodeSizes, room }: ArenaStoreOptions) {
+  constructor(options: ArenaStoreOptions) {
+    const { tombstoneRetentionMs, hash, ordered, share, sizes = nodeSizes, room, packRules = usualRules } = options;
     this.#share = share;
     this.tombstoneRetentionMs = tombstoneRetentionMs;
     this.#sizes = sizes;
@@ -127,6 +136,16 @@ export class ArenaStore implements Store {
     this.#runs = new KeyRuns(this.#entries);
     this.rows = this.#index && new Rows(this.#entries, this.#index, this.listeners);
     this.#compactor = new Compactor(this.#entries, this.#relocate.bind(this), sizes.deadBytesMin, room);
+    const packed = {
+      entries: this.#entries,
+      table: () => this.#table,
+      valueBytes: () => this.#valueBytes,
+      announce: (number: number, model: ModelList[number]) => share?.tell({ number, model }),
+      repackAll: () => this.#compactor.moveAll(),
+      isRepacking: () => this.#compactor.isMovingAll,
+    };
+    this.#packer = new Packer(packed, packRules, options.packs ?? true);
+    this.#grainBytes = packRules.grainBytes;
     this.#sweeper = new Sweeper(this.#entries, {
       listeners: this.listeners,
       guard: () => this.guard,
@@ -148,15 +167,39 @@ export class ArenaStore implements Store {
   }
 
   get memory(): StoreMemory {
-    const { capacityBytes, usedBytes, deadBytes } = this.#entries.arena;
+    const { arena } = this.#entries;
+    const grain = this.#packer.hasModels ? this.#grainBytes : 1;
+    const liveBytes = grain * Math.ceil((arena.usedBytes - arena.deadBytes) / grain);
+    const deadBytes = grain * Math.floor(arena.deadBytes / grain);
     const orderBytes = this.#index === undefined ? 0 : this.#index.bytes + this.#entries.idBytes + this.rows!.bytes;
     return {
       tableBytes: this.#table.bytes,
-      liveBytes: usedBytes - deadBytes,
+      liveBytes,
       deadBytes,
-      unusedBytes: capacityBytes - usedBytes,
+      unusedBytes: Math.max(0, arena.capacityBytes - liveBytes - deadBytes),
       indexBytes: this.listeners.with.bytes.reduce((sum, { bytes }) => sum + bytes, orderBytes + this.expiries.bytes),
     };
+  }
+
+  get unpackedBytes(): number {
+    const { usedBytes, deadBytes } = this.#entries.arena;
+    return usedBytes - deadBytes + this.#packer.savedBytes;
+  }
+
+  get threatenedBytes(): number {
+    return this.#packer.threatenedBytes;
+  }
+
+  /** The models that entries may have, and a number that changes whenever they do. */
+  get packing(): Pick<Packer, 'models' | 'revision'> {
+    return this.#packer;
+  }
+
+  repack(nowMs: number): boolean {
+    return this.#changing(() => {
+      this.#compactor.moveSome();
+      return this.#packer.tend(nowMs);
+    });
   }
 
   get(key: Buffer, nowMs: number): StoredValue | undefined {
@@ -319,6 +362,7 @@ export class ArenaStore implements Store {
     const share = this.#share!;
     share.add(news);
     share.tell({ seed: this.#hash.seed! }, news);
+    for (const [number, model] of this.#packer.models.entries()) share.tell({ number, model }, news);
     this.#entries.arena.tell(news);
     this.#table.show(news);
     const { control, positions, staleAtMs } = share;
@@ -334,6 +378,7 @@ export class ArenaStore implements Store {
     this.expiries.clear();
     this.#table.clear();
     this.#compactor.clear();
+    this.#packer.clear();
     this.#index?.clear();
     this.#runs = new KeyRuns(this.#entries);
     this.#isIndexed = false;
@@ -379,7 +424,12 @@ export class ArenaStore implements Store {
    * Clears the store, and returns a `StoreRestore` that fills it from a dump. `hash` must be the function that made the
    * dump's key hashes.
    */
-  restore(hash: KeyHash, totals: DumpTotals, headersKnownFrom: readonly number[] = []): StoreRestore {
+  restore(
+    hash: KeyHash,
+    totals: DumpTotals,
+    headersKnownFrom: readonly number[] = [],
+    models: ModelList = [],
+  ): StoreRestore {
     this.clear();
     for (const offset of headersKnownFrom) this.#entries.headersKnownFrom.push(offset);
     const table = new KeyTable(this.#entries, this.#sizes.segmentSlots, this.#share);
@@ -395,6 +445,7 @@ export class ArenaStore implements Store {
       this.#splitKeys = totals.splitKeys;
       this.#keyBytes = totals.keyBytes;
       this.#valueBytes = totals.valueBytes;
+      this.#packer.restore(models, totals.savedBytes ?? 0);
     };
     return new StoreRestore(this.#entries, table, this.expiries, totals, () => this.#changing(finish));
   }
@@ -495,7 +546,10 @@ export class ArenaStore implements Store {
     const isNew = oldReference === 0 && !isBeaten;
     if (!isNew) this.rows?.changing(keyId);
     const slotHash = isBeaten ? hash ^ 1 : hash;
-    const bytes = entryBytes(record, isTombstone, droppableAtMs, entries.hasIds);
+    const source = this.#sourceOf(buffer);
+    const packed = isTombstone ? undefined : this.#packer.pack(record, source);
+    const plainBytes = entryBytes(record, isTombstone, droppableAtMs, entries.hasIds);
+    const bytes = packed === undefined ? plainBytes : entryBytes(record, false, droppableAtMs, entries.hasIds, packed);
     // An entry of the same size takes the place of the old one, which leaves the compactor nothing to do.
     const isInPlace = bytes === oldBytes && !isBeaten;
     const reference = isInPlace ? oldReference : entries.arena.reserve(bytes);
@@ -513,7 +567,7 @@ export class ArenaStore implements Store {
     const position = entries.arena.positionOf(reference);
     // The entry's padding would otherwise keep the end of the old value, and take it into snapshots.
     if (isInPlace) chunk.view.setFloat64(position + bytes - granuleBytes, 0);
-    writeEntry(chunk, position, record, this.#sourceOf(buffer), isTombstone, droppableAtMs, id);
+    writeEntry(chunk, position, record, source, isTombstone, droppableAtMs, id, packed);
     if (!isTombstone && droppableAtMs !== undefined) this.expiries.add(reference, droppableAtMs);
     if (isBeaten) toggleBeaten(chunk, position);
     else if (oldReference === 0 && this.#isIndexed) this.#index?.add(id, buffer, keyStart, keyEnd);
@@ -523,6 +577,7 @@ export class ArenaStore implements Store {
     else if (isTombstone) this.#tombstones += 1;
     else this.#values += 1;
     if (isSplit) this.#elect(hash, buffer, keyStart, keyEnd);
+    if (!isTombstone) this.#packer.written(hash, record.valueEnd - record.valueStart, plainBytes - bytes);
     if (!isInPlace) this.#compactor.written(bytes);
     this.rows?.changed(isNew ? id : keyId, isNew);
     const { keyAdded, keyRewritten } = this.listeners.with;
@@ -576,9 +631,10 @@ export class ArenaStore implements Store {
    * Updates the store's totals of bytes and entries. Pass a `sign` of 1 for an entry that is added, and -1 for one that
    * is removed.
    */
-  #count({ isBeaten, isTombstone, keyStart, keyEnd, valueStart, valueEnd }: EntryCursor, sign: 1 | -1): void {
+  #count({ isBeaten, isTombstone, keyStart, keyEnd, valueBytes, savedBytes }: EntryCursor, sign: 1 | -1): void {
     this.#keyBytes += sign * (keyEnd - keyStart);
-    this.#valueBytes += sign * (valueEnd - valueStart);
+    this.#valueBytes += sign * valueBytes;
+    this.#packer.savedBytes += sign * savedBytes;
     if (isBeaten) this.#beatenCount += sign;
     else if (isTombstone) this.#tombstones += sign;
     else this.#values += sign;
@@ -630,9 +686,7 @@ export class ArenaStore implements Store {
 
   #relocate(reference: number, entry: EntryCursor): void {
     const { chunk, keyStart, keyEnd, bytes, id, isBeaten, isTombstone, droppableAtMs } = entry;
-    const { arena } = this.#entries;
-    const moved = arena.reserve(bytes);
-    copyBytes(arena.chunkOf(moved), arena.positionOf(moved), chunk.view, arena.positionOf(reference), bytes);
+    const moved = copyEntry(this.#entries, this.#packer, reference, entry);
     const hash = this.#hash(chunk.bytes, keyStart, keyEnd);
     this.#table.move(isBeaten ? hash ^ 1 : hash, reference, moved);
     if (this.#entries.hasIds) this.#entries.moveId(id, moved);

@@ -133,6 +133,14 @@ export class ChunkArena {
     return most;
   }
 
+  /** Ends the current chunk, so that no new entry goes to any chunk that exists now. */
+  seal(): void {
+    const [number, chunk] = [this.#currentNumber, this.#current];
+    this.#current = undefined;
+    this.#currentNumber = 0;
+    if (chunk !== undefined && chunk.deadBytes === chunk.end) this.#free(number, chunk);
+  }
+
   /** All chunk numbers are below this. */
   get chunkNumberEnd(): number {
     return this.#chunks.length;

@@ -1,6 +1,6 @@
 import type { Chunk, ChunkArena } from './chunk-arena.ts';
 import type { Entries } from './entries.ts';
-import { EntryCursor } from './entry-layout.ts';
+import type { EntryCursor } from './entry-layout.ts';
 
 /**
  * The store starts to reclaim memory when dead (overwritten or dropped) entries take this share of the used memory, or
@@ -27,6 +27,9 @@ const reclaimedPerWritten = 1.6;
 const entriesPerCall = 128;
 const writtenBytesPerEntry = 256;
 const movedBytesPerCall = 2 * 1024 * 1024;
+/** These limit a step of `moveSome` to about a millisecond, although it packs each value again. */
+const entriesPerStep = 512;
+const movedBytesPerStep = 64 * 1024;
 
 export interface Room {
   /** The share of the node's memory that is free. It may change at any time. */
@@ -52,6 +55,8 @@ export class Compactor {
   #chunkNumber = 0;
   #position = 0;
   #owedBytes = 0;
+  /** The chunks that have to be emptied however few of their bytes are dead, the next one last. */
+  #due: [number: number, chunk: Chunk][] = [];
   /**
    * After a search finds no chunk worth compacting, the compactor does not search again until this many bytes are dead.
    */
@@ -62,11 +67,11 @@ export class Compactor {
    * whenever a fifth of the memory is dead, and move the four live fifths to reclaim it. A small table that changes all
    * the time would pay that cost constantly, to save very little memory.
    */
-  constructor({ arena, hasIds }: Entries, relocate: Relocate, deadBytesMin = 0, room: Room = { freeShare: 1 }) {
+  constructor(entries: Entries, relocate: Relocate, deadBytesMin = 0, room: Room = { freeShare: 1 }) {
     this.#room = room;
     this.#deadBytesMin = deadBytesMin;
-    this.#arena = arena;
-    this.#entry = new EntryCursor(hasIds);
+    this.#arena = entries.arena;
+    this.#entry = entries.newCursor();
     this.#relocate = relocate;
   }
 
@@ -74,7 +79,7 @@ export class Compactor {
    * Does the step of reclaiming memory that is due after a write. Call it with the size of each entry that was written.
    */
   written(bytes: number): void {
-    if (this.#chunk === undefined && !this.#isDue()) return;
+    if (this.#chunk === undefined && this.#due.length === 0 && !this.#isDue()) return;
     this.owe(bytes);
     this.work(entriesPerCall + bytes / writtenBytesPerEntry);
   }
@@ -110,12 +115,37 @@ export class Compactor {
       this.#position += entry.bytes;
       this.#owedBytes -= entry.bytes;
       if (entry.isDead) continue;
-      movedBytes += entry.bytes;
+      movedBytes += entry.bytes + entry.savedBytes;
       this.#relocate(reference, entry);
     }
   }
 
+  /** Begins to move all entries that exist now. */
+  moveAll(): void {
+    const arena = this.#arena;
+    arena.seal();
+    this.#due = [];
+    for (let number = arena.chunkNumberEnd - 1; number > 0; number -= 1) {
+      const chunk = arena.chunkNumbered(number);
+      if (chunk !== undefined) this.#due.push([number, chunk]);
+    }
+  }
+
+  get isMovingAll(): boolean {
+    const due = this.#due;
+    while (due.length > 0 && due.at(-1)![1].isFree) due.pop();
+    return due.length > 0;
+  }
+
+  /** Does a step of `moveAll` that no write has paid for. */
+  moveSome(): void {
+    if (!this.isMovingAll) return;
+    this.#owedBytes = Math.max(this.#owedBytes, movedBytesPerStep);
+    this.work(entriesPerStep);
+  }
+
   clear(): void {
+    this.#due = [];
     this.#chunk = undefined;
     this.#owedBytes = 0;
     this.#deadBytesAtNextLook = 0;
@@ -133,6 +163,11 @@ export class Compactor {
   #choose(): boolean {
     const { deadBytes, usedBytes } = this.#arena;
     this.#chunk = undefined;
+    this.#position = 0;
+    if (this.isMovingAll) {
+      [this.#chunkNumber, this.#chunk] = this.#due.at(-1)!;
+      return true;
+    }
     if (!this.#isDue() || deadBytes < this.#deadBytesAtNextLook) return false;
     const number = this.#arena.mostlyDead();
     const chunk = number === undefined ? undefined : this.#arena.chunkNumbered(number);
@@ -143,7 +178,6 @@ export class Compactor {
     this.#deadBytesAtNextLook = 0;
     this.#chunk = chunk;
     this.#chunkNumber = number!;
-    this.#position = 0;
     return true;
   }
 }

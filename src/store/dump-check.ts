@@ -3,6 +3,8 @@ import { CopyCount } from './copies.ts';
 import { EntryCursor } from './entry-layout.ts';
 import { IdSet } from './id-set.ts';
 import type { KeyHash } from './key-hash.ts';
+import { type ModelList, packableBytesMax, unpackPlainly } from './packing/model.ts';
+import { labelBytesMax } from './packing/models.ts';
 import { slotBytes } from './store-dump.ts';
 
 /**
@@ -23,10 +25,12 @@ export interface BlockCounts {
   readonly valueBytes: number;
 }
 
-/** Checks every entry of a dump, block by block: its fields, the hash of its key, its order, and its id. */
+/** Checks every entry of a dump, block by block: its fields, the hash of its key, its order, its id and its packing. */
 export class DumpCheck {
   /** Counts the beaten copies among the entries checked so far. */
   readonly copies = new CopyCount();
+  savedBytes = 0;
+  readonly #models: ModelList;
   readonly #hash: KeyHash;
   readonly #hasIds: boolean;
   readonly #entry: EntryCursor;
@@ -41,7 +45,8 @@ export class DumpCheck {
   #keys = new Set<string>();
 
   /** All ids must be below `idEnd`. Without `idEnd`, ids must count up from 0 in the order of the entries. */
-  constructor(hash: KeyHash, hasIds: boolean, idEnd?: number) {
+  constructor(hash: KeyHash, hasIds: boolean, idEnd?: number, models: ModelList = []) {
+    this.#models = models;
     this.#idEnd = idEnd;
     this.#hash = hash;
     this.#hasIds = hasIds;
@@ -64,7 +69,8 @@ export class DumpCheck {
       if (what !== undefined) return { at: position, what };
       const entry = this.#entry;
       counts.keyBytes += entry.keyEnd - entry.keyStart;
-      counts.valueBytes += entry.valueEnd - entry.valueStart;
+      counts.valueBytes += entry.valueBytes;
+      this.savedBytes += entry.savedBytes;
       if (entry.isTombstone && !entry.isBeaten) counts.tombstones += 1;
       if (entry.isBeaten) this.copies.add(hash, entry.keyText);
       position += entry.bytes;
@@ -86,6 +92,7 @@ export class DumpCheck {
     if (contentTypeStart >= 0 && contentTypeEnd !== keyStart) {
       return 'the content type does not end where the key starts';
     }
+    if (entry.model !== 0 && !this.#unpacks(entry)) return 'the value cannot be unpacked';
     if (entry.isDead) return 'the entry is marked as deleted';
     if (!Number.isSafeInteger(entry.offset)) return 'the offset is too large';
     const idFault = this.#hasIds ? this.#idFault(entry.id) : undefined;
@@ -100,6 +107,13 @@ export class DumpCheck {
     if (this.#keys.has(key)) return 'the key occurs twice';
     this.#keys.add(key);
     return undefined;
+  }
+
+  #unpacks({ model: number, chunk, contentTypeStart, keyStart, keyEnd, valueEnd, valueBytes }: EntryCursor): boolean {
+    const model = this.#models[number];
+    const labelBytes = keyEnd - (contentTypeStart < 0 ? keyStart : contentTypeStart);
+    if (model === undefined || valueBytes > packableBytesMax || labelBytes > labelBytesMax) return false;
+    return unpackPlainly(model, chunk.bytes.subarray(keyEnd, valueEnd), valueBytes) !== undefined;
   }
 
   #idFault(id: number): string | undefined {

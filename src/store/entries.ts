@@ -1,6 +1,7 @@
 import { type Chunk, ChunkArena } from './chunk-arena.ts';
 import { EntryCursor } from './entry-layout.ts';
 import type { IdSet } from './id-set.ts';
+import { Models } from './packing/models.ts';
 import { PagedUint32 } from './paged-uint32.ts';
 import type { Share } from './share.ts';
 
@@ -74,6 +75,7 @@ const usualKeyEnd = 32;
 export class Entries implements KeysByReference, KeysById {
   readonly arena: ChunkArena;
   readonly hasIds: boolean;
+  readonly models = new Models();
   /**
    * Each entry has a flag that says whether its record has headers, but entries restored from an old snapshot lack that
    * flag. For each partition, this is the first offset from which the flag can be trusted. All cursors share this
@@ -90,6 +92,8 @@ export class Entries implements KeysByReference, KeysById {
    * means one key throughout a dump.
    */
   idHolders = 0;
+  /** The number of running dumps. No model is added meanwhile. */
+  dumpCount = 0;
   /** The reference of each id's entry, or 0 if no key has the id. */
   readonly #references = new PagedUint32();
   readonly #freeIds = new PagedUint32();
@@ -104,7 +108,11 @@ export class Entries implements KeysByReference, KeysById {
   constructor(chunkBytes: number, hasIds: boolean, share?: Share) {
     this.arena = new ChunkArena(chunkBytes, share);
     this.hasIds = hasIds;
-    this.cursor = new EntryCursor(hasIds, this.headersKnownFrom);
+    this.cursor = this.newCursor();
+  }
+
+  newCursor(): EntryCursor {
+    return new EntryCursor(this.hasIds, this.headersKnownFrom, this.models);
   }
 
   /** All ids are below this. */
@@ -237,9 +245,9 @@ export class EntryWalk {
   #next = 0;
   #reference = 0;
 
-  constructor({ arena, hasIds, headersKnownFrom }: Entries) {
-    this.#arena = arena;
-    this.entry = new EntryCursor(hasIds, headersKnownFrom);
+  constructor(entries: Entries) {
+    this.#arena = entries.arena;
+    this.entry = entries.newCursor();
   }
 
   /** The reference of the entry that `step` has read most recently. */

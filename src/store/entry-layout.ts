@@ -1,6 +1,7 @@
-import { copyBytes } from '../runtime/copy-bytes.ts';
+import { copyBytes, type Memory } from '../runtime/copy-bytes.ts';
 import { type Chunk, wholeGranules } from './chunk-arena.ts';
 import { hasExpired } from './expiry.ts';
+import { type Models, places } from './packing/models.ts';
 import type { RecordView, StoredValue } from './record-types.ts';
 
 /*
@@ -8,12 +9,13 @@ import type { RecordView, StoredValue } from './record-types.ts';
  *
  *   head         varint   partition * 8, +1 for a dead entry, +2 if it has traits, +4 for a beaten copy
  *   keyLength    varint
- *   valueLength  varint   0 in a tombstone
+ *   valueLength  varint   0 in a tombstone; in a packed entry, the packed size
  *   offset       varint
  *   id           4 bytes, little-endian; only in an ordered store
- *   traits       1 byte   only if the head says so: the sum of the flags below
+ *   traits       1 byte   only if the head says so: the sum of the flags below, and 32 times the model's number
  *   timestampMs  6 bytes, unsigned, little-endian; with `wideTimestamp` 8 bytes, a float64
  *   droppableAt  8 bytes, a float64; only with `droppable`
+ *   plainLength  varint   only in a packed entry, which is one with a model's number
  *   contentType  varint length, then bytes; only with `typed`. In a tombstone, an empty one means that the value
  *                has expired
  *   key, value
@@ -23,10 +25,21 @@ import type { RecordView, StoredValue } from './record-types.ts';
  */
 
 /**
- * The version of the layout above. Snapshots store entries in this layout, so increase it with every change that older
- * versions would misread.
+ * The versions of the layout above, without and with packed entries. Snapshots store entries in this layout, so add a
+ * version for every change that older releases would misread.
  */
-export const entryLayoutVersion = 2;
+export const entryLayouts = { plain: 2, packed: 3 } as const;
+
+export function isKnownLayout(version: number): boolean {
+  return version === entryLayouts.plain || version === entryLayouts.packed;
+}
+
+/** A value that lies packed at `models.packedAt`. */
+export interface PackedValue {
+  readonly models: Models;
+  model: number;
+  size: number;
+}
 
 /**
  * The size of the smallest entry. A key of one byte without a value takes 11 bytes, which are rounded up to a multiple
@@ -44,6 +57,7 @@ const droppable = 2;
 const typed = 4;
 const wideTimestamp = 8;
 const withHeaders = 16;
+const modelShift = 5;
 
 const idBytes = 4;
 const timestampBytes = 6;
@@ -65,9 +79,11 @@ export function entryBytes(
   isTombstone: boolean,
   droppableAtMs: number | undefined,
   hasId: boolean,
+  packed?: PackedValue,
 ): number {
   const keyLength = record.keyEnd - record.keyStart;
-  const valueLength = isTombstone ? 0 : record.valueEnd - record.valueStart;
+  const plainLength = isTombstone ? 0 : record.valueEnd - record.valueStart;
+  const valueLength = packed === undefined ? plainLength : packed.size;
   const contentType = contentTypeOf(record, isTombstone);
   const traits = traitsOf(record, isTombstone, droppableAtMs);
   const bytes =
@@ -76,7 +92,8 @@ export function entryBytes(
     varintBytes(valueLength) +
     varintBytes(record.offset) +
     (hasId ? idBytes : 0) +
-    (traits === 0 ? 0 : 1) +
+    (traits === 0 && packed === undefined ? 0 : 1) +
+    (packed === undefined ? 0 : varintBytes(plainLength)) +
     ((traits & wideTimestamp) === 0 ? timestampBytes : 8) +
     ((traits & droppable) === 0 ? 0 : 8) +
     (contentType === undefined ? 0 : varintBytes(contentType.length) + contentType.length) +
@@ -94,12 +111,14 @@ export function writeEntry(
   isTombstone: boolean,
   droppableAtMs: number | undefined,
   id: number,
+  packed?: PackedValue,
 ): void {
   const { bytes, view } = chunk;
   const { timestampMs } = record;
   const keyLength = record.keyEnd - record.keyStart;
-  const valueLength = isTombstone ? 0 : record.valueEnd - record.valueStart;
-  const traits = traitsOf(record, isTombstone, droppableAtMs);
+  const plainLength = isTombstone ? 0 : record.valueEnd - record.valueStart;
+  const valueLength = packed === undefined ? plainLength : packed.size;
+  const traits = traitsOf(record, isTombstone, droppableAtMs) + ((packed?.model ?? 0) << modelShift);
   let at = writeVarint(bytes, position, record.partition * headUnit + (traits === 0 ? 0 : traitsBit));
   at = writeVarint(bytes, at, keyLength);
   at = writeVarint(bytes, at, valueLength);
@@ -124,6 +143,7 @@ export function writeEntry(
     view.setFloat64(at, droppableAtMs!, true);
     at += 8;
   }
+  if (packed !== undefined) at = writeVarint(bytes, at, plainLength);
   if ((traits & typed) !== 0) {
     const contentType = contentTypeOf(record, isTombstone)!;
     at = writeVarint(bytes, at, contentType.length);
@@ -131,7 +151,8 @@ export function writeEntry(
     at += contentType.length;
   }
   copyBytes(chunk, at, source, record.keyStart, keyLength);
-  copyBytes(chunk, at + keyLength, source, record.valueStart, valueLength);
+  if (packed === undefined) copyBytes(chunk, at + keyLength, source, record.valueStart, valueLength);
+  else copyBytes(chunk, at + keyLength, packed.models.memory.view, packed.models.packedAt, valueLength);
 }
 
 /** Marks the entry as dead, so that the compactor and `EntryWalk` skip it. */
@@ -247,20 +268,22 @@ class CopiedValue implements StoredValue {
   readonly latin1: string;
 
   constructor(entry: EntryCursor, withValue: boolean) {
-    const { bytes } = entry.chunk;
     this.partition = entry.partition;
     this.offset = entry.offset;
     this.timestampMs = entry.timestampMs;
     this.expiresAtMs = entry.expiresAtMs;
     this.contentType = entry.contentType;
     this.hasHeaders = entry.hasHeaders;
-    this.latin1 = withValue ? bytes.toString('latin1', entry.valueStart, entry.valueEnd) : '';
+    this.latin1 = withValue ? entry.valueText : '';
   }
 
   get value(): Buffer {
     return Buffer.from(this.latin1, 'latin1');
   }
 }
+
+/** An entry whose value may be packed, so that only its methods can read that. */
+export type ClosedEntry = Omit<EntryCursor, 'valueStart' | 'valueEnd'>;
 
 /** Decodes entries. One cursor is reused for many entries, and each `read` overwrites its fields. */
 export class EntryCursor {
@@ -283,6 +306,12 @@ export class EntryCursor {
   valueEnd = 0;
   /** The size of the entry, rounded up to a multiple of 8 bytes. */
   bytes = 0;
+  /** The number of the model that has packed the value, or 0 if `chunk` has the value as it is. */
+  model = 0;
+  /** The bytes by which the entry would be larger if it were not packed. */
+  savedBytes = 0;
+  readonly #models: Models | undefined;
+  #plainLength = 0;
   readonly #hasId: boolean;
   readonly #headersKnownFrom: readonly number[] | undefined;
   #lastType = '';
@@ -292,9 +321,10 @@ export class EntryCursor {
   /**
    * `headersKnownFrom` gives, for each partition, the first offset from which an entry's has-headers flag can be
    * trusted. Entries restored from an old snapshot lack that flag. Without this parameter, no flag is trusted, and
-   * `hasHeaders` reports that every record may have headers.
+   * `hasHeaders` reports that every record may have headers. Without `models`, the cursor cannot read packed values.
    */
-  constructor(hasId: boolean, headersKnownFrom?: readonly number[]) {
+  constructor(hasId: boolean, headersKnownFrom?: readonly number[], models?: Models) {
+    this.#models = models;
     this.#hasId = hasId;
     this.#headersKnownFrom = headersKnownFrom;
   }
@@ -305,8 +335,12 @@ export class EntryCursor {
    */
   get hasHeaders(): boolean {
     const knownFrom = this.#headersKnownFrom;
-    if ((this.#traits & withHeaders) !== 0 || knownFrom === undefined) return true;
+    if (this.isMarkedWithHeaders || knownFrom === undefined) return true;
     return this.partition < knownFrom.length && this.offset < knownFrom[this.partition]!;
+  }
+
+  get isMarkedWithHeaders(): boolean {
+    return (this.#traits & withHeaders) !== 0;
   }
 
   /** The content type. Entries with the same one as the last share its string. */
@@ -349,12 +383,58 @@ export class EntryCursor {
     return this.keyEnd;
   }
 
+  /** The unpacked size of the value. */
   get valueBytes(): number {
-    return this.valueEnd - this.keyEnd;
+    return this.model === 0 ? this.valueEnd - this.keyEnd : this.#plainLength;
   }
 
   get firstByte(): number {
+    if (this.model !== 0) return this.unpackTo(places.passing).bytes[places.passing]!;
     return this.valueEnd > this.keyEnd ? this.chunk.bytes[this.keyEnd]! : -1;
+  }
+
+  /** The value as a string with one character for each byte. */
+  get valueText(): string {
+    if (this.model === 0) return this.chunk.bytes.toString('latin1', this.keyEnd, this.valueEnd);
+    return this.unpackTo(places.passing).bytes.toString('latin1', places.passing, places.passing + this.#plainLength);
+  }
+
+  /** Whether `chunk` has only a copy of this entry, which the next packed entry will overwrite. */
+  get isCopy(): boolean {
+    return this.chunk === this.#models?.memory;
+  }
+
+  copyValue(to: Memory, at: number): void {
+    if (this.model === 0) copyBytes(to, at, this.chunk.view, this.keyEnd, this.valueEnd - this.keyEnd);
+    else copyBytes(to, at, this.unpackTo(places.passing).view, places.passing, this.#plainLength);
+  }
+
+  /** Unpacks a packed value to a place in the memory of the models, and returns that memory. */
+  unpackTo(place: number): Chunk {
+    const models = this.#models!;
+    models.unpack(this.model, this.chunk, this.keyEnd, this.valueEnd - this.keyEnd, place, this.#plainLength);
+    return models.memory;
+  }
+
+  /** Makes the cursor show its entry as if that had never been packed. `place` is one of `places`. */
+  open(place: number = places.run): EntryCursor {
+    if (this.model === 0) return this;
+    const start = this.contentTypeStart < 0 ? this.keyStart : this.contentTypeStart;
+    const shift = place - start;
+    const memory = this.unpackTo(this.keyEnd + shift);
+    copyBytes(memory, place, this.chunk.view, start, this.keyEnd - start);
+    this.chunk = memory;
+    if (this.contentTypeStart >= 0) {
+      this.contentTypeStart += shift;
+      this.contentTypeEnd += shift;
+    }
+    this.keyStart += shift;
+    this.keyEnd += shift;
+    this.valueEnd = this.keyEnd + this.#plainLength;
+    this.bytes += this.savedBytes;
+    this.model = 0;
+    this.savedBytes = 0;
+    return this;
   }
 
   /** Copies the value and its version out of the arena. If `withValue` is false, the copied value is empty. */
@@ -404,6 +484,7 @@ export class EntryCursor {
     }
     if ((head & traitsBit) === 0) {
       this.#traits = 0;
+      this.model = 0;
       this.isTombstone = false;
       this.droppableAtMs = Number.POSITIVE_INFINITY;
       this.contentTypeStart = -1;
@@ -416,6 +497,13 @@ export class EntryCursor {
     this.keyEnd = this.keyStart + keyLength;
     this.valueEnd = this.keyEnd + valueLength;
     this.bytes = wholeGranules(this.valueEnd - position);
+    this.savedBytes = this.model === 0 ? 0 : this.#plainEntryBytes(position, valueLength) - this.bytes;
+  }
+
+  /** Returns the size that this packed entry would have without packing. */
+  #plainEntryBytes(position: number, packedSize: number): number {
+    const traitsBytes = this.#traits === this.model << modelShift ? 1 : 0;
+    return wholeGranules(this.keyEnd - position - varintBytes(packedSize) - traitsBytes + this.#plainLength);
   }
 
   #readTraits(bytes: Buffer, view: DataView): void {
@@ -436,6 +524,8 @@ export class EntryCursor {
       at += 8;
     }
     this.#at = at;
+    this.model = traits >> modelShift;
+    if (this.model !== 0) this.#plainLength = this.#varint(bytes);
     this.contentTypeStart = -1;
     if ((traits & typed) !== 0) {
       const length = this.#varint(bytes);

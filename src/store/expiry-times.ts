@@ -1,6 +1,6 @@
 import type { Chunk, ChunkArena } from './chunk-arena.ts';
 import type { Entries } from './entries.ts';
-import { EntryCursor } from './entry-layout.ts';
+import type { EntryCursor } from './entry-layout.ts';
 
 /**
  * Receives the entry of a value that has expired. It must not change the store, and the entry is valid only during the
@@ -115,7 +115,7 @@ export class ExpiryTimes {
     nowMs: number,
     report: ExpiryReport,
   ): number {
-    const entry = new EntryCursor(this.#entries.hasIds, this.#entries.headersKnownFrom);
+    const entry = this.#entries.newCursor();
     const start = span << spanBits;
     let nextMs = Number.POSITIVE_INFINITY;
     let count = 0;

@@ -31,7 +31,7 @@ export function pageOf<T>(
     const key = entry.chunk.bytes.subarray(entry.keyStart, entry.keyEnd);
     if (!startsWith(key, prefix) || (to !== undefined && Buffer.compare(key, to) >= 0)) break;
     if (isAfter && key.equals(after)) continue;
-    const entryBytes = (keysOnly ? entry.keyEnd : entry.valueEnd) - entry.keyStart;
+    const entryBytes = key.length + (keysOnly ? 0 : entry.valueBytes);
     const taken = take(entry, reference);
     if (taken === undefined) {
       passed += 1;

@@ -1,6 +1,6 @@
 import { copyBytes, type Memory } from '../runtime/copy-bytes.ts';
 import type { Chunk } from './chunk-arena.ts';
-import type { EntryCursor } from './entry-layout.ts';
+import type { ClosedEntry, EntryCursor } from './entry-layout.ts';
 import type { KeyHash } from './key-hash.ts';
 
 /** The states of a key in a run. */
@@ -57,7 +57,7 @@ export class KeyRun {
   valueLengths = new Int32Array(firstCapacity);
   /** Has 1 for each value that has a content type. */
   areTyped = new Uint8Array(firstCapacity);
-  /** Has the distance from the start of each value's entry to the value. */
+  /** Has the distance from the start of each value's entry to the value, or -1 if the value is packed. */
   #valueOffsets = new Int32Array(firstCapacity);
   readonly #hashes = new Int32Array(stepKeys);
   #places: EntryPlaces | undefined;
@@ -102,7 +102,7 @@ export class KeyRun {
   }
 
   /** Returns the record of a key whose reference is not 0. The result is valid only until the next call. */
-  entry(i: number): EntryCursor {
+  entry(i: number): ClosedEntry {
     const reference = this.references[i]!;
     const cursor = this.#cursor!;
     cursor.read(this.#places!.chunkOf(reference), this.#places!.positionOf(reference));
@@ -111,6 +111,10 @@ export class KeyRun {
 
   /** Copies the value of a key that was found. */
   copyValue(i: number, to: Memory, at: number): void {
+    if (this.#valueOffsets[i]! < 0) {
+      this.entry(i).copyValue(to, at);
+      return;
+    }
     const reference = this.references[i]!;
     const start = this.#places!.positionOf(reference) + this.#valueOffsets[i]!;
     copyBytes(to, at, this.#places!.chunkOf(reference).view, start, this.valueLengths[i]!);
@@ -159,7 +163,7 @@ export class KeyRun {
           states[i] = !mayExpire || cursor.isLive(timeMs!) ? found : absent;
           this.valueLengths[i] = cursor.valueBytes;
           this.areTyped[i] = Number(cursor.hasContentType);
-          this.#valueOffsets[i] = cursor.valueStart - places.positionOf(references[i]!);
+          this.#valueOffsets[i] = cursor.model !== 0 ? -1 : cursor.valueStart - places.positionOf(references[i]!);
         }
       }
     }

@@ -1,15 +1,16 @@
 import type { Entries } from './entries.ts';
-import { EntryCursor, findPlainValue } from './entry-layout.ts';
+import { type ClosedEntry, type EntryCursor, findPlainValue } from './entry-layout.ts';
 import { IdSet } from './id-set.ts';
 import type { Listeners } from './listeners.ts';
 import type { OrderedIndex } from './ordered-index.ts';
+import { batchBytesMax, places } from './packing/models.ts';
 import type { ValueSpans } from './value-spans.ts';
 
 const drawsMax = 1_000;
 
 /**
- * Gives access to the values of an ordered store by the ids of their keys, without copying. A key keeps its id until
- * the store drops it.
+ * Gives access to the values of an ordered store by the ids of their keys, without copying those that are not packed. A
+ * key keeps its id until the store drops it.
  */
 export class Rows {
   readonly listeners: Listeners;
@@ -23,7 +24,7 @@ export class Rows {
     this.listeners = listeners;
     this.#entries = entries;
     this.#index = index;
-    this.#cursor = new EntryCursor(true, entries.headersKnownFrom);
+    this.#cursor = entries.newCursor();
   }
 
   /** All ids are below this. */
@@ -46,7 +47,7 @@ export class Rows {
 
   /**
    * Finds the values that `currentOf` gives for the first `spans.count` ids, unless they have expired. It lowers that
-   * count to end after the value with which they reach `bytesMax`.
+   * count to end after the value with which they reach `bytesMax`. Packed values stay unpacked until the next call.
    */
   locate(spans: ValueSpans, nowMs: number, bytesMax: number): void {
     const entries = this.#entries;
@@ -54,18 +55,28 @@ export class Rows {
     const { count, ids, buffers, valueStarts, valueLengths, contentTypes, expiriesMs } = spans;
     const superseded = this.bytes === 0 ? undefined : this.#superseded;
     let row = 0;
-    for (let size = 0; row < count && size < bytesMax; row += 1) {
+    for (let size = 0, unpacked = 0; row < count && size < bytesMax && unpacked < batchBytesMax; row += 1) {
       const id = ids[row]!;
       const reference = id < 0 || id >= idEnd || superseded?.has(id) ? 0 : entries.referenceOf(id);
       valueLengths[row] = -1;
       if (reference === 0) continue;
-      const { bytes } = arena.chunkOf(reference);
+      const chunk = arena.chunkOf(reference);
+      const { bytes } = chunk;
       buffers[row] = bytes;
       contentTypes[row] = undefined;
       expiriesMs[row] = Number.POSITIVE_INFINITY;
       valueLengths[row] = findPlainValue(bytes, arena.positionOf(reference), valueStarts, row);
-      const entry = valueLengths[row]! < 0 ? this.valueOf(id) : undefined;
-      if (entry?.isLive(nowMs)) spans.set(row, entry);
+      if (valueLengths[row]! < 0) {
+        const entry = this.#cursor;
+        entry.read(chunk, arena.positionOf(reference));
+        if (entry.isBeaten || !entry.isLive(nowMs)) continue;
+        spans.set(row, entry);
+        if (entry.model !== 0) {
+          valueStarts[row] = places.batch + unpacked;
+          buffers[row] = entry.unpackTo(places.batch + unpacked).bytes;
+          unpacked += entry.valueBytes;
+        }
+      }
       size += Math.max(0, valueLengths[row]!);
     }
     spans.count = row;
@@ -101,19 +112,19 @@ export class Rows {
   }
 
   /**
-   * Returns the entry with the key's value, expired or not. It is valid until the next call. Returns undefined if the
-   * key has no value, or no key has the id.
+   * Returns the entry with the key's value, expired or not. It is valid until the next call, and so are its bytes.
+   * Returns undefined if the key has no value, or no key has the id.
    */
   valueOf(id: number): EntryCursor | undefined {
     const entry = this.entryOf(id);
-    return entry === undefined || entry.isTombstone || entry.isBeaten ? undefined : entry;
+    return entry === undefined || entry.isTombstone || entry.isBeaten ? undefined : entry.open(places.row);
   }
 
   /**
    * Returns the id's entry, even if it is a tombstone or a beaten copy. The entry is valid until the next call. Returns
    * undefined if the id is unused.
    */
-  entryOf(id: number): EntryCursor | undefined {
+  entryOf(id: number): ClosedEntry | undefined {
     const entries = this.#entries;
     const reference = id < entries.idEnd ? entries.referenceOf(id) : 0;
     if (reference === 0) return undefined;
@@ -154,6 +165,6 @@ export class Rows {
   }
 
   cleared(): void {
-    this.#cursor = new EntryCursor(true, this.#entries.headersKnownFrom);
+    this.#cursor = this.#entries.newCursor();
   }
 }

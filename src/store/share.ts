@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { HashSeed } from './key-hash.ts';
+import type { Model } from './packing/model.ts';
 
 /*
  * Other threads read a store without locks, using a sequence lock. The store increments a version before and after each
@@ -44,6 +45,8 @@ export type News =
    * index `from`.
    */
   | { readonly from: number; readonly segments: readonly Int32Array[] }
+  /** A model has got this number, or has gone if `model` is undefined. */
+  | { readonly number: number; readonly model: Model | undefined }
   | { readonly seed: HashSeed };
 
 /** Holds everything that another thread needs to read a store. */

@@ -4,6 +4,7 @@ import { Chunk, granuleBytes } from './chunk-arena.ts';
 import { EntryCursor } from './entry-layout.ts';
 import { type KeyHash, keyHash } from './key-hash.ts';
 import { type EntryPlaces, type HashSlots, type KeyRun, keyStates } from './key-run.ts';
+import { Models } from './packing/models.ts';
 import { type News, newsAt, openAt, type SharedStore, topicIdBytesOf, versionAt, waitingAt } from './share.ts';
 
 /**
@@ -65,6 +66,7 @@ export class SharedReader implements EntryPlaces, HashSlots {
   #opening = 0;
   readonly #store: SharedStore;
   readonly #chunks: (Chunk | undefined)[] = [];
+  readonly #models = new Models();
   readonly #entry: EntryCursor;
   readonly #chunkBits: number;
   #directory: Int32Array[] = [];
@@ -83,7 +85,7 @@ export class SharedReader implements EntryPlaces, HashSlots {
 
   constructor(store: SharedStore) {
     this.#store = store;
-    this.#entry = new EntryCursor(store.hasIds);
+    this.#entry = new EntryCursor(store.hasIds, undefined, this.#models);
     this.#chunkBits = Math.log2(store.chunkBytes / granuleBytes);
     // Also handle messages between reads. Otherwise an idle reader would keep freed chunks in memory.
     store.news.on('message', (news: News) => this.#applyNews(news));
@@ -200,6 +202,8 @@ export class SharedReader implements EntryPlaces, HashSlots {
       this.#directoryBits += 1;
     } else if ('segments' in news) {
       for (const [i, segment] of news.segments.entries()) this.#directory[news.from + i] = segment;
+    } else if ('model' in news) {
+      this.#models.set(news.number, news.model);
     } else {
       this.#hash = keyHash(news.seed);
     }

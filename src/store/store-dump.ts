@@ -83,7 +83,7 @@ export class EntryBlock {
     chunk.end += entry.bytes;
     this.count += 1;
     this.keyBytes += entry.keyEnd - entry.keyStart;
-    this.valueBytes += entry.valueEnd - entry.valueStart;
+    this.valueBytes += entry.valueBytes;
     if (entry.isTombstone && !entry.isBeaten) this.tombstones += 1;
   }
 
@@ -112,6 +112,8 @@ export class EntryBlock {
 export class StoreDump {
   /** Counts the beaten copies among the entries taken so far. */
   readonly copies = new CopyCount();
+  /** The bytes that packing has taken off the entries so far. */
+  savedBytes = 0;
   /** The store's own object, which goes on changing during the dump. */
   readonly drops: Readonly<Drops>;
   readonly #entries: Entries;
@@ -138,6 +140,7 @@ export class StoreDump {
     this.drops = drops;
     this.#index = entries.freeIdCount > Math.max(freeIdsMax, entries.idEnd / 2) ? undefined : index;
     if (this.#index !== undefined) entries.idHolders += 1;
+    entries.dumpCount += 1;
     this.#entries = entries;
     this.#table = table;
     // A block must fit into one chunk.
@@ -169,6 +172,7 @@ export class StoreDump {
    */
   close(): void {
     if (this.#index !== undefined) this.#entries.idHolders -= 1;
+    this.#entries.dumpCount -= 1;
   }
 
   /**
@@ -205,6 +209,7 @@ export class StoreDump {
       }
       this.#block.add(hash, this.#entry, position, renumbers ? this.#taken : -1);
       if (this.#entry.isBeaten) this.copies.add(hash, this.#entry.keyText);
+      this.savedBytes += this.#entry.savedBytes;
       this.#taken += 1;
       taken += 1;
       bytes += this.#entry.bytes;

@@ -24,6 +24,7 @@ export interface DumpTotals {
   readonly splitKeys: number;
   readonly keyBytes: number;
   readonly valueBytes: number;
+  readonly savedBytes?: number | undefined;
   /**
    * All row ids in the snapshot are below this. It is undefined if the store has no row ids. It is also undefined if
    * the snapshot simply numbers its entries 0, 1, 2 and so on, in the order of the file.

@@ -174,6 +174,18 @@ export interface Store {
 
   readonly memory: StoreMemory;
 
+  /** The bytes that `memory.liveBytes` would be if no value were packed. Unlike that, it is the same on all nodes. */
+  readonly unpackedBytes: number;
+
+  /** By how many bytes the store would grow if all its values shrank as little as those that it gets now. */
+  readonly threatenedBytes: number;
+
+  /**
+   * Does about a millisecond of training a model or of packing values again, and returns whether more is due. Call it
+   * every few seconds, because models are replaced by their age.
+   */
+  repack(nowMs: number): boolean;
+
   /**
    * Lets another thread read the store with a `SharedReader`. `news` is a `MessagePort` to that thread, on which the
    * store reports the shared memory that it allocates and frees. A store that cannot be shared lacks this method.

@@ -33,6 +33,8 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
   readonly partitioner: PartitionerChoice;
   /** Whether the table keeps its keys in order. Scans need that, and it takes memory. */
   readonly ordered: boolean;
+  /** Whether a large table packs its values. The default is true. */
+  readonly packs?: boolean | undefined;
   /** Where and how often to write snapshots. Without them, every start reads the whole topic. */
   readonly snapshots?: (SnapshotPaths & { readonly intervalMs: number }) | undefined;
   readonly missLookup?: MissLookupPolicy;
@@ -41,11 +43,19 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
 /** Creates a table with all its parts. The table does nothing until `run` is called. */
 export function openTable(options: OpenTableOptions): Table {
   const { log, partitions, partitioner, ordered, snapshots, missLookup = 'always', valueBytesMax } = options;
-  const { records, memory, share, shard, clock } = options;
+  const { records, memory, share, shard, packs, clock } = options;
   const bytes = randomBytes(8);
   const seed: HashSeed = [bytes.readInt32LE(0), bytes.readInt32LE(4)];
   const sizes = memory && sizesFor(memory.bytesMax, valueBytesMax);
-  const store = new ArenaStore({ tombstoneRetentionMs: 0, hash: keyHash(seed), ordered, share, sizes, room: memory });
+  const store = new ArenaStore({
+    tombstoneRetentionMs: 0,
+    hash: keyHash(seed),
+    ordered,
+    share,
+    sizes,
+    room: memory,
+    packs,
+  });
   const homes = new Homes(partitioner, store);
   const window = records && new RecordWindow({ ...records, log, store, memory, clock });
   const kept = snapshots && {

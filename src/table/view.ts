@@ -294,6 +294,9 @@ export function beginsWith(key: Buffer, prefix: Buffer): boolean {
   return hasPrefixAt(key, 0, key.length, prefix);
 }
 
-export function hasPrefix({ chunk, keyStart, keyEnd }: RowBytes, prefix: Buffer): boolean {
+export function hasPrefix(
+  { chunk, keyStart, keyEnd }: Pick<RowBytes, 'chunk' | 'keyStart' | 'keyEnd'>,
+  prefix: Buffer,
+): boolean {
   return hasPrefixAt(chunk.bytes, keyStart, keyEnd, prefix);
 }

@@ -91,7 +91,7 @@ export class ReaderSteps extends RequestSteps<Routed, Credentials | undefined, T
     if (entry !== undefined && (topicIdsOf(request) ?? topicId) === topicId) {
       nameTopics(response, topicId);
       const place = { format: plain, topic: namedTopic(table), position: table.reader.positionAt(0), fields: '' };
-      sendEntry({ api: { responses }, request, response }, entry, place);
+      sendEntry({ api: { responses }, request, response }, entry.open(), place);
     }
     keyRun.end();
   }

@@ -317,6 +317,12 @@ export const options = {
     default: 'on',
     help: 'Keep keys in order, which scans, watches and queries need. off saves about 17 bytes per key.',
   },
+  pack: {
+    env: 'BITACORA_PACK',
+    type: boolean,
+    default: 'true',
+    help: 'Pack the values of tables above 16 MiB, which saves memory and costs some speed. It changes no result. See docs/PRODUCTION.md.',
+  },
   indexes: {
     env: 'INDEXES',
     hasCommonName: true,

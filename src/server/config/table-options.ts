@@ -76,6 +76,7 @@ export const tableOptions = {
   keepPast: likeNode('keepPast', 'How long Kafka should keep old values for an undo, such as 7d. 0 asks for nothing.'),
   partitioner: likeNode('partitioner', 'How this node chooses the partition to write a key to.'),
   orderedIndex: likeNode('orderedIndex', 'Keep keys in order, which scans need.'),
+  pack: likeNode('pack', 'Pack the values of a large table, which saves memory and costs some speed.'),
   types: {
     type: { label: 'types by their fields', placeholder: 'FIELD', parse: (text) => text },
     schema: typeListSchema,

@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path';
 import { ignoresCase } from '../../runtime/files.ts';
 import type { ArenaStore } from '../arena-store.ts';
 import { keyOrderName, type PartKeeper, type PartName } from '../dump-parts.ts';
-import { entryLayoutVersion } from '../entry-layout.ts';
+import { entryLayouts, isKnownLayout } from '../entry-layout.ts';
 import { type HashSeed, keyHash } from '../key-hash.ts';
 import { SnapshotFault, type SnapshotHeader } from './snapshot-format.ts';
 import { SnapshotReader } from './snapshot-reader.ts';
@@ -34,7 +34,7 @@ export interface SnapshotFileOptions {
 }
 
 /** The fields of a header that the caller supplies, because the store does not know them. */
-export type SnapshotSubject = Omit<SnapshotHeader, 'entryLayout' | 'ordered' | 'seed' | 'headersKnownFrom'>;
+export type SnapshotSubject = Omit<SnapshotHeader, 'entryLayout' | 'models' | 'ordered' | 'seed' | 'headersKnownFrom'>;
 
 /**
  * Returns the path `DATA_DIR/snapshots/TOPIC-NODENAME-PORT.snapshot`, using only characters that every file system
@@ -72,6 +72,8 @@ export class SnapshotFile {
    * restored at the start, or that were ready when a snapshot was last written.
    */
   #savedOrders: readonly string[] = [];
+  /** The revision of the store's models in the last snapshot. */
+  #savedRevision = 0;
 
   constructor({ path, store, seed, disk }: SnapshotFileOptions) {
     this.path = path;
@@ -91,6 +93,11 @@ export class SnapshotFile {
    */
   get hasNewOrders(): boolean {
     return this.#orders.some((name) => !this.#savedOrders.includes(name));
+  }
+
+  /** Whether the store's models differ from the last snapshot's, which may hold texts of deleted rows. */
+  get hasOtherModels(): boolean {
+    return this.#savedRevision !== this.#store.packing.revision;
   }
 
   get #orders(): string[] {
@@ -124,9 +131,9 @@ export class SnapshotFile {
     };
     const { header, summary } = snapshot;
     const hash = keyHash(header.seed);
-    const restore = this.#store.restore(hash, summary, header.headersKnownFrom ?? summary.knownTo);
+    const restore = this.#store.restore(hash, summary, header.headersKnownFrom ?? summary.knownTo, header.models);
     try {
-      if (header.entryLayout !== entryLayoutVersion || header.ordered !== this.ordered) {
+      if (!isKnownLayout(header.entryLayout) || header.ordered !== this.ordered) {
         throw new SnapshotFault(0, 'the entries do not fit this store');
       }
       await snapshot.restoreTo(restore, signal);
@@ -139,6 +146,7 @@ export class SnapshotFile {
       for (const [name, pieces] of parts) if (pieces !== undefined) this.keeper!.restored(name, pieces);
       this.#seed = header.seed;
       this.#savedOrders = found;
+      this.#savedRevision = this.#store.packing.revision;
       return faults;
     } catch (error) {
       this.#store.clear();
@@ -157,8 +165,15 @@ export class SnapshotFile {
     onProgress?: () => void,
   ): Promise<WrittenSnapshot> {
     const { headersKnownFrom, keepsOrder: ordered } = this.#store;
-    const header = { ...subject, entryLayout: entryLayoutVersion, ordered, seed: this.#seed, headersKnownFrom };
+    const common = { ...subject, ordered, seed: this.#seed, headersKnownFrom };
     await mkdir(dirname(this.path), { recursive: true });
+    // Nothing is awaited between reading the models and beginning the dump, which keeps the store from adding one.
+    const { models, revision } = this.#store.packing;
+    const header = {
+      ...common,
+      entryLayout: entryLayouts.plain,
+      ...(models.length > 0 && { entryLayout: entryLayouts.packed, models }),
+    };
     const dump = this.#store.dump();
     const orders = this.#orders;
     // Saved indexes refer to rows by id, so they are left out if the dump gives the rows new ids.
@@ -167,6 +182,7 @@ export class SnapshotFile {
     try {
       const written = await writeSnapshot(this.#disk === undefined ? writing : { ...writing, disk: this.#disk });
       this.#savedOrders = orders;
+      this.#savedRevision = revision;
       return written;
     } finally {
       kept?.end();

@@ -1,6 +1,7 @@
 import type { Drops } from '../drops.ts';
 import type { PartName } from '../dump-parts.ts';
 import { entryBytesMin } from '../entry-layout.ts';
+import { decodeTokens, encodeTokens, type Model, type ModelList, modelNumberMax } from '../packing/model.ts';
 import { blockBytesMax, blockEntriesMax, slotBytes } from '../store-dump.ts';
 import { checksum } from './file-bytes.ts';
 
@@ -10,8 +11,8 @@ import { checksum } from './file-bytes.ts';
  * stored length is checked against the file's size before memory is allocated for it.
  */
 
-const startMagic = Buffer.from('BITASNP\x03', 'latin1');
-const endMagic = Buffer.from('BITAEND\x03', 'latin1');
+const startMagic = Buffer.from('BITASNP\x04', 'latin1');
+const endMagic = Buffer.from('BITAEND\x04', 'latin1');
 /** The oldest version that can be read. Version 1 has no parts and no `idEnd`. */
 const versionMin = 1;
 /** The upper limit for `idEnd`. Entries store ids as signed 32-bit numbers. */
@@ -29,8 +30,10 @@ const blocksMax = 2 ** 20;
 
 /** The metadata at the start of a snapshot file, before the entries. */
 export interface SnapshotHeader {
-  /** The `entryLayoutVersion` of the entries. */
+  /** One of `entryLayouts`. */
   readonly entryLayout: number;
+  /** The models of packed entries. It is absent if the store had none. */
+  readonly models?: ModelList | undefined;
   readonly topic: string;
   /** The topic's id, or undefined if the brokers have no topic ids. */
   readonly topicId: string | undefined;
@@ -107,7 +110,10 @@ export interface SnapshotSummary {
   /** The number of keys that have copies in several partitions. */
   readonly splitKeys: number;
   readonly keyBytes: number;
+  /** The unpacked size of the values. */
   readonly valueBytes: number;
+  /** The bytes that packing has taken off the entries. It is absent if the header has no models. */
+  readonly savedBytes?: number | undefined;
   /**
    * All ids of entries are below this. It is absent if the entries have no ids, or were renumbered 0, 1, 2 and so on
    * for the file.
@@ -163,16 +169,17 @@ function isMagic(bytes: Buffer, magic: Buffer): boolean {
 
 /**
  * Returns the version to write. Version 3 differs from 2 only in that tombstones are missing before their time. Earlier
- * releases must refuse such a file, because their watchers would miss those deletions.
+ * releases must refuse such a file, because their watchers would miss those deletions. Version 4 has models.
  */
-function versionFor(drops: Readonly<Drops> | undefined): number {
+function versionFor(drops: Readonly<Drops> | undefined, isPacked: boolean): number {
+  if (isPacked) return 4;
   return drops?.forgottenMs === undefined ? 2 : 3;
 }
 
 export function encodeHeader(header: SnapshotHeader, drops?: Readonly<Drops>): Buffer {
-  const text = Buffer.from(JSON.stringify(header));
+  const text = Buffer.from(JSON.stringify({ ...header, models: header.models && encodeModels(header.models) }));
   const bytes = Buffer.concat([startMagic, Buffer.alloc(4), text, Buffer.alloc(checksumBytes)]);
-  bytes[versionAt] = versionFor(drops);
+  bytes[versionAt] = versionFor(drops, header.models !== undefined);
   bytes.writeUInt32LE(text.length, startMagic.length);
   const end = headerStartBytes + text.length;
   bytes.writeUInt32LE(checksum(bytes.subarray(0, end)), end);
@@ -209,6 +216,7 @@ export function decodeHeader(bytes: Buffer): SnapshotHeader {
   if (seed0 === undefined || seed1 === undefined) throw invalidField('the seed', at);
   return {
     entryLayout: wholeNumber(fields, 'entryLayout', at),
+    ...(fields.models !== undefined && { models: decodeModels(fields.models, at) }),
     topic: string(fields, 'topic', at),
     ...(fields.topicId === undefined && fields.landmarks !== undefined
       ? { topicId: undefined, landmarks: string(fields, 'landmarks', at) }
@@ -247,7 +255,7 @@ export function encodeTail(rows: readonly BlockRow[], summary: SnapshotSummary):
   at = bytes.writeUInt32LE(text.length, at);
   at = bytes.writeUInt32LE(checksum(bytes.subarray(0, at)), at);
   endMagic.copy(bytes, at);
-  bytes[bytes.length - 1] = versionFor(summary.drops);
+  bytes[bytes.length - 1] = versionFor(summary.drops, summary.savedBytes !== undefined);
   return bytes;
 }
 
@@ -314,6 +322,7 @@ export function decodeTail(
     splitKeys: fields.splitKeys === undefined ? 0 : wholeNumber(fields, 'splitKeys', summaryAt),
     keyBytes: wholeNumber(fields, 'keyBytes', summaryAt),
     valueBytes: wholeNumber(fields, 'valueBytes', summaryAt),
+    ...(fields.savedBytes !== undefined && { savedBytes: integer(fields, 'savedBytes', summaryAt) }),
     ...(fields.idEnd !== undefined && decodeParts(fields, summaryAt)),
   };
   for (const part of summary.parts ?? []) blocksEnd += partBytes(part);
@@ -325,6 +334,23 @@ export function decodeTail(
     }
   }
   return { rows, summary };
+}
+
+function encodeModels(models: ModelList): Fields[] {
+  return models.flatMap((model, number) => (model ? [{ number, ...model, tokens: encodeTokens(model.tokens) }] : []));
+}
+
+function decodeModels(value: unknown, byte: number): ModelList {
+  // A store keeps one number free for its next model.
+  if (!Array.isArray(value) || value.length >= modelNumberMax) throw invalidField('models', byte);
+  const models: (Model | undefined)[] = [];
+  for (const each of value as (Fields | null)[]) {
+    const number = wholeNumber(each ?? {}, 'number', byte);
+    const tokens = decodeTokens(string(each!, 'tokens', byte));
+    if (number < 1 || number > modelNumberMax || tokens === undefined) throw invalidField('models', byte);
+    models[number] = { tokens, trainedAtMs: integer(each!, 'trainedAtMs', byte) };
+  }
+  return models;
 }
 
 function decodeDrops(value: unknown, byte: number): Drops {
@@ -402,10 +428,16 @@ function boolean(fields: Fields, name: string, byte: number): boolean {
   return value;
 }
 
-function wholeNumber(fields: Fields, name: string, byte: number): number {
+function integer(fields: Fields, name: string, byte: number): number {
   const value = fields[name];
-  if (!Number.isSafeInteger(value) || (value as number) < 0) throw invalidField(name, byte);
+  if (!Number.isSafeInteger(value)) throw invalidField(name, byte);
   return value as number;
+}
+
+function wholeNumber(fields: Fields, name: string, byte: number): number {
+  const value = integer(fields, name, byte);
+  if (value < 0) throw invalidField(name, byte);
+  return value;
 }
 
 function wholeNumbers(fields: Fields, name: string, min: number, byte: number): readonly number[] {

@@ -2,7 +2,7 @@ import { type FileHandle, open } from 'node:fs/promises';
 import { pacedInBackground } from '../../runtime/turns.ts';
 import { DumpCheck } from '../dump-check.ts';
 import type { PartName } from '../dump-parts.ts';
-import { entryLayoutVersion } from '../entry-layout.ts';
+import { isKnownLayout } from '../entry-layout.ts';
 import { keyHash } from '../key-hash.ts';
 import { slotBytes } from '../store-dump.ts';
 import type { BlockPlace, StoreRestore } from '../store-restore.ts';
@@ -177,8 +177,8 @@ export class SnapshotReader {
   /** Yields the blocks one by one, after checking their checksums. `byte` is where a block begins in the file. */
   async *readBlocks(): AsyncGenerator<{ row: BlockRow; byte: number; slots: Buffer; entries: Buffer }> {
     const { entryLayout } = this.header;
-    if (entryLayout !== entryLayoutVersion) {
-      const what = `this version can only check snapshots with entry layout ${entryLayoutVersion}, not ${entryLayout}`;
+    if (!isKnownLayout(entryLayout)) {
+      const what = `this version cannot check snapshots with entry layout ${entryLayout}`;
       throw new SnapshotFault(headerStartBytes, what);
     }
     let byte = this.#blocksStart;
@@ -193,8 +193,8 @@ export class SnapshotReader {
 
   /** Checks the whole file. Rejects with the first fault. */
   async verify(): Promise<void> {
-    const { seed, ordered } = this.header;
-    const check = new DumpCheck(keyHash(seed), ordered, this.summary.idEnd);
+    const { seed, ordered, models } = this.header;
+    const check = new DumpCheck(keyHash(seed), ordered, this.summary.idEnd, models);
     for await (const { row, byte, slots, entries } of this.readBlocks()) {
       const found = check.check(slots, entries);
       if ('what' in found) throw new SnapshotFault(byte + slots.length + found.at, found.what);
@@ -206,6 +206,9 @@ export class SnapshotReader {
       if (check.copies[name] !== this.summary[name]) {
         throw new SnapshotFault(this.#blocksEnd, `the summary’s ${name} do not match the blocks`);
       }
+    }
+    if (check.savedBytes !== (this.summary.savedBytes ?? 0)) {
+      throw new SnapshotFault(this.#blocksEnd, 'the summary’s savedBytes do not match the blocks');
     }
     for (const part of this.summary.parts ?? []) await this.readPart(part);
   }

@@ -136,7 +136,15 @@ async function writeAll(
   const totals = totalsOf(rows);
   const { beaten, splitKeys } = dump.copies;
   const hasDrops = dump.drops.to.length > 0 || dump.drops.retentionMs !== undefined;
-  const summary = { ...reach(), ...totals, beaten, splitKeys, ...(hasDrops && { drops: copyOfDrops(dump.drops) }) };
+  const saved = header.models && { savedBytes: dump.savedBytes };
+  const summary = {
+    ...reach(),
+    ...totals,
+    ...saved,
+    beaten,
+    splitKeys,
+    ...(hasDrops && { drops: copyOfDrops(dump.drops) }),
+  };
   const { idEnd } = dump;
   const parts: PartRow[] = [];
   for (const { name, version, pieces } of [...dump.parts, ...others]) {

@@ -39,6 +39,8 @@ interface LargeRow {
 export interface Candidate extends PlacedRow, Copyable {
   /** The size of the row. */
   readonly bytes: number;
+  /** Whether the row's buffer is reused for the next row, so that it has no neighbors. */
+  readonly isCopy?: boolean;
 }
 
 /**
@@ -156,6 +158,7 @@ export class RowMatcher {
    */
   match(id: number, entry: Candidate): StoredValue | undefined {
     if (this.textSieve?.rulesOut(entry)) return undefined;
+    if (entry.isCopy) this.#sieve?.forget();
     const row = this.#query.filter.needsShownRow ? shownRowIn(this.#rowFormat, this.#reader, entry) : undefined;
     if (this.#sought.length > 0 && this.#isRuledOut(row!, entry)) return undefined;
     return this.#applyFilter(id, documentIn(this.#reader, entry), entry, row);

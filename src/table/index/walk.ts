@@ -1,4 +1,4 @@
-import type { EntryCursor } from '../../store/entry-layout.ts';
+import type { ClosedEntry } from '../../store/entry-layout.ts';
 import type { Rows } from '../../store/rows.ts';
 import { hasPrefix, type View } from '../view.ts';
 
@@ -58,7 +58,7 @@ export function keyWalk(rows: Rows, { prefixes }: View, first?: Buffer, hasEnoug
   return chained(prefixes.map(walkOf));
 }
 
-export function compareKey({ chunk: { bytes }, keyStart, keyEnd }: EntryCursor, text: string): number {
+export function compareKey({ chunk: { bytes }, keyStart, keyEnd }: ClosedEntry, text: string): number {
   return compare(bytes, keyStart, keyEnd, text);
 }
 

@@ -119,6 +119,8 @@ const sweepEveryMs = 2_000;
  * minutes.
  */
 const sweepsPerRound = 200;
+/** In this many steps, a store packs up to a million values again. */
+const repacksPerRound = 2_000;
 
 /**
  * Keeps the store equal to the topic: applies records, drops what has expired or what Kafka has deleted, orders the
@@ -608,6 +610,7 @@ export class Replica extends TopicCopy implements Service {
           await pace();
         }
         await this.#forgetTombstones();
+        await this.#repack();
         await pause(this.#options.clock, sweepEveryMs, this.#stopping.signal);
       }
     } catch (error) {
@@ -630,6 +633,16 @@ export class Replica extends TopicCopy implements Service {
     const { memory, store } = this.#options;
     const pace = pacedInBackground();
     for (let left = sweepsPerRound; left > 0 && !this.#hasEnded && memory?.forgetTombstones(store); left -= 1) {
+      await pace();
+    }
+  }
+
+  /** Trains a model and packs values again while too few records arrive to pay for that work. */
+  async #repack(): Promise<void> {
+    const { store, clock } = this.#options;
+    const pace = pacedInBackground();
+    for (let left = repacksPerRound; left > 0 && !this.#hasEnded && store.repack(clock.nowMs()); left -= 1) {
+      this.checkMemory();
       await pace();
     }
   }

@@ -1,7 +1,7 @@
 import type { Format } from '../../formats/format.ts';
 import { recognize } from '../../kafka/follow/landmarks.ts';
 import type { Log, PartitionEnds, TopicDescription } from '../../kafka/log.ts';
-import { entryLayoutVersion } from '../../store/entry-layout.ts';
+import { entryLayouts, isKnownLayout } from '../../store/entry-layout.ts';
 import type { SnapshotHeader, SnapshotSummary } from '../../store/snapshot/snapshot-format.ts';
 import { tombstonesLast } from '../protocol/records.ts';
 
@@ -37,13 +37,19 @@ export function refusalOf(header: SnapshotHeader, summary: SnapshotSummary, now:
   if (topic.topicId === undefined && header.topicId !== undefined) {
     return { code: 'no_topic_id', reason: 'the snapshot has a topic id, and these brokers have none' };
   }
+  const { entryLayout } = header;
   const differs = (code: Refusal['code'], what: string, then: unknown, found: unknown): Refusal | undefined =>
     then === found ? undefined : { code, reason: `the snapshot has ${what} ${then}, but now it is ${found}` };
   const difference =
     differs('other_topic', 'topic', header.topic, topic.topic) ??
     differs('other_topic', 'cluster id', header.clusterId, topic.clusterId) ??
     differs('other_topic', 'topic id', header.topicId ?? topic.topicId, topic.topicId) ??
-    differs('other_settings', 'entry layout', header.entryLayout, entryLayoutVersion) ??
+    differs(
+      'other_settings',
+      'entry layout',
+      entryLayout,
+      isKnownLayout(entryLayout) ? entryLayout : entryLayouts.plain,
+    ) ??
     differs('other_settings', 'ORDERED_INDEX', header.ordered ? 'on' : 'off', ordered ? 'on' : 'off') ??
     otherCoverage(header, coverage);
   if (difference !== undefined) return difference;

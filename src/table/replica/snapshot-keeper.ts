@@ -391,7 +391,7 @@ export class SnapshotKeeper {
   #isDue({ topic: { topicId }, positions, logStarts, caughtUpAtMs, deleteRetentionMs }: Lineage): boolean {
     const { clock, file } = this.#options;
     const saved = this.#saved;
-    if (saved === undefined || saved.topicId !== topicId || file.hasNewOrders) return true;
+    if (saved === undefined || saved.topicId !== topicId || file.hasNewOrders || file.hasOtherModels) return true;
     if (positions.some((position, partition) => position !== saved.positions[partition])) return true;
     // A new snapshot is due if Kafka's retention has deleted records, so that their values do not stay on this node's
     // disk.

@@ -78,8 +78,8 @@ export class SizeLimit {
    * counts as far as it exceeds `bytesMax`. See docs/adr/0060-one-users-share.md.
    */
   #sizeWithout(droppableBytes: number): number {
-    const { size, memory } = this.#parts.store;
-    const memoryBytes = Math.floor(memory.liveBytes + (size.values + size.tombstones) * slotBytes - droppableBytes);
+    const { size, unpackedBytes } = this.#parts.store;
+    const memoryBytes = Math.floor(unpackedBytes + (size.values + size.tombstones) * slotBytes - droppableBytes);
     return Math.max(this.#contentBytes, memoryBytes - (this.bytesMax ?? memoryBytes));
   }
 

@@ -97,7 +97,7 @@ function sendsRun({ api, table, request, response }: PlainCall, { age }: Measure
     const partition = entry?.partition ?? reads.partitionAt(keyRun, i);
     if (partition !== last && !positions.has(partition)) positions.set(partition, reads.position(partition));
     last = partition;
-    if (entry !== undefined) putEntry(runBody, format, entry, topic, form);
+    if (entry !== undefined) putEntry(runBody, format, entry.open(), topic, form);
     else {
       // The key is still the JSON that the client has sent.
       runBody.piece(beforeMissingKey);

@@ -114,7 +114,7 @@ function sendAtOnce(call: PlainCall<ReadValues>): boolean {
     const position = reads.position(partition);
     const topic = namedTopic(table);
     const fields = ageFields(facts, facts.staleMs);
-    if (entry !== undefined) sendEntry(call, entry, { format, topic, position, fields });
+    if (entry !== undefined) sendEntry(call, entry.open(), { format, topic, position, fields });
     else sendMissing(call, fieldsOf({ partition, position, found: undefined, source: 'log' }, topic) + fields);
     return true;
   } finally {

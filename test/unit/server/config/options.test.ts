@@ -162,6 +162,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   keep: { text: 'rows', value: 'rows', bad: ['row', 'none'] },
   keepFields: { text: 'id, address.city', value: ['id', 'address.city'], bad: ['id,id', 'id,,name', 'items.0'] },
   orderedIndex: { text: 'off', value: 'off', bad: ['auto', 'of'] },
+  pack: { text: 'false', value: false, bad: ['always'] },
   types: {
     text: 'ts=time, logs:a.b = epoch_ms',
     value: [

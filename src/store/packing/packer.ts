@@ -1,0 +1,327 @@
+import { memoryOf } from '../../runtime/copy-bytes.ts';
+import type { Entries } from '../entries.ts';
+import type { PackedValue } from '../entry-layout.ts';
+import type { KeyTable } from '../key-table.ts';
+import type { RecordView } from '../record-types.ts';
+import { learn, looksRandom } from './learning.ts';
+import { type Model, type ModelList, modelNumberMax, packableBytesMax } from './model.ts';
+import { labelBytesMax, type Models } from './models.ts';
+import type { PackRules } from './pack-rules.ts';
+import { sampleOf } from './sampling.ts';
+
+/** The parts of a store that its packer uses. */
+interface PackedStore {
+  readonly entries: Entries;
+  table(): KeyTable;
+  /** The unpacked size of all values. */
+  valueBytes(): number;
+  /** Tells readers in other threads which model has a number. */
+  announce(number: number, model: Model | undefined): void;
+  /** Has the compactor move all entries, which packs them with the current model. */
+  repackAll(): void;
+  isRepacking(): boolean;
+}
+
+/** A model may hold texts of deleted rows, so a store begins to replace it at this age. */
+export const modelLastsMs = 24 * 3_600_000;
+/** A value is packed only if that leaves at most this share of it. So is a table. */
+const shrunkShareMax = 7 / 8;
+/** A packed entry has about this many further bytes. */
+const packedHeadBytes = 3;
+/** After this many values in a row have failed to shrink, only one in `triedOneIn` is tried. */
+const failuresMax = 16;
+const triedOneIn = 32;
+/** The latest writes have changed their shape if they take this many times the room of the table's values. */
+const driftFactor = 4 / 3;
+/** A model for a new shape is used only if it leaves at most this share of what the current one leaves. */
+const betterShareMax = 0.9;
+/** One row in this many of a sample is kept from learning, to judge the model. */
+const judgedOneIn = 16;
+const recentKeys = 4_096;
+/** After a useless training, the next waits for four times as many written bytes, up to this many windows. */
+const restWindowsMax = 256;
+/** An idle store trains on this many bytes in one step, which takes less than a millisecond. */
+const stepWork = 16 * 1024;
+const randomTestBytes = 64 * 1024;
+
+/** The stores of a thread train one after the other, because a training takes about 15 MB. Each helps the first. */
+const trainings = new Map<Packer, Generator<number, void>>();
+let owedWork = 0;
+
+function train(work: number): void {
+  owedWork += work;
+  for (const [packer, training] of trainings) {
+    while (owedWork > 0) {
+      const step = training.next();
+      if (step.done) break;
+      owedWork -= step.value;
+    }
+    if (owedWork <= 0) return;
+    trainings.delete(packer);
+  }
+  owedWork = 0;
+}
+
+/**
+ * Packs the values of a store, and decides when it gets a new model. Writes pay for the training and the repacking in
+ * small steps, so neither falls behind a table that is read at full speed. See docs/adr/0083-packed-values.md.
+ */
+export class Packer {
+  /** The number of the model that packs values, or 0. */
+  current = 0;
+  /** Counts the changes to the store's models. */
+  revision = 0;
+  /** The bytes that packing has taken off the live entries. */
+  savedBytes = 0;
+  readonly #store: PackedStore;
+  readonly #models: Models;
+  readonly #rules: PackRules;
+  readonly #isOn: boolean;
+  readonly #packed: PackedValue;
+  /** The numbers of the models that entries may have. */
+  #numbers: number[] = [];
+  /** Whether the models before the current one go when the compactor has moved all entries. */
+  #isRetiring = false;
+  /** A trained model waits here while a dump runs, whose header lists the models. The number 0 stands for none. */
+  #next: { readonly number: number; readonly replacesAll: boolean } | undefined;
+  #recent: Int32Array | undefined;
+  #recentCount = 0;
+  #window = { plainBytes: 0, storedBytes: 0 };
+  /** The share of their size that the values of the last window took. */
+  #recentShare = 0;
+  /** The room that values have lost since the last repacking, because their shape was new. */
+  #lostBytes = 0;
+  #rest = { windows: 0, left: 0 };
+  #failures = 0;
+  #writes = 0;
+  #nowMs = 0;
+
+  constructor(store: PackedStore, rules: PackRules, isOn: boolean) {
+    this.#store = store;
+    this.#models = store.entries.models;
+    this.#rules = rules;
+    this.#isOn = isOn;
+    this.#packed = { model: 0, models: this.#models, size: 0 };
+  }
+
+  get models(): ModelList {
+    const list: (Model | undefined)[] = [];
+    for (const number of this.#numbers) list[number] = this.#models.all[number];
+    return list;
+  }
+
+  get hasModels(): boolean {
+    return this.#numbers.length > 0;
+  }
+
+  /** By how many bytes the table would grow if all its values shrank as little as the latest, despite a training. */
+  get threatenedBytes(): number {
+    if (this.#rest.windows === 0 || !this.#hasDrifted) return 0;
+    return (this.#recentShare - this.#tableShare) * this.#store.valueBytes();
+  }
+
+  get #tableShare(): number {
+    return 1 - this.savedBytes / Math.max(1, this.#store.valueBytes());
+  }
+
+  get #hasDrifted(): boolean {
+    return this.current !== 0 && this.#recentShare > driftFactor * this.#tableShare;
+  }
+
+  get #isBusy(): boolean {
+    return trainings.has(this) || this.#next !== undefined || this.#isRetiring;
+  }
+
+  /**
+   * Packs the record's value with the current model, unless it does not shrink. The result is valid until the next
+   * call. Set `wasPacked` if the value has shrunk before.
+   */
+  pack(record: RecordView, source: DataView, wasPacked = false): PackedValue | undefined {
+    const { current } = this;
+    const length = record.valueEnd - record.valueStart;
+    if (current === 0 || length > packableBytesMax || length === 0) return undefined;
+    if (record.keyEnd - record.keyStart + (record.contentType?.length ?? 0) > labelBytesMax) return undefined;
+    if (!wasPacked && this.#failures++ >= failuresMax && this.#failures % triedOneIn !== 0) return undefined;
+    const size = this.#models.pack(current, source, record.valueStart, length);
+    if (size + packedHeadBytes > length * shrunkShareMax && this.#rules.stressWrites === undefined) return undefined;
+    this.#failures = 0;
+    this.#packed.model = current;
+    this.#packed.size = size;
+    return this.#packed;
+  }
+
+  /** Notes that a value was written, and does the work that is due. It may move entries. */
+  written(hash: number, length: number, savedBytes: number): void {
+    const window = this.#window;
+    this.savedBytes += savedBytes;
+    window.plainBytes += length;
+    window.storedBytes += length - savedBytes;
+    if (this.#recent !== undefined && (hash & 6) === 0) this.#recent[this.#recentCount++ & (recentKeys - 1)] = hash;
+    if (window.plainBytes >= this.#rules.windowBytes) this.#endWindow();
+    if (this.#rules.stressWrites !== undefined) this.#stress(this.#rules.stressWrites);
+    if (trainings.size > 0 && trainings.has(this)) train(Math.min(length, stepWork));
+    if (this.#next !== undefined || this.#isRetiring) this.#advance();
+  }
+
+  /** Does one step of the work that no write has paid for. Returns whether more is due now. */
+  tend(nowMs: number): boolean {
+    this.#nowMs = nowMs;
+    if (trainings.has(this)) train(stepWork);
+    this.#advance();
+    if (!this.#isBusy) {
+      // A clock that was set back must not keep a model for longer.
+      const isOld = (model?: Model): boolean =>
+        model !== undefined && Math.abs(nowMs - model.trainedAtMs) >= modelLastsMs;
+      if (this.hasModels && this.current === 0) this.#next = { number: 0, replacesAll: true };
+      else if (this.models.some(isOld)) this.#begin(true);
+      else if (this.#wantsFirstModel) this.#begin(true);
+    }
+    return trainings.has(this) || this.#isRetiring;
+  }
+
+  /** Takes the models of a restored snapshot. The store must have been cleared before. */
+  restore(models: ModelList, savedBytes: number): void {
+    this.savedBytes = savedBytes;
+    let newest = 0;
+    for (const [number, model] of models.entries()) {
+      if (model === undefined) continue;
+      this.#models.set(number, model);
+      this.#add(number);
+      if (newest === 0 || model.trainedAtMs > models[newest]!.trainedAtMs) newest = number;
+    }
+    if (newest === 0 || !this.#isOn || !this.#models.start()) return;
+    const preparing = this.#models.prepare(newest);
+    let step = preparing.next();
+    while (!step.done) step = preparing.next();
+    this.current = step.value ? newest : 0;
+  }
+
+  clear(): void {
+    trainings.delete(this);
+    this.current = 0;
+    this.#dropOthers();
+    this.savedBytes = 0;
+    this.#isRetiring = false;
+    this.#next = undefined;
+    this.#window = { plainBytes: 0, storedBytes: 0 };
+    this.#recentShare = 0;
+    this.#lostBytes = 0;
+    this.#rest = { windows: 0, left: 0 };
+  }
+
+  get #wantsFirstModel(): boolean {
+    const isLarge = this.#store.valueBytes() >= Math.max(1, this.#rules.fromBytes);
+    return this.#isOn && !this.hasModels && this.#rest.left <= 0 && isLarge;
+  }
+
+  #endWindow(): void {
+    const { plainBytes, storedBytes } = this.#window;
+    this.#window = { plainBytes: 0, storedBytes: 0 };
+    this.#recentShare = storedBytes / plainBytes;
+    this.#rest.left -= 1;
+    if (this.#hasDrifted) this.#lostBytes += storedBytes - plainBytes * this.#tableShare;
+    if (this.#isBusy || this.#rest.left > 0) return;
+    if (this.#wantsFirstModel) this.#begin(true);
+    else if (this.#hasDrifted) this.#begin(false);
+  }
+
+  #stress(writes: number): void {
+    if (this.#isOn && !this.hasModels && !this.#isBusy && this.#models.start()) {
+      this.#models.set(1, { tokens: [], trainedAtMs: this.#nowMs });
+      this.#next = { number: 1, replacesAll: true };
+      for (const _ of this.#models.prepare(1));
+    } else if (this.current !== 0 && ++this.#writes % writes === 0 && !this.#isBusy) this.#begin(true);
+  }
+
+  /** Begins a training. With `replacesAll`, its model is for the whole table, and otherwise for a new shape of rows. */
+  #begin(replacesAll: boolean): void {
+    if (this.#models.start()) trainings.set(this, this.#train(replacesAll));
+    else this.#rest.left = Number.POSITIVE_INFINITY;
+  }
+
+  *#train(replacesAll: boolean): Generator<number, void> {
+    const models = this.#models;
+    const { sampleBytes, rowsMin, stressWrites } = this.#rules;
+    const { entries, table } = this.#store;
+    // The model's age counts from before its sample, so that no text stays for longer after its row was deleted.
+    const trainedAtMs = this.#nowMs;
+    const isRandom = !this.hasModels && looksRandom(yield* sampleOf(entries, table(), [], randomTestBytes));
+    const recent = replacesAll ? [] : (this.#recent?.slice() ?? []);
+    const rows = isRandom ? [] : yield* sampleOf(entries, table(), recent, sampleBytes);
+    // The rows come in pairs of a recent and another one.
+    const isJudged = (index: number): boolean => (index >> 1) % judgedOneIn === 0;
+    const stencils: Buffer[] = [];
+    for (const [index, row] of rows.entries()) {
+      if (!isJudged(index)) stencils.push(models.stencilOf(row));
+      yield row.length >> 3;
+    }
+    const tokens = yield* learn(stencils, rowsMin);
+    let number = 1;
+    while (this.#numbers.includes(number)) number += 1;
+    models.set(number, { tokens, trainedAtMs });
+    const judged = rows.filter((_, index) => isJudged(index));
+    const newBytes = (yield* models.prepare(number)) ? yield* sizeOf(judged, models, number) : Number.POSITIVE_INFINITY;
+    const oldBytes = yield* sizeOf(judged, models, replacesAll ? 0 : this.current);
+    const isStressed = stressWrites !== undefined && Number.isFinite(newBytes);
+    if (isStressed || newBytes < oldBytes * (replacesAll ? shrunkShareMax : betterShareMax)) {
+      this.#next = { number, replacesAll };
+      this.#rest = { windows: 0, left: 0 };
+      return;
+    }
+    models.set(number, undefined);
+    if (replacesAll && this.hasModels) this.#next = { number: 0, replacesAll };
+    const windows = Math.min(restWindowsMax, 4 * Math.max(1, this.#rest.windows));
+    this.#rest = { windows, left: windows };
+  }
+
+  /** Puts a trained model to use, and drops the old models once no entry has them. */
+  #advance(): void {
+    const store = this.#store;
+    if (this.#isRetiring && !store.isRepacking()) {
+      this.#isRetiring = false;
+      this.#dropOthers();
+    }
+    if (this.#next === undefined || store.entries.dumpCount > 0) return;
+    const { number, replacesAll } = this.#next;
+    this.#next = undefined;
+    if (number !== 0) this.#add(number);
+    this.current = number;
+    this.#failures = 0;
+    this.#window = { plainBytes: 0, storedBytes: 0 };
+    this.#recentShare = 0;
+    // One number must stay free for the next training.
+    const isCrowded = this.#numbers.length >= modelNumberMax - 1;
+    if (!replacesAll && !isCrowded && this.#lostBytes < (store.valueBytes() - this.savedBytes) / 8) return;
+    this.#lostBytes = 0;
+    this.#isRetiring = true;
+    store.repackAll();
+  }
+
+  #add(number: number): void {
+    this.#numbers.push(number);
+    this.#recent ??= new Int32Array(recentKeys);
+    this.#store.announce(number, this.#models.all[number]);
+    this.revision += 1;
+  }
+
+  #dropOthers(): void {
+    for (let number = 1; number <= modelNumberMax; number += 1) {
+      if (number === this.current || this.#models.all[number] === undefined) continue;
+      this.#models.set(number, undefined);
+      this.#store.announce(number, undefined);
+      this.revision += 1;
+    }
+    this.#numbers = this.current === 0 ? [] : [this.current];
+  }
+}
+
+/** Returns the bytes that the rows would take with a model, or with the number 0 without one. */
+function* sizeOf(rows: readonly Buffer[], models: Models, number: number): Generator<number, number> {
+  let bytes = 0;
+  for (const row of rows) {
+    const size = number === 0 ? row.length : models.pack(number, memoryOf(row).view, 0, row.length) + packedHeadBytes;
+    bytes += Math.min(size, row.length);
+    yield row.length >> 3;
+  }
+  return bytes;
+}
