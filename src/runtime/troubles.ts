@@ -110,6 +110,12 @@ export const troubleTable = {
     title: 'Keys and values take more than 80% of MEMORY_MAX',
     advice: 'Delete rows, or raise MEMORY_MAX and restart the node.',
   },
+  packing_lost: {
+    severity: 'warning',
+    title: 'The new values of a table shrink less when they are packed, so the table may outgrow MEMORY_MAX',
+    advice:
+      'Raise MEMORY_MAX and restart the node, or find out why the values have changed. Encrypted and compressed values do not shrink.',
+  },
   index_lost: {
     severity: 'error',
     title: 'An index was given up, so queries are slow and includes that need it fail',

@@ -456,13 +456,7 @@ export class ArenaStore implements Store {
 
   buildIndex(): boolean {
     if (this.#index === undefined || this.#isIndexed) return true;
-    this.#building ??= buildIndex(
-      this.#index,
-      this.#entries,
-      this.#runs,
-      this.#hash(empty, 0, 0),
-      () => this.#beatenCount > 0,
-    );
+    this.#building ??= buildIndex(this.#index, this.#entries, this.#runs, () => this.#beatenCount > 0);
     if (!this.#building.next().done) return false;
     this.#building = undefined;
     this.#isIndexed = true;

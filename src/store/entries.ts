@@ -65,6 +65,7 @@ const shortKeyBytes = 64;
  * the key spans two cache lines.
  */
 const usualKeyEnd = 32;
+const cacheLineBytes = 64;
 
 /**
  * Gives access to the store's entries. An entry is found by its *reference*, which is its address in the arena, or in
@@ -222,6 +223,21 @@ export class Entries implements KeysByReference, KeysById {
       const { bytes } = this.arena.chunkOf(reference);
       const position = this.arena.positionOf(reference);
       sum |= bytes[position]! | (bytes[position + usualKeyEnd] ?? 0);
+    }
+    this.#touched[0] = sum;
+  }
+
+  /** Prefetches the entries of `ids[start, end)`, as far as short ones reach. Unused ids are left out. */
+  touchValues(ids: Int32Array, start: number, end: number): void {
+    const { arena, idEnd } = this;
+    let sum = 0;
+    for (let i = start; i < end; i += 1) {
+      const reference = ids[i]! >>> 0 < idEnd ? this.#references.get(ids[i]!) : 0;
+      if (reference === 0) continue;
+      const { bytes } = arena.chunkOf(reference);
+      const at = arena.positionOf(reference);
+      if (at + 2 * cacheLineBytes < bytes.length)
+        sum |= bytes[at]! | bytes[at + cacheLineBytes]! | bytes[at + 2 * cacheLineBytes]!;
     }
     this.#touched[0] = sum;
   }

@@ -211,6 +211,28 @@ export function findPlainValue(bytes: Buffer, position: number, starts: Int32Arr
   return length;
 }
 
+/**
+ * Works like `findPlainValue` for an entry whose only trait is its model, and unpacks the value to the place `to`.
+ * Returns -1 for any other entry.
+ */
+export function unpackUsualValue(chunk: Chunk, position: number, models: Models, to: number): number {
+  const { bytes } = chunk;
+  if ((bytes[position]! & (0x80 | traitsBit | beatenBit)) !== traitsBit) return -1;
+  const keyLength = bytes[position + 1]!;
+  let at = position + 2;
+  let size = bytes[at]! & 0x7f;
+  for (let shift = 7; bytes[at++]! >= 0x80; shift += 7) size |= (bytes[at]! & 0x7f) << shift;
+  while (bytes[at]! >= 0x80) at += 1;
+  const traits = bytes[at + 1 + idBytes]!;
+  if (keyLength >= 0x80 || (traits & ((1 << modelShift) - 1) & ~withHeaders) !== 0 || traits < 1 << modelShift)
+    return -1;
+  at += 2 + idBytes + timestampBytes;
+  let length = bytes[at]! & 0x7f;
+  for (let shift = 7; bytes[at++]! >= 0x80; shift += 7) length |= (bytes[at]! & 0x7f) << shift;
+  models.unpack(traits >> modelShift, chunk, at + keyLength, size, to, length);
+  return length;
+}
+
 function idPosition(bytes: Buffer, position: number): number {
   let at = position;
   for (let varints = 0; varints < 4 && at < bytes.length; at += 1) if (bytes[at]! < 0x80) varints += 1;
@@ -308,10 +330,9 @@ export class EntryCursor {
   bytes = 0;
   /** The number of the model that has packed the value, or 0 if `chunk` has the value as it is. */
   model = 0;
-  /** The bytes by which the entry would be larger if it were not packed. */
-  savedBytes = 0;
   readonly #models: Models | undefined;
   #plainLength = 0;
+  #position = 0;
   readonly #hasId: boolean;
   readonly #headersKnownFrom: readonly number[] | undefined;
   #lastType = '';
@@ -428,12 +449,11 @@ export class EntryCursor {
       this.contentTypeStart += shift;
       this.contentTypeEnd += shift;
     }
+    this.bytes += this.savedBytes;
     this.keyStart += shift;
     this.keyEnd += shift;
     this.valueEnd = this.keyEnd + this.#plainLength;
-    this.bytes += this.savedBytes;
     this.model = 0;
-    this.savedBytes = 0;
     return this;
   }
 
@@ -497,13 +517,14 @@ export class EntryCursor {
     this.keyEnd = this.keyStart + keyLength;
     this.valueEnd = this.keyEnd + valueLength;
     this.bytes = wholeGranules(this.valueEnd - position);
-    this.savedBytes = this.model === 0 ? 0 : this.#plainEntryBytes(position, valueLength) - this.bytes;
+    this.#position = position;
   }
 
-  /** Returns the size that this packed entry would have without packing. */
-  #plainEntryBytes(position: number, packedSize: number): number {
-    const traitsBytes = this.#traits === this.model << modelShift ? 1 : 0;
-    return wholeGranules(this.keyEnd - position - varintBytes(packedSize) - traitsBytes + this.#plainLength);
+  /** The bytes by which the entry would be larger if it were not packed. */
+  get savedBytes(): number {
+    if (this.model === 0) return 0;
+    const addedBytes = varintBytes(this.valueEnd - this.keyEnd) + (this.#traits === this.model << modelShift ? 1 : 0);
+    return wholeGranules(this.keyEnd - this.#position - addedBytes + this.#plainLength) - this.bytes;
   }
 
   #readTraits(bytes: Buffer, view: DataView): void {

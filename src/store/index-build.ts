@@ -32,18 +32,17 @@ export function* buildIndex(
   index: OrderedIndex,
   entries: Entries,
   runs: KeyRuns,
-  seed: number,
   hasBeaten: () => boolean,
 ): Generator<void, void> {
   const { idEnd, savedOrder } = entries;
   entries.savedOrder = undefined;
   const keys = idEnd - entries.freeIdCount;
-  const isInRuns = savedOrder === undefined && (yield* runs.appendTo(index, seed));
+  const isInRuns = savedOrder === undefined && (yield* runs.appendTo(index));
   const placed = savedOrder && (yield* appendSaved(index, entries, savedOrder));
   const isMostlyPlaced = placed !== undefined && (keys - index.count) * sortedPerAdded <= keys;
   if (!isMostlyPlaced && !isInRuns) {
     index.clear();
-    yield* appendSorted(index, entries, idEnd, seed, hasBeaten);
+    yield* appendSorted(index, entries, idEnd, hasBeaten);
   }
   for (let id = isMostlyPlaced && index.count < keys ? 0 : idEnd, read = 0; id < entries.idEnd; id += 1) {
     if (id % placedIdsPerYield === 0) yield;
@@ -59,7 +58,6 @@ function* appendSorted(
   index: OrderedIndex,
   entries: Entries,
   idEnd: number,
-  seed: number,
   hasBeaten: () => boolean,
 ): Generator<void, void> {
   const ids = new PagedUint32();
@@ -68,9 +66,11 @@ function* appendSorted(
     if (reference !== 0 && (!hasBeaten() || !entries.read(reference).isBeaten)) ids.push(id);
     if (id % idsPerYield === 0) yield;
   }
-  yield* sortByKey(ids, entries, seed);
+  yield* sortByKey(ids, entries);
   for (let start = 0; start < ids.length; start += idsPerYield) {
-    index.append(new Uint32Array(Math.min(idsPerYield, ids.length - start)).map((_, i) => ids.get(start + i)));
+    const some = new Uint32Array(Math.min(idsPerYield, ids.length - start));
+    for (let i = 0; i < some.length; i += 1) some[i] = ids.get(start + i);
+    index.append(some);
     yield;
   }
 }

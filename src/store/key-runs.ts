@@ -52,9 +52,9 @@ export class KeyRuns {
   /**
    * Fills the index with all row ids in the order of their keys. It does so by concatenating runs, which are series of
    * ids whose keys arrived already sorted. Returns false if the key ranges of two runs overlap, or if some ids are in
-   * no run. `seed` is passed on to `sortByKey`.
+   * no run.
    */
-  *appendTo(index: OrderedIndex, seed: number): Generator<void, boolean> {
+  *appendTo(index: OrderedIndex): Generator<void, boolean> {
     const entries = this.#entries;
     if (this.#end !== entries.idEnd || entries.freeIdCount > 0) return false;
     const firsts = new PagedUint32();
@@ -65,7 +65,7 @@ export class KeyRuns {
       ends.set(first, end);
       end = first;
     }
-    yield* sortByKey(firsts, entries, seed);
+    yield* sortByKey(firsts, entries);
     for (let run = 0, last = -1; run < firsts.length; run += 1) {
       const first = firsts.get(run);
       if (run > 0 && entries.compareIds(last, first) >= 0) return false;

@@ -11,8 +11,6 @@ const depthMax = 24;
  * exceed that, the full segment is enlarged instead.
  */
 const placesPerSegmentMax = 8;
-/** The highest average load factor that `presize` aims for, in tenths. */
-const presizedTenths = 7;
 const segmentsPerYield = 64;
 /**
  * The hash table sends its shared buffers to reader threads in messages of up to this many. Node.js compares each
@@ -159,10 +157,10 @@ export class KeyTable {
     return { slots, end: (Math.floor(hash / span) + 1) * span };
   }
 
-  /** Makes an empty hash table large enough for `count` entries, in steps. */
+  /** Gives an empty hash table about the size that `count` entries would grow it to, in steps. */
   *presize(count: number): Generator<void, void> {
     let depth = 0;
-    while (depth < depthMax && count * 10 > 2 ** depth * this.#segmentSlots * presizedTenths) depth += 1;
+    while (depth < depthMax && count * 10 > 2 ** depth * this.#segmentSlots * usedTenthsMax) depth += 1;
     if (depth === 0) return;
     const segments: Segment[] = [];
     while (segments.length < 2 ** depth) {

@@ -1,5 +1,5 @@
 import type { Entries } from './entries.ts';
-import { type ClosedEntry, type EntryCursor, findPlainValue } from './entry-layout.ts';
+import { type ClosedEntry, type EntryCursor, findPlainValue, unpackUsualValue } from './entry-layout.ts';
 import { IdSet } from './id-set.ts';
 import type { Listeners } from './listeners.ts';
 import type { OrderedIndex } from './ordered-index.ts';
@@ -7,6 +7,8 @@ import { batchBytesMax, places } from './packing/models.ts';
 import type { ValueSpans } from './value-spans.ts';
 
 const drawsMax = 1_000;
+/** The entries of this many rows are prefetched together. After a restore, they lie all over the store. */
+const touchedRows = 64;
 
 /**
  * Gives access to the values of an ordered store by the ids of their keys, without copying those that are not packed. A
@@ -32,6 +34,11 @@ export class Rows {
     return this.#entries.idEnd;
   }
 
+  /** Whether values may be packed, which makes reading them one by one slower. */
+  get arePacked(): boolean {
+    return !this.#entries.models.isEmpty;
+  }
+
   get bytes(): number {
     return this.#superseded.bits.length;
   }
@@ -51,11 +58,12 @@ export class Rows {
    */
   locate(spans: ValueSpans, nowMs: number, bytesMax: number): void {
     const entries = this.#entries;
-    const { arena, idEnd } = entries;
+    const { arena, idEnd, models } = entries;
     const { count, ids, buffers, valueStarts, valueLengths, contentTypes, expiriesMs } = spans;
     const superseded = this.bytes === 0 ? undefined : this.#superseded;
     let row = 0;
     for (let size = 0, unpacked = 0; row < count && size < bytesMax && unpacked < batchBytesMax; row += 1) {
+      if (row % touchedRows === 0) entries.touchValues(ids, row, Math.min(count, row + touchedRows));
       const id = ids[row]!;
       const reference = id < 0 || id >= idEnd || superseded?.has(id) ? 0 : entries.referenceOf(id);
       valueLengths[row] = -1;
@@ -66,6 +74,14 @@ export class Rows {
       contentTypes[row] = undefined;
       expiriesMs[row] = Number.POSITIVE_INFINITY;
       valueLengths[row] = findPlainValue(bytes, arena.positionOf(reference), valueStarts, row);
+      if (valueLengths[row]! < 0) {
+        valueLengths[row] = unpackUsualValue(chunk, arena.positionOf(reference), models, places.batch + unpacked);
+        if (valueLengths[row]! >= 0) {
+          buffers[row] = models.memory.bytes;
+          valueStarts[row] = places.batch + unpacked;
+          unpacked += valueLengths[row]!;
+        }
+      }
       if (valueLengths[row]! < 0) {
         const entry = this.#cursor;
         entry.read(chunk, arena.positionOf(reference));

@@ -425,6 +425,7 @@ export class Table implements Service {
       ...(ready || reading.some(({ severity }) => severity === 'error') ? [] : [trouble('catching_up', reason)]),
       // With SHARD, one node cannot tell whether the whole table is empty.
       ...(ready && values + tombstones === 0 && this.shard === undefined ? emptiness(skipped) : []),
+      ...(this.#parts.memory?.packingTroubles(this.store.threatenedBytes) ?? []),
       ...(this.indexes?.troubles ?? []),
     ];
     return all.map((each) => (each.code === 'kafka_unreachable' ? each : { ...each, table: this.name }));

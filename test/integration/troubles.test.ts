@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
@@ -267,6 +268,26 @@ const stories: Record<TroubleCode, (stage: TroubleStage) => Promise<void>> = {
     for (let i = 0; i < 34; i += 1) expect(await put(node, `k${i}`, large)).to.equal(200);
     await stage.sees(node);
     await remove(node, 10);
+    await stage.seesItGo(node);
+  },
+
+  async packing_lost(stage) {
+    await stage.createTopic();
+    const fill = async (count: number, valueAt: (i: number) => Buffer | string) => {
+      for (let from = 0; from < count; from += 100) {
+        const records = Array.from({ length: 100 }, (_, i) => ({
+          key: `k${(from + i) % 8_000}`,
+          value: valueAt(from + i),
+        }));
+        await produceRaw(stage.broker, stage.topic, records);
+      }
+    };
+    await fill(8_000, (i) => `{"id":${i},"text":"${'a usual text '.repeat(400)}"}`);
+    const node = await stage.start({ MEMORY_MAX: '48MiB' });
+    await node.until(async () => (await node.metric('bitacora_memory_used_bytes')) < 2 ** 23);
+    await fill(2_500, () => randomBytes(5_000));
+    await stage.sees(node, stage.topic);
+    await fill(2_500, (i) => `{"id":${i},"text":"${'a usual text '.repeat(400)}"}`);
     await stage.seesItGo(node);
   },
 

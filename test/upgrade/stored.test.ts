@@ -409,6 +409,20 @@ for (const commit of releases) {
         expect(await cheapKeysOf(older)).to.deep.equal(cheapKeys);
         await createKey(older, 'second');
       });
+
+      it('the way back from a snapshot with packed values, which is to read the topic', async () => {
+        const environment = { ...onKafka(), API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
+        const newer = await start(current, { ...environment, TEST_PACKING: 'stress' });
+        for (let i = 0; i < 20; i += 1) await put(newer, `row-${i}`, { price: 19 - i });
+        const entries = await entriesOf(newer);
+        await newer.stop();
+        const [name] = await readdir(join(folder, 'snapshots'));
+        expect((await readFile(join(folder, 'snapshots', name!), 'latin1')).slice(0, 8)).to.equal('BITASNP\x04');
+
+        const older = await start(old, environment);
+        expect((await older.tables())[0]!.startedFrom).to.include({ place: 'beginning' });
+        expect(await entriesOf(older)).to.deep.equal(entries);
+      });
     }
 
     itSince('5d5a4538', 'a snapshot of a table that keeps only rows', async () => {

@@ -23,6 +23,11 @@ export interface Taker {
    */
   spend(units: number): boolean;
   nowMs(): number;
+  /**
+   * Takes the first ids from `from` up to `to` if the scan has stopped using columns. It adds those that may match to
+   * `left`, and returns the id behind the last that it has taken.
+   */
+  readonly sift?: ((from: number, to: number, left: number[]) => number) | undefined;
 }
 
 /** The members of `Columns` that a scan uses. */
@@ -171,7 +176,8 @@ export class ColumnScan {
         if (this.#fill(from, end, taker.nowMs(), flags)) {
           left = this.#take(taker);
           from = block.end;
-        } else {
+        } else if (taker.sift !== undefined) from = taker.sift(from, to, left);
+        else {
           for (let id = to - 1; id >= from; id -= 1) left.push(id);
           from = to;
         }

@@ -1,8 +1,8 @@
 import type { Path } from '../../formats/documents/path.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
 import type { ViewedQuery } from '../view.ts';
+import type { RowMatcher } from './row-matcher.ts';
 import { costs, type QueryParts } from './search.ts';
-import type { TextSieve } from './text-sieve.ts';
 
 /**
  * A query that reads in key order or through an index begins to use columns only after this many rows, so that a small
@@ -16,6 +16,11 @@ const rowsWithoutColumns = 1_024;
  * columns.
  */
 const storedRowsMax = 50_000;
+/**
+ * A query on more rows than this decodes all into columns. It may run out of time, and its next try then goes on from
+ * there.
+ */
+const manyRows = 12_000_000;
 
 const sampledRows = 32;
 /**
@@ -34,7 +39,7 @@ export class QueryColumns {
   readonly #parts: QueryParts;
   readonly #query: ViewedQuery;
   readonly #resultPaths: readonly Path[];
-  readonly #textSieve: TextSieve | undefined;
+  readonly #matcher: Pick<RowMatcher, 'textSieve' | 'sifts'>;
   #scan: ColumnScan | undefined;
   /**
    * The column scan that this run has set aside, because searching the stored bytes for the query's text is faster than
@@ -44,11 +49,16 @@ export class QueryColumns {
   #hasAsked = false;
 
   /** `resultPaths` has the fields that the sink reads from each match. */
-  constructor(parts: QueryParts, query: ViewedQuery, resultPaths: readonly Path[], textSieve: TextSieve | undefined) {
+  constructor(
+    parts: QueryParts,
+    query: ViewedQuery,
+    resultPaths: readonly Path[],
+    matcher: Pick<RowMatcher, 'textSieve' | 'sifts'>,
+  ) {
     this.#parts = parts;
     this.#query = query;
     this.#resultPaths = resultPaths;
-    this.#textSieve = textSieve;
+    this.#matcher = matcher;
   }
 
   /** Whether the query uses columns, and all of them are fully built. */
@@ -76,8 +86,10 @@ export class QueryColumns {
     }
     // Limit how many rows this query decodes into columns. Beyond the limit it reads rows directly, and a background
     // build completes the columns. There is no limit for a grouped query, or for a scan that has no columns to build,
-    // such as a count of all rows.
-    if (this.#scan?.used.length && grouping === undefined) this.#scan.storedRowsLeft = storedRowsMax;
+    // such as a count of all rows. Packed values are quicker to decode than to test, unless a text sifts them.
+    const { arePacked, idEnd } = this.#parts.rows;
+    const isLimited = grouping === undefined && (!arePacked || this.#matcher.sifts) && idEnd <= manyRows;
+    if (this.#scan?.used.length && isLimited) this.#scan.storedRowsLeft = storedRowsMax;
     return this.#scan;
   }
 
@@ -95,7 +107,7 @@ export class QueryColumns {
    */
   #isSearchFaster(): boolean {
     const { rows } = this.#parts;
-    const sieve = this.#textSieve;
+    const sieve = this.#matcher.textSieve;
     if (sieve === undefined || rows.idEnd <= costs.fewRows) return false;
     let score = 0;
     for (let i = 1; i <= sampledRows; i += 1) {

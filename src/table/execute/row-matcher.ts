@@ -9,6 +9,7 @@ import { type Filter, searchBytesPerTurn } from '../../query/filter.ts';
 import { Sieve } from '../../query/sieve.ts';
 import { isUndecoded, isValueField, mayBe } from '../../query/undecoded.ts';
 import type { StoredValue } from '../../store/store.ts';
+import type { ValueSpans } from '../../store/value-spans.ts';
 import { documentIn, type PlacedRow, shownRowIn } from '../row-bytes.ts';
 import type { ViewedQuery } from '../view.ts';
 import type { Sink } from './sinks/sink.ts';
@@ -150,6 +151,33 @@ export class RowMatcher {
   /** Forgets what searches have found out about buffers. Call it whenever their bytes may have changed. */
   forgetBuffers(): void {
     this.#sieve?.forget();
+  }
+
+  /** Whether `sift` can rule rows out, because nothing counts a row of the query that lacks a certain text. */
+  get sifts(): boolean {
+    const { filter, view, inner } = this.#query;
+    const readsMore = this.#readsKey || filter.needsShownRow || inner.length > 0 || this.#valueField !== undefined;
+    return !readsMore && view.hasAllRows && Sieve.of(filter) !== undefined;
+  }
+
+  /**
+   * Adds the ids of the rows that may match to `left`, and returns how many rows it has ruled out. The values must lie
+   * side by side, as they do once they have been unpacked together.
+   */
+  sift({ count, ids, buffers, valueStarts, valueLengths, contentTypes }: ValueSpans, left: number[]): number {
+    let ruledOut = 0;
+    this.forgetBuffers();
+    for (let row = 0; row < count; row += 1) {
+      if (valueLengths[row]! < 0) continue;
+      const bytes = buffers[row]!;
+      const start = valueStarts[row]!;
+      const isStored = this.#format.documents?.isAsStored(bytes[start]!, contentTypes[row]) !== false;
+      const document = isStored && this.#reader.read(bytes, start, start + valueLengths[row]!, contentTypes[row]);
+      if (typeof document === 'object' && this.#sieve?.mayMatch(document) === false) ruledOut += 1;
+      else left.push(ids[row]!);
+    }
+    this.forgetBuffers();
+    return ruledOut;
   }
 
   /**

@@ -7,6 +7,8 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { SlicedWork } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import type { StoredValue } from '../../store/store.ts';
+import { ValueSpans } from '../../store/value-spans.ts';
+import { pageRows } from '../columns/column.ts';
 import type { ColumnScan } from '../columns/column-scan.ts';
 import type { Deadline } from '../consistency.ts';
 import type { Walk } from '../index/walk.ts';
@@ -34,6 +36,10 @@ import type { Sink } from './sinks/sink.ts';
 const bytesPerClockCheck = 32 * 1024;
 /** A run checks whether its plan is still the cheapest each time that it has examined this many rows. */
 const rowsPerPlanCheck = 256;
+/** A run unpacks and sifts this many bytes of values in one step. */
+const siftedBytesMax = 128 * 1024;
+/** All runs share these spans, which have rows only during such a step. */
+const siftedSpans = new ValueSpans(pageRows);
 
 /**
  * Answers a query. The store's keys must be sorted. Rejects with `query_too_slow`, `too_many_groups`,
@@ -153,7 +159,7 @@ class Run<Result> implements Search {
     this.best = sink.best;
     this.#sink = sink;
     this.#matcher = new RowMatcher(query, parts.keyFormat ?? plain, parts.format, sink);
-    this.#columns = new QueryColumns(parts, query, sink.paths, this.#matcher.textSieve);
+    this.#columns = new QueryColumns(parts, query, sink.paths, this.#matcher);
     this.#moment =
       sink.remove === undefined
         ? new Beginning(
@@ -241,8 +247,19 @@ class Run<Result> implements Search {
       },
       spend: (units) => this.#work.spend(units),
       nowMs: () => this.#nowMs,
+      sift: this.parts.rows.arePacked && this.#matcher.sifts ? this.#sift : undefined,
     });
   }
+
+  readonly #sift = (from: number, to: number, left: number[]): number => {
+    const spans = siftedSpans;
+    spans.count = to - from;
+    for (let row = 0; row < spans.count; row += 1) spans.ids[row] = from + row;
+    this.parts.rows.locate(spans, this.#nowMs, siftedBytesMax);
+    this.examined += this.#matcher.sift(spans, left);
+    spans.release();
+    return from + spans.count;
+  };
 
   goesOn(bytes: number): boolean {
     if (this.#lacking !== undefined || this.#matcher.hasLargeRow || this.hasLostPlan) return false;

@@ -405,6 +405,13 @@ export class MemoryBudget {
       : [trouble('memory_low', `${used}. From 90% on, the node refuses new values`, advice)];
   }
 
+  /** Warns if a table's rows would make memory low once all of them shrink as little as the latest. */
+  packingTroubles(threatenedBytes: number): Trouble[] {
+    if (threatenedBytes === 0 || this.#rowBytes() + threatenedBytes < this.bytesMax * lowShare) return [];
+    const growth = `it needs ${mebibytes(threatenedBytes)} more once all its values are like that`;
+    return [trouble('packing_lost', `the table's latest values shrink less than its others, and ${growth}`)];
+  }
+
   /**
    * Call this when the store has grown. Returns true if the store does not fit into the budget, so that the node has to
    * stop serving its table. Otherwise it frees memory as needed.

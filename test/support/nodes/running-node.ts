@@ -32,11 +32,12 @@ export const patientWithPeers = { PEER_TIMEOUT_MS: '10000' };
 export async function environmentOf(own: Record<string, string>): Promise<NodeJS.ProcessEnv> {
   const API_PORT = own.API_PORT ?? String(await freePort());
   const AVRO_PORT = own.AVRO_PORT ?? String(await freePort());
-  // READ_THREADS=1 runs any suite with reader threads, which clients must not notice.
-  const { PATH, HOME, READ_THREADS: threads = '0' } = process.env;
+  // READ_THREADS=1 runs any suite with reader threads, and TEST_PACKING=stress on packed values. Clients must not
+  // notice either.
+  const { PATH, HOME, TEST_PACKING, READ_THREADS: threads = '0' } = process.env;
   // Snapshots would stay behind in the default DATA_DIR.
   const usual = { SNAPSHOT_INTERVAL_MS: '0', CREATE_TOPIC: 'true', READ_THREADS: own.SHARD ? '0' : threads };
-  return { PATH, HOME, API_PORT, AVRO_PORT, ...usual, ...own };
+  return { PATH, HOME, ...(TEST_PACKING && { TEST_PACKING }), API_PORT, AVRO_PORT, ...usual, ...own };
 }
 
 /** `NodeProcess` or `InProcessNode`. */

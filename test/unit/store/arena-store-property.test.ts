@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { type ArenaSizes, ArenaStore } from '../../../src/store/arena-store.ts';
 import { type KeyHash, keyHash } from '../../../src/store/key-hash.ts';
+import { type PackRules, stressRules } from '../../../src/store/packing/pack-rules.ts';
 import type { KeyRange, KeyState, ScanPage, StoredValue } from '../../../src/store/store.ts';
 import { scanAll } from '../../support/clients/scan-all.ts';
 import { runCount, testCount } from '../../support/generators/counts.ts';
@@ -17,6 +18,7 @@ interface Case {
   readonly keys: number;
   readonly hash: KeyHash;
   readonly sizes: ArenaSizes;
+  readonly packRules?: PackRules;
   /** Of all steps. */
   readonly part: number;
 }
@@ -25,6 +27,14 @@ const cases: readonly Case[] = [
   { name: 'tiny chunks and tables', keys: 3_000, hash: seeded, ...sized(1_024, 8, 4), part: 0.35 },
   { name: 'chunks that hold a few hundred entries', keys: 20_000, hash: seeded, ...sized(32_768, 64, 32), part: 0.35 },
   { name: 'a node’s own sizes', keys: 30_000, hash: seeded, ...sized(64 * 1024 * 1024, 4_096, 1_024), part: 0.2 },
+  {
+    name: 'packed values whose model keeps changing',
+    keys: 1_000,
+    hash: seeded,
+    ...sized(4_096, 64, 32),
+    packRules: stressRules,
+    part: 0.2,
+  },
   {
     name: 'sixteen hashes for all keys',
     keys: 300,
@@ -59,8 +69,8 @@ class Trial {
   /** The greatest part of the memory of entries that was not reclaimed at any check. */
   #deadPartMax = 0;
 
-  constructor({ keys, hash, sizes }: Case, seed: number) {
-    this.#arena = new ArenaStore({ tombstoneRetentionMs: retentionMs, hash, ordered: true, sizes });
+  constructor({ keys, hash, sizes, packRules }: Case, seed: number) {
+    this.#arena = new ArenaStore({ tombstoneRetentionMs: retentionMs, hash, ordered: true, sizes, packRules });
     this.#store = new PlainStore(this.#arena);
     this.#keys = keys;
     this.#random = seed;
