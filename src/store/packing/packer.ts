@@ -84,6 +84,7 @@ export class Packer {
   #isRetiring = false;
   /** A trained model waits here while a dump runs, whose header lists the models. The number 0 stands for none. */
   #next: { readonly number: number; readonly replacesAll: boolean } | undefined;
+  /** A ring with the hashes of the latest written keys, of which it takes one in four. */
   #recent: Int32Array | undefined;
   #recentCount = 0;
   #window = { plainBytes: 0, storedBytes: 0 };
@@ -167,15 +168,14 @@ export class Packer {
   tend(nowMs: number): boolean {
     this.#nowMs = nowMs;
     if (trainings.has(this)) train(stepWork);
-    this.#advance();
     if (!this.#isBusy) {
       // A clock that was set back must not keep a model for longer.
       const isOld = (model?: Model): boolean =>
         model !== undefined && Math.abs(nowMs - model.trainedAtMs) >= modelLastsMs;
       if (this.hasModels && this.current === 0) this.#next = { number: 0, replacesAll: true };
-      else if (this.models.some(isOld)) this.#begin(true);
-      else if (this.#wantsFirstModel) this.#begin(true);
+      else if (this.models.some(isOld) || this.#wantsFirstModel) this.#begin(true);
     }
+    this.#advance();
     return trainings.has(this) || this.#isRetiring;
   }
 
@@ -246,7 +246,9 @@ export class Packer {
     // The model's age counts from before its sample, so that no text stays for longer after its row was deleted.
     const trainedAtMs = this.#nowMs;
     const isRandom = !this.hasModels && looksRandom(yield* sampleOf(entries, table(), [], randomTestBytes));
-    const recent = replacesAll ? [] : (this.#recent?.slice() ?? []);
+    const newestFirst = (_: number, i: number): number =>
+      this.#recent![(this.#recentCount - 1 - i) & (recentKeys - 1)]!;
+    const recent = replacesAll ? [] : this.#recent!.map(newestFirst);
     const rows = isRandom ? [] : yield* sampleOf(entries, table(), recent, sampleBytes);
     // The rows come in pairs of a recent and another one.
     const isJudged = (index: number): boolean => (index >> 1) % judgedOneIn === 0;

@@ -144,6 +144,7 @@ describe('a store that packs values', () => {
     twins.write(0, 30_000);
     expect(twins.packed.threatenedBytes).to.equal(0);
     twins.write(0, 4_000, (i) => noise(i, 100));
+    settle(twins.packed);
     expect(twins.packed.threatenedBytes).to.be.above(1_000_000);
     twins.write(0, 4_000);
     expect(twins.packed.threatenedBytes).to.equal(0);
