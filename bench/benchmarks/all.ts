@@ -42,6 +42,8 @@ export const benchmarks: readonly Benchmark[] = [
     brokers: 3,
     run: async (stage) => (await import('./by-key.ts')).replicated(stage),
   },
+  { name: 'size', isLarge: true, run: async (stage) => (await import('./size.ts')).size(stage) },
+  { name: 'size-formats', isLarge: true, run: async (stage) => (await import('./size.ts')).sizeOfFormats(stage) },
   { name: 'http', isLarge: true, run: async (stage) => (await import('./http.ts')).http(stage) },
   { name: 'http-variants', isLarge: true, run: async (stage) => (await import('./http.ts')).httpVariants(stage) },
   { name: 'far', isLarge: true, run: async (stage) => (await import('./far.ts')).far(stage) },

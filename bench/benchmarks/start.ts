@@ -1,5 +1,5 @@
 import { deepStrictEqual } from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, readFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { runWell } from '../../test/support/conformance/program.ts';
 import { javaProgram, KAFKA_VERSION } from '../../test/support/kafka/java.ts';
@@ -7,7 +7,7 @@ import { freePort } from '../../test/support/kafka/ports.ts';
 import type { Figure } from '../figures.ts';
 import { inWords, type Stage, timed } from '../stage.ts';
 import { keyAt, keyTopic, valueAt } from '../support/keys.ts';
-import { checkTable, commandTimeoutMs, linesOf, whenSorted } from '../support/nodes.ts';
+import { checkTable, commandTimeoutMs, linesOf, residentBytesOf, whenSorted } from '../support/nodes.ts';
 import { noteVersion } from '../support/peers.ts';
 import { fillRedis, startRedis, withRedis } from '../support/redis.ts';
 import { flushDisks } from '../support/topics.ts';
@@ -102,8 +102,4 @@ async function fromSnapshot(stage: Stage, topic: string, keys: number): Promise<
       rounds: rounds(({ residentBytes }) => residentBytes / keys),
     },
   ];
-}
-
-function residentBytesOf(pid: number): number {
-  return 1_024 * Number(/^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]);
 }

@@ -1,4 +1,5 @@
 import { deepStrictEqual } from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { Agent } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import type { Client } from '../../src/client/client.ts';
@@ -69,4 +70,8 @@ export function command(words: readonly string[], nodeFlags: readonly string[] =
 
 export function linesOf(text: string): string[] {
   return text.split('\n').slice(0, -1);
+}
+
+export function residentBytesOf(pid: number): number {
+  return 1_024 * Number(/^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![1]);
 }

@@ -51,7 +51,11 @@ export async function withRedis<T>(port: number, use: (client: Redis) => Promise
 }
 
 /** Gives Redis its keys. By default, they are the records of `keyTopic`. */
-export function fillRedis(port: number, keys: number, values = valueAt): Promise<void> {
+export function fillRedis(
+  port: number,
+  keys: number,
+  values: (index: number) => string | Buffer = valueAt,
+): Promise<void> {
   return withRedis(port, async (client) => {
     for (let first = 0; first < keys; first += keysAtOnce) {
       const indexes = Array.from({ length: Math.min(keysAtOnce, keys - first) }, (_, i) => first + i);
