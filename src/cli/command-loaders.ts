@@ -39,6 +39,7 @@ export const loaders: Readonly<Record<string, Loader>> = {
     (await import('./operate/config-command.ts')).configCommand,
     (await import('./operate/suggest-command.ts')).suggestCommand,
   ],
+  size: async () => (await import('./operate/size-command.ts')).sizeCommand,
   access: async () => (await import('./operate/access-command.ts')).accessCommand,
   broker: async () => (await import('./operate/broker-command.ts')).brokerCommand,
   status: async () => (await import('./operate/status-command.ts')).statusCommand,

@@ -27,6 +27,7 @@ import { brokerCommand } from './operate/broker-command.ts';
 import { configCommand } from './operate/config-command.ts';
 import { doctorCommand } from './operate/doctor-command.ts';
 import { rehomeCommand } from './operate/rehome-command.ts';
+import { sizeCommand } from './operate/size-command.ts';
 import { snapshotCommands } from './operate/snapshot-commands.ts';
 import { snapshotLoadCommand } from './operate/snapshot-load.ts';
 import { startCommand } from './operate/start-command.ts';
@@ -40,7 +41,7 @@ const tasks: Readonly<Record<string, readonly Command[]>> = {
   'Ask questions': [queryCommand, searchCommand, sqlCommand, mcpCommand],
   'See what has changed, and undo it': [historyCommand, diffCommand, undoCommand],
   'Move data in and out': [loadCommand, dumpCommand, exportCommand, importCommand],
-  'Set up nodes': [configCommand, suggestCommand, accessCommand, brokerCommand],
+  'Set up nodes': [configCommand, suggestCommand, sizeCommand, accessCommand, brokerCommand],
   'Check and repair nodes': [statusCommand, doctorCommand, rehomeCommand, ...snapshotCommands, snapshotLoadCommand],
   'Work with any Kafka': [produceCommand, consumeCommand, ...topicCommands, ...groupCommands, ...transactionCommands],
   'Write programs and scripts': [typesCommand, streamCommand, completionCommand(() => commands)],

@@ -29,16 +29,16 @@ const tablesShareMax = 0.75;
 const usefulBytesMin = 16 * mebibyte;
 
 type MemoryLimits = Pick<Config, 'memoryMax' | 'sqlMemoryMax' | 'sqlProcessesMax'>;
+export type MemorySettings = MemoryLimits & Pick<Config, 'fitMemory' | 'logThreads' | 'readThreads' | 'mayHostBroker'>;
 
 /**
  * Returns the limits on memory. With BITACORA_FIT_MEMORY, it chooses those that are unset so that `MemoryPlan` finds
  * room for all parts. SQL then gets up to half of what the fixed parts leave, and the tables get the rest.
  */
-export function memoryLimitsOf(config: Config, machineBytes: number = allowedBytes()): MemoryLimits {
-  const { memoryMax, sqlMemoryMax, sqlProcessesMax, logThreads = Math.max(1, spareProcessors()) } = config;
+export function memoryLimitsOf(config: MemorySettings, machineBytes: number = allowedBytes()): MemoryLimits {
+  const { memoryMax, sqlMemoryMax, sqlProcessesMax } = config;
   if (!config.fitMemory) return { memoryMax, sqlMemoryMax, sqlProcessesMax };
-  const threadBytes = config.readThreads * readerThreadBytes + logThreads * logThreadBytes;
-  const freeBytes = machineBytes - nodeBytes - threadBytes - (config.mayHostBroker ? brokerBytes : 0);
+  const freeBytes = machineBytes - fixedBytes(config);
   const sqlRoomBytes = memoryMax === undefined ? freeBytes / 2 : freeBytes - memoryMax - workingBytes(memoryMax);
   const usualBytes = usualProcessBytes(machineBytes, sqlProcessesMax || usualSqlProcesses);
   const shareBytes = Math.floor(Math.min(usualBytes, sqlRoomBytes / (sqlProcessesMax || 1)));
@@ -54,6 +54,16 @@ export function memoryLimitsOf(config: Config, machineBytes: number = allowedByt
     sqlMemoryMax: processBytes,
     sqlProcessesMax: processes,
   };
+}
+
+/** Returns the memory of the smallest container or machine that has room for this MEMORY_MAX, without SQL. */
+export function machineBytesFor(config: MemorySettings, memoryMax: number): number {
+  return Math.max(fixedBytes(config) + memoryMax + workingBytes(memoryMax), memoryMax / tablesShareMax);
+}
+
+function fixedBytes(config: MemorySettings): number {
+  const { readThreads, logThreads = Math.max(1, spareProcessors()), mayHostBroker } = config;
+  return nodeBytes + readThreads * readerThreadBytes + logThreads * logThreadBytes + (mayHostBroker ? brokerBytes : 0);
 }
 
 function allowedBytes(): number {

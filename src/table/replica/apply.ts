@@ -68,6 +68,8 @@ export interface ApplyContext extends Authorship {
    * False if the node does not keep the partition. It then applies only the records that nodes write for each other.
    */
   readonly isKept?: boolean;
+  /** Chooses the keys of a table that holds only a sample of its topic. A `valueBytes` of -1 is a tombstone's. */
+  readonly isSampled?: ((buffer: Buffer, keyStart: number, keyEnd: number, valueBytes: number) => boolean) | undefined;
   readonly decoding?: Decoding | undefined;
   readonly format?: KeyRules;
   readonly counters: ApplyCounters;
@@ -126,7 +128,7 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
       counters.applied += 1;
       continue;
     }
-    if (!isKept) continue;
+    if (!isKept || context.isSampled?.(buffer, keyStart, keyEnd, valueLengths[i]!) === false) continue;
     if (isWatched) homes.applied(buffer.subarray(keyStart, keyEnd), partition);
     if (timestampsMs[i]! > nowMs + aheadMsMax) counters.misdated += 1;
     record.hash = hashes[i % groupRecords]!;

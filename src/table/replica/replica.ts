@@ -49,6 +49,7 @@ export interface ReplicaOptions
     Pick<FollowerOptions, 'settings' | 'readOnly' | 'whyNotCreate' | 'whyWait'>,
     Pick<TopicMemory, 'prepare'>,
     Pick<ChangesOptions, 'recentBytesMax'>,
+    Pick<ApplyContext, 'isSampled'>,
     Authorship {
   /** Without these options, every start reads the whole topic. */
   readonly snapshots?: SnapshotOptions | undefined;
@@ -483,6 +484,7 @@ export class Replica extends TopicCopy implements Service {
       format,
       partitions,
       isKept,
+      isSampled: this.#options.isSampled,
       decoding,
       recordsAuthors,
       counters,

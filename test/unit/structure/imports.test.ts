@@ -84,6 +84,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'id-set.ts',
     'value-spans.ts',
     'paged-uint32.ts',
+    'packing/pack-rules.ts',
     'listeners.ts',
   ],
   kafka: [
@@ -175,6 +176,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'config/',
     'guess/',
     'memory-plan.ts',
+    'sizing/',
     'topic-load.ts',
     'key-problem.ts',
     'time-range.ts',

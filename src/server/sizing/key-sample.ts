@@ -1,0 +1,102 @@
+import type { EntryCursor } from '../../store/entry-layout.ts';
+import { keyHash } from '../../store/key-hash.ts';
+import { nodeRules } from '../../store/packing/pack-rules.ts';
+import type { CopyTest, Store } from '../../store/store.ts';
+import { bytesOf } from '../../table/memory/memory-budget.ts';
+
+export interface TableSize {
+  readonly rows: number;
+  readonly tombstones: number;
+  /** The expected value of `bitacora_memory_used_bytes`. */
+  readonly bytes: number;
+  readonly bytesMin: number;
+  readonly bytesMax: number;
+  readonly recordsRead: number;
+  /** The share of the keys that was measured. The counts are exact if it is 1. */
+  readonly sampledShare: number;
+}
+
+/** The seed is fixed, and differs from the store's. A sample by the store's hash would crowd its hash table. */
+const hash = keyHash([1, 2]);
+/** Each thinning keeps this share. Small steps leave few unused ids in the store, which would count as memory. */
+const keptShare = 7 / 8;
+/** Two nodes with the same rows differ by up to this share, because each trains its own models. */
+const nodesDiffer = 0.03;
+/** A sample differs from its table by up to this further share, because its models and indexes see fewer rows. */
+const samplesDiffer = 0.05;
+const slotBytes = 8;
+const slotLoadMax = 0.8;
+
+/**
+ * Chooses keys by their hashes, so that a table gets all records of a key or none. Overwrites and deletions then count
+ * as they do in a node. The share of chosen keys shrinks as the topic is read.
+ */
+export class KeySample {
+  #share = 1;
+  #records = 0;
+  #bytes = 0;
+  #squaredBytes = 0;
+
+  /** Notes a record, and returns whether its key belongs to the sample. */
+  readonly takes = (buffer: Buffer, keyStart: number, keyEnd: number, valueBytes: number): boolean => {
+    const bytes = keyEnd - keyStart + Math.max(0, valueBytes);
+    this.#records += 1;
+    this.#bytes += bytes;
+    this.#squaredBytes += bytes * bytes;
+    return this.#has(buffer, keyStart, keyEnd);
+  };
+
+  #has(buffer: Buffer, keyStart: number, keyEnd: number): boolean {
+    return this.#share === 1 || hash(buffer, keyStart, keyEnd) >>> 0 < this.#share * 2 ** 32;
+  }
+
+  /** Drops keys from the store if it takes more than `bytesMax`. */
+  thin(store: Store, partitions: number, bytesMax: number): void {
+    // A sample of small values may take more, or it would never have enough of them to pack as the whole table does.
+    const packedShare = (1.5 * nodeRules.fromBytes) / Math.max(1, store.size.valueBytes);
+    const bytes = bytesOf([store]);
+    const fittingShare = Math.max(bytesMax / bytes, Math.min(packedShare, (4 * bytesMax) / bytes));
+    if (fittingShare >= 1) return;
+    this.#share *= fittingShare * keptShare;
+    const ends = new Array<number>(partitions).fill(Number.POSITIVE_INFINITY);
+    const isLeftOut: CopyTest = (copy) => {
+      const { chunk, keyStart, keyEnd } = copy as EntryCursor;
+      return !this.#has(chunk.bytes, keyStart, keyEnd);
+    };
+    for (const _ of store.dropBefore(ends, () => {}, isLeftOut));
+  }
+
+  /** Scales a figure of the sample to the whole table. */
+  scaled(figure: number): number {
+    return Math.round(figure / this.#share);
+  }
+
+  /** Returns the size of the whole table, given the store that holds the sample and its number of rows. */
+  sizeOf(store: Store, rows: number): TableSize {
+    const { values, tombstones, splitKeys } = store.size;
+    const { tableBytes } = store.memory;
+    const isWhole = this.#share === 1;
+    const entries = values + tombstones + splitKeys;
+    // This is twice the standard error of the sum. All records tell how much sizes vary, also rare large ones.
+    const variation = (this.#squaredBytes * this.#records) / this.#bytes ** 2;
+    const chance = isWhole ? 0 : 2 * Math.sqrt(((1 - this.#share) * variation) / Math.max(1, entries));
+    const error = chance + nodesDiffer + (isWhole ? 0 : samplesDiffer);
+    const bytesAt = (factor: number): number =>
+      this.scaled(factor * (bytesOf([store]) - tableBytes)) +
+      (isWhole ? tableBytes : hashTableBytes(this.scaled(factor * entries)));
+    return {
+      rows: this.scaled(rows),
+      tombstones: this.scaled(tombstones),
+      bytes: bytesAt(1),
+      bytesMin: bytesAt(Math.max(0, 1 - error)),
+      bytesMax: bytesAt(1 + error),
+      recordsRead: this.#records,
+      sampledShare: this.#share,
+    };
+  }
+}
+
+/** The hash table does not scale with a sample, because all its segments split at about the same number of keys. */
+function hashTableBytes(entries: number): number {
+  return slotBytes * 2 ** Math.ceil(Math.log2(Math.max(1, entries / slotLoadMax)));
+}

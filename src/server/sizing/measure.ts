@@ -1,0 +1,98 @@
+import { type SchemaFiles, tableFormat } from '../../formats/formats.ts';
+import type { SchemaRegistry } from '../../formats/registry.ts';
+import type { KafkaClient } from '../../kafka/client.ts';
+import type { CatchUpProgress } from '../../kafka/follow/catch-up.ts';
+import type { TableSettings } from '../../node/table-settings.ts';
+import { systemClock as clock, pause } from '../../runtime/clock.ts';
+import { FatalError } from '../../runtime/errors.ts';
+import { createLogger } from '../../runtime/logger.ts';
+import { Metrics } from '../../runtime/metrics.ts';
+import { openTable } from '../../table/open-table.ts';
+import { KeySample, type TableSize } from './key-sample.ts';
+
+export interface MeasureOptions {
+  readonly kafka: KafkaClient;
+  readonly registry: SchemaRegistry | undefined;
+  readonly schemaFiles: SchemaFiles | undefined;
+  readonly settings: TableSettings;
+  readonly sampleBytes: number;
+  onProgress(progress: CatchUpProgress): void;
+}
+
+export interface Measured extends TableSize {
+  /** The indexes of fields. Their bytes are a part of the table's. */
+  readonly indexes: readonly { readonly fields: readonly string[]; readonly bytes: number }[];
+  /** The share of the keys that each partition has. */
+  readonly partitionShares: readonly number[];
+}
+
+const lookEveryMs = 20;
+const stalledMsMax = 30_000;
+const keysForShares = 100_000;
+
+/** Reads a whole topic into a table that keeps a sample of its keys, and returns the size that a node's table has. */
+export async function measureTable(options: MeasureOptions): Promise<Measured> {
+  const { kafka, registry, schemaFiles, settings, sampleBytes } = options;
+  const { topic, keyFormat: key, valueFormat: value, types, newestSchema } = settings;
+  const keep = settings.keep === 'rows' ? { fields: settings.keepFields } : undefined;
+  const sample = new KeySample();
+  let fault: FatalError | undefined;
+  const table = openTable({
+    topic,
+    format: tableFormat({ topic, key, value, registry, schemaFiles, keep, types, newestSchema }),
+    log: kafka.topic(topic),
+    isSampled: sample.takes,
+    ordered: settings.orderedIndex === 'on',
+    packs: settings.pack,
+    indexes: settings.indexes,
+    partitions: settings.kafkaPartitions,
+    partitioner: settings.partitioner,
+    whyNotCreate: async () => `topic "${topic}" was deleted`,
+    retention: { isAllowed: settings.allowRetention, option: '--allow-retention true' },
+    readOnly: true,
+    isOwner: false,
+    valueBytesMax: 0,
+    readTimeoutMs: stalledMsMax,
+    writeTimeoutMs: 0,
+    readyLagMaxMs: Number.POSITIVE_INFINITY,
+    clock,
+    logger: createLogger('silent', { terminal: false }),
+    metrics: new Metrics({ process: false }),
+    onFatal: (error) => {
+      fault = error;
+    },
+  });
+  const { store, replica, indexes } = table;
+  try {
+    await table.run();
+    for (let last = { offsets: 0, atMs: clock.monotonicMs() }; ; await pause(clock, lookEveryMs)) {
+      const { state, progress, reason } = table.status();
+      if (fault !== undefined) throw fault;
+      if (state === 'serving') break;
+      if (progress !== undefined && progress.offsetsDone !== last.offsets) {
+        sample.thin(store, replica.partitions!, sampleBytes);
+        options.onProgress(progress);
+        last = { offsets: progress.offsetsDone, atMs: clock.monotonicMs() };
+      }
+      if (clock.monotonicMs() - last.atMs > stalledMsMax) throw new FatalError(`cannot read "${topic}": ${reason}`);
+    }
+    while (store.repack(clock.nowMs()));
+    await replica.sorting;
+    await table.keys.finder?.ready(true);
+    while (indexes?.status.some(({ state }) => state === 'building')) await pause(clock, lookEveryMs);
+    await indexes?.withoutPlaceholders();
+    if (fault !== undefined) throw fault;
+    const failed = indexes?.status.find(({ state }) => state === 'failed');
+    if (failed) throw new FatalError(`cannot build the index on ${failed.fields.join('+')}: ${failed.reason}`);
+    const keys = store.sample(keysForShares);
+    const partitionShares = new Array<number>(replica.partitions!).fill(0);
+    for (const { partition } of keys) partitionShares[partition]! += 1 / keys.length;
+    return {
+      ...sample.sizeOf(store, table.rowCount),
+      indexes: indexes?.status.map(({ fields, bytes }) => ({ fields, bytes: sample.scaled(bytes) })) ?? [],
+      partitionShares,
+    };
+  } finally {
+    await table.close(false);
+  }
+}

@@ -1,0 +1,60 @@
+import { FatalError } from '../../runtime/errors.ts';
+import { inMiB, sizeText } from '../../runtime/size-text.ts';
+import { Shard } from '../../table/shard.ts';
+import { type MemorySettings, machineBytesFor, memoryLimitsOf } from '../memory-plan.ts';
+import type { Measured } from './measure.ts';
+
+export interface NodePlan {
+  /** The number of nodes that share the table by SHARD, or 1 if a node keeps all of it. */
+  readonly nodes: number;
+  readonly replicas: number;
+  readonly memoryMax: number;
+  readonly machineBytes: number;
+  /** The memory that BITACORA_FIT_MEMORY reserves for SQL on such a machine unless MEMORY_MAX is set, or 0. */
+  readonly sqlBytes: number;
+}
+
+/** A table that fills this share of MEMORY_MAX can grow by a fifth before the node warns. */
+const filledShare = 2 / 3;
+const stepBytes = 16 * 2 ** 20;
+
+const roundedUp = (bytes: number): number => stepBytes * Math.max(1, Math.ceil(bytes / stepBytes));
+
+/** Returns the limits that the node chooses by itself, or else those that fit the machine without SQL. */
+function limitsOn(config: MemorySettings, machineBytes: number): Pick<NodePlan, 'memoryMax' | 'sqlBytes'> {
+  const sqlProcessesMax = config.fitMemory ? config.sqlProcessesMax : 0;
+  const limits = memoryLimitsOf({ ...config, fitMemory: true, memoryMax: undefined, sqlProcessesMax }, machineBytes);
+  return { memoryMax: inMiB(limits.memoryMax!) * 2 ** 20, sqlBytes: limits.sqlProcessesMax! * limits.sqlMemoryMax! };
+}
+
+/** Returns the smallest node that keeps the whole table. */
+export function planNode({ bytesMax }: Measured, config: MemorySettings): NodePlan {
+  const memoryMax = roundedUp(bytesMax / filledShare);
+  const machineBytes = roundedUp(machineBytesFor(config, memoryMax));
+  return { nodes: 1, replicas: 1, ...limitsOn(config, machineBytes), memoryMax, machineBytes };
+}
+
+/** Throws a `FatalError` if a machine of this size has no room for tables. */
+export function checkMachine(config: MemorySettings, machineBytes: number): void {
+  const bytesMin = roundedUp(machineBytesFor(config, stepBytes));
+  if (machineBytes < bytesMin) throw new FatalError(`a node needs at least ${inMiB(bytesMin)} MiB: raise --memory`);
+}
+
+/** Returns the fewest machines of this size that hold the table. Throws a `FatalError` if no number is enough. */
+export function planNodes(table: Measured, config: MemorySettings, machineBytes: number, replicas: number): NodePlan {
+  const { bytesMax, partitionShares: shares } = table;
+  const limits = { machineBytes, ...limitsOn(config, machineBytes) };
+  const fittingShare = (limits.memoryMax * filledShare) / bytesMax;
+  if (fittingShare >= 1) return { nodes: 1, replicas: 1, ...limits };
+  const shareOf = (shard: Shard): number => shares.reduce((sum, share, at) => (shard.holds(at) ? sum + share : sum), 0);
+  const evenNodes = Math.ceil(replicas / fittingShare);
+  for (let nodes = evenNodes; nodes <= shares.length; nodes += 1) {
+    const shards = Array.from({ length: nodes }, (_, index) => new Shard(index, nodes, replicas));
+    if (shards.every((shard) => shareOf(shard) <= fittingShare)) return { nodes, replicas, ...limits };
+  }
+  const sql = limits.sqlBytes > 0 ? ` BITACORA_SQL_PROCESSES_MAX=0 frees ${sizeText(limits.sqlBytes)} of each.` : '';
+  throw new FatalError(
+    `the table takes about ${sizeText(table.bytes)}, and its ${shares.length} partition(s) are too large for nodes of ${sizeText(machineBytes)}.${sql} ` +
+      `Give one node ${sizeText(planNode(table, config).machineBytes)}, or copy the topic into one with several times ${evenNodes} partitions, for about ${evenNodes} nodes`,
+  );
+}
