@@ -16,7 +16,7 @@ const sizeFlags = {
   sample: {
     type: byteSize(2 ** 20),
     default: '64MiB',
-    help: 'About how much memory the sample may take. A larger sample gives a narrower range.',
+    help: 'About how much memory the sample may take, unless it needs more to pack its values. A larger sample gives a narrower range.',
   },
   json: { help: 'Print JSON.' },
   keyFormat: { ...options.keyFormat, help: `How keys are written. ${guessed}` },

@@ -93,7 +93,7 @@ function listedSettings({ file, sources }: Input, values: Values, topic: string)
   const own = Object.keys(ownSettings(values, file!, entry));
   const flag = own.map((name) => sources?.get(name)).find((source) => source?.startsWith('--'));
   if (flag !== undefined) {
-    throw new UsageError(`${flag} and the table "${entry.name}" in ${file!.path} set the same: remove one`);
+    throw new UsageError(`the table "${entry.name}" in ${file!.path} has its own value for ${flag}: remove one`);
   }
   return tableList(values, file).find(({ name }) => name === entry.name);
 }
@@ -121,6 +121,6 @@ function reportOf(settings: TableSettings, table: Measured, plan: NodePlan): str
   const sql =
     plan.sqlBytes === 0
       ? 'SQL needs memory on top of that.'
-      : `Unless MEMORY_MAX is set, "defaults" reserves ${sizeText(plan.sqlBytes)} of that for SQL. BITACORA_SQL_PROCESSES_MAX=0 frees it for tables.`;
+      : `With "defaults", a node that chooses its own MEMORY_MAX reserves ${sizeText(plan.sqlBytes)} of that for SQL. BITACORA_SQL_PROCESSES_MAX=0 frees it for tables.`;
   return `${lines.map(([name, text]) => `${name.padEnd(10)}${text}\n`).join('')}\n${sql}\n`;
 }

@@ -24,6 +24,10 @@ const keptShare = 7 / 8;
 const nodesDiffer = 0.03;
 /** A sample differs from its table by up to this further share, because its models and indexes see fewer rows. */
 const samplesDiffer = 0.05;
+/** A store rounds its size up by at most this much, which matters only for a small sample. */
+const roundingBytes = 2 * nodeRules.grainBytes;
+/** A sample grows up to this size in order to pack. If it still has too few values, packing would save little. */
+const packingBytesMax = 256 * 2 ** 20;
 const slotBytes = 8;
 const slotLoadMax = 0.8;
 
@@ -52,10 +56,10 @@ export class KeySample {
 
   /** Drops keys from the store if it takes more than `bytesMax`. */
   thin(store: Store, partitions: number, bytesMax: number): void {
-    // A sample of small values may take more, or it would never have enough of them to pack as the whole table does.
+    // The sample keeps enough values to pack them as the whole table does.
     const packedShare = (1.5 * nodeRules.fromBytes) / Math.max(1, store.size.valueBytes);
     const bytes = bytesOf([store]);
-    const fittingShare = Math.max(bytesMax / bytes, Math.min(packedShare, (4 * bytesMax) / bytes));
+    const fittingShare = Math.max(bytesMax / bytes, Math.min(packedShare, packingBytesMax / bytes));
     if (fittingShare >= 1) return;
     this.#share *= fittingShare * keptShare;
     const ends = new Array<number>(partitions).fill(Number.POSITIVE_INFINITY);
@@ -80,7 +84,7 @@ export class KeySample {
     // This is twice the standard error of the sum. All records tell how much sizes vary, also rare large ones.
     const variation = (this.#squaredBytes * this.#records) / this.#bytes ** 2;
     const chance = isWhole ? 0 : 2 * Math.sqrt(((1 - this.#share) * variation) / Math.max(1, entries));
-    const error = chance + nodesDiffer + (isWhole ? 0 : samplesDiffer);
+    const error = chance + nodesDiffer + (isWhole ? 0 : samplesDiffer + roundingBytes / bytesOf([store]));
     const bytesAt = (factor: number): number =>
       this.scaled(factor * (bytesOf([store]) - tableBytes)) +
       (isWhole ? tableBytes : hashTableBytes(this.scaled(factor * entries)));
