@@ -85,6 +85,14 @@ export async function measureTable(options: MeasureOptions): Promise<Measured> {
     const failed = indexes?.status.find(({ state }) => state === 'failed');
     if (failed) throw new FatalError(`cannot build the index on ${failed.fields.join('+')}: ${failed.reason}`);
     const keys = store.sample(keysForShares);
+    const lacksSchema = ({ key }: { readonly key: Buffer }): boolean => {
+      const found = store.get(key, clock.nowMs());
+      return found !== undefined && table.format.value.lacksSchema?.(found.latin1, found.contentType) === true;
+    };
+    // An index has only a placeholder for a row whose schema is missing.
+    if (settings.indexes.length > 0 && keys.some(lacksSchema)) {
+      throw new FatalError('cannot size the indexes without the schemas of the values: check SCHEMA_REGISTRY_URL');
+    }
     const partitionShares = new Array<number>(replica.partitions!).fill(0);
     for (const { partition } of keys) partitionShares[partition]! += 1 / keys.length;
     return {

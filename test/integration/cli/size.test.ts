@@ -1,4 +1,7 @@
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import type { Message } from 'kafkajs';
 import type { Measured } from '../../../src/server/sizing/measure.ts';
@@ -102,11 +105,21 @@ describe(`bitacora size, on ${kafkaName}`, () => {
   it('refuses what it cannot honour, and says what to do', async () => {
     const expiring = freshTopicName('expiring');
     await createTopic(kafka, expiring, { config: { 'cleanup.policy': 'delete' } });
+    const framed = freshTopicName('framed');
+    await createTopic(kafka, framed, { config: compacted });
+    await produceRaw(kafka, framed, [{ key: 'a', value: Buffer.from([0, 0, 0, 0, 1, 2]) }]);
+    const registry = createServer((_, response) => response.writeHead(503).end()).listen(0, '127.0.0.1');
+    await once(registry.unref(), 'listening');
+    const registryUrl = `http://127.0.0.1:${(registry.address() as AddressInfo).port}`;
     const refusals: [string[], string][] = [
       [[`${small}x`], 'Kafka lists no topic'],
       [[small, '--memory', '100MiB'], 'raise --memory'],
       [[small, '--replicas', '3'], '--replicas goes with --memory'],
       [[small, '--indexes', 'other:id'], 'has an index for "other"'],
+      [
+        [framed, '--indexes', 'id', '--value-format', 'registry', '--schema-registry-url', registryUrl],
+        'without the schemas',
+      ],
       [[expiring], '--allow-retention true'],
       [[orders, '--pack', 'false', '--memory', '448MiB', '--replicas', '20'], 'copy the topic into one with'],
     ];
@@ -115,5 +128,6 @@ describe(`bitacora size, on ${kafkaName}`, () => {
       expect(stderr).to.include(advice);
       expect(code).to.not.equal(0);
     }
+    registry.close();
   });
 });
