@@ -21,7 +21,7 @@ import type { CliContext, CommandInput } from '../command.ts';
 import { loginFault } from '../kafka/login-fault.ts';
 import { keepingAlive } from '../keep-alive.ts';
 import { ProgressBar } from '../print/progress-bar.ts';
-import type { SizeFlags } from './size-command.ts';
+import type { SizeFlags } from './size-flags.ts';
 
 type Input = Omit<CommandInput<unknown>, 'flags'> & { readonly flags: SizeFlags; readonly connection: KafkaConnection };
 type Values = ValuesOf<typeof options>;

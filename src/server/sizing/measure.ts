@@ -28,6 +28,7 @@ export interface Measured extends TableSize {
 
 const lookEveryMs = 20;
 const stalledMsMax = 30_000;
+const keyIndexMsMax = 3_600_000;
 const keysForShares = 100_000;
 
 /** Reads a whole topic into a table that keeps a sample of its keys, and returns the size that a node's table has. */
@@ -52,7 +53,7 @@ export async function measureTable(options: MeasureOptions): Promise<Measured> {
     readOnly: true,
     isOwner: false,
     valueBytesMax: 0,
-    readTimeoutMs: stalledMsMax,
+    readTimeoutMs: keyIndexMsMax,
     writeTimeoutMs: 0,
     readyLagMaxMs: Number.POSITIVE_INFINITY,
     clock,
@@ -78,7 +79,7 @@ export async function measureTable(options: MeasureOptions): Promise<Measured> {
     }
     while (store.repack(clock.nowMs()));
     await replica.sorting;
-    await table.keys.finder?.ready(true);
+    await table.keys.finder?.ready(true, true);
     while (indexes?.status.some(({ state }) => state === 'building')) await pause(clock, lookEveryMs);
     await indexes?.withoutPlaceholders();
     if (fault !== undefined) throw fault;

@@ -110,7 +110,7 @@ describe('the command line', () => {
     [['tpics'], 'unknown command "tpics"; did you mean topics?'],
     [
       ['frobnicate'],
-      /^unknown command "frobnicate"; expected demo, start, explore, get, set, delete, scan, watch, query, search, sql, mcp, history, diff, undo, load, dump, export, import, config, access, broker, status, doctor, rehome, snapshot, produce, consume, topics, groups, transactions, types, stream, completion$/,
+      /^unknown command "frobnicate"; expected demo, start, explore, get, set, delete, scan, watch, query, search, sql, mcp, history, diff, undo, load, dump, export, import, config, size, access, broker, status, doctor, rehome, snapshot, produce, consume, topics, groups, transactions, types, stream, completion$/,
     ],
     [['gte', 'city'], 'unknown command "gte"; did you mean get?'],
     [['get'], '"get" needs KEY'],
