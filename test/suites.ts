@@ -76,6 +76,9 @@ const unitOfStore = named('unit', 'store/*');
 const unitOfServer = named('unit', 'doors/*', 'node/*', 'server/*');
 
 const embedded = 'TEST_BROKER=embedded';
+/** Each store then packs every value, and keeps replacing its model. */
+const stressed = 'TEST_PACKING=stress';
+const onPackedValues = [...named('model', 'combinations', 'doors', 'rights'), ...named('integration', 'read-threads')];
 /** Runs a command on the oldest Node.js that bitacora supports, or on the image's if this process runs the oldest. */
 const otherNode = `NODE_OPTIONS=${lessGarbage} npx --yes --package=node@${nodeMajor > 20 ? 20 : 24} --`;
 
@@ -139,6 +142,7 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
     pages: short(pages, embedded),
     node: short(without(onEmbedded, brokers, pages, programs, clusters, sql), embedded),
     model: short(model, embedded),
+    packed: short(onPackedValues, `${embedded} ${stressed}`),
     clusters: short(among(onEmbedded, clusters), embedded),
     kafka: short(onKafka),
     programs: short(among(onEmbedded, programs), embedded),
@@ -181,6 +185,10 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
         ...named('integration', 'node', 'access', 'scan', 'tables', 'console', 'web-pages'),
         ...named('conformance', 'redis*'),
       ],
+    },
+    packed: {
+      command: `READ_THREADS=1 ${embedded} ${stressed} mocha`,
+      files: [...model, ...named('integration', 'faults', 'snapshots')],
     },
     upgrade: { command: 'mocha', files: named('upgrade', '*') },
     install: { command: 'mocha', files: named('install', '*') },

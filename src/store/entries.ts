@@ -236,8 +236,9 @@ export class Entries implements KeysByReference, KeysById {
       if (reference === 0) continue;
       const { bytes } = arena.chunkOf(reference);
       const at = arena.positionOf(reference);
-      if (at + 2 * cacheLineBytes < bytes.length)
+      if (at + 2 * cacheLineBytes < bytes.length) {
         sum |= bytes[at]! | bytes[at + cacheLineBytes]! | bytes[at + 2 * cacheLineBytes]!;
+      }
     }
     this.#touched[0] = sum;
   }

@@ -224,8 +224,9 @@ export function unpackUsualValue(chunk: Chunk, position: number, models: Models,
   for (let shift = 7; bytes[at++]! >= 0x80; shift += 7) size |= (bytes[at]! & 0x7f) << shift;
   while (bytes[at]! >= 0x80) at += 1;
   const traits = bytes[at + 1 + idBytes]!;
-  if (keyLength >= 0x80 || (traits & ((1 << modelShift) - 1) & ~withHeaders) !== 0 || traits < 1 << modelShift)
+  if (keyLength >= 0x80 || (traits & ((1 << modelShift) - 1) & ~withHeaders) !== 0 || traits < 1 << modelShift) {
     return -1;
+  }
   at += 2 + idBytes + timestampBytes;
   let length = bytes[at]! & 0x7f;
   for (let shift = 7; bytes[at++]! >= 0x80; shift += 7) length |= (bytes[at]! & 0x7f) << shift;

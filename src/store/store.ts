@@ -1,5 +1,6 @@
 import type { Copy } from './copies.ts';
 import type { Drops, Forgetting } from './drops.ts';
+import type { ClosedEntry } from './entry-layout.ts';
 import type { ExpiryTimes } from './expiry-times.ts';
 import type { KeyRun } from './key-run.ts';
 import type { Listeners } from './listeners.ts';
@@ -354,4 +355,4 @@ export interface StoreSize {
   readonly valueBytes: number;
 }
 
-export type CopyTest = (copy: Pick<Copy, 'partition' | 'offset' | 'isTombstone'>) => boolean;
+export type CopyTest = (copy: ClosedEntry) => boolean;

@@ -1,4 +1,3 @@
-import type { EntryCursor } from '../../store/entry-layout.ts';
 import { keyHash } from '../../store/key-hash.ts';
 import { nodeRules } from '../../store/packing/pack-rules.ts';
 import type { CopyTest, Store } from '../../store/store.ts';
@@ -63,10 +62,7 @@ export class KeySample {
     if (fittingShare >= 1) return;
     this.#share *= fittingShare * keptShare;
     const ends = new Array<number>(partitions).fill(Number.POSITIVE_INFINITY);
-    const isLeftOut: CopyTest = (copy) => {
-      const { chunk, keyStart, keyEnd } = copy as EntryCursor;
-      return !this.#has(chunk.bytes, keyStart, keyEnd);
-    };
+    const isLeftOut: CopyTest = ({ chunk, keyStart, keyEnd }) => !this.#has(chunk.bytes, keyStart, keyEnd);
     for (const _ of store.dropBefore(ends, () => {}, isLeftOut));
   }
 

@@ -7,7 +7,7 @@ export interface PackRules {
   readonly sampleBytes: number;
   /** A model has no text of several bytes that fewer keys share. */
   readonly rowsMin: number;
-  /** A store with models rounds the sizes of its entries to this, so that no single packed size can be read from them. */
+  /** A store with models rounds its memory to this, so that no single packed size can be read from it. */
   readonly grainBytes: number;
   /** If this is set, the store packs even values that grow, and replaces its model after this many writes. */
   readonly stressWrites?: number;

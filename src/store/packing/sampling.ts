@@ -30,8 +30,9 @@ export function* sampleOf(
     yield lookWork;
     const [reference] = next.done || seen.has(next.value) ? [] : table.withHash(next.value);
     const entry = reference === undefined ? undefined : entries.read(reference);
-    if (entry === undefined || entry.isBeaten || entry.valueBytes === 0 || entry.valueBytes > packableBytesMax)
+    if (entry === undefined || entry.isBeaten || entry.valueBytes === 0 || entry.valueBytes > packableBytesMax) {
       continue;
+    }
     const start = Math.floor(Math.random() * Math.max(0, entry.valueBytes - pieceBytesMax));
     seen.add(next.value);
     rows.push(entry.copy().value.subarray(start, start + pieceBytesMax));

@@ -23,8 +23,8 @@ const searchedPlaces = 512;
 const nodeWork = 32;
 
 /**
- * Writes the trie by which the kernel finds tokens, and yields the work of each step. Returns false if the trie does not
- * fit. kernels/packing/layout.ts describes its nodes.
+ * Writes the trie by which the kernel finds tokens, and yields the work of each step. Returns false if the trie does
+ * not fit. kernels/packing/layout.ts describes its nodes.
  */
 export function* writeTrie(model: Model, { view, texts, used, end }: TriePlace): Generator<number, boolean> {
   const root = used[0];

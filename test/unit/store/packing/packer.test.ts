@@ -214,8 +214,9 @@ describe('a store that packs values', () => {
       twins.expectSame(store);
       const savedBytes = store.unpackedBytes - store.memory.liveBytes;
       const plain = new PlainStore(store);
-      for (let i = 0; i < 500; i += 1)
+      for (let i = 0; i < 500; i += 1) {
         plain.put(Buffer.from(`new-${i}`), Buffer.from(order(i)), { partition: 0, offset: 1e6 + i, timestampMs: 0 });
+      }
       expect(store.unpackedBytes - store.memory.liveBytes).to.be.above(savedBytes + 500 * 60);
       expect(file.hasOtherModels).to.equal(false);
       settle(store, modelLastsMs);
