@@ -188,7 +188,7 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
     },
     packed: {
       command: `READ_THREADS=1 ${embedded} ${stressed} mocha`,
-      files: [...model, ...named('integration', 'faults', 'snapshots')],
+      files: [...model, ...named('integration', 'faults', 'snapshots'), ...named('conformance', 'sql', 'sql-ways')],
     },
     upgrade: { command: 'mocha', files: named('upgrade', '*') },
     install: { command: 'mocha', files: named('install', '*') },
