@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts';
@@ -8,6 +8,7 @@ import { options } from '../../../src/server/config/options.ts';
 import { createNode, type Node } from '../../../src/server/node.ts';
 import { countingClock } from '../fakes/counted-work.ts';
 import type { TestIssuer } from '../fakes/issuer.ts';
+import { readableBytesOf } from '../judges/snapshot-bytes.ts';
 import { freePort } from '../kafka/ports.ts';
 import { linesOf, tokenOf } from '../nodes/access-file.ts';
 import { silentLogger } from '../rigs/kafka-log.ts';
@@ -103,12 +104,12 @@ export class Cluster {
   }
 
   /** The content of the snapshot files that a node has written of a topic. */
-  snapshotsOf(number: number, topic: string): Buffer {
+  async snapshotsOf(numbers: readonly number[], topic: string): Promise<Buffer> {
     const folder = join(this.#environment.DATA_DIR!, 'snapshots');
     const names = readdirSync(folder).filter(
-      (name) => name.startsWith(topic) && name.includes(`-${this.httpPort(number)}.`),
+      (name) => name.startsWith(topic) && numbers.some((number) => name.includes(`-${this.httpPort(number)}.`)),
     );
-    return Buffer.concat(names.map((name) => readFileSync(join(folder, name))));
+    return Buffer.concat(await Promise.all(names.map((name) => readableBytesOf(join(folder, name)))));
   }
 
   /** Replaces a file in one step, and returns its path. */

@@ -187,7 +187,7 @@ class RightsRun {
     const { cluster, topic } = this.#twins[1]!;
     const { numbers } = cluster;
     await cluster.stop();
-    const files = Buffer.concat(numbers.map((number) => cluster.snapshotsOf(number, topic.name))).toString('latin1');
+    const files = (await cluster.snapshotsOf(numbers, topic.name)).toString('latin1');
     if (!files.includes('north.org')) this.faults.push('FAULT the snapshots lack the fields that are kept');
     this.#search('a snapshot', files);
   }

@@ -228,14 +228,14 @@ class Run {
   async changeKeepFields(): Promise<void> {
     const world = this.#world;
     await this.#stopNodes(world.rowNodes);
-    this.#checkSnapshots();
+    await this.#checkSnapshots();
     world.dropsFields = !world.dropsFields;
     world.serveTopic();
     await this.#startNodes(world.rowNodes);
     for (const number of world.rowNodes) await this.#checkStart(number, false);
     await this.check('after a change of keepFields', world.rowNodes.slice(0, 1));
     await this.#stopNodes(world.rowNodes);
-    this.#checkSnapshots();
+    await this.#checkSnapshots();
   }
 
   /** Replaces the nodes and the library with new ones, which read the topic after Kafka has removed its tombstones. */
@@ -255,9 +255,9 @@ class Run {
     this.#world.model.disagree('the start', `/tables at ${number}`, JSON.stringify(startedFrom));
   }
 
-  #checkSnapshots(): void {
+  async #checkSnapshots(): Promise<void> {
     const { cluster, model, rowNodes, dropsFields, topic } = this.#world;
-    const files = Buffer.concat(rowNodes.map((number) => cluster.snapshotsOf(number, topic.name)));
+    const files = await cluster.snapshotsOf(rowNodes, topic.name);
     // The anchor has a color, so this shows that the search can find a value.
     if (!files.includes(model.get(this.#world.anchor).value!.color)) model.disagree('a snapshot', 'file', 'no rows');
     if (dropsFields && files.includes(note)) model.disagree('a snapshot', 'file', 'a field that is not in keepFields');
