@@ -19,6 +19,8 @@ export class Rows {
   readonly #entries: Entries;
   readonly #index: OrderedIndex;
   #cursor: EntryCursor;
+  /** `locate` has a cursor of its own, because its caller may still be holding a row. */
+  #locating: EntryCursor;
   /** The ids whose values do not count, because another spelling of their key has a later record. */
   #superseded = new IdSet(Buffer.alloc(0));
 
@@ -27,6 +29,7 @@ export class Rows {
     this.#entries = entries;
     this.#index = index;
     this.#cursor = entries.newCursor();
+    this.#locating = entries.newCursor();
   }
 
   /** All ids are below this. */
@@ -83,7 +86,7 @@ export class Rows {
         }
       }
       if (valueLengths[row]! < 0) {
-        const entry = this.#cursor;
+        const entry = this.#locating;
         entry.read(chunk, arena.positionOf(reference));
         if (entry.isBeaten || !entry.isLive(nowMs)) continue;
         spans.set(row, entry);
@@ -182,5 +185,6 @@ export class Rows {
 
   cleared(): void {
     this.#cursor = this.#entries.newCursor();
+    this.#locating = this.#entries.newCursor();
   }
 }

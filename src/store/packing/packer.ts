@@ -40,7 +40,7 @@ const judgedOneIn = 16;
 const recentKeys = 4_096;
 /** After a useless training, the next waits for four times as many written bytes, up to this many windows. */
 const restWindowsMax = 256;
-/** An idle store trains on this many bytes in one step, which takes less than a millisecond. */
+/** An idle store trains on this many bytes in one step, which usually takes less than a millisecond. */
 const stepWork = 16 * 1024;
 const randomTestBytes = 64 * 1024;
 
@@ -129,6 +129,11 @@ export class Packer {
     return this.current !== 0 && this.#recentShare > driftFactor * this.#tableShare;
   }
 
+  /** Whether a further model would leave no number free for the training after it. */
+  get #isCrowded(): boolean {
+    return this.#numbers.length >= modelNumberMax - 1;
+  }
+
   get #isBusy(): boolean {
     return trainings.has(this) || this.#next !== undefined || this.#isRetiring;
   }
@@ -194,6 +199,7 @@ export class Packer {
     let step = preparing.next();
     while (!step.done) step = preparing.next();
     this.current = step.value ? newest : 0;
+    if (this.#isCrowded) this.#retire();
   }
 
   clear(): void {
@@ -241,7 +247,7 @@ export class Packer {
 
   *#train(replacesAll: boolean): Generator<number, void> {
     const models = this.#models;
-    const { sampleBytes, rowsMin, stressWrites } = this.#rules;
+    const { sampleBytes, rowsMin } = this.#rules;
     const { entries, table } = this.#store;
     // The model's age counts from before its sample, so that no text stays for longer after its row was deleted.
     const trainedAtMs = this.#nowMs;
@@ -250,28 +256,31 @@ export class Packer {
       this.#recent![(this.#recentCount - 1 - i) & (recentKeys - 1)]!;
     const recent = replacesAll ? [] : this.#recent!.map(newestFirst);
     const rows = isRandom ? [] : yield* sampleOf(entries, table(), recent, sampleBytes);
-    // The rows come in pairs of a recent and another one.
+    // Recent rows and others often alternate, so rows are judged in pairs.
     const isJudged = (index: number): boolean => (index >> 1) % judgedOneIn === 0;
     const stencils: Buffer[] = [];
     for (const [index, row] of rows.entries()) {
       if (!isJudged(index)) stencils.push(models.stencilOf(row));
       yield row.length >> 3;
     }
-    const tokens = yield* learn(stencils, rowsMin);
+    let tokens = yield* learn(stencils, rowsMin);
     let number = 1;
     while (this.#numbers.includes(number)) number += 1;
-    models.set(number, { tokens, trainedAtMs });
+    for (; ; tokens = tokens.slice(0, tokens.length >> 1)) {
+      models.set(number, { tokens, trainedAtMs });
+      if (yield* models.prepare(number)) break;
+    }
     const judged = rows.filter((_, index) => isJudged(index));
-    const newBytes = (yield* models.prepare(number)) ? yield* sizeOf(judged, models, number) : Number.POSITIVE_INFINITY;
-    const oldBytes = yield* sizeOf(judged, models, replacesAll ? 0 : this.current);
-    const isStressed = stressWrites !== undefined && Number.isFinite(newBytes);
-    if (isStressed || newBytes < oldBytes * (replacesAll ? shrunkShareMax : betterShareMax)) {
+    const newBytes = yield* sizeOf(judged, models, number);
+    const oldBytes = yield* sizeOf(judged, models, this.current);
+    // A packed table stays packed whatever a sample says, because it might not fit into memory otherwise.
+    const isNeeded = replacesAll && this.hasModels;
+    if (isNeeded || newBytes < oldBytes * (replacesAll ? shrunkShareMax : betterShareMax)) {
       this.#next = { number, replacesAll };
       this.#rest = { windows: 0, left: 0 };
       return;
     }
     models.set(number, undefined);
-    if (replacesAll && this.hasModels) this.#next = { number: 0, replacesAll };
     const windows = Math.min(restWindowsMax, 4 * Math.max(1, this.#rest.windows));
     this.#rest = { windows, left: windows };
   }
@@ -291,12 +300,13 @@ export class Packer {
     this.#failures = 0;
     this.#window = { plainBytes: 0, storedBytes: 0 };
     this.#recentShare = 0;
-    // One number must stay free for the next training.
-    const isCrowded = this.#numbers.length >= modelNumberMax - 1;
-    if (!replacesAll && !isCrowded && this.#lostBytes < (store.valueBytes() - this.savedBytes) / 8) return;
+    if (replacesAll || this.#isCrowded || this.#lostBytes >= (store.valueBytes() - this.savedBytes) / 8) this.#retire();
+  }
+
+  #retire(): void {
     this.#lostBytes = 0;
     this.#isRetiring = true;
-    store.repackAll();
+    this.#store.repackAll();
   }
 
   #add(number: number): void {

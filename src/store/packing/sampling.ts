@@ -4,15 +4,20 @@ import { packableBytesMax } from './model.ts';
 
 /** A longer value gives only a piece to a sample, so that the sample has many rows and no step takes long. */
 const pieceBytesMax = 4_096;
+/**
+ * A sample takes this share of the bytes that it meets in the store. So a few large values count by their size,
+ * although they give only pieces.
+ */
+const sampledShare = 1 / 8;
 const rowsMax = 32_768;
 /** A sample ends after it has looked at this many keys, even if too few had a value that can be packed. */
 const looksMax = 2 ** 20;
 /** Looking at a key takes about as long as learning from this many bytes. */
-const lookWork = 32;
+const lookWork = 8;
 
 /**
- * Copies the values of different keys, and yields the work of each step. Keys with the `recent` hashes alternate with
- * keys from all over the store, which come in the random order of their hashes.
+ * Copies the values of different keys, and yields the work of each step. Keys with the `recent` hashes give up to half
+ * of the bytes. The others are from all over the store, in the random order of their hashes.
  */
 export function* sampleOf(
   entries: Entries,
@@ -20,23 +25,31 @@ export function* sampleOf(
   recent: Iterable<number>,
   bytesMax: number,
 ): Generator<number, Buffer[]> {
-  const sources = [recent[Symbol.iterator](), hashesIn(table)];
+  const sources = [
+    { hashes: recent[Symbol.iterator](), takenBytes: 0, share: 1 },
+    { hashes: hashesIn(table), takenBytes: 0, share: sampledShare },
+  ];
   const seen = new Set<number>();
   const rows: Buffer[] = [];
   for (let bytes = 0, looks = 0; bytes < bytesMax && rows.length < rowsMax && looks < looksMax; looks += 1) {
-    const next = sources[looks % sources.length]!.next();
-    if (next.done) sources.splice(looks % sources.length, 1);
-    if (sources.length === 0) break;
     yield lookWork;
-    const [reference] = next.done || seen.has(next.value) ? [] : table.withHash(next.value);
-    const entry = reference === undefined ? undefined : entries.read(reference);
-    if (entry === undefined || entry.isBeaten || entry.valueBytes === 0 || entry.valueBytes > packableBytesMax) {
+    const source = sources.reduce((a, b) => (b.takenBytes < a.takenBytes ? b : a));
+    const next = source.hashes.next();
+    if (next.done) {
+      if (source.takenBytes === Number.POSITIVE_INFINITY) break;
+      source.takenBytes = Number.POSITIVE_INFINITY;
       continue;
     }
-    const start = Math.floor(Math.random() * Math.max(0, entry.valueBytes - pieceBytesMax));
+    const [reference] = seen.has(next.value) ? [] : table.withHash(next.value);
+    const entry = reference === undefined ? undefined : entries.read(reference);
+    if (entry === undefined || entry.isBeaten || entry.valueBytes > packableBytesMax) continue;
+    const length = Math.min(entry.valueBytes, pieceBytesMax);
+    if (Math.random() * length >= source.share * entry.valueBytes) continue;
+    const start = Math.floor(Math.random() * (entry.valueBytes - length));
     seen.add(next.value);
-    rows.push(entry.copy().value.subarray(start, start + pieceBytesMax));
-    bytes += rows.at(-1)!.length;
+    rows.push(Buffer.from(entry.valueText.slice(start, start + length), 'latin1'));
+    source.takenBytes += length;
+    bytes += length;
   }
   return rows;
 }

@@ -330,11 +330,13 @@ class Run<Result> implements Search {
    * only if the row's index entry proves that the row matches, so that the row may not need decoding.
    */
   #examine(id: number, first?: string): boolean {
+    // This comes first, because it may read other rows, which would move the cursor of this one.
+    const scan = this.#columns.scanAfter(this.examined + 1);
     const entry = rowOf(this.parts.rows, this.query.view, id, this.#nowMs);
     if (entry === undefined) return this.goesOn(64);
     const { bytes } = entry;
     this.examined += 1;
-    if (this.#sink.wants?.(entry) !== false) this.#consider(id, entry, first);
+    if (this.#sink.wants?.(entry) !== false) this.#consider(id, entry, first, scan);
     if (this.examined % rowsPerPlanCheck === 0 && this.#walk !== undefined) {
       this.hasLostPlan ||= !pays(this.#offer!, this);
     }
@@ -351,10 +353,9 @@ class Run<Result> implements Search {
    * Decides whether a row matches, in the cheapest way: first by its values cached in columns, then by its index entry.
    * It decodes the row only if neither is enough.
    */
-  #consider(id: number, entry: EntryCursor, first: string | undefined): void {
+  #consider(id: number, entry: EntryCursor, first: string | undefined, scan: ColumnScan | undefined): void {
     const { indexes } = this.parts;
     const sink = this.#sink;
-    const scan = this.#columns.scanAfter(this.examined);
     const block = scan?.one(id);
     if (block !== undefined && (block.count === 0 || sink.addCells(scan!, block, entry) === 0)) return;
     const isIndexed = first !== undefined && !indexes.mayBeOutdated(id);

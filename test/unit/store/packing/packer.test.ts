@@ -167,6 +167,16 @@ describe('a store that packs values', () => {
     });
   }
 
+  it('stays packed through the replacement of its model if only a few large values shrink', () => {
+    // The sample must have room for pieces of more values than a token needs.
+    const twins = new Twins({ packRules: { ...packRules, sampleBytes: 512 * 1024 } });
+    twins.write(0, 60, (i) => Array.from({ length: 500 }, (_, j) => order(500 * i + j)).join());
+    twins.write(60, 8_000, (i) => noise(i, 100));
+    settle(twins.packed, modelLastsMs);
+    expect(twins.share).to.be.below(0.6);
+    twins.expectSame();
+  });
+
   it('drops its models when it is cleared, also in the middle of a training', () => {
     for (const rows of [2_900, 8_000]) {
       const twins = new Twins();
@@ -253,6 +263,20 @@ describe('a store that packs values', () => {
       const { revision } = twins.packed.packing;
       settle(twins.packed, modelLastsMs);
       expect(twins.packed.packing.revision).to.be.above(revision);
+    });
+
+    it('goes on retiring models that leave no number free', async () => {
+      const file = fileOf(twins.packed);
+      await file.write(subject, reach, never);
+      const snapshot = (await file.open())!;
+      const { models } = snapshot.header;
+      const crowded = [undefined, ...Array(modelNumberMax - 1).fill(models![1])];
+      const store = Twins.store();
+      await fileOf(store).restore(Object.assign(snapshot, { header: { ...snapshot.header, models: crowded } }), never);
+      await snapshot.close();
+      settle(store);
+      expect(modelCountOf(store)).to.equal(1);
+      twins.expectSame(store);
     });
 
     it('finds values that do not fit their model', async () => {
