@@ -117,6 +117,7 @@ export class Packer {
 
   /** By how many bytes the table would grow if all its values shrank as little as the latest, despite a training. */
   get threatenedBytes(): number {
+    if (this.current === 0) return this.savedBytes;
     if (this.#rest.windows === 0 || !this.#hasDrifted) return 0;
     return (this.#recentShare - this.#tableShare) * this.#store.valueBytes();
   }
@@ -272,15 +273,16 @@ export class Packer {
     }
     const judged = rows.filter((_, index) => isJudged(index));
     const newBytes = yield* sizeOf(judged, models, number);
-    const oldBytes = yield* sizeOf(judged, models, this.current);
-    // A packed table stays packed whatever a sample says, because it might not fit into memory otherwise.
-    const isNeeded = replacesAll && this.hasModels;
+    const oldBytes = yield* sizeOf(judged, models, replacesAll ? 0 : this.current);
+    // A table that has shrunk stays packed whatever a sample says, because it might not fit otherwise.
+    const isNeeded = replacesAll && (this.#tableShare < shrunkShareMax || this.#rules.stressWrites !== undefined);
     if (isNeeded || newBytes < oldBytes * (replacesAll ? shrunkShareMax : betterShareMax)) {
       this.#next = { number, replacesAll };
       this.#rest = { windows: 0, left: 0 };
       return;
     }
     models.set(number, undefined);
+    if (replacesAll && this.hasModels) this.#next = { number: 0, replacesAll };
     const windows = Math.min(restWindowsMax, 4 * Math.max(1, this.#rest.windows));
     this.#rest = { windows, left: windows };
   }

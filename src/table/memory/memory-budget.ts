@@ -438,7 +438,9 @@ export class MemoryBudget {
   excess(store: Counted, readPart: number): string {
     const usedBytes = this.#firmBytes(store);
     const bytesMax = this.bytesMax;
-    const wholeBytes = (usedBytes + this.#rowBytes([store]) * (1 / readPart - 1)) / this.#limitShare(store);
+    // Values may be on their way to being unpacked, as after a restore with `pack: false`.
+    const growth = this.#countedFor(store).reduce((sum, { threatenedBytes = 0 }) => sum + threatenedBytes, 0);
+    const wholeBytes = (usedBytes + growth + this.#rowBytes([store]) * (1 / readPart - 1)) / this.#limitShare(store);
     const needs = readPart > 0 ? `about ${mebibytes(wholeBytes)}` : `more than ${mebibytes(usedBytes)}`;
     const beside = this.#guests.has(store) ? ' beside those that the node serves' : '';
     const tombstones = this.#aboutTombstones([...new Set([store, ...this.#servedStores])]);

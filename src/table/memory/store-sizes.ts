@@ -1,7 +1,7 @@
 import type { Store } from '../../store/store.ts';
 
 /** A store, or something else that the budget counts as it counts rows. */
-export interface Counted extends Pick<Store, 'rows'> {
+export interface Counted extends Pick<Store, 'rows'>, Partial<Pick<Store, 'threatenedBytes'>> {
   readonly memory: Pick<Store['memory'], 'tableBytes' | 'liveBytes' | 'indexBytes'>;
 }
 

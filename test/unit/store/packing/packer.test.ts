@@ -177,6 +177,17 @@ describe('a store that packs values', () => {
     twins.expectSame();
   });
 
+  it('drops a model that has become useless, and so learns a new one once values shrink again', () => {
+    const twins = new Twins();
+    twins.write(0, 8_000);
+    twins.write(0, 8_000, (i) => noise(i, 100));
+    settle(twins.packed);
+    settle(twins.packed, modelLastsMs);
+    expect(modelCountOf(twins.packed)).to.equal(0);
+    twins.write(0, 100_000);
+    expect(twins.share).to.be.below(0.5);
+  });
+
   it('drops its models when it is cleared, also in the middle of a training', () => {
     for (const rows of [2_900, 8_000]) {
       const twins = new Twins();
@@ -237,6 +248,7 @@ describe('a store that packs values', () => {
       await fileOf(twins.packed).write(subject, reach, never);
       const { store, file } = await restored({ packs: false });
       twins.expectSame(store);
+      expect(store.threatenedBytes).to.be.closeTo(store.unpackedBytes - store.memory.liveBytes, packRules.grainBytes);
       settle(store);
       twins.expectSame(store);
       expect(store.memory.liveBytes).to.equal(twins.plain.memory.liveBytes);
