@@ -17,6 +17,7 @@ import { quotasOf, setQuotas } from '../support/kafka/quotas.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
 import { outputOf, runCli } from '../support/nodes/cli-process.ts';
 import { createKey } from '../support/nodes/owners.ts';
+import { NodeProcess } from '../support/nodes/node-process.ts';
 import { type Build, current, released, releases } from '../support/nodes/release.ts';
 import type { RunningNode } from '../support/nodes/running-node.ts';
 import { glueVariables } from '../support/registry/glue/login.ts';
@@ -412,7 +413,9 @@ for (const commit of releases) {
 
       it('the way back from a snapshot with packed values, which is to read the topic', async () => {
         const environment = { ...onKafka(), API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '600000' };
-        const newer = await start(current, { ...environment, TEST_PACKING: 'stress' });
+        const newer = await NodeProcess.start({ DATA_DIR: folder, ...environment, TEST_PACKING: 'stress' });
+        nodes.push(newer);
+        await newer.ready();
         for (let i = 0; i < 20; i += 1) await put(newer, `row-${i}`, { price: 19 - i });
         const entries = await entriesOf(newer);
         await newer.stop();
