@@ -262,7 +262,11 @@ describe('the guards of SQL', function () {
     ['while it is planned as a look-up', `select n from t where _key = (${factorials((n) => `${10_000 + n}`)})::text`],
     ['while DuckDB has it compute rows', 'select sum(length(factorial(10000 + n::int)::text)) from t'],
     ['inside a function that never checks', "select translate(repeat('a', 300000), repeat('b', 300000), '')"],
-    ['inside such a function for DuckDB', uncheckedForRow],
+    [
+      'inside such a function for DuckDB',
+      "select max(length(translate(repeat('a', 900000), repeat('b', 900000) || _key, to_char(n, '9')))) from t",
+    ],
+    ['inside such a function for a single row', uncheckedForRow],
   ] as const) {
     it(`stop a canceled statement in PGlite ${where}, and spare the others`, async () => {
       const bystander = await run(manyRows);
