@@ -289,3 +289,8 @@ function place(slots: Int32Array, hash: number, reference: number): void {
   slots[at] = hash;
   slots[at + 1] = reference;
 }
+
+/** Returns about the bytes that the slots of a `KeyTable` with this many entries take. */
+export function slotBytesFor(count: number): number {
+  return 8 * 2 ** Math.ceil(Math.log2(Math.max(1, (10 * count) / usedTenthsMax)));
+}

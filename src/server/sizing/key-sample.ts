@@ -1,4 +1,5 @@
 import { keyHash } from '../../store/key-hash.ts';
+import { slotBytesFor } from '../../store/key-table.ts';
 import { nodeRules } from '../../store/packing/pack-rules.ts';
 import type { CopyTest, Store } from '../../store/store.ts';
 import { bytesOf } from '../../table/memory/memory-budget.ts';
@@ -15,10 +16,17 @@ export interface TableSize {
   readonly sampledShare: number;
 }
 
+interface SampledTable {
+  readonly store: Store;
+  readonly replica: { readonly partitions: number | undefined };
+}
+
 /** The seed is fixed, and differs from the store's. A sample by the store's hash would crowd its hash table. */
 const hash = keyHash([1, 2]);
 /** Each thinning keeps this share. Small steps leave few unused ids in the store, which would count as memory. */
 const keptShare = 7 / 8;
+/** The store's size is checked whenever the sample has taken records of this many bytes. */
+const thinEveryBytes = 256 * 1024;
 /** Two nodes with the same rows differ by up to this share, because each trains its own models. */
 const nodesDiffer = 0.03;
 /** A sample differs from its table by up to this further share, because its models and indexes see fewer rows. */
@@ -27,8 +35,6 @@ const samplesDiffer = 0.05;
 const roundingBytes = 2 * nodeRules.grainBytes;
 /** A sample grows up to this size in order to pack. If it still has too few values, packing would save little. */
 const packingBytesMax = 256 * 2 ** 20;
-const slotBytes = 8;
-const slotLoadMax = 0.8;
 
 /**
  * Chooses keys by their hashes, so that a table gets all records of a key or none. Overwrites and deletions then count
@@ -39,6 +45,15 @@ export class KeySample {
   #records = 0;
   #bytes = 0;
   #squaredBytes = 0;
+  #takenBytes = 0;
+  readonly #bytesMax: number;
+  readonly #table: () => SampledTable;
+
+  /** The sample keeps the store of the table that it fills at about `bytesMax`. */
+  constructor(bytesMax: number, table: () => SampledTable) {
+    this.#bytesMax = bytesMax;
+    this.#table = table;
+  }
 
   /** Notes a record, and returns whether its key belongs to the sample. */
   readonly takes = (buffer: Buffer, keyStart: number, keyEnd: number, valueBytes: number): boolean => {
@@ -46,22 +61,26 @@ export class KeySample {
     this.#records += 1;
     this.#bytes += bytes;
     this.#squaredBytes += bytes * bytes;
-    return this.#has(buffer, keyStart, keyEnd);
+    if (this.#takenBytes >= thinEveryBytes) this.#thin(this.#table());
+    const isTaken = this.#has(buffer, keyStart, keyEnd);
+    if (isTaken) this.#takenBytes += bytes;
+    return isTaken;
   };
 
   #has(buffer: Buffer, keyStart: number, keyEnd: number): boolean {
     return this.#share === 1 || hash(buffer, keyStart, keyEnd) >>> 0 < this.#share * 2 ** 32;
   }
 
-  /** Drops keys from the store if it takes more than `bytesMax`. */
-  thin(store: Store, partitions: number, bytesMax: number): void {
+  /** Drops keys from the store if it takes too much memory. */
+  #thin({ store, replica }: SampledTable): void {
+    this.#takenBytes = 0;
     // The sample keeps enough values to pack them as the whole table does.
     const packedShare = (1.5 * nodeRules.fromBytes) / Math.max(1, store.size.valueBytes);
     const bytes = bytesOf([store]);
-    const fittingShare = Math.max(bytesMax / bytes, Math.min(packedShare, packingBytesMax / bytes));
+    const fittingShare = Math.max(this.#bytesMax / bytes, Math.min(packedShare, packingBytesMax / bytes));
     if (fittingShare >= 1) return;
     this.#share *= fittingShare * keptShare;
-    const ends = new Array<number>(partitions).fill(Number.POSITIVE_INFINITY);
+    const ends = new Array<number>(replica.partitions!).fill(Number.POSITIVE_INFINITY);
     const isLeftOut: CopyTest = ({ chunk, keyStart, keyEnd }) => !this.#has(chunk.bytes, keyStart, keyEnd);
     for (const _ of store.dropBefore(ends, () => {}, isLeftOut));
   }
@@ -81,9 +100,10 @@ export class KeySample {
     const variation = (this.#squaredBytes * this.#records) / this.#bytes ** 2;
     const chance = isWhole ? 0 : 2 * Math.sqrt(((1 - this.#share) * variation) / Math.max(1, entries));
     const error = chance + nodesDiffer + (isWhole ? 0 : samplesDiffer + roundingBytes / bytesOf([store]));
+    // The hash table does not scale with a sample, because all its segments split at about the same number of keys.
     const bytesAt = (factor: number): number =>
       this.scaled(factor * (bytesOf([store]) - tableBytes)) +
-      (isWhole ? tableBytes : hashTableBytes(this.scaled(factor * entries)));
+      (isWhole ? tableBytes : slotBytesFor(this.scaled(factor * entries)));
     return {
       rows: this.scaled(rows),
       tombstones: this.scaled(tombstones),
@@ -94,9 +114,4 @@ export class KeySample {
       sampledShare: this.#share,
     };
   }
-}
-
-/** The hash table does not scale with a sample, because all its segments split at about the same number of keys. */
-function hashTableBytes(entries: number): number {
-  return slotBytes * 2 ** Math.ceil(Math.log2(Math.max(1, entries / slotLoadMax)));
 }

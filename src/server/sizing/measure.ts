@@ -36,7 +36,7 @@ export async function measureTable(options: MeasureOptions): Promise<Measured> {
   const { kafka, registry, schemaFiles, settings, sampleBytes } = options;
   const { topic, keyFormat: key, valueFormat: value, types, newestSchema } = settings;
   const keep = settings.keep === 'rows' ? { fields: settings.keepFields } : undefined;
-  const sample = new KeySample();
+  const sample: KeySample = new KeySample(sampleBytes, () => table);
   let fault: FatalError | undefined;
   const table = openTable({
     topic,
@@ -71,7 +71,6 @@ export async function measureTable(options: MeasureOptions): Promise<Measured> {
       if (fault !== undefined) throw fault;
       if (state === 'serving') break;
       if (progress !== undefined && progress.offsetsDone !== last.offsets) {
-        sample.thin(store, replica.partitions!, sampleBytes);
         options.onProgress(progress);
         last = { offsets: progress.offsetsDone, atMs: clock.monotonicMs() };
       }
