@@ -1,7 +1,7 @@
-import { setTimeout as sleep } from 'node:timers/promises';
-import { type Cancelable, runningJob } from '../cancellation.ts';
-import { type Exchange, PGliteInstance } from './pglite-instance.ts';
+import { type Cancelable, runningJob, throwIfCanceled } from '../cancellation.ts';
+import { PGliteInstance } from './pglite-instance.ts';
 import { type Result, reserveBytes } from './pglite-messages.ts';
+import { type Steps, takeSteps } from './steps.ts';
 
 export interface LinkOptions {
   /** The limit for the resident memory of the whole process. */
@@ -14,7 +14,9 @@ export interface LinkOptions {
   readonly isShared?: () => boolean;
 }
 
-const lookEveryMs = 10;
+const stepMs = 4;
+/** A statement may fail without waiting for its request. Such a request is looked after at this interval. */
+const tendEveryMs = 500;
 /** An instance takes about this much time and memory to start from the cache. */
 const startMs = 500;
 const instanceBytes = 160 * 1024 * 1024;
@@ -34,6 +36,10 @@ export class PGliteLink {
   readonly #retired = new Set<PGliteInstance>();
   /** Without the cache, a start takes most of the process's memory. */
   #isCached = false;
+  readonly #tending = setInterval(() => {
+    if (this.#current.isBusy) this.#look(this.#current, 0);
+    else this.#lookAtRetired();
+  }, tendEveryMs).unref();
 
   constructor(options: LinkOptions) {
     this.#options = options;
@@ -48,39 +54,33 @@ export class PGliteLink {
    * run for longer than a new instance would take to start and to be restored keeps the old one for itself.
    */
   makeFree(restoreMs: number): void {
-    const instance = this.#current;
-    if (!instance.isBusy) return;
-    const exchange = instance.exchange!;
-    const mayReplace = (): boolean =>
-      ageMsOf(exchange) >= startMs + restoreMs && this.#isCached && this.#freeBytes() >= instanceBytes + reserveBytes;
-    this.#options.onHold?.(exchange.job);
-    do this.#look(instance, lookEveryMs);
-    while (exchange.result === undefined && !mayReplace());
-    if (exchange.result === undefined) this.replace();
+    while (!this.#isFreeAfterStep(restoreMs));
+  }
+
+  /** Works like `makeFree`, in steps. It waits for an earlier request of the running job, however long that takes. */
+  *freeing(restoreMs: number): Steps<void> {
+    const job = runningJob.getStore();
+    while (!this.#isFreeAfterStep(this.#current.exchange?.job === job ? Number.POSITIVE_INFINITY : restoreMs)) {
+      yield;
+      throwIfCanceled();
+    }
   }
 
   /**
-   * Sends messages to PostgreSQL, and blocks until its reply has come. With `isCancelable`, it gives up once the
-   * running job is canceled. If there is no reply, the instance has been replaced, which also frees its memory.
+   * Sends our own messages to PostgreSQL, and blocks until its reply has come. If there is no reply, the instance has
+   * been replaced, which also frees its memory.
    */
-  exchange(messages: readonly Uint8Array[], how: { isCancelable: boolean; firstOid: number | undefined }): Result {
-    const instance = this.#current;
-    const exchange = this.#send(messages, how.isCancelable, how.firstOid);
-    while (exchange.result === undefined) this.#look(instance, lookEveryMs);
-    return exchange.result;
+  exchange(messages: readonly Uint8Array[], firstOid: number | undefined): Result {
+    return takeSteps(this.#exchanging(messages, undefined, firstOid))!;
   }
 
-  /** Works like `exchange` for a request that can be canceled, but blocks only briefly. */
-  async exchangeLater(messages: readonly Uint8Array[]): Promise<Result> {
-    const instance = this.#current;
-    const exchange = this.#send(messages, true);
-    this.#look(instance, lookEveryMs);
-    while (exchange.result === undefined) {
-      await sleep(ageMsOf(exchange) < startMs ? 1 : lookEveryMs);
-      if (instance !== this.#current) this.#lookAtRetired();
-      else if (exchange.result === undefined) this.#look(instance, 0);
-    }
-    return exchange.result;
+  /** Works like `exchange` for a client's statement, in steps. It throws `Canceled` if the running job is canceled. */
+  *exchanging(messages: readonly Uint8Array[]): Steps<Result> {
+    throwIfCanceled();
+    const result = yield* this.#exchanging(messages, runningJob.getStore());
+    // This replaces PostgreSQL's own error for the cancellation.
+    throwIfCanceled();
+    return result;
   }
 
   replace(): void {
@@ -91,14 +91,33 @@ export class PGliteLink {
   }
 
   async stop(): Promise<void> {
+    clearInterval(this.#tending);
     await Promise.all([this.#current, ...this.#retired].map((instance) => instance.stop()));
   }
 
-  #send(messages: readonly Uint8Array[], isCancelable: boolean, firstOid?: number): Exchange {
-    const job = runningJob.getStore();
-    this.#options.onHold?.(job);
-    this.#current.isShared = this.#options.isShared?.() ?? false;
-    return this.#current.send(messages, isCancelable ? job : undefined, firstOid);
+  #isFreeAfterStep(restoreMs: number): boolean {
+    const instance = this.#current;
+    if (!instance.isBusy) return true;
+    const exchange = instance.exchange!;
+    this.#options.onHold?.(exchange.job);
+    this.#look(instance, stepMs);
+    if (exchange.result !== undefined) return true;
+    const hasRoom = (): boolean => this.#isCached && this.#freeBytes() >= instanceBytes + reserveBytes;
+    if (performance.now() - exchange.sentAtMs < startMs + restoreMs || !hasRoom()) return false;
+    this.replace();
+    return true;
+  }
+
+  *#exchanging(messages: readonly Uint8Array[], job: Cancelable | undefined, firstOid?: number): Steps<Result> {
+    const instance = this.#current;
+    instance.isShared = this.#options.isShared?.() ?? false;
+    const exchange = instance.send(messages, job, firstOid);
+    while (exchange.result === undefined) {
+      this.#options.onHold?.(runningJob.getStore());
+      this.#look(instance, stepMs);
+      if (exchange.result === undefined) yield;
+    }
+    return exchange.result;
   }
 
   #look(instance: PGliteInstance, waitMs: number): void {
@@ -106,14 +125,14 @@ export class PGliteLink {
     instance.look(waitMs);
     const { job, result } = instance.exchange!;
     if (job !== undefined || result !== undefined) this.#options.onLife?.();
-    if (typeof result === 'string') this.replace();
+    if (typeof result === 'string' && instance === this.#current) this.replace();
     this.#lookAtRetired();
   }
 
   #lookAtRetired(): void {
     for (const instance of this.#retired) {
       instance.isShared = this.#options.isShared?.() ?? false;
-      instance.look(0);
+      if (instance.isBusy) instance.look(0);
       // DuckDB's limit leaves no room for a second instance, so that gives way before the process would be killed.
       if (this.#freeBytes() < reserveBytes / 2) instance.exchange!.result ??= 'no memory';
       if (instance.isBusy) continue;
@@ -125,8 +144,4 @@ export class PGliteLink {
   #freeBytes(): number {
     return this.#options.bytesMax - process.memoryUsage.rss();
   }
-}
-
-function ageMsOf({ sentAtMs }: Exchange): number {
-  return performance.now() - sentAtMs;
 }

@@ -1,13 +1,14 @@
 import { protocol } from '@electric-sql/pglite';
 import { inMiB } from '../../runtime/size-text.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import { runningJob, throwIfCanceled } from '../cancellation.ts';
+import { runningJob } from '../cancellation.ts';
 import { cellsAt, messageEnd } from '../encoded-rows.ts';
 import { ownSettingsName } from '../settings.ts';
 import { outOfMemoryInPostgres, SqlError } from '../sql-error.ts';
 import type { Cell, Description, ResultColumn, SettingChange, Settings, Statement } from '../statement.ts';
 import { type LinkOptions, PGliteLink } from './pglite-link.ts';
 import { type Result, replyBytesMax } from './pglite-messages.ts';
+import { awaitSteps, type Steps, takeSteps } from './steps.ts';
 
 export interface Analysis extends Description {
   /** The statement's parse tree as PostgreSQL prints it, with all names and types resolved. */
@@ -34,8 +35,8 @@ const rowsMax = 100_000;
 const outOfMemoryState = '53200';
 
 /**
- * PostgreSQL inside this process, with empty tables. All calls but `answer` are synchronous, so statements that run at
- * the same time cannot disturb each other, and DuckDB can call a function here for each chunk of rows.
+ * PostgreSQL inside this process, with empty tables. All calls but `answer` and `evaluating` are synchronous, so
+ * statements that run at the same time cannot disturb each other.
  */
 export class Postgres {
   /** Is called before the first use of each later instance of PGlite, to make again what `define` has made. */
@@ -46,8 +47,6 @@ export class Postgres {
   readonly #bytesMax: number;
   #restoredInstance = 0;
   #state = '';
-  /** Whether PostgreSQL is running a client's statement, or a part of one. */
-  #isCancelable = false;
 
   private constructor(options: LinkOptions) {
     this.#link = new PGliteLink(options);
@@ -84,10 +83,30 @@ export class Postgres {
     return this.#run(text, parameterTypes, parameters, binary).rows;
   }
 
-  /** Works like `rows`, for a text with a client's expressions. It throws `Canceled` if the running job is canceled. */
+  /**
+   * Works like `rows`, for a text with a client's constants. It throws `Canceled` if the running job is canceled, or if
+   * its `constants` end the try.
+   */
   evaluate(statement: Statement): Cell[][] {
-    this.#use('reader', statement.settings);
-    return this.#cancelable(() => this.rows(statement));
+    const steps = this.evaluating(statement, true);
+    return runningJob.getStore()?.constants?.rowsOf(JSON.stringify(statement), steps) ?? takeSteps(steps)!;
+  }
+
+  /**
+   * Computes the rows of a text with a client's expressions, in steps. If PGlite is busy, the first step blocks until
+   * it is free or replaced with `isUrgent`, and the work waits in steps without.
+   */
+  *evaluating(statement: Statement, isUrgent = false): Steps<Cell[][]> {
+    const { text, parameterTypes = [], parameters = [], binary = [], settings } = statement;
+    for (;;) {
+      if (!isUrgent) yield* this.#link.freeing(this.restoreMs());
+      this.#use('reader', settings);
+      const { instance } = this;
+      const messages = runMessages(text, parameterTypes, parameters, binary, [serialize.execute({})]);
+      const result = yield* this.#link.exchanging(messages);
+      // An instance that has given its memory to others is no reason to fail, because the work can be done again.
+      if (result !== 'no memory') return this.#replyOf(result, binary, instance).rows;
+    }
   }
 
   /**
@@ -98,13 +117,8 @@ export class Postgres {
     this.#use('reader', settings);
     const rest = [serialize.describe({ type: 'P' }), serialize.execute({ rows: rowsMax + 1 })];
     const { instance } = this;
-    throwIfCanceled();
-    try {
-      const result = await this.#link.exchangeLater(runMessages(text, parameterTypes, parameters, binary, rest));
-      return this.#replyOf(result, binary, instance);
-    } finally {
-      throwIfCanceled();
-    }
+    const steps = this.#link.exchanging(runMessages(text, parameterTypes, parameters, binary, rest));
+    return this.#replyOf(await awaitSteps(steps), binary, instance);
   }
 
   /** Checks a statement, and returns the types of its parameters and columns. Throws a `SqlError`. */
@@ -138,21 +152,10 @@ export class Postgres {
     return Number(this.rows({ text, parameters: [name] })[0]![0]);
   }
 
-  #cancelable<T>(work: () => T): T {
-    throwIfCanceled();
-    this.#isCancelable = true;
-    try {
-      return work();
-    } finally {
-      this.#isCancelable = false;
-      // This replaces PostgreSQL's own error for the cancellation.
-      throwIfCanceled();
-    }
-  }
-
   #describe(text: string, types: readonly number[]): Reply {
     const parse = serialize.parse({ text, types: [...types] });
-    return this.#cancelable(() => this.#send([], [parse, serialize.describe({ type: 'S' }), serialize.sync()]));
+    const steps = this.#link.exchanging([parse, serialize.describe({ type: 'S' }), serialize.sync()]);
+    return this.#replyOf(takeSteps(steps)!, []);
   }
 
   #use(role: string, settings: Settings = {}): void {
@@ -184,7 +187,7 @@ export class Postgres {
   }
 
   #send(binary: readonly boolean[], messages: readonly Uint8Array[], firstOid?: number): Reply {
-    return this.#replyOf(this.#link.exchange(messages, { isCancelable: this.#isCancelable, firstOid }), binary);
+    return this.#replyOf(this.#link.exchange(messages, firstOid), binary);
   }
 
   /** Parses the reply that `instance` has given, and throws the error in it. */

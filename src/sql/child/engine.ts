@@ -5,6 +5,7 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import { withHint } from '../advice/hints.ts';
 import { binaryForms } from '../binary-forms.ts';
 import { Catalogue, type Concerned } from '../catalogue/catalogue.ts';
+import { Constants } from '../catalogue/constants.ts';
 import type { LinkOptions } from '../catalogue/pglite-link.ts';
 import { Postgres, settingsFor } from '../catalogue/postgres.ts';
 import type { Parsed } from '../command.ts';
@@ -139,8 +140,9 @@ export class Engine {
       return planner.selection(statement, shape);
     };
     if (facts.hasStrictColumns && !route.words.has('*')) {
-      const parts = await this.#parts;
-      const planned = fixedPlan(outline.table, facts, (shape) => select(shape, parts));
+      const tryOnce = () =>
+        this.#parts.then((parts) => fixedPlan(outline.table, facts, (shape) => select(shape, parts)));
+      const planned = await Constants.trying(tryOnce, () => task.onWorking());
       if (planned !== undefined) return planned;
     }
     return this.#withTables(route, task, async (tables) => {
@@ -223,7 +225,8 @@ export class Engine {
       const what = "A statement with both tables and PostgreSQL's catalogue";
       throw unsupported(what, 'Ask the catalogue in a statement of its own.', positionOf(route, system));
     }
-    return work([...new Set(tables)]).catch(async (error: unknown) => {
+    const tryOnce = (): Promise<T> => work([...new Set(tables)]);
+    return Constants.trying(tryOnce, () => task.onWorking()).catch(async (error: unknown) => {
       if (hasCode(error, 'table_unknown')) await fullNames();
       throw error;
     });

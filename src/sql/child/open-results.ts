@@ -64,6 +64,7 @@ export class OpenResults {
       }
       return { columns, next: async () => (first.length > 0 ? first.shift() : later(() => result.next())) };
     } catch (error) {
+      signal.removeEventListener('abort', close);
       await close();
       throw error;
     }

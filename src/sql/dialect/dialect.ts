@@ -2,7 +2,7 @@ import type { DuckDBConnection, DuckDBInstance, DuckDBPreparedStatement, DuckDBR
 import { getOrAdd } from '../../runtime/maps.ts';
 import { type Uses, usesIn } from '../advice/column-uses.ts';
 import { noticesAbout, noticesAboutNanos } from '../advice/notices.ts';
-import { type Cancelable, runningJob } from '../cancellation.ts';
+import { runningJob, statementNow } from '../cancellation.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import { absentName, type CopiedTable, LacksColumns } from '../copy/shape.ts';
 import { encodedFromJson } from '../encoded-rows.ts';
@@ -13,7 +13,7 @@ import type { Description, ResultColumn, Settings, Statement } from '../statemen
 import { joinedTexts } from './chunks.ts';
 import { Definitions } from './definitions.ts';
 import { sqlErrorOf } from './errors.ts';
-import { fallbackFunctions } from './fallback.ts';
+import { type Caller, registerFallback } from './fallback-functions.ts';
 import { checkConditions } from './junctions.ts';
 import { pathFunction } from './path-function.ts';
 import { printed } from './printing.ts';
@@ -100,10 +100,12 @@ export class Dialect {
   readonly #definitions: Definitions;
   readonly #zones: Session['zones'];
   readonly #bytesMax: number;
-  /** Holds the job of each open result, by the id of its connection, for the calls from DuckDB to PostgreSQL. */
-  readonly #jobs: Map<number, Cancelable>;
+  /** Holds each open result by the id of its connection, for the calls from DuckDB to PostgreSQL. */
+  readonly #callers: Map<number, Caller>;
   /** Caches analysed statements. The most recently used one is the last entry. */
   readonly #analysed = new Map<string, Analysed>();
+  /** Holds the analysis of a statement with `relativeTimes`, so that all its tries have the same times. */
+  readonly #relative = new WeakMap<object, Analysed>();
   /** Holds the analysis that `foresee` has last made for each run. No other run shares it. */
   readonly #foreseen = new WeakMap<Statement, Analysed>();
   /**
@@ -115,10 +117,9 @@ export class Dialect {
   /** `bytesMax` is DuckDB's memory limit. */
   static async start(postgres: Postgres, instance: DuckDBInstance, bytesMax = Infinity): Promise<Dialect> {
     const connection = await instance.connect();
-    const jobs = new Map<number, Cancelable>();
-    for (const scalar of [...fallbackFunctions(postgres, jobs), pathFunction()]) {
-      connection.registerScalarFunction(scalar);
-    }
+    const callers = new Map<number, Caller>();
+    await registerFallback(connection, postgres, callers);
+    connection.registerScalarFunction(pathFunction());
     // Havana and the System V zones are excluded, because PostgreSQL and DuckDB have different rules for them. A test
     // compares all zones.
     const names = `select name from pg_timezone_names() where contains(name, '/') and not regexp_matches(name, 'Havana|SystemV')`;
@@ -128,13 +129,13 @@ export class Dialect {
       postgres,
       new Map(zones.getRows().map(([name]) => [`${name}`.toLowerCase(), `${name}`])),
       bytesMax,
-      jobs,
+      callers,
     );
   }
 
-  private constructor(postgres: Postgres, zones: Session['zones'], bytesMax: number, jobs: Map<number, Cancelable>) {
+  private constructor(postgres: Postgres, zones: Session['zones'], bytesMax: number, callers: Map<number, Caller>) {
     this.#bytesMax = bytesMax;
-    this.#jobs = jobs;
+    this.#callers = callers;
     this.#postgres = postgres;
     this.#definitions = new Definitions(postgres);
     this.#zones = zones;
@@ -151,9 +152,9 @@ export class Dialect {
     };
     const { sql, columns, notices } = await (async () => this.translate(statement, tables))().catch(fail);
     const { connectionId } = connection.clientContext;
-    const job = runningJob.getStore();
-    if (job !== undefined) this.#jobs.set(connectionId, job);
-    const forget = (): boolean => this.#jobs.get(connectionId) === job && this.#jobs.delete(connectionId);
+    const caller: Caller = { job: runningJob.getStore(), pending: new Map() };
+    this.#callers.set(connectionId, caller);
+    const forget = (): boolean => this.#callers.get(connectionId) === caller && this.#callers.delete(connectionId);
     const result = await this.#stream(sql, connection).catch((error: unknown) => {
       forget();
       return fail(error);
@@ -199,7 +200,7 @@ export class Dialect {
    * run of the same `statement` object on the same columns has this analysis, and the `now()` of the first call.
    */
   foresee(statement: Statement, tables: readonly CopiedTable[]): Foreseen {
-    const now = this.#foreseen.get(statement)?.now ?? new Date();
+    const now = this.#foreseen.get(statement)?.now ?? statementNow();
     const session = this.#session(statement.settings ?? {});
     const own: Analysed = { ...this.#analyse(statement, tables), constants: new Map(), now };
     const run = { session, tree: own.tree, remembered: own, tables, parameters: this.#parameters(statement, own) };
@@ -279,13 +280,18 @@ export class Dialect {
     const { text, parameterTypes, settings } = statement;
     const key = JSON.stringify([text, parameterTypes, settings, tables.map(({ name, columns }) => [name, columns])]);
     if (this.#foreseen.get(statement)?.key === key) return this.#foreseen.get(statement)!;
+    const constants = runningJob.getStore()?.constants;
+    if (constants !== undefined && this.#relative.get(constants)?.key === key) return this.#relative.get(constants)!;
     let analysed = this.#analysed.get(key);
     if (analysed === undefined) {
       const { tree, ...description } = this.#postgres.analyse(statement);
       const remembered = { tableNames: new Map(), deparsed: new Map(), constants: new Map() };
       analysed = { ...description, ...remembered, key, tree: parseTree(tree), size: tree.length + key.length };
       checkSubqueries(analysed.tree);
-      if (relativeTimes.test(text)) return analysed;
+      if (relativeTimes.test(text)) {
+        if (constants !== undefined) this.#relative.set(constants, analysed);
+        return analysed;
+      }
       let size = analysed.size;
       for (const [older, entry] of [...this.#analysed].reverse()) {
         size += entry.size;
@@ -304,7 +310,7 @@ export class Dialect {
       const types = parameterTypes.slice(start, start + columnsMax);
       const text = `select ${types.map((_, index) => `$${index + 1}`).join(', ')}`;
       const part = { text, parameterTypes: types, parameters: parameters.slice(start, start + columnsMax), settings };
-      texts.push(...(this.#postgres.rows(part)[0] as (string | null)[]));
+      texts.push(...(this.#postgres.evaluate(part)[0] as (string | null)[]));
     }
     return texts;
   }

@@ -1,3 +1,4 @@
+import { Canceled } from '../cancellation.ts';
 import { tooDeep } from '../routing/split.ts';
 import { SqlError, type SqlFault, unsupported } from '../sql-error.ts';
 
@@ -45,6 +46,7 @@ const faults: readonly (readonly [RegExp, SqlFault])[] = [
 
 /** Turns an error of DuckDB into PostgreSQL's error for the same cause. */
 export function sqlErrorOf(error: unknown): SqlError {
+  if (error instanceof Canceled) throw error;
   if (error instanceof SqlError) return error;
   if (error instanceof RangeError && error.message.includes('call stack')) return tooDeep();
   const detail = (error instanceof Error ? error.message : String(error))

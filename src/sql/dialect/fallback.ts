@@ -1,17 +1,12 @@
 import { getOrAdd } from '../../runtime/maps.ts';
-import { type Cancelable, runningJob } from '../cancellation.ts';
-import type { Postgres } from '../catalogue/postgres.ts';
-import { DuckDBScalarFunction, VARCHAR } from '../duckdb.ts';
-import { SqlError } from '../sql-error.ts';
 import type { Settings } from '../statement.ts';
-import { calculate, type Operator } from './arithmetic.ts';
-import { constantInPostgres, decimalType, duckText, fromText, inputText } from './texts.ts';
+import type { Operator } from './arithmetic.ts';
+import { constantInPostgres, decimalType, fromText, inputText } from './texts.ts';
 import {
   at,
   bind,
   type Digits,
   type Field,
-  faultMessage,
   identifier,
   mapList,
   type Part,
@@ -27,7 +22,7 @@ import {
  * Describes a computation that DuckDB delegates to PostgreSQL. The task is embedded in DuckDB's SQL as a literal, so no
  * state outlives a statement.
  */
-interface Task {
+export interface Task {
   /**
    * The statement that PostgreSQL runs. It handles many rows in one call, and gets their inputs as a JSON array in
    * `$1`.
@@ -80,8 +75,19 @@ export function flatten(parts: readonly Part[], prefix: string): Flattened {
   return { text, columns, inputs: struct([...inputs.keys()], prefix) };
 }
 
-function taskCall(task: Task, inputs: string, isVolatile = false): string {
-  return `${isVolatile ? 'postgres_volatile' : 'postgres'}(${quoted(JSON.stringify(task))}, to_json(${inputs}))`;
+/** `name` is one of the functions that `registerFallback` makes. */
+function taskCall(name: string, task: Task, inputs: string): string {
+  return `${name}(${quoted(JSON.stringify(task))}, to_json(${inputs}))`;
+}
+
+/** Matches the types with values of a fixed size. One call that has only those cannot take long. */
+const fixedTypes = /^(bool|int[248]|float[48]|date|time|timestamp|timestamptz|interval)$/;
+
+interface RemoteOptions {
+  readonly isVolatile?: boolean;
+  readonly operator?: Operator;
+  /** Set if the time of the call grows no faster than its inputs. The main thread then blocks for it. */
+  readonly isBrief?: boolean;
 }
 
 /**
@@ -92,11 +98,15 @@ export function remoteText(
   { settings }: Session,
   type: string,
   parts: readonly Part[],
-  { isVolatile, operator }: { isVolatile?: boolean; operator?: Operator } = {},
+  { isVolatile, operator, isBrief }: RemoteOptions = {},
 ): string {
   const { text, columns, inputs } = flatten(parts, 'a');
   const statement = `select ${text} from json_to_recordset($1) inputs(${columns})`;
-  return taskCall({ text: statement, settings, types: [type], operator }, inputs, isVolatile);
+  const values = parts.filter((part) => typeof part !== 'string');
+  const isFixed = [{ type }, ...values].every((value) => fixedTypes.test(value.type));
+  const blocks = (isBrief || isFixed) && values.every((value) => value.remote === undefined);
+  const name = isVolatile ? 'postgres_volatile' : blocks ? 'postgres_brief' : 'postgres';
+  return taskCall(name, { text: statement, settings, types: [type], operator }, inputs);
 }
 
 /** Returns a value that PostgreSQL computes. */
@@ -119,7 +129,7 @@ export function remoteSet(session: Session, type: string, parts: readonly Part[]
     types,
     isSet: true,
   };
-  const sql = mapList(`from_json(${taskCall(task, inputs)}, '[["varchar"]]')`, (row) => {
+  const sql = mapList(`from_json(${taskCall('postgres', task, inputs)}, '[["varchar"]]')`, (row) => {
     const cells = types.map((cellType, index) => fromText(cellType, `${row}[${index + 1}]`));
     return fields ? struct(cells) : cells[0]!;
   });
@@ -157,57 +167,4 @@ export function guarded(
     return `case when not (${isUsual}) then ${call.slow(args).sql}${cast} else (${fast})${cast} end`;
   });
   return at({ type: call.type, digits }, sql);
-}
-
-/**
- * Creates the DuckDB functions `postgres` and `postgres_volatile`, which run a `Task` in PostgreSQL once for each chunk
- * of rows.
- */
-export function fallbackFunctions(postgres: Postgres, jobs: ReadonlyMap<number, Cancelable>): DuckDBScalarFunction[] {
-  return [false, true].map((isVolatile) =>
-    DuckDBScalarFunction.create({
-      name: isVolatile ? 'postgres_volatile' : 'postgres',
-      parameterTypes: [VARCHAR, VARCHAR],
-      returnType: VARCHAR,
-      volatile: isVolatile,
-      bindFunction: (info) => info.setBindData({ connectionId: info.clientContext.connectionId }),
-      mainFunction(info, chunk, output) {
-        if (chunk.rowCount === 0) return;
-        const task: Task = JSON.parse(chunk.getColumnVector(0).getItem(0) as string);
-        const inputs = chunk.getColumnValues(1) as string[];
-        const places = new Map<string, number>();
-        const indexes = inputs.map((input, row) => (isVolatile ? row : getOrAdd(places, input, () => places.size)));
-        try {
-          const job = jobs.get((info.bindData as { connectionId: number }).connectionId);
-          const results = runningJob.run(job, perform, postgres, task, isVolatile ? inputs : [...places.keys()]);
-          for (const [row, index] of indexes.entries()) output.setItem(row, results[index] as string | null);
-          output.flush();
-        } catch (error) {
-          info.setError(error instanceof SqlError ? faultMessage(error.fault) : String(error));
-        }
-      },
-    }),
-  );
-}
-
-/** PostgreSQL gets longer inputs in several calls, because it never gives back the memory that a call has taken. */
-const inputsLengthMax = 2 ** 20;
-
-function perform(postgres: Postgres, task: Task, inputs: readonly string[]): (string | null)[] {
-  const { text, settings, types, isSet, operator } = task;
-  if (inputs.length > 1 && inputs.reduce((sum, input) => sum + input.length, 0) > inputsLengthMax) {
-    const half = inputs.length >> 1;
-    return [inputs.slice(0, half), inputs.slice(half)].flatMap((some) => perform(postgres, task, some));
-  }
-  const json = `[${inputs.join()}]`;
-  if (operator) {
-    const pairs: { a0: string | null; a1?: string | null }[] = JSON.parse(json);
-    const results = pairs.map(({ a0, a1 = a0 }) => (a0 === null || a1 === null ? null : calculate(operator, a0, a1)));
-    if (results.every((result) => result !== undefined)) return results;
-  }
-  const rows = postgres.evaluate({ text, settings, parameters: [json] }) as (string | null)[][];
-  if (!isSet) return rows.map(([cell]) => duckText(types[0]!, cell!));
-  const sets = inputs.map((): (string | null)[][] => []);
-  for (const row of rows) sets[Number(row.at(-1)) - 1]!.push(types.map((type, index) => duckText(type, row[index]!)));
-  return sets.map((set) => JSON.stringify(set));
 }

@@ -48,7 +48,7 @@ export function printed(session: Session, value: Value): string {
   if (type === 'bool') return `left(${sql}::varchar, 1)`;
   if (!/^(float[48]|date|timestamp|timestamptz|interval)$/.test(type)) return inputText(value);
   return bind([at(value, sql)], (bound) => {
-    const slow = remoteText(session, 'text', [bound]);
+    const slow = remoteText(session, 'text', [bound], { isBrief: true });
     const [isUsual, text] = usualText(session, bound) ?? [];
     return isUsual ? `case when not (${isUsual}) then ${slow} else ${text} end` : slow;
   });

@@ -1,7 +1,8 @@
 import { getOrAdd } from '../../runtime/maps.ts';
+import { statementNow } from '../cancellation.ts';
 import type { Postgres } from '../catalogue/postgres.ts';
 import type { CopiedTable } from '../copy/shape.ts';
-import { unsupported } from '../sql-error.ts';
+import { SqlError, unsupported } from '../sql-error.ts';
 import type { Definitions, FunctionDefinition } from './definitions.ts';
 import { constant, constantInPostgres, failing } from './texts.ts';
 import type { Node } from './tree.ts';
@@ -88,7 +89,7 @@ export class Translation {
       throw unsupported('A whole row beside a column with a line break in its name', 'Name the columns of the row.');
     }
     this.#remembered = run.remembered;
-    this.#now = constantInPostgres('timestamptz', (run.remembered.now ?? new Date()).toISOString());
+    this.#now = constantInPostgres('timestamptz', (run.remembered.now ?? statementNow()).toISOString());
     this.#tables = run.tables;
     this.#parameters = run.parameters;
   }
@@ -181,7 +182,8 @@ export class Translation {
       try {
         const rows = this.#postgres.evaluate({ text, settings });
         for (const [index, node] of literals.entries()) constants.set(node, constant(type, rows[index]![0] as string));
-      } catch {
+      } catch (error) {
+        if (!(error instanceof SqlError)) throw error;
         // A cast has failed. `fold` finds out which one, and fails only for a row that needs it.
       }
     }

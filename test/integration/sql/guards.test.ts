@@ -14,7 +14,7 @@ import { RowFeed } from '../../../src/table/api/feeds.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
-import { procFile, sqlProcessesOf } from '../../support/nodes/sql-processes.ts';
+import { freeze, procFile, sqlProcessesOf } from '../../support/nodes/sql-processes.ts';
 import { type CopiedTopic, CopyRig } from '../../support/rigs/copy-rig.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
 import { patiently, until } from '../../support/until.ts';
@@ -75,9 +75,14 @@ describe('the guards of SQL', function () {
    * grace period to come.
    */
   async function outlast(work: Promise<unknown>): Promise<string> {
+    void failure(work);
+    await untilBusy();
+    return passUntilFailed(work);
+  }
+  /** A statement's limit grows by the time for which it has waited for others, and that is reported with a delay. */
+  function passUntilFailed(work: Promise<unknown>): Promise<string> {
     let failed: string | undefined;
     void failure(work).then((text) => (failed = text));
-    await untilBusy();
     return until(async () => failed ?? void (await clock.pass(timeoutMs)));
   }
 
@@ -315,23 +320,55 @@ describe('the guards of SQL', function () {
     expect(await long).to.deep.equal([['20000000']]);
   });
 
+  const unchecked = (more: string) => `translate(repeat('a', 900000), repeat('b', 900000), ${more})`;
   for (const [what, text] of [
-    ['a constant', "select count(*) from t where _key = translate(repeat('a', 900000), repeat('b', 900000), '')"],
+    ['a constant', `select count(*) from t where _key = ${unchecked("''")}`],
+    ['a constant with the time', `select count(*) from t where _key = ${unchecked("now()::text || 'now'::timestamp")}`],
+    ['many constants', `select count(*) from t where n < ${factorials((n) => `${12_000 + n}`)}`],
     ['a row', uncheckedForRow],
+    ['many rows', `select max(length(${unchecked('_key')})) from t`],
   ] as const) {
-    it(`count no time of others while PGlite computes ${what} for a statement on tables`, async () => {
+    it(`answer others while PGlite computes ${what} for a statement on tables`, async () => {
       const bystander = await run(manyRows);
       await bystander.next();
-      const long = failure(run(text));
+      const leaving = new AbortController();
+      const long = failure(sql.run(client, { text }, { signal: leaving.signal }));
       for (let i = 0; i < 3; i += 1) await untilBusy();
-      const others = Promise.all([failure(bystander.next()), rows('select sum(n + 2) from t')]);
-      await untilBusy();
-      await clock.pass(timeoutMs);
-      expect(await long).to.match(/^57014 .*BITACORA_SQL_TIMEOUT_MS/);
-      expect(await others).to.deep.equal(['no failure', [['501500']]]);
+      expect(await rows("select sum(n + 2), max(to_char(n, '0000')) from t")).to.deep.equal([['501500', ' 0999']]);
+      expect(await failure(bystander.next())).to.equal('no failure');
       bystander.close();
+      leaving.abort();
+      expect(await long).to.match(/^57014 .*user request/);
+    });
+
+    it(`limit the time for which PGlite computes ${what} for a statement on tables`, async () => {
+      expect(await outlast(run(text))).to.match(/^57014 .*BITACORA_SQL_TIMEOUT_MS/);
+      expect(await rows('select sum(n) + length(factorial(5)::text) from t')).to.deep.equal([['499503']]);
     });
   }
+
+  it('give the results and errors of constants and rows that take PGlite long, also beside each other', async () => {
+    const slow = (length: number | string, more: string) =>
+      `length(translate(repeat('a', ${length}), repeat('b', ${length}), ${more}))`;
+    const outcomes = await Promise.all([
+      rows(`select count(*) from t where n < ${slow(20_000, 'now()::text')} / 100 - ${slow(15_000, "''")} / 1000`),
+      rows(`select n, nullif(${slow('600 + n', '_key')}, 601) from t where n < 100 order by n limit 3`),
+      rows(`select count(distinct ${slow('600 + n', 'random()::text')}) from t where n < 100`),
+      failure(rows(`select n from t where n < 1 / (${slow(20_001, "''")} - 20001)`)),
+      failure(rows(`select sum(factorial(${slow('600 + n', '_key')} % 699 - 1)) from t where n < 100`)),
+    ]);
+    expect(outcomes).to.deep.equal([
+      [['185']],
+      [
+        ['0', '600'],
+        ['1', null],
+        ['2', '602'],
+      ],
+      [['100']],
+      '22012 division by zero',
+      '22003 factorial of a negative number is undefined',
+    ]);
+  });
 
   it('close results at any moment while DuckDB has PGlite compute their rows', async () => {
     const text = 'select length(factorial((a.n + b.n)::int % 50)::text) from t a, t b';
@@ -363,11 +400,10 @@ describe('the guards of SQL', function () {
     const unused = new Pins();
     await countIn(used);
     await sql.run(client, { text: 'select 1' }, { signal, pins: unused });
-    const busy = failure(run(endlessInPostgres));
+    const busy = run(endlessInPostgres);
     await untilBusy();
-    process.kill(sqlProcessesOf(process.pid)[0]!, 'SIGSTOP');
-    await clock.pass(timeoutMs);
-    expect(await busy).to.match(/^57014/);
+    await freeze(sqlProcessesOf(process.pid)[0]!);
+    expect(await passUntilFailed(busy)).to.match(/^57014/);
     await clock.pass(sharedGraceMs);
     expect(await failure(bystander.next())).to.match(/^57P02 .*BITACORA_SQL_TIMEOUT_MS/);
     await until(() => sqlProcessesOf(process.pid).length === 0);

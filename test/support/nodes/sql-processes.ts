@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
+import { until } from '../until.ts';
 
 /** Returns the ids of a node's SQL processes that still run. */
 export function sqlProcessesOf(nodeId: number): number[] {
@@ -15,6 +16,14 @@ function processesOf(nodeId: number, program: string): number[] {
     const words = procFile(id, 'cmdline').split('\0');
     return words.some((word) => word.endsWith(program)) && words.at(-2) === String(nodeId);
   });
+}
+
+/** Stops a process, and waits for that. Its other threads go on until the one that takes the signal gets a processor. */
+export async function freeze(id: number): Promise<void> {
+  process.kill(id, 'SIGSTOP');
+  await until(() =>
+    readdirSync(`/proc/${id}/task`).every((thread) => procFile(id, `task/${thread}/stat`).includes(') T ')),
+  );
 }
 
 /** Returns an empty text if the process has ended. */

@@ -1,0 +1,155 @@
+// The functions by which DuckDB has PostgreSQL compute a chunk of rows.
+//
+// DuckDB calls them on the main thread, which must answer synchronously. So a chunk that takes long is answered with a
+// ticket for each row. DuckDB then polls with the first ticket until the chunk is done, and exchanges all tickets for
+// the results. Between two polls, the main thread serves other statements.
+
+import type { DuckDBConnection, DuckDBDataChunk } from '@duckdb/node-api';
+import { getOrAdd } from '../../runtime/maps.ts';
+import { type Cancelable, runningJob } from '../cancellation.ts';
+import type { Postgres } from '../catalogue/postgres.ts';
+import { type Steps, takeSteps } from '../catalogue/steps.ts';
+import { DuckDBScalarFunction, VARCHAR } from '../duckdb.ts';
+import { SqlError } from '../sql-error.ts';
+import { calculate } from './arithmetic.ts';
+import type { Task } from './fallback.ts';
+import { duckText } from './texts.ts';
+import { faultMessage } from './value.ts';
+
+type Texts = (string | null)[];
+
+/** A chunk for which DuckDB has got tickets. */
+interface Pending {
+  readonly steps: Steps<Texts>;
+  results?: Texts | undefined;
+  ticketsLeft: number;
+}
+
+/** A statement that DuckDB runs. */
+export interface Caller {
+  readonly job: Cancelable | undefined;
+  readonly pending: Map<number, Pending>;
+}
+
+/** A chunk gets tickets if it has blocked the main thread for this long. */
+const blocksMsMax = 50;
+/** PostgreSQL gets longer inputs in several calls, because it never gives back the memory that a call has taken. */
+const inputsLengthMax = 2 ** 20;
+
+/**
+ * Returns the body of a macro that waits for the results of `call`. A ticket begins with NUL, which no text of
+ * PostgreSQL has, and ends with the number of its row. SQL has no loop that ends early, so two nested ones give a
+ * million polls, which last for over an hour. After those, `postgres_result` blocks.
+ */
+function patientSql(call: string): string {
+  const loop = (ticket: string, each: string, body: string): string =>
+    `list_reduce(range(1024 * suffix(${ticket}, ' 0')::int), lambda ${each}, ${each}_turn: ${body}, ${ticket})`;
+  const polls = loop('r', 'a', loop('a', 'b', `case when b = '' then b else postgres_poll(b) end`));
+  return `invoke(lambda r: case when prefix(r, chr(0)) then postgres_result(r, ${polls}) else r end, ${call})`;
+}
+
+/**
+ * Registers the functions that run a `Task` for each chunk of rows. `postgres_brief` blocks until it has the results,
+ * and takes DuckDB less time to plan than `postgres` and `postgres_volatile`. `callers` holds the running statements by
+ * the ids of their connections.
+ */
+export async function registerFallback(
+  connection: DuckDBConnection,
+  postgres: Postgres,
+  callers: ReadonlyMap<number, Caller>,
+): Promise<void> {
+  let lastId = 0;
+  /** Stands for our own statements, such as those that filter the rows of the log. */
+  const ourselves: Caller = { job: undefined, pending: new Map() };
+  const register = (name: string, count: number, compute: (chunk: DuckDBDataChunk, caller: Caller) => Texts): void => {
+    const scalar = DuckDBScalarFunction.create({
+      name,
+      parameterTypes: Array.from({ length: count }, () => VARCHAR),
+      returnType: VARCHAR,
+      volatile: name.includes('volatile'),
+      bindFunction: (info) => info.setBindData({ id: info.clientContext.connectionId }),
+      mainFunction(info, chunk, output) {
+        if (chunk.rowCount === 0) return;
+        try {
+          const caller = callers.get((info.bindData as { id: number }).id) ?? ourselves;
+          for (const [row, text] of runningJob.run(caller.job, compute, chunk, caller).entries()) {
+            output.setItem(row, text);
+          }
+          output.flush();
+        } catch (error) {
+          info.setError(error instanceof SqlError ? faultMessage(error.fault) : String(error));
+        }
+      },
+    });
+    connection.registerScalarFunction(scalar);
+  };
+  const begin = (chunk: DuckDBDataChunk, { pending }: Caller, isVolatile: boolean): Texts => {
+    const steps = resultsOf(chunk, isVolatile, (statement) => postgres.evaluating(statement));
+    const results = takeSteps(steps, blocksMsMax);
+    if (results !== undefined) return results;
+    pending.set(++lastId, { steps, ticketsLeft: chunk.rowCount });
+    return Array.from({ length: chunk.rowCount }, (_, row) => `\0${lastId} ${row}`);
+  };
+  const numbersIn = (ticket: unknown) => `${ticket}`.slice(1).split(' ').map(Number) as [id: number, row: number];
+
+  register(
+    'postgres_brief',
+    2,
+    (chunk) => takeSteps(resultsOf(chunk, false, (each) => postgres.evaluating(each, true)))!,
+  );
+  register('postgres_begin', 2, (chunk, caller) => begin(chunk, caller, false));
+  register('postgres_begin_volatile', 2, (chunk, caller) => begin(chunk, caller, true));
+  register('postgres_poll', 1, (chunk, { pending }) =>
+    chunk.getColumnValues(0).map((ticket) => {
+      const found = pending.get(numbersIn(ticket)[0])!;
+      found.results ??= takeSteps(found.steps, 0);
+      return found.results === undefined ? `${ticket}` : '';
+    }),
+  );
+  register('postgres_result', 2, (chunk, { pending }) =>
+    chunk.getColumnValues(0).map((ticket) => {
+      const [id, row] = numbersIn(ticket);
+      const found = pending.get(id)!;
+      found.results ??= takeSteps(found.steps)!;
+      found.ticketsLeft -= 1;
+      if (found.ticketsLeft === 0) pending.delete(id);
+      return found.results[row] as string | null;
+    }),
+  );
+  for (const kind of ['', '_volatile']) {
+    await connection.run(
+      `create macro postgres${kind}(task, inputs) as ${patientSql(`postgres_begin${kind}(task, inputs)`)}`,
+    );
+  }
+}
+
+/** Computes the chunk. It reads the chunk only in the first step, because DuckDB reuses that afterwards. */
+function* resultsOf(chunk: DuckDBDataChunk, isVolatile: boolean, evaluate: Postgres['evaluating']): Steps<Texts> {
+  const task: Task = JSON.parse(chunk.getColumnVector(0).getItem(0) as string);
+  const inputs = chunk.getColumnValues(1) as string[];
+  if (isVolatile) return yield* perform(task, inputs, evaluate);
+  const places = new Map<string, number>();
+  const indexes = inputs.map((input) => getOrAdd(places, input, () => places.size));
+  const results = yield* perform(task, [...places.keys()], evaluate);
+  return indexes.map((index) => results[index] as string | null);
+}
+
+function* perform(task: Task, inputs: readonly string[], evaluate: Postgres['evaluating']): Steps<Texts> {
+  const { text, settings, types, isSet, operator } = task;
+  if (inputs.length > 1 && inputs.reduce((sum, input) => sum + input.length, 0) > inputsLengthMax) {
+    const half = inputs.length >> 1;
+    const first = yield* perform(task, inputs.slice(0, half), evaluate);
+    return first.concat(yield* perform(task, inputs.slice(half), evaluate));
+  }
+  const json = `[${inputs.join()}]`;
+  if (operator) {
+    const pairs: { a0: string | null; a1?: string | null }[] = JSON.parse(json);
+    const results = pairs.map(({ a0, a1 = a0 }) => (a0 === null || a1 === null ? null : calculate(operator, a0, a1)));
+    if (results.every((result) => result !== undefined)) return results;
+  }
+  const rows = (yield* evaluate({ text, settings, parameters: [json] })) as Texts[];
+  if (!isSet) return rows.map(([cell]) => duckText(types[0]!, cell!));
+  const sets = inputs.map((): Texts[] => []);
+  for (const row of rows) sets[Number(row.at(-1)) - 1]!.push(types.map((type, index) => duckText(type, row[index]!)));
+  return sets.map((set) => JSON.stringify(set));
+}
