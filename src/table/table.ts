@@ -106,6 +106,18 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
 /** The results of reading many keys. Each item is a reading, or the error with which that key's read failed. */
 export type Readings = readonly (Reading | BitacoraError)[];
 
+/** The search for the keys of a read that peers must be asked for. */
+interface KeySearch {
+  readonly keys: readonly Buffer[];
+  /** The keys, one after the other. */
+  readonly bytes: Buffer;
+  /** A key that has a result here already is left out. */
+  readonly asked: readonly unknown[];
+  /** The index of the next key, and its start in `bytes`. */
+  next: number;
+  start: number;
+}
+
 /** The run of the methods that are given keys as Buffers. None of them calls other code while it uses the run. */
 const ownRun = new KeyRun();
 /** A read of more keys lets other requests run first. */
@@ -552,7 +564,8 @@ export class Table implements Service {
     reserve?: ReserveValues,
   ): Promise<Readings> {
     const { store, replica } = this.#parts;
-    const asked = await this.#waitFor(keys, consistency, valueBytesMax);
+    const bytes = Buffer.concat(keys);
+    const asked = await this.#waitFor(keys, bytes, consistency, valueBytesMax);
     await this.#catchUpWith(asked);
     const reserving = reserve?.(keys.filter((_, i) => !(asked[i] instanceof BitacoraError)));
     if (reserving !== undefined) {
@@ -562,7 +575,7 @@ export class Table implements Service {
       if (positions.clearedAtMs !== clearedAtMs) throw notCaughtUp('The read could return old values.');
     }
     const room = new ValueRoom(valueBytesMax);
-    ownRun.beginWith(keys);
+    ownRun.beginWith(keys, bytes);
     store.find(ownRun, this.#nowMs);
     try {
       return keys.map((key, i) => {
@@ -585,18 +598,19 @@ export class Table implements Service {
 
   /**
    * Waits for the consistency, and asks peers for the keys of which memory has no record. Returns the error or the
-   * peers' reading of each such key.
+   * peers' reading of each such key. `bytes` has the keys one after the other.
    */
   async #waitFor(
     keys: readonly Buffer[],
+    bytes: Buffer,
     consistency: Consistency,
     valueBytesMax: number,
   ): Promise<(Reading | BitacoraError | undefined)[]> {
     const asked = new Array<Reading | BitacoraError | undefined>(keys.length).fill(undefined);
     const waiting = consistency.level === 'local' ? consistency : timed(consistency, this);
     const scopes = new Map<number | undefined, number[]>();
-    for (const [i, key] of keys.entries()) {
-      const scope = orError(() => this.#scopeOf(key, consistency));
+    for (let i = 0; i < keys.length; i += 1) {
+      const scope = orError(() => this.#scopeOf(keys[i]!, consistency));
       if (scope instanceof BitacoraError) asked[i] = scope;
       else if (waiting.level !== 'local') getOrAdd(scopes, scope, () => []).push(i);
     }
@@ -610,27 +624,39 @@ export class Table implements Service {
     if (keys.length > keysAtOnceMax) await nextTurn();
     const lookups = this.#lookupsAfter(consistency);
     if (lookups === undefined) return asked;
-    const open = this.#unknownAmong(keys, [...keys.keys()]).filter((i) => asked[i] === undefined);
     const room = new ValueRoom(valueBytesMax);
-    for (let from = 0; from < open.length; ) {
-      const slice = open.slice(from, from + lookups.keysAtOnce);
-      // Records may have arrived while the earlier slices waited.
-      const places = from === 0 ? slice : this.#unknownAmong(keys, slice);
-      from += slice.length;
-      const missing = places.map((i) => keys[i]!);
-      const readings = missing.length === 0 ? undefined : await lookups.findMany(missing, this.#partitionOf);
-      for (const [at, reading] of readings?.entries() ?? []) asked[places[at]!] = room.admit(reading);
+    const search = { keys, bytes, asked, next: 0, start: 0 };
+    while (search.next < keys.length) {
+      // Each slice is looked up in memory only now, because records may arrive while the earlier ones wait.
+      const { places, texts } = this.#nextUnknown(search, lookups.keysAtOnce);
+      if (places.length === 0) break;
+      const readings = (await lookups.findMany(texts, (i) => this.#partitionOf(keys[places[i]!]!))) ?? [];
+      for (let i = 0; i < readings.length; i += 1) asked[places[i]!] = room.admit(readings[i]!);
     }
     return asked;
   }
 
-  /** Returns those of the indexes in `places` for whose keys other nodes may know more than memory. */
-  #unknownAmong(keys: readonly Buffer[], places: readonly number[]): number[] {
-    ownRun.beginWith(places.map((i) => keys[i]!));
-    this.find(ownRun);
-    const unknown = places.filter((_, at) => ownRun.states[at] === keyStates.unknown);
-    ownRun.end();
-    return unknown;
+  /** Goes on with the search until it has found `countMax` keys of which other nodes may know more than memory. */
+  #nextUnknown(search: KeySearch, countMax: number): { places: number[]; texts: string[] } {
+    const { keys, bytes, asked } = search;
+    const places: number[] = [];
+    const texts: string[] = [];
+    while (search.next < keys.length && places.length < countMax) {
+      ownRun.beginWith(keys.slice(search.next, search.next + keysAtOnceMax), bytes.subarray(search.start));
+      this.find(ownRun);
+      const { states, starts, ends, count } = ownRun;
+      const text = ownRun.bytes.toString('latin1', 0, ends[count - 1]);
+      let at = 0;
+      for (; at < count && places.length < countMax; at += 1) {
+        if (states[at] !== keyStates.unknown || asked[search.next + at] !== undefined) continue;
+        places.push(search.next + at);
+        texts.push(text.slice(starts[at], ends[at]));
+      }
+      search.next += at;
+      search.start += ends[at - 1]!;
+      ownRun.end();
+    }
+    return { places, texts };
   }
 
   /** A linearizable read asks no peers, because after its wait no peer can have anything that the read must see. */

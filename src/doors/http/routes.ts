@@ -189,7 +189,7 @@ export const routes: Routes = {
     }),
   },
   '/rpc/cluster': {
-    GET: tableOperation({
+    GET: plainOperation({
       id: 'getForPeer',
       isForPeers: true,
       headId: 'headForPeer',
@@ -226,7 +226,7 @@ export const routes: Routes = {
     }),
   },
   '/rpc/cluster/look-ups': {
-    POST: tableOperation({
+    POST: plainOperation({
       id: 'lookUpManyForPeer',
       isForPeers: true,
       summary: 'Reads many keys from this node’s memory only; for its peers.',

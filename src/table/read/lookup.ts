@@ -1,5 +1,5 @@
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
-import { groupBy } from '../../runtime/maps.ts';
+import { getOrAdd, groupBy } from '../../runtime/maps.ts';
 import { hasExpired } from '../../store/expiry.ts';
 import type { Store } from '../../store/store.ts';
 import { askedKeysMax, type Peer, type Peers, type Reading } from '../peers.ts';
@@ -27,14 +27,25 @@ export function readingOf(known: ReturnType<Store['look']>, home: number, replic
 /** One read asks for this many keys at a time if each may cost a request or bring a value. */
 const costlyKeysMax = 128;
 
-/** The look-ups that begin in one turn of the event loop. They share a question to each peer, and a deadline. */
+type Result = Reading | BitacoraError;
+
+/**
+ * The look-ups that begin in one turn of the event loop. They share a question to each peer, and a deadline. A key has
+ * no object of its own, but a place: its index in `keys`.
+ */
 interface Round {
   readonly peers: readonly Peer[];
-  readonly misses: Miss[];
+  /** The keys, with one character for each byte. */
+  readonly keys: string[];
+  readonly places: Map<string, number>;
+  /** The group of each place. */
+  readonly groupAt: Group[];
+  /** The groups that have no result yet. */
+  readonly open: Set<Group>;
   /** The group that a new key joins, by its home. */
-  readonly groups: Map<number, Group>;
-  /** The number of misses that have no result yet. */
-  open: number;
+  readonly joined: Map<number, Group>;
+  /** The reads that lack a result. */
+  readers: Reader[];
   cancelDeadline?: () => void;
 }
 
@@ -43,21 +54,20 @@ interface Group {
   readonly round: Round;
   readonly home: number;
   readonly race: LookupRace;
-  /** Lists the group's keys, and also those that have left it since. `size` counts only the present ones. */
-  readonly misses: Miss[];
   size: number;
   /** Kafka's coming reply to the race's request for a partition's end. */
   end?: Promise<number | undefined> | undefined;
+  /** The key whose record has arrived from Kafka. The group then has no other. */
+  arrivedKey?: string;
+  result?: Result;
 }
 
-/** The look-up of one key in one round. */
-interface Miss {
-  /** The key, with one character for each byte. */
-  readonly key: string;
-  /** Each read that waits for the key has a function here, which is called once `result` is set. */
-  readonly readers: (() => void)[];
-  group: Group;
-  result: Reading | BitacoraError | undefined;
+/** One call of `findMany`. */
+interface Reader {
+  readonly places: readonly number[];
+  /** The results of the first places. */
+  readonly results: Result[];
+  resolve(results: Result[]): void;
 }
 
 type RaceEvent = (race: LookupRace, here: LocalView) => void;
@@ -69,8 +79,16 @@ type RaceEvent = (race: LookupRace, here: LocalView) => void;
 export class Lookups {
   readonly #options: LookupsOptions;
   readonly #here: () => LocalView;
-  /** The open look-ups of each key, the oldest first. */
-  readonly #misses = new Map<string, Miss[]>();
+  /** The rounds that have open groups. */
+  readonly #rounds = new Set<Round>();
+  /**
+   * The rounds that ask for each key, and those that are not listed there yet. Most rounds end before any record
+   * arrives, and so are never listed.
+   */
+  readonly #roundsByKey = new Map<string, Round[]>();
+  readonly #unlisted = new Set<Round>();
+  /** The groups whose races have just ended. */
+  #decided: Group[] = [];
   readonly #outcomes = { hit: 0, not_found: 0, log_won: 0, unknown: 0 };
   readonly #dropped = new DroppedAnswers();
   #callers = 0;
@@ -124,24 +142,21 @@ export class Lookups {
 
   /** Asks the peers for one key, as `findMany` does. Rejects with `not_caught_up` if no usable answer came in time. */
   find(key: Buffer, homeOf: (key: Buffer) => number): Promise<Reading> | undefined {
-    return this.findMany([key], homeOf)?.then(([result]) => orThrow(result!));
+    return this.findMany([key.toString('latin1')], () => homeOf(key))?.then(([result]) => orThrow(result!));
   }
 
   /**
-   * Asks the peers for at least one key. Returns undefined if no peer is to be asked; this node's memory then decides.
-   * A key's result is `not_caught_up` if no usable answer came in time.
+   * Asks the peers for at least one key. The keys have one character for each byte, and `homeAt` gets their indexes.
+   * Returns undefined if no peer is to be asked; this node's memory then decides. A key's result is `not_caught_up` if
+   * no usable answer came in time.
    */
-  findMany(keys: readonly Buffer[], homeOf: (key: Buffer) => number): Promise<(Reading | BitacoraError)[]> | undefined {
+  findMany(keys: readonly string[], homeAt: (index: number) => number): Promise<Result[]> | undefined {
     const round = this.#nextRound();
     if (round === undefined) return undefined;
     this.#callers += keys.length;
     return new Promise((resolve) => {
-      let open = keys.length;
-      const reader = (): void => {
-        open -= 1;
-        if (open === 0) resolve(misses.map(({ result }) => result!));
-      };
-      const misses = keys.map((key) => this.#join(round, key, homeOf(key), reader));
+      const places = keys.map((key, i) => this.#join(round, key, homeAt(i)));
+      round.readers.push({ places, results: [], resolve });
     });
   }
 
@@ -152,80 +167,108 @@ export class Lookups {
     if (this.#unsent !== undefined) return this.#unsent;
     const peers = this.#options.peers.reachable();
     if (peers.length === 0) return undefined;
-    const round: Round = { peers, misses: [], groups: new Map(), open: 0 };
+    const round: Round = {
+      peers,
+      keys: [],
+      places: new Map(),
+      groupAt: [],
+      open: new Set(),
+      joined: new Map(),
+      readers: [],
+    };
     this.#unsent = round;
     setImmediate(() => this.#send(round));
     return round;
   }
 
-  #join(round: Round, bytes: Buffer, home: number, reader: () => void): Miss {
-    const key = bytes.toString('latin1');
-    const earlier = this.#misses.get(key);
-    const last = earlier?.at(-1);
-    if (last?.group.round === round) {
-      last.readers.push(reader);
-      return last;
-    }
-    let group = round.groups.get(home);
-    if (group === undefined || group.race.outcome !== undefined) {
-      const ids = round.peers.map(({ id }) => id);
-      group = { round, home, race: new LookupRace(ids, home, this.#here()), misses: [], size: 0 };
-      round.groups.set(home, group);
-    }
-    const miss: Miss = { key, readers: [reader], group, result: undefined };
-    group.misses.push(miss);
+  /** Returns the place of the key in the round. */
+  #join(round: Round, key: string, home: number): number {
+    const earlier = round.places.get(key);
+    if (earlier !== undefined && round.groupAt[earlier]!.result === undefined) return earlier;
+    let group = round.joined.get(home);
+    if (group === undefined || group.race.outcome !== undefined) group = this.#newGroup(round, home);
+    const place = round.keys.push(key) - 1;
+    round.places.set(key, place);
+    round.groupAt.push(group);
     group.size += 1;
-    round.misses.push(miss);
-    round.open += 1;
-    if (earlier === undefined) this.#misses.set(key, [miss]);
-    else earlier.push(miss);
-    this.#stopListening ??= this.#listen();
-    return miss;
+    if (!this.#unlisted.has(round)) this.#list(round, key);
+    return place;
   }
 
-  #listen(): () => void {
-    return this.#options.store.listeners.add({
-      arrived: (buffer, keyStart, keyEnd) => {
-        const misses = this.#misses.get(buffer.toString('latin1', keyStart, keyEnd));
-        if (misses !== undefined) this.#tell(misses, (race) => race.logDelivered());
+  #newGroup(round: Round, home: number): Group {
+    const ids = round.peers.map(({ id }) => id);
+    const group: Group = { round, home, race: new LookupRace(ids, home, this.#here()), size: 0 };
+    round.joined.set(home, group);
+    round.open.add(group);
+    if (!this.#rounds.has(round)) this.#unlisted.add(round);
+    this.#rounds.add(round);
+    this.#stopListening ??= this.#options.store.listeners.add({
+      arrived: (buffer, keyStart, keyEnd) => this.#arrived(buffer.toString('latin1', keyStart, keyEnd)),
+      cleared: () => {
+        for (const each of this.#rounds) this.#tellAll(each, (race) => race.abandon());
       },
-      cleared: () => this.#tell([...this.#misses.values()].flat(), (race) => race.abandon()),
     });
+    return group;
+  }
+
+  #list(round: Round, key: string): void {
+    const rounds = getOrAdd(this.#roundsByKey, key, () => []);
+    if (!rounds.includes(round)) rounds.push(round);
+  }
+
+  #arrived(key: string): void {
+    if (this.#unlisted.size > 0) {
+      for (const round of this.#unlisted) for (const each of round.keys) this.#list(round, each);
+      this.#unlisted.clear();
+    }
+    const rounds = this.#roundsByKey.get(key);
+    if (rounds === undefined) return;
+    for (const round of rounds) {
+      const place = round.places.get(key)!;
+      this.#tell(round, [place], (race) => race.logDelivered());
+      round.groupAt[place]!.arrivedKey = key;
+    }
   }
 
   #send(round: Round): void {
     const { peers, replica, clock } = this.#options;
     this.#unsent = undefined;
-    if (round.open === 0) return;
-    const { misses } = round;
-    round.cancelDeadline = clock.after(peers.timeoutMs, () => this.#tell(misses, (race, here) => race.deadline(here)));
-    const question = {
-      keys: misses.map(({ key }) => key),
-      topic: replica.memoryName!,
-      topicId: topicIdOf(replica.topic),
-    };
+    if (round.open.size === 0) return;
+    round.cancelDeadline = clock.after(peers.timeoutMs, () =>
+      this.#tellAll(round, (race, here) => race.deadline(here)),
+    );
+    const question = { keys: round.keys, topic: replica.memoryName!, topicId: topicIdOf(replica.topic) };
     for (const peer of round.peers) {
       peer.ask(question, (answer, places) =>
-        this.#tell(
-          places.map((place) => misses[place]!),
-          (race, here) => (answer === undefined ? race.failed(peer.id, here) : race.answered(peer.id, answer, here)),
+        this.#tell(round, places, (race, here) =>
+          answer === undefined ? race.failed(peer.id, here) : race.answered(peer.id, answer, here),
         ),
       );
     }
   }
 
-  /** Reports an event to the races of these keys. If it concerns only a part of a group, that part leaves the group. */
-  #tell(misses: readonly Miss[], event: RaceEvent): void {
-    for (const [group, part] of groupBy(misses, ({ group }) => group)) {
+  /** Reports an event to the races of these places. If it concerns only a part of a group, that part leaves the group. */
+  #tell(round: Round, places: readonly number[], event: RaceEvent): void {
+    if (places.length === round.keys.length) {
+      this.#tellAll(round, event);
+      return;
+    }
+    for (const [group, part] of groupBy(places, (place) => round.groupAt[place]!)) {
       if (group.race.outcome !== undefined) continue;
       this.#advance(part.length === group.size ? group : this.#split(group, part), event);
     }
   }
 
-  #split(group: Group, misses: Miss[]): Group {
-    const part: Group = { ...group, race: group.race.fork(), misses, size: misses.length };
+  #tellAll({ open }: Round, event: RaceEvent): void {
+    for (const group of open) this.#advance(group, event);
+  }
+
+  #split(group: Group, places: readonly number[]): Group {
+    const { round } = group;
+    const part: Group = { ...group, race: group.race.fork(), size: places.length };
     group.size -= part.size;
-    for (const miss of misses) miss.group = part;
+    round.open.add(part);
+    for (const place of places) round.groupAt[place] = part;
     if (group.end !== undefined) this.#awaitEnd(part, group.end);
     return part;
   }
@@ -235,7 +278,7 @@ export class Lookups {
     if (race.outcome !== undefined) return;
     event(race, this.#here());
     // A record arrives in the middle of its batch, and the store must be read only after that.
-    if (race.outcome !== undefined) queueMicrotask(() => this.#settle(group, race.outcome!));
+    if (race.outcome !== undefined && this.#decided.push(group) === 1) queueMicrotask(() => this.#settleDecided());
     const partition = race.wantedEnd;
     if (partition === undefined) return;
     race.endAsked();
@@ -254,35 +297,46 @@ export class Lookups {
     });
   }
 
+  #settleDecided(): void {
+    const groups = this.#decided;
+    this.#decided = [];
+    for (const group of groups) this.#settle(group, group.race.outcome!);
+    for (const round of new Set(groups.map(({ round }) => round))) {
+      round.readers = round.readers.filter((reader) => !resolves(reader, round));
+      if (round.open.size === 0) this.#end(round);
+    }
+  }
+
   #settle(group: Group, outcome: LookupOutcome): void {
     const { round, race, size } = group;
     this.#outcomes[outcomeNames[outcome.kind]] += size;
     for (const [reason, count] of Object.entries(race.dropped)) {
       this.#dropped[reason as keyof DroppedAnswers] += count * size;
     }
-    let result: Reading | BitacoraError | undefined;
-    for (const miss of group.misses) {
-      if (miss.group !== group) continue;
-      // The outcome `log` is about one key, so its group has no other.
-      result ??= this.#resultOf(miss.key, group.home, outcome);
-      miss.result = result;
-      const ofKey = this.#misses.get(miss.key)!;
-      if (ofKey.length === 1) this.#misses.delete(miss.key);
-      else ofKey.splice(ofKey.indexOf(miss), 1);
-      for (const reader of miss.readers) reader();
+    group.result = this.#resultOf(group, outcome);
+    round.open.delete(group);
+  }
+
+  #end(round: Round): void {
+    round.cancelDeadline?.();
+    this.#rounds.delete(round);
+    if (!this.#unlisted.delete(round)) {
+      for (const key of round.keys) {
+        const others = this.#roundsByKey.get(key)?.filter((each) => each !== round);
+        if (others?.length) this.#roundsByKey.set(key, others);
+        else this.#roundsByKey.delete(key);
+      }
     }
-    round.open -= size;
-    if (round.open === 0) round.cancelDeadline?.();
-    if (this.#misses.size > 0) return;
+    if (this.#rounds.size > 0) return;
     this.#stopListening?.();
     this.#stopListening = undefined;
   }
 
-  #resultOf(key: string, home: number, outcome: LookupOutcome): Reading | BitacoraError {
+  #resultOf({ arrivedKey, home }: Group, outcome: LookupOutcome): Result {
     const { store, replica, clock } = this.#options;
     switch (outcome.kind) {
       case 'log':
-        return readingOf(store.look(Buffer.from(key, 'latin1'), clock.nowMs()), home, replica);
+        return readingOf(store.look(Buffer.from(arrivedKey!, 'latin1'), clock.nowMs()), home, replica);
       case 'found': {
         const { position, value } = outcome;
         const found = hasExpired(value.expiresAtMs, clock.nowMs()) ? undefined : value;
@@ -298,6 +352,17 @@ export class Lookups {
         );
     }
   }
+}
+
+/** Gives the reader the results that there are, and resolves it if those are all. Returns whether they are. */
+function resolves({ places, results, resolve }: Reader, { groupAt }: Round): boolean {
+  while (results.length < places.length) {
+    const { result } = groupAt[places[results.length]!]!;
+    if (result === undefined) return false;
+    results.push(result);
+  }
+  resolve(results);
+  return true;
 }
 
 export function notCaughtUp(why: string): BitacoraError {

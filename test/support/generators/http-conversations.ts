@@ -1,4 +1,6 @@
 // Generates what a client sends on one HTTP connection. All texts have one character for each byte.
+import { encodeKeys } from '../../../src/cluster/lookup-calls.ts';
+import { sha256 } from '../../../src/cluster/owner-calls.ts';
 import type { Random } from '../protocol/mutations.ts';
 
 export interface Piece {
@@ -11,6 +13,8 @@ export interface Piece {
 export const keyInBodies = 'in-a-body';
 
 const keys = ['a1', 'a2', 'b1', 'a%31', '%ff%20+', 'a%E2%82%AC'];
+const lookUps = encodeKeys(['a1', 'a2', 'b1', 'none']);
+const lookUpsTarget = `/rpc/cluster/look-ups?sha256=${sha256(lookUps)}`;
 const oddTargets = [
   ...['/rpc', '/rpc?', '/rpc?key=', '/rpc/?key=a1', '/RPC?key=a1', '/rpc?key=%6', '/rpc?key=a1#f', '/rpc?key=aé'],
   ...['http://localhost/rpc?key=a1', '/health/live', '/nothing', '/rpc/query?count=true'],
@@ -78,6 +82,8 @@ function request(random: Random, logins: readonly string[]): { head: string; bod
   let target = oneIn(15) ? random.pick(oddTargets) : `/rpc?key=${random.pick(keys)}`;
   const jsons = method === 'POST' && oneIn(2) ? random.pick([batches, batches, queries]) : undefined;
   if (jsons !== undefined) target = jsons === batches ? '/rpc/batch?' : '/rpc/query?';
+  const isOfPeer = oneIn(8) && (method === 'GET' || jsons !== undefined);
+  if (isOfPeer) target = method === 'GET' ? target.replace('/rpc?', '/rpc/cluster?') : lookUpsTarget;
   while (oneIn(5)) target += `&${random.pick(parameters)}`;
   const version = oneIn(20) ? random.pick(['1.0', '1.0', '1.0', '1.2', '1.1 ']) : '1.1';
 
@@ -92,7 +98,7 @@ function request(random: Random, logins: readonly string[]): { head: string; bod
   let body = '';
   if (method.startsWith('P') !== oneIn(15)) {
     const inner = `PUT /rpc?key=${keyInBodies}&value=1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: ${logins[0]}\r\n\r\n`;
-    body = oneIn(4) ? inner : random.pick(jsons ?? bodies);
+    body = oneIn(4) ? inner : isOfPeer ? `${lookUps}` : random.pick(jsons ?? bodies);
     if (oneIn(30)) body = body.padEnd(1_025);
     if (oneIn(15)) {
       add('Transfer-Encoding: chunked');

@@ -15,6 +15,7 @@ export function longWayCount(metrics: string): number {
 export function shortWayShare(metrics: string): number {
   const name = 'bitacora_http_requests_total';
   return (
-    (totalOf(metrics, name) - longWayCount(metrics)) / totalOf(metrics, `${name}(?=\\{route="/rpc(?:/batch|/query)?",)`)
+    (totalOf(metrics, name) - longWayCount(metrics)) /
+    totalOf(metrics, `${name}(?=\\{route="/rpc(?:/batch|/query|/cluster|/cluster/look-ups)?",)`)
   );
 }

@@ -5,7 +5,7 @@ import { progressFields } from '../../../cluster/peer-answer.ts';
 import { BitacoraError } from '../../../runtime/errors.ts';
 import type { BodyLimit } from '../body.ts';
 import { parseObject } from '../json.ts';
-import type { TableCall } from '../operation.ts';
+import type { PlainCall, TableCall } from '../operation.ts';
 
 /**
  * The base size limit for the body of another node's request, such as writes that it forwards to this node as their
@@ -36,7 +36,7 @@ export async function holdKeys(call: TableCall<{ sha256: string }>): Promise<voi
 }
 
 /** `POST /rpc/cluster/look-ups`: returns this node's values of many keys to a peer that has no record of them. */
-export function peekKeys(call: TableCall<{ sha256: string }>): void {
+export function peekKeys(call: PlainCall<{ sha256: string }>): void {
   const { api, table, request, response } = call;
   const { bytes, lengths } = parsedBody(call, parseKeys);
   const peeked = table.peers.peekMany(bytes, lengths);
@@ -45,7 +45,7 @@ export function peekKeys(call: TableCall<{ sha256: string }>): void {
 }
 
 function parsedBody<T>(
-  { values, body = Buffer.alloc(0) }: TableCall<{ sha256: string }>,
+  { values, body = Buffer.alloc(0) }: PlainCall<{ sha256: string }>,
   parse: (body: Readonly<Record<string, unknown>>) => T | undefined,
 ): T {
   // Check the body against the hash in the URL, because the sending node's signature covers only the URL.

@@ -6,7 +6,7 @@ import { type KeyFields, keyFieldNames, type RequestHead } from '../request-head
 /** The head of a request that needs no node:http. */
 export interface PlainRequest extends RequestHead {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  readonly path: '/rpc' | '/rpc/batch' | '/rpc/query';
+  readonly path: string;
   readonly url: string;
   readonly credentials: Credentials | undefined;
   /** The connection sets the body once all of it has arrived. */
@@ -30,7 +30,8 @@ interface Fields {
 /** A larger body would have to count in working memory. */
 const requestBytesMax = 16 * 1024;
 const blankLine = '\r\n\r\n';
-const requestLine = /^(?:GET|PUT|POST|DELETE) (\/rpc(?:\/batch|\/query)?(?:\?[!$-~]+)?) HTTP\/1\./;
+const requestLine =
+  /^(?:GET|PUT|POST|DELETE) (\/rpc(?:\/batch|\/query|\/cluster(?:\/look-ups)?)?(?:\?[!$-~]+)?) HTTP\/1\./;
 const wellFormed = /^[01](?:\r\n[\w-]+:[ -~]*){1,100}$/;
 /** These fields change how a request is framed or read, or ask for the headers of CORS. */
 const handedOn = ['transfer-encoding', 'content-encoding', 'expect', 'proxy-connection', 'origin'];
@@ -68,7 +69,7 @@ export class Recognizer {
     const size = text.length + bodyBytes;
     if (size < bytes.length || size > requestBytesMax) return undefined;
     const url = line[1]!;
-    const path = url[4] !== '/' ? '/rpc' : url[5] === 'b' ? '/rpc/batch' : '/rpc/query';
+    const path = pathOf(url);
     // The response to a batch may need chunks, which HTTP/1.0 lacks.
     if (closes && path === '/rpc/batch') return undefined;
     const socket = this.#socket;
@@ -79,7 +80,9 @@ export class Recognizer {
       url,
       headers,
       socket,
-      credentials,
+      // Another node's signature covers the URL, which the kept fields lack.
+      credentials:
+        credentials !== undefined && 'signature' in credentials ? { ...credentials, path: url } : credentials,
       closes,
       headBytes,
       bytes: size,
@@ -101,10 +104,15 @@ export class Recognizer {
     const last = this.#last;
     const isSameLogin = last !== undefined && last.headers.authorization === authorization;
     const credentials = isSameLogin ? last.credentials : credentialsOf({ headers, socket: this.#socket });
-    // Another node's signature covers one path, so it cannot be kept for the next request.
-    if (credentials !== undefined && 'signature' in credentials) return undefined;
     return { text, headers, credentials, closes, bodyBytes: Number(length ?? 0) };
   }
+}
+
+/** Returns the path of a URL that `requestLine` has matched. A constant text is quicker to look up than a part. */
+function pathOf(url: string): string {
+  if (url[4] !== '/') return '/rpc';
+  if (url[5] !== 'c') return url[5] === 'b' ? '/rpc/batch' : '/rpc/query';
+  return url[12] === '/' ? '/rpc/cluster/look-ups' : '/rpc/cluster';
 }
 
 /** Returns the only method that can begin with the first two bytes. `requestLine` checks the others. */

@@ -51,8 +51,7 @@ class Scene {
   }
 
   async find(...names: string[]): Promise<string[]> {
-    const asked = names.map((name) => Buffer.from(name));
-    return (await this.lookups.findMany(asked, homeOf)!).map(told);
+    return (await this.lookups.findMany(names, (i) => homeOf(Buffer.from(names[i]!)))!).map(told);
   }
 
   async counted(name: string): Promise<Record<string, number>> {

@@ -1,5 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
+import { signatureOf, signatureScheme } from '../../../../../src/cluster/signature.ts';
 import { NamedView } from '../../../../../src/query/named-view.ts';
 import { HttpSocket } from '../../../../support/clients/http-socket.ts';
 import { TestIssuer } from '../../../../support/fakes/issuer.ts';
@@ -7,9 +8,10 @@ import { MemoryLog } from '../../../../support/fakes/memory-log.ts';
 import { runCount, testCount } from '../../../../support/generators/counts.ts';
 import { conversation, keyInBodies, type Piece } from '../../../../support/generators/http-conversations.ts';
 import { testSeed } from '../../../../support/generators/seeds.ts';
-import { shortWayShare } from '../../../../support/judges/short-way.ts';
+import { longWayCount, shortWayShare } from '../../../../support/judges/short-way.ts';
 import { AccessFile, basic, linesOf, tokenOf } from '../../../../support/nodes/access-file.ts';
 import { startReadyNode, type TestNode } from '../../../../support/nodes/http-node.ts';
+import { self } from '../../../../support/nodes/peers.ts';
 import { Random } from '../../../../support/protocol/mutations.ts';
 import { idle } from '../../../../support/until.ts';
 
@@ -21,6 +23,8 @@ const rights = {
   viewer: ['read:some'],
   limited: ['read', 'write', 'limit:requests=1'],
 };
+
+const clusterSecret = 'the secret of the cluster';
 
 async function turns(count: number): Promise<void> {
   for (let i = 0; i < count; i += 1) await turn();
@@ -73,6 +77,7 @@ describe('generated HTTP requests, with the short way and without it', () => {
       issuers: [issuer.settings()],
       views: [new NamedView({ name: 'some', where: '{"n":1}', fields: ['n'], relations: [] })],
       anyHost: false,
+      clusterSecret,
       allowedOrigins: ['https://allowed.test'],
     });
     // Time passes only between two connections, so that both nodes find the same requests over their limit.
@@ -93,6 +98,21 @@ describe('generated HTTP requests, with the short way and without it', () => {
   afterEach(async () => {
     await Promise.all([short.stop(), long.stop(), issuer.stop()]);
     file.remove();
+  });
+
+  it("accept a peer's signature only for the URL that it covers", async () => {
+    const path = '/rpc/cluster?key=a1';
+    const signature = signatureOf({ to: self.id, path }, clusterSecret, short.clock.nowMs());
+    const fields = `Host: localhost\r\nAuthorization: ${signatureScheme} ${signature}\r\n\r\n`;
+    const socket = await HttpSocket.open(short);
+    const statuses: number[] = [];
+    for (const url of [path, '/rpc/cluster?key=a2', '/rpc?key=a1', path]) {
+      socket.send(`GET ${url} HTTP/1.1\r\n${fields}`);
+      statuses.push((await socket.answer()).status);
+    }
+    socket.destroy();
+    expect(statuses).to.deep.equal([404, 401, 401, 404]);
+    expect(longWayCount(await short.metrics.text())).to.equal(0);
   });
 
   for (let seed = testSeed; seed < testSeed + runCount(testCount(10)); seed += 1) {
