@@ -5,6 +5,8 @@ import { awaitSteps, type Steps, takeSteps } from './steps.ts';
 
 /** A try may block the main thread for this long while PGlite computes its constants. */
 const blocksMsMax = 500;
+/** After this many tries that have not used what the one before waited for, a try blocks, so that there is an end. */
+const vainTriesMax = 16;
 
 /**
  * Holds what PGlite has computed for one statement. The translator is synchronous, and cannot wait without blocking
@@ -14,6 +16,7 @@ export class Constants {
   #now: Date | undefined;
   readonly #known = new Map<string, Cell[][] | SqlError>();
   #leftMs = blocksMsMax;
+  #vainCount = 0;
   /** The constant that has ended the last try, until a try asks for it again. */
   #awaited: { readonly key: string; steps?: Steps<Cell[][]> | undefined } | undefined;
 
@@ -56,13 +59,13 @@ export class Constants {
   #compute(key: string, steps: Steps<Cell[][]>): Cell[][] | SqlError {
     const startMs = performance.now();
     try {
-      // If this try has not used what the last one waited for, further tries might never come to an end.
-      const withinMs = this.#awaited === undefined ? this.#leftMs : Number.POSITIVE_INFINITY;
+      const withinMs = this.#vainCount < vainTriesMax ? this.#leftMs : Number.POSITIVE_INFINITY;
       const rows = withinMs > 0 ? takeSteps(steps, withinMs) : undefined;
       if (rows !== undefined) {
         this.#known.set(key, rows);
         return rows;
       }
+      if (this.#awaited !== undefined) this.#vainCount += 1;
       this.#awaited = { key, steps };
       throw new Canceled('The try has ended.');
     } catch (error) {

@@ -13,6 +13,7 @@ import type { Description, ResultColumn, Settings, Statement } from '../statemen
 import { joinedTexts } from './chunks.ts';
 import { Definitions } from './definitions.ts';
 import { sqlErrorOf } from './errors.ts';
+import { withPatientCalls } from './fallback.ts';
 import { type Caller, registerFallback } from './fallback-functions.ts';
 import { checkConditions } from './junctions.ts';
 import { pathFunction } from './path-function.ts';
@@ -236,7 +237,7 @@ export class Dialect {
       const source = translate(translation, analysed.tree);
       checkConditions(translation.conditionCount, this.#bytesMax);
       const texts = source.columns.map((value) => printed(session, value));
-      const sql = `select to_json([${texts.join(', ')}])::varchar || ',' from ${source.sql}`;
+      const sql = withPatientCalls(`select to_json([${texts.join(', ')}])::varchar || ',' from ${source.sql}`);
       analysed.size = Math.max(analysed.size, sql.length);
       if (!translation.varies) analysed.kept = { sql, relations };
       return sql;

@@ -1,8 +1,8 @@
 // The functions by which DuckDB has PostgreSQL compute a chunk of rows.
 //
-// DuckDB calls them on the main thread, which must answer synchronously. So a chunk that takes long is answered with a
-// ticket for each row. DuckDB then polls with the first ticket until the chunk is done, and exchanges all tickets for
-// the results. Between two polls, the main thread serves other statements.
+// DuckDB calls them on the main thread, which must answer synchronously. So a patient call answers a chunk that takes
+// long with a ticket for each row. DuckDB then polls with the first ticket until the chunk is done, and exchanges all
+// tickets for the results. Between two polls, the main thread serves other statements.
 
 import type { DuckDBConnection, DuckDBDataChunk } from '@duckdb/node-api';
 import { getOrAdd } from '../../runtime/maps.ts';
@@ -23,6 +23,8 @@ interface Pending {
   readonly steps: Steps<Texts>;
   results?: Texts | undefined;
   ticketsLeft: number;
+  /** The start of the turn in which the chunk has taken its last step. */
+  turn?: number;
 }
 
 /** A statement that DuckDB runs. */
@@ -31,15 +33,31 @@ export interface Caller {
   readonly pending: Map<number, Pending>;
 }
 
-/** A chunk gets tickets if it has blocked the main thread for this long. */
+/** Chunks get tickets once they have blocked the main thread for this long in one turn of the event loop. */
 const blocksMsMax = 50;
 /** PostgreSQL gets longer inputs in several calls, because it never gives back the memory that a call has taken. */
 const inputsLengthMax = 2 ** 20;
 
+let turn: number | undefined;
+
+/**
+ * Returns the time of DuckDB's first call in this turn of the event loop. Node.js takes up to 1,000 calls in one turn
+ * while DuckDB's threads alternate, and the turn ends only if a call returns at once.
+ */
+function turnStartMs(): number {
+  if (turn === undefined) {
+    setImmediate(() => {
+      turn = undefined;
+    });
+  }
+  turn ??= performance.now();
+  return turn;
+}
+
 /**
  * Returns the body of a macro that waits for the results of `call`. A ticket begins with NUL, which no text of
  * PostgreSQL has, and ends with the number of its row. SQL has no loop that ends early, so two nested ones give a
- * million polls, which last for over an hour. After those, `postgres_result` blocks.
+ * million polls, which last for about an hour. After those, `postgres_result` blocks.
  */
 function patientSql(call: string): string {
   const loop = (ticket: string, each: string, body: string): string =>
@@ -49,9 +67,8 @@ function patientSql(call: string): string {
 }
 
 /**
- * Registers the functions that run a `Task` for each chunk of rows. `postgres_brief` blocks until it has the results,
- * and takes DuckDB less time to plan than `postgres` and `postgres_volatile`. `callers` holds the running statements by
- * the ids of their connections.
+ * Registers the functions that run a `Task` for each chunk of rows. Those without `patient` in their names block until
+ * they have the results. `callers` holds the running statements by the ids of their connections.
  */
 export async function registerFallback(
   connection: DuckDBConnection,
@@ -85,24 +102,25 @@ export async function registerFallback(
   };
   const begin = (chunk: DuckDBDataChunk, { pending }: Caller, isVolatile: boolean): Texts => {
     const steps = resultsOf(chunk, isVolatile, (statement) => postgres.evaluating(statement));
-    const results = takeSteps(steps, blocksMsMax);
+    const leftMs = turnStartMs() + blocksMsMax - performance.now();
+    const results = leftMs > 0 ? takeSteps(steps, leftMs) : undefined;
     if (results !== undefined) return results;
     pending.set(++lastId, { steps, ticketsLeft: chunk.rowCount });
     return Array.from({ length: chunk.rowCount }, (_, row) => `\0${lastId} ${row}`);
   };
   const numbersIn = (ticket: unknown) => `${ticket}`.slice(1).split(' ').map(Number) as [id: number, row: number];
 
-  register(
-    'postgres_brief',
-    2,
-    (chunk) => takeSteps(resultsOf(chunk, false, (each) => postgres.evaluating(each, true)))!,
-  );
+  const urgently: Postgres['evaluating'] = (statement) => postgres.evaluating(statement, true);
+  for (const name of ['postgres', 'rare_postgres', 'postgres_volatile']) {
+    register(name, 2, (chunk) => takeSteps(resultsOf(chunk, name.includes('volatile'), urgently))!);
+  }
   register('postgres_begin', 2, (chunk, caller) => begin(chunk, caller, false));
   register('postgres_begin_volatile', 2, (chunk, caller) => begin(chunk, caller, true));
   register('postgres_poll', 1, (chunk, { pending }) =>
     chunk.getColumnValues(0).map((ticket) => {
       const found = pending.get(numbersIn(ticket)[0])!;
-      found.results ??= takeSteps(found.steps, 0);
+      if (found.turn !== turnStartMs()) found.results ??= takeSteps(found.steps, 0);
+      found.turn = turnStartMs();
       return found.results === undefined ? `${ticket}` : '';
     }),
   );
@@ -118,16 +136,19 @@ export async function registerFallback(
   );
   for (const kind of ['', '_volatile']) {
     await connection.run(
-      `create macro postgres${kind}(task, inputs) as ${patientSql(`postgres_begin${kind}(task, inputs)`)}`,
+      `create macro patient_postgres${kind}(task, inputs) as ${patientSql(`postgres_begin${kind}(task, inputs)`)}`,
     );
   }
 }
 
-/** Computes the chunk. It reads the chunk only in the first step, because DuckDB reuses that afterwards. */
-function* resultsOf(chunk: DuckDBDataChunk, isVolatile: boolean, evaluate: Postgres['evaluating']): Steps<Texts> {
+/** Returns the steps that compute the chunk. They do not use the chunk itself, because DuckDB reuses that. */
+function resultsOf(chunk: DuckDBDataChunk, isVolatile: boolean, evaluate: Postgres['evaluating']): Steps<Texts> {
   const task: Task = JSON.parse(chunk.getColumnVector(0).getItem(0) as string);
   const inputs = chunk.getColumnValues(1) as string[];
-  if (isVolatile) return yield* perform(task, inputs, evaluate);
+  return (isVolatile ? perform : performOnceForEach)(task, inputs, evaluate);
+}
+
+function* performOnceForEach(task: Task, inputs: readonly string[], evaluate: Postgres['evaluating']): Steps<Texts> {
   const places = new Map<string, number>();
   const indexes = inputs.map((input) => getOrAdd(places, input, () => places.size));
   const results = yield* perform(task, [...places.keys()], evaluate);

@@ -75,19 +75,32 @@ export function flatten(parts: readonly Part[], prefix: string): Flattened {
   return { text, columns, inputs: struct([...inputs.keys()], prefix) };
 }
 
-/** `name` is one of the functions that `registerFallback` makes. */
-function taskCall(name: string, task: Task, inputs: string): string {
-  return `${name}(${quoted(JSON.stringify(task))}, to_json(${inputs}))`;
+function taskCall(task: Task, inputs: string, isVolatile = false): string {
+  return `${isVolatile ? 'postgres_volatile' : 'postgres'}(${quoted(JSON.stringify(task))}, to_json(${inputs}))`;
 }
 
-/** Matches the types with values of a fixed size. One call that has only those cannot take long. */
+/** Matches the names in the calls that `taskCall` makes, and also quoted texts, so that their contents are skipped. */
+const taskCalls = /'[^']*'|\b(postgres(?:_volatile)?)(?=\()/g;
+/** Each patient call takes DuckDB about 0.3 ms to plan, and 0.6 MB. */
+const patientCallsMax = 64;
+/** Matches the types with values of a fixed size. */
 const fixedTypes = /^(bool|int[248]|float[48]|date|time|timestamp|timestamptz|interval)$/;
 
-interface RemoteOptions {
-  readonly isVolatile?: boolean;
-  readonly operator?: Operator;
-  /** Set if the time of the call grows no faster than its inputs. The main thread then blocks for it. */
-  readonly isBrief?: boolean;
+/** Makes a statement's calls of PostgreSQL wait without blocking other statements, unless it has too many. */
+export function withPatientCalls(sql: string): string {
+  if (!sql.includes('postgres')) return sql;
+  let count = 0;
+  const patient = sql.replace(taskCalls, (text, name) => {
+    if (name === undefined) return text;
+    count += 1;
+    return `patient_${name}`;
+  });
+  return count > patientCallsMax ? sql : patient;
+}
+
+/** Marks the calls in `sql` as too brief and too rare to be worth the patient form. */
+export function asRareCalls(sql: string): string {
+  return sql.replace(taskCalls, (text, name) => (name === 'postgres' ? 'rare_postgres' : text));
 }
 
 /**
@@ -98,15 +111,11 @@ export function remoteText(
   { settings }: Session,
   type: string,
   parts: readonly Part[],
-  { isVolatile, operator, isBrief }: RemoteOptions = {},
+  { isVolatile, operator }: { isVolatile?: boolean; operator?: Operator } = {},
 ): string {
   const { text, columns, inputs } = flatten(parts, 'a');
   const statement = `select ${text} from json_to_recordset($1) inputs(${columns})`;
-  const values = parts.filter((part) => typeof part !== 'string');
-  const isFixed = [{ type }, ...values].every((value) => fixedTypes.test(value.type));
-  const blocks = (isBrief || isFixed) && values.every((value) => value.remote === undefined);
-  const name = isVolatile ? 'postgres_volatile' : blocks ? 'postgres_brief' : 'postgres';
-  return taskCall(name, { text: statement, settings, types: [type], operator }, inputs);
+  return taskCall({ text: statement, settings, types: [type], operator }, inputs, isVolatile);
 }
 
 /** Returns a value that PostgreSQL computes. */
@@ -129,7 +138,7 @@ export function remoteSet(session: Session, type: string, parts: readonly Part[]
     types,
     isSet: true,
   };
-  const sql = mapList(`from_json(${taskCall('postgres', task, inputs)}, '[["varchar"]]')`, (row) => {
+  const sql = mapList(`from_json(${taskCall(task, inputs)}, '[["varchar"]]')`, (row) => {
     const cells = types.map((cellType, index) => fromText(cellType, `${row}[${index + 1}]`));
     return fields ? struct(cells) : cells[0]!;
   });
@@ -164,7 +173,9 @@ export function guarded(
   const sql = bind(call.args, (...args) => {
     const [isUsual, fast] = forms(...args.map((arg) => arg.sql));
     const cast = digits ? `::${decimalType(digits)}` : '';
-    return `case when not (${isUsual}) then ${call.slow(args).sql}${cast} else (${fast})${cast} end`;
+    const slow = call.slow(args).sql;
+    const isBrief = args.every(({ type }) => fixedTypes.test(type));
+    return `case when not (${isUsual}) then ${isBrief ? asRareCalls(slow) : slow}${cast} else (${fast})${cast} end`;
   });
   return at({ type: call.type, digits }, sql);
 }

@@ -1,7 +1,7 @@
 import { type Hop, type JsonPath, listHop, pathKey } from '../paths/path.ts';
 import { faultMark } from '../paths/path-reader.ts';
 import { probeOf } from '../paths/probes.ts';
-import { guarded, type Native, remoteText } from './fallback.ts';
+import { asRareCalls, guarded, type Native, remote } from './fallback.ts';
 import { elementTexts } from './texts.ts';
 import { bind, bindSql, mapList, quoted, type Session, type Value } from './value.ts';
 
@@ -90,7 +90,7 @@ export function isFault(cell: string): string {
 export function cellValue(session: Session, cell: string, { isText }: JsonPath): Value {
   const sql = bindSql(cell, (text) => {
     const rest = `substr(${text}, 2)`;
-    const error = remoteText(session, 'text', [{ type: 'json', sql: rest }, `#>> '{}'`], { isBrief: true });
+    const error = asRareCalls(remote(session, 'text', [{ type: 'json', sql: rest }, `#>> '{}'`]).sql);
     const marked = `case when ${isFault(text)} then ${error} else ${rest} end`;
     return `case when starts_with(${text}, '${faultMark}') then ${marked} else ${text} end`;
   });

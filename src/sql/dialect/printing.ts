@@ -1,4 +1,4 @@
-import { remoteText } from './fallback.ts';
+import { asRareCalls, remoteText } from './fallback.ts';
 import { arrayText, inputText } from './texts.ts';
 import { isUsualTime, local } from './times.ts';
 import { at, bind, bindSql, elementType, type Session, type Value } from './value.ts';
@@ -48,8 +48,8 @@ export function printed(session: Session, value: Value): string {
   if (type === 'bool') return `left(${sql}::varchar, 1)`;
   if (!/^(float[48]|date|timestamp|timestamptz|interval)$/.test(type)) return inputText(value);
   return bind([at(value, sql)], (bound) => {
-    const slow = remoteText(session, 'text', [bound], { isBrief: true });
+    const slow = remoteText(session, 'text', [bound]);
     const [isUsual, text] = usualText(session, bound) ?? [];
-    return isUsual ? `case when not (${isUsual}) then ${slow} else ${text} end` : slow;
+    return isUsual ? `case when not (${isUsual}) then ${asRareCalls(slow)} else ${text} end` : slow;
   });
 }

@@ -327,6 +327,10 @@ describe('the guards of SQL', function () {
     ['many constants', `select count(*) from t where n < ${factorials((n) => `${12_000 + n}`)}`],
     ['a row', uncheckedForRow],
     ['many rows', `select max(length(${unchecked('_key')})) from t`],
+    [
+      'rows for two threads',
+      `select count(x) from (${uncheckedForRow} union all ${uncheckedForRow.replace('1 = 1', '1 = 2')}) u(x)`,
+    ],
   ] as const) {
     it(`answer others while PGlite computes ${what} for a statement on tables`, async () => {
       const bystander = await run(manyRows);
@@ -490,6 +494,15 @@ describe('the guards of SQL', function () {
       `select count(*) from t where ${Array.from({ length: 5_121 }, (_, n) => `n ${operator} ${n}`).join(' or ')}`;
     expect(await failure(run(textWith('>')))).to.match(/^54001 A statement may have 5,120 conditions/);
     expect(await rows(textWith('='))).to.deep.equal([['1000']]);
+    await sql.stop();
+    sql = serviceWith();
+  });
+
+  it('run a statement with thousands of calls of PGlite in the least memory', async () => {
+    await sql.stop();
+    sql = serviceWith({ bytesMax: processBytesMin });
+    const conditions = Array.from({ length: 2_000 }, (_, n) => `to_char(n + ${n}, '0000') = ' 0001'`);
+    expect(await rows(`select count(*) from t where n < 5 and (${conditions.join(' or ')})`)).to.deep.equal([['2']]);
     await sql.stop();
     sql = serviceWith();
   });
