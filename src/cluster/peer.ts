@@ -252,6 +252,7 @@ export class Peer implements AskedPeer, Holder {
     if (lacksRoute) return this.#askEach(whole, places, report);
     if (answers === undefined) return report(undefined, places);
     const { absence, values } = answers;
+    if (values.size === 0 && answers.skipped.length === 0) return report(absence, places);
     const skipped = new Set(answers.skipped);
     for (const [i, value] of values) report({ ...absence, value }, [places[i]!]);
     const absent = places.filter((_, i) => !values.has(i) && !skipped.has(i));

@@ -63,9 +63,9 @@ export class KeyRun {
   #places: EntryPlaces | undefined;
   #cursor: EntryCursor | undefined;
 
-  /** Begins a run of the keys. `bytes` begins with the keys, one after the other. */
-  beginWith(keys: readonly Buffer[], bytes = keys.length === 1 ? keys[0]! : Buffer.concat(keys)): void {
-    this.begin(bytes);
+  /** Begins a run of the keys, which it copies into one buffer. */
+  beginWith(keys: readonly Buffer[]): void {
+    this.begin(keys.length === 1 ? keys[0]! : Buffer.concat(keys));
     for (let i = 0, at = 0; i < keys.length; at += keys[i++]!.length) this.add(at, at + keys[i]!.length);
   }
 

@@ -13,7 +13,7 @@ import { withCommas } from '../runtime/with-commas.ts';
 import { KeyRun, keyStates } from '../store/key-run.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import { Columns } from './columns/columns.ts';
-import { type Consistency, local, sessionAfter, timed } from './consistency.ts';
+import { type Consistency, local, timed } from './consistency.ts';
 import { PagingIndex } from './execute/paths/paging-index.ts';
 import type { Probed } from './execute/paths/probe.ts';
 import { QueryLog } from './execute/query-log.ts';
@@ -47,6 +47,7 @@ import {
 import { isOwnHeader } from './protocol/records.ts';
 import { ConsistentReads, notYet } from './read/consistent-reads.ts';
 import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/lookup.ts';
+import { type Asked, Misses } from './read/misses.ts';
 import { Scan } from './read/scan.ts';
 import { watchStoredKeys } from './read/stored-keys.ts';
 import { ValueRoom } from './read/value-room.ts';
@@ -73,6 +74,7 @@ export type { IndexList } from './index/field-indexes.ts';
 export { keyBytesMax } from './key-limits.ts';
 export type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './protocol/operation.ts';
+export type { Asked } from './read/misses.ts';
 export { type Scan, scanLimitMax } from './read/scan.ts';
 export { ValueRoom } from './read/value-room.ts';
 export { type SplitKey, splitExamplesMax } from './split-keys.ts';
@@ -105,18 +107,6 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
 
 /** The results of reading many keys. Each item is a reading, or the error with which that key's read failed. */
 export type Readings = readonly (Reading | BitacoraError)[];
-
-/** The search for the keys of a read that peers must be asked for. */
-interface KeySearch {
-  readonly keys: readonly Buffer[];
-  /** The keys, one after the other. */
-  readonly bytes: Buffer;
-  /** A key that has a result here already is left out. */
-  readonly asked: readonly unknown[];
-  /** The index of the next key, and its start in `bytes`. */
-  next: number;
-  start: number;
-}
 
 /** The run of the methods that are given keys as Buffers. None of them calls other code while it uses the run. */
 const ownRun = new KeyRun();
@@ -166,6 +156,7 @@ export class Table implements Service {
   readonly #queryParts: QueryParts;
   readonly #parts: TableParts;
   readonly #lookups: Lookups | undefined;
+  readonly #misses: Misses | undefined;
   readonly #nowMs = () => this.#parts.clock.nowMs();
 
   constructor(parts: TableParts) {
@@ -195,7 +186,17 @@ export class Table implements Service {
       keyIndex,
       expire: (tombstone) => this.keys.expire(tombstone),
     });
-    this.#lookups = peers && new Lookups({ policy, peers, log, store, replica, clock, metrics });
+    if (peers !== undefined) {
+      const lookups = new Lookups({ policy, peers, log, store, replica, clock, metrics });
+      this.#lookups = lookups;
+      this.#misses = new Misses({
+        lookups,
+        peers,
+        replica,
+        find: (run) => this.find(run),
+        partitionOf: this.#partitionOf,
+      });
+    }
     const { format, kind, reads, writes } = this;
     const values = format.keyValues;
     const keyParts = { ...parts, format, reads, writes, latest };
@@ -564,9 +565,7 @@ export class Table implements Service {
     reserve?: ReserveValues,
   ): Promise<Readings> {
     const { store, replica } = this.#parts;
-    const bytes = Buffer.concat(keys);
-    const asked = await this.#waitFor(keys, bytes, consistency, valueBytesMax);
-    await this.#catchUpWith(asked);
+    const asked = await this.#waitFor(keys, consistency, valueBytesMax);
     const reserving = reserve?.(keys.filter((_, i) => !(asked[i] instanceof BitacoraError)));
     if (reserving !== undefined) {
       const { positions } = replica.changes;
@@ -575,7 +574,7 @@ export class Table implements Service {
       if (positions.clearedAtMs !== clearedAtMs) throw notCaughtUp('The read could return old values.');
     }
     const room = new ValueRoom(valueBytesMax);
-    ownRun.beginWith(keys, bytes);
+    ownRun.beginWith(keys);
     store.find(ownRun, this.#nowMs);
     try {
       return keys.map((key, i) => {
@@ -598,19 +597,14 @@ export class Table implements Service {
 
   /**
    * Waits for the consistency, and asks peers for the keys of which memory has no record. Returns the error or the
-   * peers' reading of each such key. `bytes` has the keys one after the other.
+   * peers' reading of each such key.
    */
-  async #waitFor(
-    keys: readonly Buffer[],
-    bytes: Buffer,
-    consistency: Consistency,
-    valueBytesMax: number,
-  ): Promise<(Reading | BitacoraError | undefined)[]> {
-    const asked = new Array<Reading | BitacoraError | undefined>(keys.length).fill(undefined);
+  async #waitFor(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Asked> {
+    const asked: Asked = new Array(keys.length).fill(undefined);
     const waiting = consistency.level === 'local' ? consistency : timed(consistency, this);
     const scopes = new Map<number | undefined, number[]>();
-    for (let i = 0; i < keys.length; i += 1) {
-      const scope = orError(() => this.#scopeOf(keys[i]!, consistency));
+    for (const [i, key] of keys.entries()) {
+      const scope = orError(() => this.#scopeOf(key, consistency));
       if (scope instanceof BitacoraError) asked[i] = scope;
       else if (waiting.level !== 'local') getOrAdd(scopes, scope, () => []).push(i);
     }
@@ -622,62 +616,23 @@ export class Table implements Service {
       await Promise.all([...scopes].map(reach));
     }
     if (keys.length > keysAtOnceMax) await nextTurn();
-    const lookups = this.#lookupsAfter(consistency);
-    if (lookups === undefined) return asked;
-    const room = new ValueRoom(valueBytesMax);
-    const search = { keys, bytes, asked, next: 0, start: 0 };
-    while (search.next < keys.length) {
-      // Each slice is looked up in memory only now, because records may arrive while the earlier ones wait.
-      const { places, texts } = this.#nextUnknown(search, lookups.keysAtOnce);
-      if (places.length === 0) break;
-      const readings = (await lookups.findMany(texts, (i) => this.#partitionOf(keys[places[i]!]!))) ?? [];
-      for (let i = 0; i < readings.length; i += 1) asked[places[i]!] = room.admit(readings[i]!);
-    }
+    if (this.#lookupsAfter(consistency) === undefined) return asked;
+    ownRun.beginWith(keys);
+    this.find(ownRun);
+    const asking = this.askPeers(ownRun, 0, asked, valueBytesMax);
+    ownRun.end();
+    await asking;
     return asked;
   }
 
-  /** Goes on with the search until it has found `countMax` keys of which other nodes may know more than memory. */
-  #nextUnknown(search: KeySearch, countMax: number): { places: number[]; texts: string[] } {
-    const { keys, bytes, asked } = search;
-    const places: number[] = [];
-    const texts: string[] = [];
-    while (search.next < keys.length && places.length < countMax) {
-      ownRun.beginWith(keys.slice(search.next, search.next + keysAtOnceMax), bytes.subarray(search.start));
-      this.find(ownRun);
-      const { states, starts, ends, count } = ownRun;
-      const text = ownRun.bytes.toString('latin1', 0, ends[count - 1]);
-      let at = 0;
-      for (; at < count && places.length < countMax; at += 1) {
-        if (states[at] !== keyStates.unknown || asked[search.next + at] !== undefined) continue;
-        places.push(search.next + at);
-        texts.push(text.slice(starts[at], ends[at]));
-      }
-      search.next += at;
-      search.start += ends[at - 1]!;
-      ownRun.end();
-    }
-    return { places, texts };
+  /** Asks peers for the unknown keys of a run that `find` has just looked up. See `Misses.ask`. */
+  askPeers(run: KeyRun, from: number, asked: Asked, valueBytesMax: number): Promise<void> | undefined {
+    return this.#misses?.ask(run, from, asked, valueBytesMax);
   }
 
   /** A linearizable read asks no peers, because after its wait no peer can have anything that the read must see. */
   #lookupsAfter({ level }: Consistency): Lookups | undefined {
     return level === 'linearizable' ? undefined : this.#lookups;
-  }
-
-  /**
-   * Waits until this node has applied the values that came from peers. Such a value may belong to an atomic batch,
-   * whose other keys would otherwise be read here in their old state. A healthy node needs only milliseconds.
-   */
-  async #catchUpWith(readings: readonly (Reading | BitacoraError | undefined)[]): Promise<void> {
-    const { replica, peers } = this.#parts;
-    if (readings.length < 2 || peers === undefined || !replica.hasCaughtUp) return;
-    const values: StoredValue[] = [];
-    for (const each of readings) {
-      if (!(each instanceof BitacoraError) && each?.source === 'peer' && each.found) values.push(each.found);
-    }
-    if (values.length === 0) return;
-    const { positions } = sessionAfter(values);
-    await Promise.all([...positions].map(([partition, to]) => replica.reaches(partition, to, peers.timeoutMs)));
   }
 
   /**

@@ -1,16 +1,21 @@
+import { BitacoraError } from '../../runtime/errors.ts';
 import { KeyRun, keyStates } from '../../store/key-run.ts';
 import { keyBytesMax } from '../../table/key-limits.ts';
-import { hashType } from './data/hash-record.ts';
+import type { Asked, Reading } from '../../table/table.ts';
+import { hashType, isHash } from './data/hash-record.ts';
 import { asterisk, incomplete, Lines, other } from './lines.ts';
 import type { ReplyWriter } from './reply-writer.ts';
 import type { Version } from './resp.ts';
+import type { Session } from './session.ts';
 
 /** The most keys in a run, unless its first command alone has more. */
 export const runKeysMax = 1_024;
 /** A run's replies end after this many bytes of values. An MGET with more takes the general way. */
 export const runBytesMax = 1024 * 1024;
 const commandKeysMax = 4_096;
-const { found, absent, unusual } = keyStates;
+const { unknown, found, absent, unusual } = keyStates;
+/** The state of a key whose value a peer has sent. */
+const elsewhere = 255;
 
 /**
  * The GETs and MGETs at the start of some input, as a run of keys. Whatever is unusual ends the run, and is left to the
@@ -86,6 +91,30 @@ export class ReadCommands {
     return this.count;
   }
 
+  /**
+   * Works like `answer`, with the peers' results for the keys that memory does not know. A command gets the first error
+   * among them as its reply.
+   */
+  answerWith(asked: Asked, replies: ReplyWriter, session: Pick<Session, 'version' | 'replyTo'>): number {
+    const { states } = this.keys;
+    let valueBytes = 0;
+    for (let command = 0; command < this.count; command += 1) {
+      let failure: BitacoraError | undefined;
+      for (let i = this.firstKeyOf(command); i < this.keyEnds[command]!; i += 1) {
+        const reading = states[i] === unknown ? asked[i] : undefined;
+        if (reading instanceof BitacoraError) failure ??= reading;
+        else if (reading !== undefined && !isHash(reading.found)) states[i] = reading.found ? elsewhere : absent;
+      }
+      const bytes = failure ? 0 : this.#valueBytesOf(command, true);
+      // The general way has room for larger values.
+      if (bytes < 0 || valueBytes + bytes > runBytesMax || failure?.code === 'answer_too_large') return command;
+      valueBytes += bytes;
+      if (failure) replies.put(session.replyTo(failure), session.version);
+      else this.#write(command, replies, session.version, asked);
+    }
+    return this.count;
+  }
+
   /** This is a method of its own, because a closure in a loop allocates for each round even if it is not made. */
   #writeIn(
     around: (command: number, write: () => void) => boolean,
@@ -103,19 +132,19 @@ export class ReadCommands {
     for (let i = this.firstKeyOf(command); i < this.keyEnds[command]!; i += 1) {
       const isString = states[i] === found && !(areTyped[i] === 1 && this.keys.entry(i).isOfType(hashType));
       if (isString) bytes += valueLengths[i]!;
-      else if (!mayLack || states[i] !== absent) return -1;
+      else if (!mayLack || (states[i] !== absent && states[i] !== elsewhere)) return -1;
     }
     return bytes;
   }
 
-  #write(command: number, replies: ReplyWriter, version: Version): void {
+  #write(command: number, replies: ReplyWriter, version: Version, asked?: Asked): void {
     const { keys } = this;
     const first = this.firstKeyOf(command);
     const end = this.keyEnds[command]!;
     if (this.areMany[command] === 1) replies.putText(`*${end - first}\r\n`);
     for (let i = first; i < end; i += 1) {
       if (keys.states[i] === found) replies.putValue(keys, i);
-      else replies.put(null, version);
+      else replies.put(keys.states[i] === elsewhere ? (asked![i] as Reading).found!.latin1 : null, version);
     }
   }
 

@@ -1,15 +1,11 @@
-import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { isTracing, tracedCall } from '../../runtime/tracing.ts';
 import { keyStates } from '../../store/key-run.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
-import type { Readings } from '../../table/table.ts';
-import { local } from './command.ts';
+import type { Asked } from '../../table/table.ts';
 import { findCommand } from './commands.ts';
-import { isHash, wrongType } from './data/hash-record.ts';
 import { ReadCommands, runBytesMax, runKeysMax } from './read-commands.ts';
 import type { ReplyWriter } from './reply-writer.ts';
 import type { RequestReader } from './request-reader.ts';
-import type { Reply } from './resp.ts';
 import type { Session } from './session.ts';
 
 export interface ReadRunsOptions {
@@ -57,9 +53,8 @@ export class ReadRuns {
     }
   }
 
-  #answerFrom(table: TableApi): boolean | Promise<void> {
-    const { session, reader, replies, counts, isLimited } = this.#options;
-    const { keys, areMany } = commands;
+  #find(table: TableApi): void {
+    const { keys } = commands;
     table.reads.find(keys);
     // In a table that keeps only rows, a key without a value may be the text of another key.
     if (table.format.keep !== undefined) {
@@ -67,10 +62,22 @@ export class ReadRuns {
         if (keys.states[i] !== keyStates.found) keys.states[i] = keyStates.unusual;
       }
     }
+  }
+
+  /** Counts the first commands of the run, and takes them off the input. */
+  #finish(count: number): void {
+    const { reader, counts } = this.#options;
+    for (let i = 0; i < count; i += 1) counts[served[commands.areMany[i]!]!.index]! += 1;
+    reader.skip(commands.bytesOf(count));
+  }
+
+  #answerFrom(table: TableApi): boolean | Promise<void> {
+    const { session, replies, isLimited } = this.#options;
+    const { keys } = commands;
+    this.#find(table);
     const isCounted = session.tracking !== undefined || isLimited();
     const answered = commands.answer(replies, session.version, isCounted || isTracing() ? this.#around : undefined);
-    for (let i = 0; i < answered; i += 1) counts[served[areMany[i]!]!.index]! += 1;
-    reader.skip(commands.bytesOf(answered));
+    this.#finish(answered);
     const first = commands.firstKeyOf(answered);
     const isUnknown =
       answered < commands.count && keys.states.subarray(first, commands.keyEnds[answered]).includes(keyStates.unknown);
@@ -93,29 +100,28 @@ export class ReadRuns {
     return true;
   };
 
-  /** Reads the keys of the commands from `from` to `to` in one call, so that their misses go to the peers together. */
+  /** Asks the peers for the misses of the commands from `from` to `to` together, and then answers those commands. */
   async #ask(table: TableApi, from: number, to: number): Promise<void> {
-    const { session, reader, replies, counts } = this.#options;
-    const asked = Array.from({ length: to - from }, (_, i) => ({
-      served: served[commands.areMany[from + i]!]!,
-      bytes: commands.bytesOf(from + i + 1) - commands.bytesOf(from + i),
-      keys: commands.firstKeyOf(from + i + 1) - commands.firstKeyOf(from + i),
-    }));
-    const read = (): Promise<Readings> => table.reads.readMany(keysOf(from, to), local, runBytesMax);
-    const readings = await tracedCall(`redis ${asked[0]!.served.command.name}`, read).catch(() => []);
-    let at = 0;
-    for (const each of asked) {
-      const own = readings.slice(at, at + each.keys);
-      // The general way reports an error of the whole call, and has room for larger values.
-      if (own.length === 0 || own.some((reading) => hasCode(reading, 'answer_too_large'))) break;
-      const failure = own.find((reading) => reading instanceof BitacoraError);
-      replies.put(failure ? session.replyTo(failure) : replyOf(own, each.served === served[1]), session.version);
-      counts[each.served.index]! += 1;
-      reader.skip(each.bytes);
-      at += each.keys;
+    const { session, reader, replies } = this.#options;
+    const [first, end] = [commands.firstKeyOf(from), commands.firstKeyOf(to)];
+    const ask = (): Promise<Asked> => table.reads.askPeers(commands.keys, first, end, runBytesMax);
+    // The general way reports an error of the whole call.
+    const asked = await tracedCall(`redis ${served[commands.areMany[from]!]!.command.name}`, ask).catch(() => []);
+    let answered = 0;
+    try {
+      // Other connections have used the run meanwhile, and the client's rights or table may have changed.
+      reader.peekReads(commands, asked.length);
+      const present = this.#options.table();
+      if (present?.topic === table.topic) {
+        this.#find(present);
+        answered = commands.answerWith(asked, replies, session);
+        this.#finish(answered);
+      }
+    } finally {
+      this.#isNextUnusual = answered === 0;
+      if (answered < to - from) this.#keysMax = Math.min(runKeysMax, 2 * commands.firstKeyOf(answered) + 1);
+      commands.keys.end();
     }
-    this.#isNextUnusual = at === 0;
-    if (at < readings.length || at === 0) this.#keysMax = Math.min(runKeysMax, 2 * at + 1);
   }
 }
 
@@ -123,13 +129,4 @@ function keysOf(from: number, to: number): Buffer[] {
   const keys: Buffer[] = [];
   for (let i = commands.firstKeyOf(from); i < commands.firstKeyOf(to); i += 1) keys.push(commands.keys.keyAt(i));
   return keys;
-}
-
-function replyOf(readings: Readings, isMany: boolean): Reply {
-  const values = readings.map((reading): Reply => {
-    const found = reading instanceof BitacoraError ? undefined : reading.found;
-    if (isHash(found)) return isMany ? null : wrongType;
-    return found?.latin1 ?? null;
-  });
-  return isMany ? values : values[0]!;
 }

@@ -13,7 +13,7 @@ import type { Reading } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import { inSlices } from '../slices.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
-import type { Readings } from '../table.ts';
+import type { Asked, Readings } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 
@@ -71,6 +71,16 @@ export class ReadApi extends ApiGroup {
       const isRow = run.states[i] === keyStates.found && (isSpelled || table.keys.isCurrent(run.keyAt(i)));
       if (!isRow) run.states[i] = keyStates.unusual;
     }
+  }
+
+  /**
+   * Asks peers for those of the keys from `from` to `to` that `find` has just left unknown. Call `find` again
+   * afterwards, because memory's records win over the results.
+   */
+  async askPeers(run: KeyRun, from: number, to: number, valueBytesMax: number): Promise<Asked> {
+    const asked: Asked = new Array(to - from).fill(undefined);
+    await this.table.askPeers(run, from, asked, valueBytesMax);
+    return asked;
   }
 
   /** Returns the partition to report for a key of a run that is found or absent. */

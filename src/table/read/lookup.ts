@@ -146,16 +146,15 @@ export class Lookups {
   }
 
   /**
-   * Asks the peers for at least one key. The keys have one character for each byte, and `homeAt` gets their indexes.
-   * Returns undefined if no peer is to be asked; this node's memory then decides. A key's result is `not_caught_up` if
-   * no usable answer came in time.
+   * Asks the peers for at least one key. The keys have one character for each byte. Returns undefined if no peer is to
+   * be asked; this node's memory then decides. A key's result is `not_caught_up` if no usable answer came in time.
    */
-  findMany(keys: readonly string[], homeAt: (index: number) => number): Promise<Result[]> | undefined {
+  findMany(keys: readonly string[], homeOf: (key: string) => number): Promise<Result[]> | undefined {
     const round = this.#nextRound();
     if (round === undefined) return undefined;
     this.#callers += keys.length;
     return new Promise((resolve) => {
-      const places = keys.map((key, i) => this.#join(round, key, homeAt(i)));
+      const places = keys.map((key) => this.#join(round, key, homeOf(key)));
       round.readers.push({ places, results: [], resolve });
     });
   }

@@ -51,7 +51,7 @@ class Scene {
   }
 
   async find(...names: string[]): Promise<string[]> {
-    return (await this.lookups.findMany(names, (i) => homeOf(Buffer.from(names[i]!)))!).map(told);
+    return (await this.lookups.findMany(names, (name) => homeOf(Buffer.from(name)))!).map(told);
   }
 
   async counted(name: string): Promise<Record<string, number>> {
