@@ -11,8 +11,16 @@ import type { Holder, PeerCopy, Peers } from '../table/peers.ts';
 import type { Shard } from '../table/shard.ts';
 import { membersMax } from './membership/member-set.ts';
 import { type Membership, type Self, takenMessage } from './membership/membership.ts';
-import { askHealth, healthEveryMs, type OwnTables, Peer, type Reach, type RequestOutcome } from './peer.ts';
-import { singleRequests, urlOf } from './peer-http.ts';
+import {
+  askHealth,
+  healthEveryMs,
+  healthTimeoutMsMin,
+  type OwnTables,
+  Peer,
+  type Reach,
+  type RequestOutcome,
+} from './peer.ts';
+import { PeerHttp, urlOf } from './peer-http.ts';
 
 export interface ClusterOptions {
   readonly membership: Membership;
@@ -172,8 +180,9 @@ export class Cluster implements Service, Peers {
    */
   async checkOwnAddress(): Promise<void> {
     const { self, clock, logger } = this.#options;
+    const http = new PeerHttp(this.ownUrl, healthTimeoutMsMin, clock);
     try {
-      const { node, instance, state } = await askHealth(singleRequests(this.ownUrl, clock));
+      const { node, instance, state } = await askHealth(http).finally(() => http.close());
       // All is well if this process has answered. A node that is shutting down is no conflict either, because this node
       // may be its replacement.
       if (instance === self.instance || state === 'draining') return;

@@ -1,10 +1,9 @@
-import type { Dispatcher, Pool } from 'undici';
 import type { Clock } from '../runtime/clock.ts';
 import { peerConnectionsMax } from '../runtime/descriptors.ts';
-import { sendWithin } from '../runtime/http-request.ts';
-import { packageOnDemand } from '../runtime/on-demand.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
 import type { RawAnswer } from './peer-answer.ts';
+import { type ConnectionUser, PeerConnection } from './peer-connection.ts';
+import type { ResponseReader } from './response-reader.ts';
 
 /** How a request to a peer went wrong. */
 export type RequestFault =
@@ -45,6 +44,8 @@ export interface PeerRequest {
   /** The JSON to send by POST. A request without a body is a GET. */
   readonly body?: Buffer;
   readonly authorization?: string | undefined;
+  /** Set if the request changes something, so that `isSent` matters. */
+  readonly isWrite?: boolean;
   /** The time limit for the whole request: queue, connection, headers and body. */
   readonly timeoutMs: number;
   readonly bodyBytesMax: number;
@@ -60,36 +61,11 @@ export interface PeerRequest {
 }
 
 const waitingMax = 2_048;
-/** The size limit of a response's headers. It is large because a node lists its position in each partition there. */
-const headerBytesMax = 128 * 1024;
-/**
- * Idle connections are closed after this time. A node's server keeps them longer, so the client is the side that
- * closes.
- */
-const idleTimeoutMs = 30_000;
 
 /** Returns the URL at which a node serves HTTP. `id` is its `host:port`. */
 export function urlOf(id: string, tls = false): string {
   return `${tls ? 'https' : 'http'}://${id}`;
 }
-
-/**
- * Returns a simple client that opens a new connection for each GET. A node without peers only calls itself, and this
- * saves it from loading undici.
- */
-export function singleRequests(url: string, clock: Clock): Pick<PeerHttp, 'send'> {
-  return {
-    async send({ path, accept, timeoutMs, bodyBytesMax }) {
-      const request = { agent: false, headers: { accept }, responseBytesMax: bodyBytesMax };
-      const { body, ...head } = await sendWithin(url + path, request, timeoutMs, clock);
-      if (body === undefined) throw new Error(`the response has more than ${bodyBytesMax} bytes`);
-      return { ...head, body };
-    },
-  };
-}
-
-// Load only the class `Pool`, because all of undici takes much longer to load.
-const poolClass = packageOnDemand<typeof Pool>('undici/lib/dispatcher/pool.js');
 
 /**
  * A pool of keep-alive connections to one peer. It follows no redirects, and leaves it to the caller to validate
@@ -98,9 +74,12 @@ const poolClass = packageOnDemand<typeof Pool>('undici/lib/dispatcher/pool.js');
 export class PeerHttp {
   /** The limit on concurrent requests. Further requests wait in a queue. */
   readonly #connections = peerConnectionsMax();
-  readonly #newPool: () => Pool;
-  #pool: Pool | undefined;
+  #url: URL | undefined;
+  readonly #connectTimeoutMs: number;
   readonly #clock: Clock;
+  readonly #open = new Set<PeerConnection>();
+  /** The connections without a request. The one that was used last is at the end. */
+  #idle: PeerConnection[] = [];
   readonly #waiting: Exchange[] = [];
   readonly #address: string;
   #current = 0;
@@ -108,19 +87,8 @@ export class PeerHttp {
 
   constructor(url: string, connectTimeoutMs: number, clock: Clock) {
     this.#address = url;
+    this.#connectTimeoutMs = connectTimeoutMs;
     this.#clock = clock;
-    this.#newPool = () =>
-      new (poolClass())(url, {
-        connections: this.#connections,
-        pipelining: 1,
-        connect: { timeout: connectTimeoutMs, noDelay: true },
-        keepAliveTimeout: idleTimeoutMs,
-        keepAliveMaxTimeout: idleTimeoutMs,
-        maxHeaderSize: headerBytesMax,
-        // Turn off undici's timeouts, because this class times each request itself.
-        headersTimeout: 0,
-        bodyTimeout: 0,
-      });
   }
 
   /** Sends a request and resolves with its response, whatever the status. Rejects with a `PeerRequestError`. */
@@ -133,11 +101,6 @@ export class PeerHttp {
   }
 
   #send(request: PeerRequest): Promise<RawAnswer> {
-    try {
-      if (!this.#isClosed) this.#pool ??= this.#newPool();
-    } catch (error) {
-      return Promise.reject(new PeerRequestError('failed', (error as Error).message, { isSent: false }));
-    }
     return new Promise((resolve, reject) => {
       if (this.#isClosed) reject(new PeerRequestError('failed', closedMessage, { isSent: false }));
       else if (this.#waiting.length >= waitingMax) {
@@ -160,7 +123,9 @@ export class PeerHttp {
         });
         exchange.onSettled = () => cancel();
         if (this.#current >= this.#connections) exchange.waitsUntilMs = this.#clock.monotonicMs() + timeoutMs;
-        exchange.onEnd = () => {
+        exchange.onEnd = (connection) => {
+          if (connection?.isUsable) this.#idle.push(connection);
+          else connection?.destroy();
           this.#current -= 1;
           this.#startNext();
         };
@@ -176,7 +141,7 @@ export class PeerHttp {
     for (const exchange of this.#waiting.splice(0)) {
       exchange.fail(new PeerRequestError('failed', closedMessage, { isSent: false }));
     }
-    await this.#pool?.destroy();
+    for (const connection of this.#open) connection.destroy(new Error(closedMessage));
   }
 
   #startNext(): void {
@@ -184,20 +149,58 @@ export class PeerHttp {
       const exchange = this.#waiting.shift();
       if (exchange === undefined) return;
       this.#current += 1;
-      const { request, waitsUntilMs } = exchange;
-      const { accept, trace, afterWait } = request;
-      const { path, authorization, body } =
-        afterWait === undefined || waitsUntilMs === undefined
-          ? request
-          : afterWait(Math.max(1, Math.ceil(waitsUntilMs - this.#clock.monotonicMs())));
-      const headers = authorization === undefined ? { ...trace, accept } : { ...trace, accept, authorization };
-      if (body === undefined) this.#pool!.dispatch({ method: 'GET', path, headers }, exchange);
-      else {
-        const typed = { ...headers, 'content-type': 'application/json' };
-        this.#pool!.dispatch({ method: 'POST', path, headers: typed, body }, exchange);
-      }
+      // A write waits for the end of the turn, which shows if the peer has just closed an idle connection.
+      if (exchange.request.isWrite) setImmediate(() => this.#start(exchange));
+      else this.#start(exchange);
     }
   }
+
+  #start(exchange: Exchange): void {
+    try {
+      if (this.#isClosed) throw new Error(closedMessage);
+      const { request, waitsUntilMs } = exchange;
+      const leftMs = waitsUntilMs && Math.max(1, Math.ceil(waitsUntilMs - this.#clock.monotonicMs()));
+      const rewritten = leftMs === undefined ? undefined : request.afterWait?.(leftMs);
+      this.#url ??= new URL(this.#address);
+      const bytes = encodeRequest(this.#url.host, request, rewritten ?? request);
+      exchange.use(this.#connection(this.#url), bytes);
+    } catch (error) {
+      // The error is reported later, so that the queue is not worked off by recursion.
+      queueMicrotask(() => exchange.onError(error as Error));
+    }
+  }
+
+  #connection(url: URL): PeerConnection {
+    for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
+      if (idle.isUsable) return idle;
+      idle.destroy();
+    }
+    const connection: PeerConnection = new PeerConnection(url, this.#connectTimeoutMs, () => {
+      this.#open.delete(connection);
+      this.#idle = this.#idle.filter((each) => each !== connection);
+    });
+    this.#open.add(connection);
+    return connection;
+  }
+}
+
+function encodeRequest(
+  host: string,
+  { accept, trace }: PeerRequest,
+  { path, authorization, body }: Pick<PeerRequest, 'path' | 'body' | 'authorization'>,
+): Buffer {
+  const lines = [`${body === undefined ? 'GET' : 'POST'} ${path} HTTP/1.1`, `host: ${host}`, `accept: ${accept}`];
+  if (authorization !== undefined) lines.push(`authorization: ${authorization}`);
+  if (trace !== undefined) for (const [name, value] of Object.entries(trace)) lines.push(`${name}: ${value}`);
+  if (body !== undefined) lines.push('content-type: application/json', `content-length: ${body.length}`);
+  if (path.includes(' ') || /[^\t -~\x80-\xff]/.test(lines.join(''))) {
+    throw new Error('the request has a character that HTTP does not allow');
+  }
+  const head = `${lines.join('\r\n')}\r\n\r\n`;
+  const bytes = Buffer.allocUnsafe(head.length + (body?.length ?? 0));
+  bytes.write(head, 'latin1');
+  if (body !== undefined) bytes.set(body, head.length);
+  return bytes;
 }
 
 /** A timer that fires this late shows that this process was stalled. */
@@ -221,74 +224,65 @@ function afterTimeout(clock: Clock, timeoutMs: number, callback: () => void): ()
 const closedMessage = 'the connections to the peer are closed';
 
 /**
- * One request and its response. It counts toward the limit of concurrent requests until undici has finished it, even if
- * it has already timed out.
+ * One request and its response. If it times out while its connection is made, it counts toward the limit of concurrent
+ * requests until that has ended. The connection is kept, because the next request might have no more time for it.
  */
-class Exchange implements Dispatcher.DispatchHandler {
+class Exchange implements ConnectionUser {
   readonly request: PeerRequest;
+  readonly bodyBytesMax: number;
   /** The request's deadline on the monotonic clock. It is set only if the request had to wait for a free connection. */
   waitsUntilMs: number | undefined;
+  /** Whether the peer may have received the request. */
+  isSent = false;
   onSettled: () => void = () => {};
-  onEnd: () => void = () => {};
+  onEnd: (connection: PeerConnection | undefined) => void = () => {};
   readonly #resolve: (answer: RawAnswer) => void;
   readonly #reject: (error: PeerRequestError) => void;
-  #controller: Dispatcher.DispatchController | undefined;
+  #connection: PeerConnection | undefined;
+  #bytes: Buffer | undefined;
   #isSettled = false;
-  #hasEnded = false;
-  #status = 0;
-  #headers: RawAnswer['headers'] = {};
-  readonly #chunks: Buffer[] = [];
-  #bytes = 0;
 
   constructor(request: PeerRequest, resolve: (answer: RawAnswer) => void, reject: (error: PeerRequestError) => void) {
     this.request = request;
+    this.bodyBytesMax = request.bodyBytesMax;
     this.#resolve = resolve;
     this.#reject = reject;
   }
 
-  /** Whether the peer may have received the request. */
-  get isSent(): boolean {
-    return this.#controller !== undefined;
+  use(connection: PeerConnection, bytes: Buffer): void {
+    this.#connection = connection;
+    this.#bytes = bytes;
+    connection.use(this);
   }
 
   fail(error: PeerRequestError): void {
     if (!this.#settle()) return;
     this.#reject(error);
-    this.#controller?.abort(error);
+    if (this.isSent) this.#connection!.destroy(error);
   }
 
-  onRequestStart(controller: Dispatcher.DispatchController): void {
-    this.#controller = controller;
-    // The request has timed out while it was connecting.
-    if (this.#isSettled) controller.abort(new PeerRequestError('timeout', 'too late'));
+  begin(): Buffer | undefined {
+    this.isSent = !this.#isSettled;
+    return this.isSent ? this.#bytes : undefined;
   }
 
-  onResponseStart(_controller: Dispatcher.DispatchController, status: number, headers: RawAnswer['headers']): void {
-    this.#status = status;
-    this.#headers = headers;
-  }
-
-  onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
-    this.#bytes += chunk.length;
-    const { bodyBytesMax } = this.request;
-    if (this.#bytes > bodyBytesMax) {
-      const head = { status: this.#status, headers: this.#headers };
-      this.fail(new PeerRequestError('too_large', `the response has more than ${bodyBytesMax} bytes`, { head }));
-    } else this.#chunks.push(chunk);
-  }
-
-  onResponseEnd(): void {
-    this.#end();
-    if (!this.#settle()) return;
-    const body = this.#chunks.length === 1 ? this.#chunks[0]! : Buffer.concat(this.#chunks);
-    this.#resolve({ status: this.#status, headers: this.#headers, body });
-  }
-
-  onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
-    this.#end();
-    if (this.#settle()) {
-      this.#reject(new PeerRequestError('failed', error.message, { cause: error, isSent: this.isSent }));
+  onResponse(response: ResponseReader | undefined): void {
+    if (response !== undefined && this.#settle()) {
+      const { status, headers, bodyBytes } = response;
+      if (bodyBytes <= this.bodyBytesMax) this.#resolve({ status, headers, body: response.body });
+      else {
+        const message = `the response has more than ${this.bodyBytesMax} bytes`;
+        this.#reject(new PeerRequestError('too_large', message, { head: { status, headers } }));
+      }
     }
+    this.onEnd(this.#connection);
+  }
+
+  onError(error: Error): void {
+    // An error of Node.js has no message if it sums up the failures at several addresses.
+    const message = error.message || ((error as NodeJS.ErrnoException).code ?? error.name);
+    if (this.#settle()) this.#reject(new PeerRequestError('failed', message, { cause: error, isSent: this.isSent }));
+    this.onEnd(undefined);
   }
 
   #settle(): boolean {
@@ -296,11 +290,5 @@ class Exchange implements Dispatcher.DispatchHandler {
     this.#isSettled = true;
     this.onSettled();
     return true;
-  }
-
-  #end(): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
-    this.onEnd();
   }
 }

@@ -75,7 +75,7 @@ type Lane = 'health' | 'lookups' | 'batches' | 'writes' | 'scans' | 'queries';
  */
 const lookupKeysMax = 8;
 export const healthEveryMs = 2_000;
-const healthTimeoutMsMin = 1_000;
+export const healthTimeoutMsMin = 1_000;
 /**
  * The shortest pause after a health check before `checkEarly` starts another. Requests that wait for a peer call
  * `checkEarly`, and many of them would otherwise flood the peer with checks.
@@ -313,7 +313,7 @@ export class Peer implements AskedPeer, Holder {
     let giveUp = (): void => {};
     const answered = new Promise<RawAnswer | undefined>((resolve, reject) => {
       giveUp = () => resolve(undefined);
-      this.#lanes.writes.send(request).then(resolve, reject);
+      this.#lanes.writes.send({ ...request, isWrite: true }).then(resolve, reject);
     });
     this.#writes.set(giveUp, answered);
     try {
@@ -504,7 +504,7 @@ export function percentEncode(text: string): string {
 const healthBytesMax = 5 * 1024 * 1024;
 
 /** Fetches a node's health. Rejects with a `PeerRequestError`, also if the server is not a node. */
-export async function askHealth(http: Pick<PeerHttp, 'send'>, timeoutMs = healthTimeoutMsMin): Promise<TimedHealth> {
+export async function askHealth(http: PeerHttp, timeoutMs = healthTimeoutMsMin): Promise<TimedHealth> {
   const { body, status, headers } = await http.send({
     path: '/health/ready',
     accept: 'application/json',

@@ -8,6 +8,7 @@ import type { RecordView, StoredValue } from './record-types.ts';
 import type { Rows } from './rows.ts';
 import type { NewsPort, SharedStore } from './share.ts';
 
+export { slotBytesFor } from './key-table.ts';
 export type { RecordView, StoredValue };
 
 /**

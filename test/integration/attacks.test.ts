@@ -79,8 +79,6 @@ describe('an attack [limits]', function () {
       expect(answer.responses[0]?.partitionResponses[0]?.errorCode).to.equal(0);
       await hasRead(first);
     });
-    // The second node starts only now, because V8 takes 36 MiB for a moment to optimize undici's parser when a node
-    // meets its first peer.
     const second = await start({ KAFKA_TOPIC: topic });
     await hasRead(second);
     for (const node of [first, second]) {

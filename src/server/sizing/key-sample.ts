@@ -1,7 +1,6 @@
 import { keyHash } from '../../store/key-hash.ts';
-import { slotBytesFor } from '../../store/key-table.ts';
 import { nodeRules } from '../../store/packing/pack-rules.ts';
-import type { CopyTest, Store } from '../../store/store.ts';
+import { type CopyTest, type Store, slotBytesFor } from '../../store/store.ts';
 import { bytesOf } from '../../table/memory/memory-budget.ts';
 
 export interface TableSize {

@@ -246,7 +246,7 @@ export class Lookups {
     }
   }
 
-  /** Reports an event to the races of these places. If it concerns only a part of a group, that part leaves the group. */
+  /** Reports an event to the races of these places. If they are only a part of a group, they leave the group. */
   #tell(round: Round, places: readonly number[], event: RaceEvent): void {
     if (places.length === round.keys.length) {
       this.#tellAll(round, event);

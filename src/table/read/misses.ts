@@ -37,7 +37,7 @@ export class Misses {
 
   /**
    * Fills `asked`, which stands for the keys of the run from the index `from` on. The run has just been looked up. Only
-   * its unknown keys that lack an entry are asked for. The run is free again as soon as this method has returned its promise.
+   * its unknown keys that lack an entry are asked for. The run is free again when this method returns.
    */
   async ask(run: KeyRun, from: number, asked: Asked, valueBytesMax: number): Promise<void> {
     const { lookups } = this.#options;
@@ -54,8 +54,8 @@ export class Misses {
       for (let i = 0; i < readings.length; i += 1) {
         const reading = room.admit(readings[i]!);
         asked[places[i]!] = reading;
-        if (!(reading instanceof BitacoraError) && reading.found && reading.source === 'peer')
-          values.push(reading.found);
+        if (reading instanceof BitacoraError || reading.source !== 'peer') continue;
+        if (reading.found !== undefined) values.push(reading.found);
       }
     }
     if (values.length > 0 && asked.length > 1) await this.#catchUpWith(values);

@@ -18,7 +18,7 @@ function processesOf(nodeId: number, program: string): number[] {
   });
 }
 
-/** Stops a process, and waits for that. Its other threads go on until the one that takes the signal gets a processor. */
+/** Stops a process, and waits for that. Its threads go on until one of them has taken the signal. */
 export async function freeze(id: number): Promise<void> {
   process.kill(id, 'SIGSTOP');
   await until(() =>

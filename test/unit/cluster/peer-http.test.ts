@@ -1,6 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createRequire } from 'node:module';
 import { connect, type Socket } from 'node:net';
 import { expect } from 'chai';
 import type { RawAnswer } from '../../../src/cluster/peer-answer.ts';
@@ -70,11 +69,7 @@ describe('requests to a peer', () => {
 
   it('use one connection for a hundred of them in turn', async () => {
     answerAll(answerText(200, {}, 'a'));
-    for (let i = 0; i < 100; i += 1) {
-      expect(await told(get())).to.equal('200 a');
-      // A connection rests for a turn of the event loop after each answer.
-      await settled();
-    }
+    for (let i = 0; i < 100; i += 1) expect(await told(get())).to.equal('200 a');
     expect([peer.requests.length, peer.connections]).to.deep.equal([100, 1]);
   });
 
@@ -434,28 +429,32 @@ describe('requests to a peer', () => {
     });
   });
 
-  it('fail as not sent while undici cannot be loaded, and work once it can', async () => {
-    // Another instance of the module, which has not loaded undici yet.
-    const fresh = await import(new URL('../../../src/cluster/peer-http.ts?fresh', import.meta.url).href);
-    const { cache, resolve } = createRequire(import.meta.url);
-    const path = resolve('undici/lib/dispatcher/pool.js');
-    const cached = cache[path];
-    cache[path] = {
-      loaded: true,
-      get exports(): unknown {
-        throw new Error('too many open files');
-      },
-    } as NodeJS.Module;
-    try {
-      http = new fresh.PeerHttp(urlOf(peer.id), 30_000, clock);
-      const failure = await get().catch((error: unknown) => error);
-      expect(failure).to.be.instanceOf(fresh.PeerRequestError);
-      expect(failure).to.include({ fault: 'failed', isSent: false, message: 'too many open files' });
-    } finally {
-      if (cached === undefined) delete cache[path];
-      else cache[path] = cached;
+  it('are not sent with a line break in their target or in a field', async () => {
+    for (const odd of [{ path: '/a\r\nb: c' }, { path: '/a b' }, { authorization: 'a\nb: c' }]) {
+      const failure = await http.send({ path: '/', accept: '*/*', timeoutMs, bodyBytesMax, ...odd }).catch((e) => e);
+      expect(failure).to.include({ fault: 'failed', isSent: false });
     }
+    expect(peer.connections).to.equal(0);
     await checkUsable();
+  });
+
+  for (const [what, text] of [
+    ['says that it closes', answerText(200, { Connection: 'close' }, 'a')],
+    ['is about to close', answerText(200, { 'Keep-Alive': 'timeout=1' }, 'a')],
+    ['sends a further response', answerText(200, {}, 'a') + answerText(200, {}, 'b')],
+  ] as const) {
+    it(`take a new connection if the peer ${what}`, async () => {
+      answerAll(text);
+      expect([await told(get()), await told(get()), peer.connections]).to.deep.equal(['200 a', '200 a', 2]);
+    });
+  }
+
+  it('do not take bytes that have come during a rest for their answer', async () => {
+    answerAll(answerText(200, {}, 'a'));
+    await get();
+    peer.requests[0]!.socket.write(answerText(200, {}, 'b'));
+    await until(areEnded);
+    expect(await told(get())).to.equal('200 a');
   });
 
   describe('when the connections are closed', () => {

@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { BitacoraError } from '../../../../src/runtime/errors.ts';
+import type { Asked, Reading } from '../../../../src/table/table.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { commandOf, RedisRig } from '../../../support/redis/redis-rig.ts';
 import { until } from '../../../support/until.ts';
@@ -62,28 +64,30 @@ describe('runs of commands on the Redis port', () => {
     });
   }
 
-  it('look up the keys of one read together, and ask for the unknown ones in one call', async () => {
+  it('look up the keys of one read together, ask for the unknown ones in one call, and prefer memory', async () => {
     const rig = await RedisRig.start();
     try {
       const client = await rig.client();
       await client.ask('SET', 'a', 1);
       const { table } = rig;
       const calls: string[] = [];
-      const readMany = table.readMany.bind(table);
       // The store alone calls a missing key unknown, as a table does while it has peers to ask.
-      table.find = (run) => {
-        calls.push(`find ${run.count}`);
-        table.store.find(run, () => 0);
+      table.find = (run) => table.store.find(run, () => 0);
+      const atPeer = (latin1?: string) => ({ source: 'peer', found: latin1 && { latin1 } }) as Reading;
+      const late = new BitacoraError('not_caught_up', 'No peer has answered.');
+      const atPeers: Record<string, Asked[0]> = { x: atPeer(), y: atPeer('2'), z: late, w: atPeer('old') };
+      table.askPeers = async (run, from, asked) => {
+        const keys = asked.map((_, i) => `${run.keyAt(from + i)}`);
+        calls.push(keys.join(''));
+        for (const [i, key] of keys.entries()) asked[i] = atPeers[key];
+        await (await rig.client()).ask('SET', 'w', 'new');
       };
-      table.readMany = (all, ...rest) => {
-        calls.push(`readMany ${all.join('')}`);
-        return readMany(all, ...rest);
-      };
-      const commands = ['GET a', 'GET x', 'MGET a y', 'GET z', 'PING'];
+      const commands = ['GET a', 'GET x', 'MGET a y x', 'MGET a z', 'GET w', 'PING'];
       client.socket.write(Buffer.concat(commands.map((command) => commandOf(...command.split(' ')))));
       await until(() => client.received.endsWith('PONG\r\n'));
-      expect(client.received.replaceAll('\r\n', ' ')).to.equal('$1 1 $-1 *2 $1 1 $-1 $-1 +PONG ');
-      expect(calls.slice(0, 2)).to.deep.equal(['find 5', 'readMany xayz']);
+      const replies = client.received.replaceAll('\r\n', ' ').replace(/ -[A-Z]+ .*answered\./, ' -late');
+      expect(replies).to.equal('$1 1 $-1 *3 $1 1 $1 2 $-1 -late $3 new +PONG ');
+      expect(calls).to.deep.equal(['xayxazw']);
     } finally {
       await rig.stop();
     }

@@ -1,0 +1,118 @@
+import { connect, isIP, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import { ResponseReader } from './response-reader.ts';
+
+/** The user of a connection, for one request. It gets either `onResponse` or `onError`, once. */
+export interface ConnectionUser {
+  /** The connection stops reading a body that has more bytes. */
+  readonly bodyBytesMax: number;
+  /** Returns the request at the moment when it can be sent, or undefined if it is no longer wanted. */
+  begin(): Buffer | undefined;
+  /** `response` is undefined if `begin` has returned no request. */
+  onResponse(response: ResponseReader | undefined): void;
+  onError(error: Error): void;
+}
+
+/** A connection is not used again after resting this long. A node's server keeps it longer. */
+const idleMsMax = 30_000;
+/** A connection's rest ends this long before the time that the server has announced. */
+const idleMarginMs = 2_000;
+const probesAfterMs = 60_000;
+
+/** An HTTP/1.1 connection, which carries one request at a time. See docs/adr/0084-the-client-for-peers.md. */
+export class PeerConnection {
+  readonly #socket: Socket;
+  #isConnected = false;
+  #user: ConnectionUser | undefined;
+  #reader: ResponseReader | undefined;
+  #usableUntilMs = 0;
+
+  constructor({ protocol, hostname, port }: URL, connectTimeoutMs: number, onClose: () => void) {
+    const isTls = protocol === 'https:';
+    const host = hostname.replace(/^\[(.*)\]$/, '$1');
+    const address = { host, port: Number(port || (isTls ? 443 : 80)) };
+    const socket = isTls ? connectTls({ ...address, ...(isIP(host) === 0 && { servername: host }) }) : connect(address);
+    this.#socket = socket.setNoDelay(true).setKeepAlive(true, probesAfterMs);
+    const timer = setTimeout(
+      () => this.destroy(new Error(`no connection within ${connectTimeoutMs} ms`)),
+      connectTimeoutMs,
+    );
+    socket.once(isTls ? 'secureConnect' : 'connect', () => {
+      clearTimeout(timer);
+      this.#isConnected = true;
+      this.#usableUntilMs = performance.now() + idleMsMax;
+      this.#begin();
+    });
+    socket.on('data', (bytes: Buffer) => this.#take(bytes));
+    socket.on('error', (error) => this.destroy(error));
+    socket.on('end', () => {
+      if (this.#reader?.endsWithConnection) this.#finish(false);
+      this.destroy();
+    });
+    socket.on('close', () => {
+      clearTimeout(timer);
+      this.destroy();
+      onClose();
+    });
+  }
+
+  /** Whether the connection, which has no user, can take a request. */
+  get isUsable(): boolean {
+    return !this.#socket.destroyed && performance.now() < this.#usableUntilMs;
+  }
+
+  use(user: ConnectionUser): void {
+    this.#user = user;
+    this.#socket.ref();
+    if (this.#isConnected) this.#begin();
+  }
+
+  destroy(error?: Error): void {
+    this.#socket.destroy();
+    this.#release()?.onError(error ?? new Error('the peer has closed the connection'));
+  }
+
+  #begin(): void {
+    const request = this.#user?.begin();
+    if (request === undefined) {
+      this.#release()?.onResponse(undefined);
+      return;
+    }
+    this.#reader = new ResponseReader();
+    this.#socket.write(request);
+  }
+
+  #take(bytes: Buffer): void {
+    const reader = this.#reader;
+    let isComplete: boolean;
+    try {
+      // Bytes that nobody has asked for could be taken for the next response.
+      if (reader === undefined) throw new Error('the peer has sent bytes without a request');
+      isComplete = reader.take(bytes);
+    } catch (error) {
+      this.destroy(error as Error);
+      return;
+    }
+    // If the response has come before the request was sent in full, the server may not read the rest.
+    if (isComplete) this.#finish(reader.mayBeReused && this.#socket.writableLength === 0);
+    else if (reader.bodyBytes > this.#user!.bodyBytesMax) this.#finish(false);
+  }
+
+  #finish(lasts: boolean): void {
+    const reader = this.#reader!;
+    const isTooLarge = reader.bodyBytes > this.#user!.bodyBytesMax;
+    const [, seconds] = /\btimeout=(\d+)/.exec(`${reader.headers['keep-alive']}`) ?? [];
+    const idleMs = seconds === undefined ? idleMsMax : Math.min(idleMsMax, 1_000 * Number(seconds) - idleMarginMs);
+    this.#usableUntilMs = performance.now() + idleMs;
+    if (!lasts || isTooLarge) this.#socket.destroy();
+    this.#release()!.onResponse(reader);
+  }
+
+  #release(): ConnectionUser | undefined {
+    const user = this.#user;
+    this.#user = undefined;
+    this.#reader = undefined;
+    if (!this.#socket.destroyed) this.#socket.unref();
+    return user;
+  }
+}
