@@ -11,11 +11,10 @@ export function longWayCount(metrics: string): number {
   return totalOf(metrics, name);
 }
 
-/** Returns the share of requests for keys, batches and queries that took the short way. Running ones lower it. */
+const plainLabels = '\\{route="/rpc(?:(?:/batch|/query|/cluster/look-ups)?",|/cluster",method="GET")';
+
+/** Returns the share of the requests that may take the short way, and have. Running ones lower it. */
 export function shortWayShare(metrics: string): number {
   const name = 'bitacora_http_requests_total';
-  return (
-    (totalOf(metrics, name) - longWayCount(metrics)) /
-    totalOf(metrics, `${name}(?=\\{route="/rpc(?:/batch|/query|/cluster|/cluster/look-ups)?",)`)
-  );
+  return (totalOf(metrics, name) - longWayCount(metrics)) / totalOf(metrics, `${name}(?=${plainLabels})`);
 }

@@ -194,14 +194,14 @@ export class Judge {
   /** Returns whether DuckDB hands any row of the statement to PostgreSQL. */
   async fallsBack(statement: Statement): Promise<boolean> {
     const { postgres } = this;
-    const { rows } = postgres;
+    const { evaluating } = postgres;
     let isCalled = false;
-    postgres.rows = (call) => {
+    postgres.evaluating = (call, isUrgent) => {
       isCalled ||= call.text.includes('json_to_recordset($1)');
-      return rows.call(postgres, call);
+      return evaluating.call(postgres, call, isUrgent);
     };
     await this.actual(statement).finally(() => {
-      postgres.rows = rows;
+      postgres.evaluating = evaluating;
     });
     return isCalled;
   }
