@@ -17,6 +17,7 @@ const program = {
     'broker/worker.ts',
     'doors/threads/reader-thread.ts',
     'table/log/blocks/thread.ts',
+    'store/packing/ahead-thread.ts',
     'sql/child.ts',
     'sql/launcher.ts',
     'sql/catalogue/pglite-thread.ts',

@@ -64,6 +64,8 @@ export class Access implements Service {
   readonly name = 'access control';
   readonly #options: AccessOptions;
   readonly logins: Logins;
+  /** The access file, if the clients come from one. */
+  readonly file: Pick<AccessList, 'entries'> | undefined;
   readonly #limits: UserLimits;
 
   /** Throws a `FatalError` if the file cannot be used. */
@@ -79,6 +81,7 @@ export class Access implements Service {
             jwtLines: [],
             troubles: [],
           };
+    this.file = list instanceof AccessList ? list : undefined;
     this.#limits = new UserLimits(options, options.tables.memory);
     this.logins = new Logins({ ...options, list, memory: options.tables.memory });
   }

@@ -33,7 +33,8 @@ export interface TableSettings {
   readonly keepPast: number | undefined;
   readonly partitioner: 'auto' | 'murmur2' | 'crc32' | 'fnv1a' | 'murmur2-tag';
   readonly orderedIndex: 'on' | 'off';
-  readonly pack: boolean;
+  /** If this is undefined, the table packs its values unless `blindWriterOf` finds a client. */
+  readonly pack: boolean | undefined;
   readonly types: TypeList;
   /** The fields of `types` that were not declared for this table in particular. */
   readonly optionalFields?: readonly string[];

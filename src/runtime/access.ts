@@ -287,7 +287,8 @@ export class AccessList implements Service {
   readonly name = 'access control';
   readonly #options: AccessListOptions;
   readonly #file: WatchedFiles;
-  #entries: ReadonlyMap<string, Entry> = new Map();
+  /** All lines by `Entry.key`. Each change of the file replaces the map. */
+  entries: ReadonlyMap<string, Entry> = new Map();
   /** The lines for JWTs. Each change of the file replaces the array, so callers can compare it by identity. */
   jwtLines: readonly JwtLine[] = [];
   troubles: readonly Trouble[] = [];
@@ -319,13 +320,13 @@ export class AccessList implements Service {
    * request, even on an open connection.
    */
   find(key: string, name?: string): Entry | undefined {
-    const entry = this.#entries.get(key);
+    const entry = this.entries.get(key);
     return name === undefined || name === entry?.name ? entry : undefined;
   }
 
   #parse(): void {
-    this.#entries = parseAccessFile(this.#file.texts[0]!);
-    this.jwtLines = [...this.#entries.values()].filter((entry): entry is JwtLine => 'condition' in entry);
+    this.entries = parseAccessFile(this.#file.texts[0]!);
+    this.jwtLines = [...this.entries.values()].filter((entry): entry is JwtLine => 'condition' in entry);
   }
 
   #reload(onChange: (() => void) | undefined): void {
@@ -334,7 +335,7 @@ export class AccessList implements Service {
       this.troubles = [];
       onChange?.();
       const { length } = this.jwtLines;
-      const counts = `${this.#entries.size - length} token(s)${length === 0 ? '' : ` and ${length} jwt line(s)`}`;
+      const counts = `${this.entries.size - length} token(s)${length === 0 ? '' : ` and ${length} jwt line(s)`}`;
       this.#options.logger.info({ audit: true }, `loaded ACCESS_FILE again: ${counts}`);
     } catch (error) {
       this.#keep(error as Error);

@@ -114,7 +114,7 @@ export const troubleTable = {
     severity: 'warning',
     title: 'The new values of a table shrink less when they are packed, so the table may outgrow MEMORY_MAX',
     advice:
-      'Raise MEMORY_MAX and restart the node, or find out why the values have changed. Encrypted and compressed values do not shrink.',
+      'Raise MEMORY_MAX and restart the node, or find out why the values have changed. Encrypted and compressed values do not shrink. The log says if a right in ACCESS_FILE keeps the table from packing.',
   },
   index_lost: {
     severity: 'error',

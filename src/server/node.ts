@@ -45,7 +45,7 @@ import { membershipOf } from './membership.ts';
 import { MemoryPlan, memoryLimitsOf } from './memory-plan.ts';
 import { expectedSql, prepareSqlPort, sqlServiceOf } from './sql-service.ts';
 import { logLimitsOf } from './table-log.ts';
-import { tableOpener } from './table-opener.ts';
+import { type OpenerParts, tableOpener } from './table-opener.ts';
 
 /** After a fatal error, the node has this long to leave Kafka and its peers cleanly. */
 const failWithinMs = 5_000;
@@ -136,7 +136,8 @@ export function createNode(
   const registry = schemaRegistry(config, clock, logger);
   memory.register(metrics);
   if (isProgram) memory.working.account.onLoad = fitHeapTo;
-  const open = tableOpener({ config, kafka, broker, registry, cluster, memory, clock, logger, metrics });
+  const rights: OpenerParts['rights'] = { entries: () => access?.file?.entries, tables: () => keeper.list };
+  const open = tableOpener({ config, kafka, broker, registry, cluster, memory, rights, clock, logger, metrics });
   const keeper = new TableKeeper({
     list: config.tables,
     source: config.tableSource,

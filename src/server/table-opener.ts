@@ -6,6 +6,7 @@ import { recordsFormat } from '../formats/records/record-format.ts';
 import type { SchemaRegistry } from '../formats/registry.ts';
 import type { KafkaClient } from '../kafka/client.ts';
 import type { Opener } from '../node/opener.ts';
+import { type PackGuardOptions, packGuardOf } from '../node/pack-guard.ts';
 import type { TableSettings } from '../node/table-settings.ts';
 import { defaultTopic } from '../node/table-settings.ts';
 import { type Clock, pause, unlessAborted } from '../runtime/clock.ts';
@@ -33,6 +34,8 @@ export interface OpenerParts {
   /** The cluster, or undefined if the tables ask no other node. */
   readonly cluster: Cluster | undefined;
   readonly memory: MemoryBudget;
+  /** Tells who may write to the tables. It is undefined if nobody can. */
+  readonly rights: Pick<PackGuardOptions, 'entries' | 'tables'> | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -43,7 +46,7 @@ const topicLookEveryMs = 300;
 
 /** Returns the function that creates a node's tables. A table does nothing until its `run` is called. */
 export function tableOpener(parts: OpenerParts): Opener {
-  const { config, kafka, registry, cluster, memory, clock } = parts;
+  const { config, kafka, registry, cluster, memory, rights, clock } = parts;
   const { nodename, apiPort, schemaFiles, snapshotIntervalMs: intervalMs } = config;
   const mayBeSeveral = config.tables.length > 1 || config.tableSource !== undefined;
   return ({ settings, ...request }) => {
@@ -82,7 +85,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       sizeMax: settings.sizeMax,
       partitioner: settings.partitioner,
       ordered: settings.orderedIndex === 'on',
-      packs: settings.pack,
+      packs: settings.pack ?? (rights && packGuardOf(name, { ...rights, logger })),
       indexes: settings.indexes,
       columns: settings.columns,
       strictColumns: settings.strictColumns,

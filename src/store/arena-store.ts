@@ -19,6 +19,7 @@ import type { ModelList } from './packing/model.ts';
 import { type PackRules, usualRules } from './packing/pack-rules.ts';
 import { Packer } from './packing/packer.ts';
 import { copyEntry } from './packing/repack.ts';
+import type { ComingValues } from './record-types.ts';
 import { Rows } from './rows.ts';
 import type { NewsPort, Share, SharedStore } from './share.ts';
 import type {
@@ -58,8 +59,11 @@ export interface ArenaStoreOptions {
   readonly share?: Share | undefined;
   readonly sizes?: ArenaSizes | undefined;
   readonly room?: Room | undefined;
-  /** Whether a large store packs its values. The default is true. */
-  readonly packs?: boolean | undefined;
+  /**
+   * Whether a large store packs its values. The default is true. While a function returns false, no value that is
+   * written gets packed or learned from, but packed ones stay so, because the store might not fit otherwise.
+   */
+  readonly packs?: boolean | (() => boolean) | undefined;
   readonly packRules?: PackRules | undefined;
 }
 
@@ -275,6 +279,10 @@ export class ArenaStore implements Store {
 
   touch(hashes: Int32Array, count: number): void {
     prefetch(this.#table, this.#entries.arena, hashes, count);
+  }
+
+  foresee(values: ComingValues | undefined): void {
+    this.#packer.foresee(values);
   }
 
   put(record: RecordView): boolean {

@@ -34,9 +34,10 @@ export function isKnownLayout(version: number): boolean {
   return version === entryLayouts.plain || version === entryLayouts.packed;
 }
 
-/** A value that lies packed at `models.packedAt`. */
+/** A value that lies packed in `source`, from `start` on. */
 export interface PackedValue {
-  readonly models: Models;
+  source: DataView;
+  start: number;
   model: number;
   size: number;
 }
@@ -152,7 +153,7 @@ export function writeEntry(
   }
   copyBytes(chunk, at, source, record.keyStart, keyLength);
   if (packed === undefined) copyBytes(chunk, at + keyLength, source, record.valueStart, valueLength);
-  else copyBytes(chunk, at + keyLength, packed.models.memory.view, packed.models.packedAt, valueLength);
+  else copyBytes(chunk, at + keyLength, packed.source, packed.start, valueLength);
 }
 
 /** Marks the entry as dead, so that the compactor and `EntryWalk` skip it. */

@@ -44,3 +44,11 @@ export interface RecordView {
   /** The hash of the key, if the caller already has it from `hashOf`. */
   hash?: number | undefined;
 }
+
+/** The places of the values of some records in one buffer, in ascending order. A tombstone has a negative length. */
+export interface ComingValues {
+  readonly buffer: Buffer;
+  readonly count: number;
+  readonly valueStarts: ArrayLike<number>;
+  readonly valueLengths: ArrayLike<number>;
+}

@@ -4,7 +4,7 @@ import type { ClosedEntry } from './entry-layout.ts';
 import type { ExpiryTimes } from './expiry-times.ts';
 import type { KeyRun } from './key-run.ts';
 import type { Listeners } from './listeners.ts';
-import type { RecordView, StoredValue } from './record-types.ts';
+import type { ComingValues, RecordView, StoredValue } from './record-types.ts';
 import type { Rows } from './rows.ts';
 import type { NewsPort, SharedStore } from './share.ts';
 
@@ -85,6 +85,12 @@ export interface Store {
    * `delete`. The cache misses overlap, which saves a fifth of the time of a replay.
    */
   touch(hashes: Int32Array, count: number): void;
+
+  /**
+   * Tells of the values that the next calls of `put` will bring, so that another thread can pack them. Call it with
+   * undefined before their buffer changes.
+   */
+  foresee(values: ComingValues | undefined): void;
 
   /** Stores a record's value, copying the key and the value out of its buffer. Returns whether anything changed. */
   put(record: RecordView): boolean;

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { ArenaStore, sizesFor } from '../store/arena-store.ts';
+import { ArenaStore, type ArenaStoreOptions, sizesFor } from '../store/arena-store.ts';
 import { type HashSeed, keyHash } from '../store/key-hash.ts';
 import type { SnapshotPaths } from '../store/snapshot/kept-snapshots.ts';
 import { SnapshotFile } from '../store/snapshot/snapshot-file.ts';
@@ -33,8 +33,7 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
   readonly partitioner: PartitionerChoice;
   /** Whether the table keeps its keys in order. Scans need that, and it takes memory. */
   readonly ordered: boolean;
-  /** Whether a large table packs its values. The default is true. */
-  readonly packs?: boolean | undefined;
+  readonly packs?: ArenaStoreOptions['packs'];
   /** Where and how often to write snapshots. Without them, every start reads the whole topic. */
   readonly snapshots?: (SnapshotPaths & { readonly intervalMs: number }) | undefined;
   readonly missLookup?: MissLookupPolicy;

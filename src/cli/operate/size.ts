@@ -1,9 +1,12 @@
+import { existsSync } from 'node:fs';
 import { SchemaRegistry } from '../../formats/registry.ts';
 import { KafkaClient } from '../../kafka/client.ts';
 import { asLogError } from '../../kafka/connection/client-error.ts';
 import { progressText } from '../../kafka/follow/catch-up.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
+import { blindWriterOf, whyUnpacked } from '../../node/pack-guard.ts';
 import type { TableSettings } from '../../node/table-settings.ts';
+import { AccessList } from '../../runtime/access.ts';
 import { systemClock } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { createLogger } from '../../runtime/logger.ts';
@@ -65,6 +68,7 @@ export async function size(input: Input, { environment, output, note, terminal }
     if (settings.rows === 'records') {
       throw new FatalError('a table of records needs no sizing, because it keeps what fits: set its memoryMax');
     }
+    settings = { ...settings, pack: settings.pack ?? packsByRights(settings, values.accessFile, note) };
     const table = await keepingAlive(
       measureTable({
         ...source,
@@ -84,6 +88,20 @@ export async function size(input: Input, { environment, output, note, terminal }
     registry?.stop();
     await kafka.stop();
   }
+}
+
+/** Returns whether a node with this access file would pack the table's values. */
+function packsByRights(table: TableSettings, path: string | undefined, note: CliContext['note']): boolean {
+  if (path === undefined) return true;
+  if (!existsSync(path)) {
+    throw new FatalError(
+      `ACCESS_FILE ${JSON.stringify(path)} decides whether the table is packed, but it is not there: set --pack true or --pack false`,
+    );
+  }
+  const { entries } = new AccessList({ path, clock: systemClock, logger: createLogger('silent', { terminal: false }) });
+  const writer = blindWriterOf(entries.values(), table);
+  if (writer !== undefined) note(`bitacora: ${whyUnpacked(writer, table.name)}`);
+  return writer === undefined;
 }
 
 /** Returns the settings of the topic's table in CONFIG_FILE. Throws if a flag would lose to one of them. */
@@ -108,7 +126,7 @@ function reportOf(settings: TableSettings, table: Measured, plan: NodePlan): str
   const shards = `${nodes}, with SHARD=0/${nodes} to ${nodes - 1}/${nodes} and REPLICAS=${plan.replicas}`;
   const lines: (readonly [string, string])[] = [
     ['read', `all ${withCommas(table.recordsRead)} records with keys, and measured ${measured}`],
-    ['settings', `${formats} KEEP=${settings.keep} BITACORA_PACK=${settings.pack}`],
+    ['settings', `${formats} KEEP=${settings.keep}, with ${settings.pack ? 'packed' : 'unpacked'} values`],
     ['rows', `${count(table.rows)}, and ${count(table.tombstones)} deleted keys`],
     ['table', `${sizeText(table.bytes)}, probably between ${sizeText(table.bytesMin)} and ${sizeText(table.bytesMax)}`],
     ...table.indexes.map(

@@ -320,7 +320,7 @@ export const options = {
   pack: {
     env: 'BITACORA_PACK',
     type: boolean,
-    default: 'true',
+    defaultNote: 'true, unless a client may write to the table without reading all of it',
     help: 'Pack the values of tables above 16 MiB, which saves memory and costs some speed. It changes no result. See docs/PRODUCTION.md.',
   },
   indexes: {

@@ -63,7 +63,7 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const registry = options.registry && new SchemaRegistry(options.registry, { clock, logger });
   memory.register(metrics);
   const parts = { config, kafka, registry, memory, clock, logger, metrics };
-  const opener = openerOf({ ...parts, broker: undefined, cluster: undefined });
+  const opener = openerOf({ ...parts, broker: undefined, cluster: undefined, rights: undefined });
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
   const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   open.tables.unopened = unopenedTopics({ ...parts, topics, open, wishesFor, isComplete: options.isComplete });

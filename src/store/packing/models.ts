@@ -112,6 +112,12 @@ export class Models {
     return this.#kernel!.pack(this.#slots[number]!, length);
   }
 
+  /** Works like `pack`, for a value that lies in `memory`. */
+  packWithin(number: number, start: number, length: number): number {
+    this.memory.bytes.copyWithin(this.#plainAt, start, start + length);
+    return this.#kernel!.pack(this.#slots[number]!, length);
+  }
+
   /** Unpacks the `size` bytes at `start` to the place `to` of `memory`. */
   unpack(number: number, from: Chunk, start: number, size: number, to: number, length: number): void {
     const model = this.all[number];

@@ -2,7 +2,8 @@ import { memoryOf } from '../../runtime/copy-bytes.ts';
 import type { Entries } from '../entries.ts';
 import type { PackedValue } from '../entry-layout.ts';
 import type { KeyTable } from '../key-table.ts';
-import type { RecordView } from '../record-types.ts';
+import type { ComingValues, RecordView } from '../record-types.ts';
+import { ahead } from './ahead.ts';
 import { learn, looksRandom } from './learning.ts';
 import { type Model, type ModelList, modelNumberMax, packableBytesMax } from './model.ts';
 import { labelBytesMax, type Models } from './models.ts';
@@ -43,6 +44,7 @@ const restWindowsMax = 256;
 /** An idle store trains on this many bytes in one step, which usually takes less than a millisecond. */
 const stepWork = 16 * 1024;
 const randomTestBytes = 64 * 1024;
+const always = (): boolean => true;
 
 /** The stores of a thread train one after the other, because a training takes about 15 MB. Each helps the first. */
 const trainings = new Map<Packer, Generator<number, void>>();
@@ -77,6 +79,8 @@ export class Packer {
   readonly #models: Models;
   readonly #rules: PackRules;
   readonly #isOn: boolean;
+  /** Whether values that are not packed yet may be packed, and learned from. */
+  readonly #takesMore: () => boolean;
   readonly #packed: PackedValue;
   /** The numbers of the models that entries may have. */
   #numbers: number[] = [];
@@ -97,12 +101,13 @@ export class Packer {
   #writes = 0;
   #nowMs = 0;
 
-  constructor(store: PackedStore, rules: PackRules, isOn: boolean) {
+  constructor(store: PackedStore, rules: PackRules, packs: boolean | (() => boolean)) {
     this.#store = store;
     this.#models = store.entries.models;
     this.#rules = rules;
-    this.#isOn = isOn;
-    this.#packed = { model: 0, models: this.#models, size: 0 };
+    this.#isOn = packs !== false;
+    this.#takesMore = typeof packs === 'function' && rules.stressWrites === undefined ? packs : always;
+    this.#packed = { model: 0, source: this.#models.memory.view, start: 0, size: 0 };
   }
 
   get models(): ModelList {
@@ -117,7 +122,7 @@ export class Packer {
 
   /** By how many bytes the table would grow if all its values shrank as little as the latest, despite a training. */
   get threatenedBytes(): number {
-    if (this.current === 0) return this.savedBytes;
+    if (this.current === 0 || !this.#takesMore()) return this.savedBytes;
     if (this.#rest.windows === 0 || !this.#hasDrifted) return 0;
     return (this.#recentShare - this.#tableShare) * this.#store.valueBytes();
   }
@@ -148,13 +153,27 @@ export class Packer {
     const length = record.valueEnd - record.valueStart;
     if (current === 0 || length > packableBytesMax || length === 0) return undefined;
     if (record.keyEnd - record.keyStart + (record.contentType?.length ?? 0) > labelBytesMax) return undefined;
+    if (!wasPacked && !this.#takesMore()) return undefined;
     if (!wasPacked && this.#failures++ >= failuresMax && this.#failures % triedOneIn !== 0) return undefined;
-    const size = this.#models.pack(current, source, record.valueStart, length);
-    if (size + packedHeadBytes > length * shrunkShareMax && this.#rules.stressWrites === undefined) return undefined;
+    const models = this.#models;
+    const packed = this.#packed;
+    if (!ahead.find(record, models.all[current]!, packed)) {
+      packed.size = models.pack(current, source, record.valueStart, length);
+      packed.source = models.memory.view;
+      packed.start = models.packedAt;
+    }
+    const hasShrunk = packed.size + packedHeadBytes <= length * shrunkShareMax;
+    if (!hasShrunk && this.#rules.stressWrites === undefined) return undefined;
     this.#failures = 0;
-    this.#packed.model = current;
-    this.#packed.size = size;
-    return this.#packed;
+    packed.model = current;
+    return packed;
+  }
+
+  /** Has another thread pack these values, which are about to be written. With undefined, they have been written. */
+  foresee(values: ComingValues | undefined): void {
+    ahead.end();
+    if (values === undefined || this.current === 0 || this.#failures >= failuresMax || !this.#takesMore()) return;
+    ahead.begin(values, this.#models.all[this.current]!);
   }
 
   /** Notes that a value was written, and does the work that is due. It may move entries. */
@@ -218,7 +237,7 @@ export class Packer {
 
   get #wantsFirstModel(): boolean {
     const isLarge = this.#store.valueBytes() >= Math.max(1, this.#rules.fromBytes);
-    return this.#isOn && !this.hasModels && this.#rest.left <= 0 && isLarge;
+    return this.#isOn && !this.hasModels && this.#rest.left <= 0 && isLarge && this.#takesMore();
   }
 
   #endWindow(): void {
@@ -229,7 +248,7 @@ export class Packer {
     if (this.#hasDrifted) this.#lostBytes += storedBytes - plainBytes * this.#tableShare;
     if (this.#isBusy || this.#rest.left > 0) return;
     if (this.#wantsFirstModel) this.#begin(true);
-    else if (this.#hasDrifted) this.#begin(false);
+    else if (this.#hasDrifted && this.#takesMore()) this.#begin(false);
   }
 
   #stress(writes: number): void {
@@ -252,11 +271,11 @@ export class Packer {
     const { entries, table } = this.#store;
     // The model's age counts from before its sample, so that no text stays for longer after its row was deleted.
     const trainedAtMs = this.#nowMs;
-    const isRandom = !this.hasModels && looksRandom(yield* sampleOf(entries, table(), [], randomTestBytes));
+    const isRandom = !this.hasModels && looksRandom(yield* sampleOf(entries, table(), [], randomTestBytes, always));
     const newestFirst = (_: number, i: number): number =>
       this.#recent![(this.#recentCount - 1 - i) & (recentKeys - 1)]!;
     const recent = replacesAll ? [] : this.#recent!.map(newestFirst);
-    const rows = isRandom ? [] : yield* sampleOf(entries, table(), recent, sampleBytes);
+    const rows = isRandom ? [] : yield* sampleOf(entries, table(), recent, sampleBytes, this.#takesMore);
     // Recent rows and others often alternate, so rows are judged in pairs.
     const isJudged = (index: number): boolean => (index >> 1) % judgedOneIn === 0;
     const stencils: Buffer[] = [];

@@ -24,6 +24,7 @@ export function* sampleOf(
   table: KeyTable,
   recent: Iterable<number>,
   bytesMax: number,
+  takesPlain: () => boolean,
 ): Generator<number, Buffer[]> {
   const sources = [
     { hashes: recent[Symbol.iterator](), takenBytes: 0, share: 1 },
@@ -42,6 +43,7 @@ export function* sampleOf(
     }
     const [reference] = seen.has(next.value) ? [] : table.withHash(next.value);
     const entry = reference === undefined ? undefined : entries.read(reference);
+    if (entry?.model === 0 && !takesPlain()) continue;
     if (entry === undefined || entry.isBeaten || entry.valueBytes > packableBytesMax) continue;
     const length = Math.min(entry.valueBytes, pieceBytesMax);
     if (Math.random() * length >= source.share * entry.valueBytes) continue;

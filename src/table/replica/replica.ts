@@ -494,6 +494,9 @@ export class Replica extends TopicCopy implements Service {
     // Readers in other threads see all records of a batch or none, because the batch may be atomic.
     share?.begin();
     try {
+      // A table that keeps rows stores other bytes than those of its records.
+      const storesValues = isKept && format?.keep === undefined && context.isSampled === undefined;
+      if (storesValues && !lineage.hasCaughtUp) store.foresee(records);
       this.#upkeep.apply(context, records, clock.nowMs());
       if (this.#tombstones.isMisledBy(records)) {
         lineage.lose(misled);
@@ -503,6 +506,7 @@ export class Replica extends TopicCopy implements Service {
     } catch (error) {
       this.#fail(error);
     } finally {
+      store.foresee(undefined);
       share?.end();
     }
     if (lineage.hasCaughtUp) this.#logLosses(lineage);

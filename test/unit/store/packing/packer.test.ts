@@ -188,6 +188,37 @@ describe('a store that packs values', () => {
     expect(twins.share).to.be.below(0.5);
   });
 
+  it('packs nothing while it is told not to, and begins without a write once it may', () => {
+    let packs = false;
+    const twins = new Twins({ packs: () => packs });
+    twins.write(0, 8_000);
+    settle(twins.packed);
+    expect(twins.packed.memory).to.deep.equal(twins.plain.memory);
+    packs = true;
+    settle(twins.packed);
+    expect(twins.share).to.be.below(0.6);
+  });
+
+  it('neither packs nor learns what is written once it is told not to, and still replaces its model', () => {
+    let packs = true;
+    const twins = new Twins({ packs: () => packs });
+    const savedBytes = (): number => twins.packed.threatenedBytes;
+    twins.write(0, 8_000);
+    settle(twins.packed);
+    packs = false;
+    const before = savedBytes();
+    expect(before).to.be.above(500_000);
+    twins.write(8_000, 12_000);
+    twins.write(12_000, 20_000, (i) => order(i, 'a guess of the writer'));
+    settle(twins.packed);
+    expect(savedBytes()).to.equal(before);
+    settle(twins.packed, modelLastsMs);
+    expect(twins.packed.packing.models.filter(Boolean).map((model) => model!.trainedAtMs)).to.eql([modelLastsMs]);
+    expect(textsOf(twins.packed)).to.include('Mancha').and.not.include('guess');
+    expect(savedBytes()).to.be.closeTo(before, before / 10);
+    twins.expectSame();
+  });
+
   it('drops its models when it is cleared, also in the middle of a training', () => {
     for (const rows of [2_900, 8_000]) {
       const twins = new Twins();
