@@ -1,5 +1,7 @@
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { systemClock } from '../runtime/clock.ts';
+import { afterTimeout } from './after-timeout.ts';
 import { ResponseReader } from './response-reader.ts';
 
 /** The user of a connection, for one request. It gets either `onResponse` or `onError`, once. */
@@ -13,7 +15,15 @@ export interface ConnectionUser {
   onError(error: Error): void;
 }
 
-/** A connection is not used again after resting this long. A node's server keeps it longer. */
+/** The connections to one peer share this. */
+export interface Destination {
+  readonly url: URL;
+  readonly connectTimeoutMs: number;
+  /** The latest TLS session, with which the next connection saves a full handshake. */
+  session?: Buffer | undefined;
+}
+
+/** A connection is closed after resting this long. A node's server keeps it longer. */
 const idleMsMax = 30_000;
 /** A connection's rest ends this long before the time that the server has announced. */
 const idleMarginMs = 2_000;
@@ -25,32 +35,43 @@ export class PeerConnection {
   #isConnected = false;
   #user: ConnectionUser | undefined;
   #reader: ResponseReader | undefined;
-  #usableUntilMs = 0;
+  #restsSinceMs = 0;
+  #restMsMax = 0;
 
-  constructor({ protocol, hostname, port }: URL, connectTimeoutMs: number, onClose: () => void) {
+  constructor(destination: Destination, onClose: () => void) {
+    const { url, connectTimeoutMs, session } = destination;
+    const { protocol, hostname, port } = url;
     const isTls = protocol === 'https:';
     const host = hostname.replace(/^\[(.*)\]$/, '$1');
     const address = { host, port: Number(port || (isTls ? 443 : 80)) };
-    const socket = isTls ? connectTls({ ...address, ...(isIP(host) === 0 && { servername: host }) }) : connect(address);
+    const tls = { ALPNProtocols: ['http/1.1'], session, ...(isIP(host) === 0 && { servername: host }) };
+    const socket = isTls ? connectTls({ ...address, ...tls }) : connect(address);
     this.#socket = socket.setNoDelay(true).setKeepAlive(true, probesAfterMs);
-    const timer = setTimeout(
-      () => this.destroy(new Error(`no connection within ${connectTimeoutMs} ms`)),
-      connectTimeoutMs,
+    const cancel = afterTimeout(systemClock, connectTimeoutMs, () =>
+      this.destroy(new Error(`no connection within ${connectTimeoutMs} ms`)),
     );
     socket.once(isTls ? 'secureConnect' : 'connect', () => {
-      clearTimeout(timer);
+      cancel();
       this.#isConnected = true;
-      this.#usableUntilMs = performance.now() + idleMsMax;
+      this.#rest(idleMsMax);
       this.#begin();
     });
     socket.on('data', (bytes: Buffer) => this.#take(bytes));
-    socket.on('error', (error) => this.destroy(error));
+    socket.on('session', (latest: Buffer) => {
+      // Node.js does not check the peer's name on a resumed session, so only a checked one may be kept.
+      if (this.#isConnected) destination.session = latest;
+    });
+    socket.setTimeout(idleMsMax).on('timeout', () => this.#user ?? this.destroy());
+    socket.on('error', (error) => {
+      destination.session = undefined;
+      this.destroy(error);
+    });
     socket.on('end', () => {
       if (this.#reader?.endsWithConnection) this.#finish(false);
       this.destroy();
     });
     socket.on('close', () => {
-      clearTimeout(timer);
+      cancel();
       this.destroy();
       onClose();
     });
@@ -58,7 +79,12 @@ export class PeerConnection {
 
   /** Whether the connection, which has no user, can take a request. */
   get isUsable(): boolean {
-    return !this.#socket.destroyed && performance.now() < this.#usableUntilMs;
+    return !this.#socket.destroyed && this.restMs < this.#restMsMax;
+  }
+
+  /** The time since the last response. */
+  get restMs(): number {
+    return performance.now() - this.#restsSinceMs;
   }
 
   use(user: ConnectionUser): void {
@@ -103,9 +129,14 @@ export class PeerConnection {
     const isTooLarge = reader.bodyBytes > this.#user!.bodyBytesMax;
     const [, seconds] = /\btimeout=(\d+)/.exec(`${reader.headers['keep-alive']}`) ?? [];
     const idleMs = seconds === undefined ? idleMsMax : Math.min(idleMsMax, 1_000 * Number(seconds) - idleMarginMs);
-    this.#usableUntilMs = performance.now() + idleMs;
+    this.#rest(idleMs);
     if (!lasts || isTooLarge) this.#socket.destroy();
     this.#release()!.onResponse(reader);
+  }
+
+  #rest(msMax: number): void {
+    this.#restsSinceMs = performance.now();
+    this.#restMsMax = msMax;
   }
 
   #release(): ConnectionUser | undefined {

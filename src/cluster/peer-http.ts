@@ -1,8 +1,9 @@
 import type { Clock } from '../runtime/clock.ts';
 import { peerConnectionsMax } from '../runtime/descriptors.ts';
 import { isTracing, traced } from '../runtime/tracing.ts';
+import { afterTimeout } from './after-timeout.ts';
 import type { RawAnswer } from './peer-answer.ts';
-import { type ConnectionUser, PeerConnection } from './peer-connection.ts';
+import { type ConnectionUser, type Destination, PeerConnection } from './peer-connection.ts';
 import type { ResponseReader } from './response-reader.ts';
 
 /** How a request to a peer went wrong. */
@@ -61,6 +62,7 @@ export interface PeerRequest {
 }
 
 const waitingMax = 2_048;
+const uncheckedRestMsMax = 10;
 
 /** Returns the URL at which a node serves HTTP. `id` is its `host:port`. */
 export function urlOf(id: string, tls = false): string {
@@ -74,7 +76,7 @@ export function urlOf(id: string, tls = false): string {
 export class PeerHttp {
   /** The limit on concurrent requests. Further requests wait in a queue. */
   readonly #connections = peerConnectionsMax();
-  #url: URL | undefined;
+  #destination: Destination | undefined;
   readonly #connectTimeoutMs: number;
   readonly #clock: Clock;
   readonly #open = new Set<PeerConnection>();
@@ -149,9 +151,12 @@ export class PeerHttp {
       const exchange = this.#waiting.shift();
       if (exchange === undefined) return;
       this.#current += 1;
-      // A write waits for the end of the turn, which shows if the peer has just closed an idle connection.
-      if (exchange.request.isWrite) setImmediate(() => this.#start(exchange));
-      else this.#start(exchange);
+      const restMs = this.#idle.at(-1)?.restMs;
+      // Node.js reads its sockets between two immediates, which shows if the peer has closed an idle connection or has
+      // sent something on it. Only a read that closely follows the last response does without that.
+      if (exchange.request.isWrite || (restMs ?? 0) > uncheckedRestMsMax) {
+        setImmediate(() => setImmediate(() => this.#start(exchange)));
+      } else this.#start(exchange);
     }
   }
 
@@ -161,21 +166,21 @@ export class PeerHttp {
       const { request, waitsUntilMs } = exchange;
       const leftMs = waitsUntilMs && Math.max(1, Math.ceil(waitsUntilMs - this.#clock.monotonicMs()));
       const rewritten = leftMs === undefined ? undefined : request.afterWait?.(leftMs);
-      this.#url ??= new URL(this.#address);
-      const bytes = encodeRequest(this.#url.host, request, rewritten ?? request);
-      exchange.use(this.#connection(this.#url), bytes);
+      this.#destination ??= { url: new URL(this.#address), connectTimeoutMs: this.#connectTimeoutMs };
+      const bytes = encodeRequest(this.#destination.url.host, request, rewritten ?? request);
+      exchange.use(this.#connection(this.#destination), bytes);
     } catch (error) {
       // The error is reported later, so that the queue is not worked off by recursion.
       queueMicrotask(() => exchange.onError(error as Error));
     }
   }
 
-  #connection(url: URL): PeerConnection {
+  #connection(destination: Destination): PeerConnection {
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       if (idle.isUsable) return idle;
       idle.destroy();
     }
-    const connection: PeerConnection = new PeerConnection(url, this.#connectTimeoutMs, () => {
+    const connection: PeerConnection = new PeerConnection(destination, () => {
       this.#open.delete(connection);
       this.#idle = this.#idle.filter((each) => each !== connection);
     });
@@ -201,24 +206,6 @@ function encodeRequest(
   bytes.write(head, 'latin1');
   if (body !== undefined) bytes.set(body, head.length);
   return bytes;
-}
-
-/** A timer that fires this late shows that this process was stalled. */
-const stalledMs = 100;
-const afterStallMsMax = 1_000;
-
-/**
- * Sets a timer, and extends it once if this process was stalled. Returns a function that cancels it. Node.js runs
- * timers before it reads sockets. Without the extension, a node would report a timeout after a stall, although the
- * response has arrived or the request was never sent.
- */
-function afterTimeout(clock: Clock, timeoutMs: number, callback: () => void): () => void {
-  const dueMs = clock.monotonicMs() + timeoutMs;
-  let cancel = clock.after(timeoutMs, () => {
-    if (clock.monotonicMs() - dueMs < stalledMs) callback();
-    else cancel = clock.after(Math.min(timeoutMs, afterStallMsMax), callback);
-  });
-  return () => cancel();
 }
 
 const closedMessage = 'the connections to the peer are closed';

@@ -96,11 +96,13 @@ export class ReadCommands {
    * among them as its reply.
    */
   answerWith(asked: Asked, replies: ReplyWriter, session: Pick<Session, 'version' | 'replyTo'>): number {
-    const { states } = this.keys;
+    const { states, references } = this.keys;
     let valueBytes = 0;
     for (let command = 0; command < this.count; command += 1) {
       let failure: BitacoraError | undefined;
       for (let i = this.firstKeyOf(command); i < this.keyEnds[command]!; i += 1) {
+        // The table calls a key without any record absent if no peer can be asked now. What one has said still counts.
+        if (states[i] === absent && references[i] === 0 && asked[i] !== undefined) states[i] = unknown;
         const reading = states[i] === unknown ? asked[i] : undefined;
         if (reading instanceof BitacoraError) failure ??= reading;
         else if (reading !== undefined && !isHash(reading.found)) states[i] = reading.found ? elsewhere : absent;

@@ -111,7 +111,7 @@ export async function registerFallback(
   const numbersIn = (ticket: unknown) => `${ticket}`.slice(1).split(' ').map(Number) as [id: number, row: number];
 
   const urgently: Postgres['evaluating'] = (statement) => postgres.evaluating(statement, true);
-  for (const name of ['postgres', 'rare_postgres', 'postgres_volatile']) {
+  for (const name of ['postgres', 'postgres_operator', 'rare_postgres', 'postgres_volatile']) {
     register(name, 2, (chunk) => takeSteps(resultsOf(chunk, name.includes('volatile'), urgently))!);
   }
   register('postgres_begin', 2, (chunk, caller) => begin(chunk, caller, false));

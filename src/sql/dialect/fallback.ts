@@ -76,31 +76,35 @@ export function flatten(parts: readonly Part[], prefix: string): Flattened {
 }
 
 function taskCall(task: Task, inputs: string, isVolatile = false): string {
-  return `${isVolatile ? 'postgres_volatile' : 'postgres'}(${quoted(JSON.stringify(task))}, to_json(${inputs}))`;
+  const name = isVolatile ? 'postgres_volatile' : task.operator ? 'postgres_operator' : 'postgres';
+  return `${name}(${quoted(JSON.stringify(task))}, to_json(${inputs}))`;
 }
 
 /** Matches the names in the calls that `taskCall` makes, and also quoted texts, so that their contents are skipped. */
-const taskCalls = /'[^']*'|\b(postgres(?:_volatile)?)(?=\()/g;
+const taskCalls = /'[^']*'|\b(postgres(?:_volatile|_operator)?)(?=\()/g;
 /** Each patient call takes DuckDB about 0.3 ms to plan, and 0.6 MB. */
 const patientCallsMax = 64;
 /** Matches the types with values of a fixed size. */
 const fixedTypes = /^(bool|int[248]|float[48]|date|time|timestamp|timestamptz|interval)$/;
 
-/** Makes a statement's calls of PostgreSQL wait without blocking other statements, unless it has too many. */
+/**
+ * Makes a statement's calls of PostgreSQL wait without blocking other statements, as far as their limit allows.
+ * Arithmetic gets the places that other calls leave, because it is usually brief.
+ */
 export function withPatientCalls(sql: string): string {
   if (!sql.includes('postgres')) return sql;
   let count = 0;
-  const patient = sql.replace(taskCalls, (text, name) => {
-    if (name === undefined) return text;
-    count += 1;
-    return `patient_${name}`;
-  });
-  return count > patientCallsMax ? sql : patient;
+  const others = sql.replace(taskCalls, (text, name) =>
+    name !== undefined && name !== 'postgres_operator' && ++count <= patientCallsMax ? `patient_${name}` : text,
+  );
+  return others.replace(taskCalls, (text, name) =>
+    name === 'postgres_operator' && ++count <= patientCallsMax ? 'patient_postgres' : text,
+  );
 }
 
 /** Marks the calls in `sql` as too brief and too rare to be worth the patient form. */
 export function asRareCalls(sql: string): string {
-  return sql.replace(taskCalls, (text, name) => (name === 'postgres' ? 'rare_postgres' : text));
+  return sql.replace(taskCalls, (text, name) => (name && name !== 'postgres_volatile' ? 'rare_postgres' : text));
 }
 
 /**

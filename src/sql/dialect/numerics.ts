@@ -38,7 +38,7 @@ export function widened({ sql, digits, constant }: Value, to: Digits): string {
 /**
  * Translates exact arithmetic on two values of PostgreSQL's type numeric. DuckDB computes the result itself if it holds
  * both as DECIMALs and the result's scale is known. Otherwise DuckDB passes the numbers as texts to our function
- * `postgres`, which computes the result in JavaScript or, failing that, in PGlite.
+ * `postgres_operator`, which computes the result in JavaScript or, failing that, in PGlite.
  */
 export function arithmetic(session: Session, operator: Operator, a: Value, b: Value): Value {
   const operands = [at(spelled(a), numericText(a)), operator, at(spelled(b), numericText(b))];

@@ -328,6 +328,10 @@ describe('the guards of SQL', function () {
     ['a row', uncheckedForRow],
     ['many rows', `select max(length(${unchecked('_key')})) from t`],
     [
+      'rows beside much arithmetic',
+      `select ${Array.from({ length: 70 }, (_, i) => `n::numeric / ${7 * i + 3}`)}, ${unchecked('_key')} from t`,
+    ],
+    [
       'rows for two threads',
       `select count(x) from (${uncheckedForRow} union all ${uncheckedForRow.replace('1 = 1', '1 = 2')}) u(x)`,
     ],

@@ -457,6 +457,33 @@ describe('requests to a peer', () => {
     expect(await told(get())).to.equal('200 a');
   });
 
+  const stall = (ms: number): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
+  for (const isWrite of [false, true]) {
+    for (const [what, act] of [
+      ['closed', (socket: Socket) => socket.destroy()],
+      ['sent bytes on', (socket: Socket) => socket.write(answerText(200, {}, 'b'))],
+    ] as const) {
+      it(`${isWrite ? 'write' : 'read'} on no connection that the peer has ${what} while this process was busy`, async () => {
+        answerAll(answerText(200, {}, 'a'));
+        await get();
+        act(peer.requests[0]!.socket);
+        stall(30);
+        expect(await told(http.send({ path: '/', accept: 'x/y', timeoutMs, bodyBytesMax, isWrite }))).to.equal('200 a');
+      });
+    }
+  }
+
+  it('connect although this process has stalled for longer than a connection may take', async () => {
+    await http.close();
+    http = new PeerHttp(urlOf(peer.id), 200, clock);
+    answerAll(answerText(200, {}, 'a'));
+    await new Promise(setImmediate);
+    const answer = told(get());
+    stall(400);
+    expect(await answer).to.equal('200 a');
+  });
+
   describe('when the connections are closed', () => {
     it('fail, those under way and those that wait, and nothing is left', async () => {
       const all = Array.from({ length: connectionsMax + 100 }, () => told(get()));

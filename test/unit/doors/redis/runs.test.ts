@@ -64,7 +64,12 @@ describe('runs of commands on the Redis port', () => {
     });
   }
 
-  it('look up the keys of one read together, ask for the unknown ones in one call, and prefer memory', async () => {
+  it('look up the keys of one read together, ask for the unknown ones in one call, and prefer memory', () =>
+    askPeer(false));
+
+  it('keep what a peer has said, although it has left since', () => askPeer(true));
+
+  async function askPeer(peerLeaves: boolean): Promise<void> {
     const rig = await RedisRig.start();
     try {
       const client = await rig.client();
@@ -81,6 +86,7 @@ describe('runs of commands on the Redis port', () => {
         calls.push(keys.join(''));
         for (const [i, key] of keys.entries()) asked[i] = atPeers[key];
         await (await rig.client()).ask('SET', 'w', 'new');
+        if (peerLeaves) Reflect.deleteProperty(table, 'find');
       };
       const commands = ['GET a', 'GET x', 'MGET a y x', 'MGET a z', 'GET w', 'PING'];
       client.socket.write(Buffer.concat(commands.map((command) => commandOf(...command.split(' ')))));
@@ -91,5 +97,5 @@ describe('runs of commands on the Redis port', () => {
     } finally {
       await rig.stop();
     }
-  });
+  }
 });
