@@ -10,7 +10,7 @@ import { ExpiryTimes } from './expiry-times.ts';
 import { buildIndex } from './index-build.ts';
 import type { KeyHash } from './key-hash.ts';
 import { hashesById, pageOf } from './key-pages.ts';
-import { type KeyRun, prefetch } from './key-run.ts';
+import { type KeyRun, prefetch, prefetchSlots } from './key-run.ts';
 import { KeyRuns } from './key-runs.ts';
 import { KeyTable } from './key-table.ts';
 import { Listeners } from './listeners.ts';
@@ -123,6 +123,8 @@ export class ArenaStore implements Store {
    */
   #beatenCount = 0;
   #splitKeys = 0;
+  /** Whether a write has met an existing key since the last call of `touch`. */
+  #hasRewritten = false;
   #keyBytes = 0;
   #valueBytes = 0;
 
@@ -278,7 +280,10 @@ export class ArenaStore implements Store {
   }
 
   touch(hashes: Int32Array, count: number): void {
-    prefetch(this.#table, this.#entries.arena, hashes, count);
+    // A table that is being filled gets mostly new keys, which have no entries to load.
+    if (this.#hasRewritten) prefetch(this.#table, this.#entries.arena, hashes, count);
+    else prefetchSlots(this.#table, hashes, count);
+    this.#hasRewritten = false;
   }
 
   foresee(values: ComingValues | undefined): void {
@@ -531,6 +536,7 @@ export class ArenaStore implements Store {
     const oldBytes = oldReference === 0 ? 0 : entries.cursor.bytes;
     if (oldReference !== 0) {
       const winner = entries.cursor;
+      this.#hasRewritten = true;
       isBeaten = winner.partition !== partition;
       if (!isBeaten && winner.offset >= record.offset) return false;
       id = winner.id;

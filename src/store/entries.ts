@@ -1,4 +1,4 @@
-import { type Chunk, ChunkArena } from './chunk-arena.ts';
+import { type Chunk, ChunkArena, granuleBytes } from './chunk-arena.ts';
 import { EntryCursor } from './entry-layout.ts';
 import type { IdSet } from './id-set.ts';
 import { Models } from './packing/models.ts';
@@ -6,6 +6,8 @@ import { PagedUint32 } from './paged-uint32.ts';
 import type { Share } from './share.ts';
 
 const firstBit = 1 << 31;
+/** Entries count as neighbors if they are less than this far apart on average. */
+const neighborBytesMax = 1_024;
 
 /**
  * The sorted order of the keys that was read from a snapshot. It spares the store from sorting all keys again after a
@@ -230,9 +232,13 @@ export class Entries implements KeysByReference, KeysById {
   /** Prefetches the entries of `ids[start, end)`, as far as short ones reach. Unused ids are left out. */
   touchValues(ids: Int32Array, start: number, end: number): void {
     const { arena, idEnd } = this;
+    const referenceAt = (i: number): number => (ids[i]! >>> 0 < idEnd ? this.#references.get(ids[i]!) : 0);
+    const span = referenceAt(end - 1) - referenceAt(start);
+    // The processor loads entries ahead by itself if they follow each other, as after a start from Kafka.
+    if (span > 0 && span * granuleBytes < (end - start) * neighborBytesMax) return;
     let sum = 0;
     for (let i = start; i < end; i += 1) {
-      const reference = ids[i]! >>> 0 < idEnd ? this.#references.get(ids[i]!) : 0;
+      const reference = referenceAt(i);
       if (reference === 0) continue;
       const { bytes } = arena.chunkOf(reference);
       const at = arena.positionOf(reference);

@@ -204,10 +204,10 @@ export class KeyRun {
 }
 
 /**
- * Loads the slots, and then the entries, of the first `count` hashes into the processor's cache. The reads of
- * one loop do not depend on each other, so the processor waits for all of them together.
+ * Loads the slots of the first `count` hashes into the processor's cache. The reads of one loop do not depend on each
+ * other, so the processor waits for all of them together.
  */
-export function prefetch(table: HashSlots, places: EntryPlaces, hashes: Int32Array, count: number): void {
+export function prefetchSlots(table: HashSlots, hashes: Int32Array, count: number): void {
   let sum = 0;
   for (let i = 0; i < count; i += 1) {
     const slots = table.slotsOf(hashes[i]!);
@@ -215,6 +215,13 @@ export function prefetch(table: HashSlots, places: EntryPlaces, hashes: Int32Arr
     // The search may go on into the next cache line.
     sum |= slots[(hashes[i]! << 1) & mask]! | slots[((hashes[i]! << 1) + 6) & mask]!;
   }
+  touched[0] = sum;
+}
+
+/** Works like `prefetchSlots`, and then loads the entries too. */
+export function prefetch(table: HashSlots, places: EntryPlaces, hashes: Int32Array, count: number): void {
+  prefetchSlots(table, hashes, count);
+  let sum = 0;
   let found = 0;
   for (let i = 0; i < count && found < likely.length; i += 1) {
     const hash = hashes[i]!;
