@@ -23,6 +23,8 @@ interface Rows {
   valueAt(index: number): string | Buffer;
   /** These run one after the other on a new node. */
   readonly queries: Readonly<Record<string, object>>;
+  /** How often each program starts from Kafka. A small difference needs more rounds than the usual three. */
+  readonly starts?: number;
 }
 
 interface Program {
@@ -67,7 +69,7 @@ export async function sizeOfFormats(stage: Stage): Promise<Figure[]> {
   return [
     ...(await measure(stage, rowsOf("of Debezium's events", debezium))),
     ...(await measure(stage, rowsOf('rows of Avro', Avro))),
-    ...(await measure(stage, { count, name: 'random values', valueAt: random, queries: {} })),
+    ...(await measure(stage, { count, name: 'random values', valueAt: random, queries: {}, starts: 15 })),
   ];
 }
 
@@ -95,12 +97,12 @@ async function measure(stage: Stage, rows: Rows): Promise<Figure[]> {
       await whenSorted(node);
       return node;
     });
-  const inEach = <T>(work: (program: Program, round: number) => Promise<T>) => {
+  const inEach = <T>(work: (program: Program, round: number) => Promise<T>, rounds?: number) => {
     const works = Object.entries(programs).map(([name, program]) => {
       let round = 0;
       return [name, () => work(program, round++)];
     });
-    return stage.alternate<string, T>(Object.fromEntries(works));
+    return stage.alternate<string, T>(Object.fromEntries(works), rounds);
   };
   const answers = new Set<string>();
   const fromKafka = await inEach(async (program, round) => {
@@ -114,7 +116,7 @@ async function measure(stage: Stage, rows: Rows): Promise<Figure[]> {
     }
     await (round === 0 ? node.stop().then(flushDisks) : node.kill());
     return { ms, bytes, queriesMs };
-  });
+  }, rows.starts);
   deepStrictEqual(answers.size, Object.keys(rows.queries).length, 'the programs answer differently');
   const fromSnapshot = await inEach(async (program) => {
     const { result: node, ms } = await start(program);
