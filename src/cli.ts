@@ -24,8 +24,10 @@ function interrupted(): AbortSignal {
 /** Prepares the process for a command that may read a whole topic or file. Its modules must have been loaded. */
 async function tuneFor(word: string): Promise<void> {
   const isReader = ['search', 'query', 'sql'].includes(word);
+  // Node.js has cached code for its own modules, which it no longer uses once a flag of V8 has changed.
+  if (word === 'load') await import('node:http');
   if (isReader || word === 'load') (await import('./runtime/garbage.ts')).collectSeldom();
-  if (!isReader && word !== 'explore') return;
+  if (!isReader && word !== 'explore' && word !== 'load') return;
   const { optimizeOnlyHotCode, trustKernels } = await import('./runtime/optimizer.ts');
   optimizeOnlyHotCode();
   if (isReader) trustKernels();

@@ -1,9 +1,12 @@
 import { deepStrictEqual } from 'node:assert/strict';
+import { Random } from '../../test/support/protocol/mutations.ts';
 import type { Figure } from '../figures.ts';
 import { checkedMs, inWords, type Stage, timed } from '../stage.ts';
 import { checkTable, command } from '../support/nodes.ts';
 import { startPostgres } from '../support/peers.ts';
 import { flushDisks, newTopic, writeLines } from '../support/topics.ts';
+
+type Postgres = Awaited<ReturnType<typeof startPostgres>>;
 
 const warmUpLoads = 3;
 const rounds = 7;
@@ -21,10 +24,30 @@ function rowAt(i: number) {
 }
 
 export async function load(stage: Stage): Promise<Figure[]> {
-  const rows = stage.size(500_000);
   const postgres = await startPostgres(stage);
-  const lineAt = (i: number): string => String(i === 0 ? Object.keys(rowAt(0)) : Object.values(rowAt(i - 1)));
-  const file = writeLines(stage, 'rows.csv', rows + 1, lineAt);
+  const [sorted, shuffled] = [stage.size(500_000), stage.size(1_000_000)];
+  const ascending = Array.from({ length: sorted }, (_, i) => i);
+  return [
+    ...(await measure(stage, postgres, ascending, `${inWords(sorted)} rows`)),
+    ...(await measure(stage, postgres, shuffledBelow(shuffled), `${inWords(shuffled)} rows in random order`)),
+  ];
+}
+
+function shuffledBelow(count: number): number[] {
+  const random = new Random(1);
+  const all = Array.from({ length: count }, (_, i) => i);
+  for (let i = count - 1; i > 0; i -= 1) {
+    const other = random.below(i + 1);
+    [all[i], all[other]] = [all[other]!, all[i]!];
+  }
+  return all;
+}
+
+/** Loads a file that has the rows with these numbers. */
+async function measure(stage: Stage, postgres: Postgres, order: readonly number[], name: string): Promise<Figure[]> {
+  const rows = order.length;
+  const lineAt = (i: number): string => String(i === 0 ? Object.keys(rowAt(0)) : Object.values(rowAt(order[i - 1]!)));
+  const file = writeLines(stage, `${rows}.csv`, rows + 1, lineAt);
   const loadMs = async (isThroughNode: boolean): Promise<number> => {
     const topic = await newTopic(stage);
     const start = () => stage.startNode({ KAFKA_TOPIC: topic });
@@ -55,7 +78,7 @@ export async function load(stage: Stage): Promise<Figure[]> {
     intoTopic: () => loadMs(false),
   };
   const { throughNode, intoTopic, PostgreSQL } = await stage.alternate(programs, rounds);
-  const what = `\`load\` of a CSV file with ${inWords(rows)} rows`;
+  const what = `\`load\` of a CSV file with ${name}`;
   return [
     { what: `${what}, through a node`, unit: 'ms', rounds: { bitacora: throughNode, PostgreSQL } },
     { what: `${what}, with \`--topic\``, unit: 'ms', rounds: { bitacora: intoTopic, PostgreSQL } },

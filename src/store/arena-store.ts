@@ -138,7 +138,7 @@ export class ArenaStore implements Store {
     this.expiries = new ExpiryTimes(this.#entries);
     this.#table = new KeyTable(this.#entries, sizes.segmentSlots, share);
     this.#table.show();
-    this.#index = ordered ? new OrderedIndex(this.#entries, sizes.leafIds) : undefined;
+    this.#index = ordered ? new OrderedIndex(this.#entries, sizes.leafIds, room) : undefined;
     this.#runs = new KeyRuns(this.#entries);
     this.rows = this.#index && new Rows(this.#entries, this.#index, this.listeners);
     this.#compactor = new Compactor(this.#entries, this.#relocate.bind(this), sizes.deadBytesMin, room);
@@ -320,6 +320,7 @@ export class ArenaStore implements Store {
     // Release the last record's buffer, which may be large, so that it can be garbage-collected.
     this.#sourceBuffer = empty;
     this.#source = emptyView;
+    this.#index?.tend(nowMs);
     const isRoundOver = this.#building !== undefined || this.#sweeper.dropSome(nowMs, entriesMax, expired);
     this.#changing(() => this.#compactor.work(entriesMax / sweptPerCompacted));
     this.listeners.endBatch();

@@ -1,8 +1,13 @@
+import type { Room } from './compactor.ts';
 import type { KeysById } from './entries.ts';
+import { LeafHints } from './leaf-hints.ts';
 import { copyText, sharedLength, TextList } from './texts/text-list.ts';
 
-/** The index remembers its highest key only up to this length. Copying a longer one costs more than a search. */
-const highestBytesMax = 256;
+/** The index remembers its last added key only up to this length. Copying a longer one costs more than a search. */
+const lastBytesMax = 256;
+/** Hints exist only while this share of the memory is free, and until no key has been added for `hintsLastMs`. */
+const hintsFreeShareMin = 0.25;
+const hintsLastMs = 10_000;
 
 /** Ids in the order of their keys. */
 class Leaf {
@@ -13,6 +18,9 @@ class Leaf {
    * unused in the first leaf. Comparing these strings saves the cache misses of reading keys.
    */
   readonly fence: string;
+  hints: LeafHints | undefined = undefined;
+  /** How many keys the searches in this leaf have read since it last got hints. */
+  reads = 0;
 
   constructor(capacity: number, fence: string) {
     this.ids = new Uint32Array(capacity);
@@ -36,13 +44,20 @@ export class OrderedIndex {
   #leaf = 0;
   #at = 0;
   /**
-   * Holds the last added key if that sorted after all others. Keys often arrive in order, so `add` then tries the end
-   * before it searches.
+   * Holds the last added key for as long as `#leaf` and `#at` are the place behind it. Keys often arrive in ascending
+   * runs, so `add` tries that place before it searches.
    */
-  readonly #highest = new TextList();
+  readonly #last = new TextList();
+  /** Whether the last key has followed the one before it. Only then is it worth reading the key behind them. */
+  #isInRun = false;
+  readonly #room: Room;
+  #hintedLeaves = 0;
+  /** When `tend` has last found that a key had been added with hints. It is undefined if one has been added since. */
+  #hintedAtMs: number | undefined;
 
   /** `leafIds` is the capacity of a leaf, 4 or more. */
-  constructor(keys: KeysById, leafIds: number) {
+  constructor(keys: KeysById, leafIds: number, room: Room = { freeShare: 1 }) {
+    this.#room = room;
     this.#keys = keys;
     this.#leafIds = leafIds;
   }
@@ -52,15 +67,16 @@ export class OrderedIndex {
   }
 
   /**
-   * The bytes that the index's blocks of ids take. The one key that each block keeps as its lower bound is not counted.
+   * The bytes that the index's blocks of ids and their hints take. The one key that each block keeps as its lower bound
+   * is not counted.
    */
   get bytes(): number {
-    return this.#leaves.length * (this.#leafIds * Uint32Array.BYTES_PER_ELEMENT + 8);
+    return (this.#leaves.length + this.#hintedLeaves) * (this.#leafIds * Uint32Array.BYTES_PER_ELEMENT + 8);
   }
 
   /** Appends ids to the end of the index. Their keys must be in order, and must sort after all keys in the index. */
   append(ids: Uint32Array): void {
-    this.#highest.clear();
+    this.#last.clear();
     // Leave some room in each leaf, or the next key that is inserted would split it.
     const countMax = Math.ceil((this.#leafIds * 7) / 8);
     for (let at = 0; at < ids.length; ) {
@@ -69,6 +85,7 @@ export class OrderedIndex {
         last = new Leaf(this.#leafIds, this.#keys.textOf(ids[at]!));
         this.#leaves.push(last);
       }
+      this.#setHints(last, undefined);
       const taken = ids.subarray(at, at + countMax - last.count);
       last.ids.set(taken, last.count);
       last.count += taken.length;
@@ -80,23 +97,28 @@ export class OrderedIndex {
   /** Inserts an id with the key `bytes[start, end)`. The key must not be in the index yet. */
   add(id: number, bytes: Buffer, start: number, end: number): void {
     if (this.#leaves.length === 0) this.#leaves.push(new Leaf(this.#leafIds, ''));
-    if (!this.#seekEnd(bytes, start, end)) this.#seek(bytes, start, end);
+    const lastLeaf = this.#leaf;
+    const lastAt = this.#at;
+    const text = this.#followsLast(bytes, start, end) ? undefined : this.#seek(bytes, start, end);
+    this.#isInRun = this.#leaf === lastLeaf && this.#at === lastAt;
     let leaf = this.#leaves[this.#leaf]!;
-    const highest = this.#highest.clear();
-    if (this.#at === leaf.count && this.#leaf === this.#leaves.length - 1 && end - start <= highestBytesMax) {
-      highest.push(copyText(highest.reserve(end - start), 0, bytes, start, end));
-    }
+    if (leaf.reads >= this.#leafIds / 4 || leaf.hints !== undefined) this.#reviewHints(leaf);
+    const last = this.#last.clear();
+    if (end - start <= lastBytesMax) last.push(copyText(last.reserve(end - start), 0, bytes, start, end));
     if (leaf.count === this.#leafIds) {
       this.#split(this.#leaf);
       if (this.#at > leaf.count) {
         this.#at -= leaf.count;
-        leaf = this.#leaves[this.#leaf + 1]!;
+        this.#leaf += 1;
+        leaf = this.#leaves[this.#leaf]!;
       }
     }
     if (this.#at < leaf.count) leaf.ids.copyWithin(this.#at + 1, this.#at, leaf.count);
     leaf.ids[this.#at] = id;
+    if (leaf.hints !== undefined) this.#addHint(leaf, text ?? bytes.toString('latin1', start, end));
     leaf.count += 1;
     this.#count += 1;
+    this.#at += 1;
   }
 
   /** Removes the key `bytes[start, end)`, which must be in the index. */
@@ -108,6 +130,7 @@ export class OrderedIndex {
     }
     const leaf = this.#leaves[this.#leaf]!;
     leaf.ids.copyWithin(this.#at, this.#at + 1, leaf.count);
+    leaf.hints?.words.copyWithin(this.#at, this.#at + 1, leaf.count);
     leaf.count -= 1;
     this.#count -= 1;
     if (leaf.count * 2 <= this.#leafIds) this.#join(this.#leaf);
@@ -160,19 +183,28 @@ export class OrderedIndex {
     return end;
   }
 
+  /** Frees the hints if memory is short, or if keys are no longer added. */
+  tend(nowMs: number): void {
+    this.#hintedAtMs ??= nowMs;
+    if (Math.abs(nowMs - this.#hintedAtMs) >= hintsLastMs || this.#room.freeShare < hintsFreeShareMin)
+      this.#dropHints();
+  }
+
   clear(): void {
     this.#leaves = [];
+    this.#hintedLeaves = 0;
     this.#count = 0;
-    this.#highest.clear();
+    this.#last.clear();
   }
 
   /**
    * Finds the first key that does not sort before `bytes[start, end)`, and stores its place in `#leaf` and `#at`. If
    * `#at` is the end of the leaf, that key is the first of the next leaf. Each new key runs this, so it has its own
-   * loops instead of `firstIndexWhere`, and makes no object for its result.
+   * loops instead of `firstIndexWhere`, and makes no object for its result. Returns the key as latin1.
    */
-  #seek(bytes: Buffer, start: number, end: number): void {
+  #seek(bytes: Buffer, start: number, end: number): string {
     const leaves = this.#leaves;
+    this.#last.clear();
     const text = bytes.toString('latin1', start, end);
     let low = 0;
     let high = leaves.length - 1;
@@ -181,29 +213,63 @@ export class OrderedIndex {
       if (leaves[middle]!.fence <= text) low = middle;
       else high = middle - 1;
     }
-    const { ids, count } = leaves[low]!;
+    const leaf = leaves[low]!;
+    const { ids, count, hints } = leaf;
     let from = 0;
     let to = count;
+    if (hints !== undefined && text.startsWith(hints.prefix)) {
+      const word = hints.wordOf(text);
+      from = hints.firstFrom(word, 0, count);
+      to = from < count && hints.words[from] === word ? hints.firstFrom(word + 1, from, count) : from;
+    }
     while (from < to) {
       const middle = (from + to) >>> 1;
+      leaf.reads = Math.min(leaf.reads + 1, this.#leafIds);
       if (this.#keys.compareKey(ids[middle]!, bytes, start, end) < 0) from = middle + 1;
       else to = middle;
     }
     this.#leaf = low;
     this.#at = from;
+    return text;
   }
 
-  /**
-   * Sets `#leaf` and `#at` to the end of the index. Returns whether the key belongs there, because it sorts after all
-   * others.
-   */
-  #seekEnd(bytes: Buffer, start: number, end: number): boolean {
-    const highest = this.#highest;
-    if (highest.count === 0) return false;
-    this.#leaf = this.#leaves.length - 1;
-    this.#at = this.#leaves[this.#leaf]!.count;
-    const same = sharedLength(highest.bytes, 0, bytes, start, Math.min(highest.end, end - start));
-    return same < end - start && (same === highest.end || highest.bytes[same]! < bytes[start + same]!);
+  /** Gives hints, or better ones, to a leaf whose searches have read many keys. */
+  #reviewHints(leaf: Leaf): void {
+    this.#hintedAtMs = undefined;
+    if (this.#room.freeShare < hintsFreeShareMin) this.#dropHints();
+    else if (leaf.reads >= this.#leafIds / 4 && leaf.count > 0) {
+      leaf.reads = 0;
+      this.#setHints(leaf, LeafHints.of(this.#keys, leaf.ids, leaf.count, leaf.hints));
+    }
+  }
+
+  /** Inserts the word of a new key at `#at`. */
+  #addHint(leaf: Leaf, text: string): void {
+    const hints = leaf.hints!;
+    if (text.startsWith(hints.prefix)) {
+      hints.words.copyWithin(this.#at + 1, this.#at, leaf.count)[this.#at] = hints.wordOf(text);
+    } else this.#setHints(leaf, undefined);
+  }
+
+  #setHints(leaf: Leaf, hints: LeafHints | undefined): void {
+    this.#hintedLeaves += Number(hints !== undefined) - Number(leaf.hints !== undefined);
+    leaf.hints = hints;
+  }
+
+  #dropHints(): void {
+    if (this.#hintedLeaves === 0) return;
+    for (const leaf of this.#leaves) this.#setHints(leaf, undefined);
+  }
+
+  /** Returns whether the key belongs right behind the last added one. */
+  #followsLast(bytes: Buffer, start: number, end: number): boolean {
+    const last = this.#last;
+    if (last.count === 0) return false;
+    const same = sharedLength(last.bytes, 0, bytes, start, Math.min(last.end, end - start));
+    if (same === end - start || (same < last.end && last.bytes[same]! > bytes[start + same]!)) return false;
+    const { ids, count } = this.#leaves[this.#leaf]!;
+    if (this.#at === count) return this.#leaf === this.#leaves.length - 1;
+    return this.#isInRun && this.#keys.compareKey(ids[this.#at]!, bytes, start, end) > 0;
   }
 
   #split(number: number): void {
@@ -212,6 +278,7 @@ export class OrderedIndex {
     const other = new Leaf(this.#leafIds, this.#keys.textOf(leaf.ids[half]!));
     other.ids.set(leaf.ids.subarray(half, leaf.count));
     other.count = leaf.count - half;
+    this.#setHints(other, leaf.hints?.slice(half, leaf.count));
     leaf.count = half;
     this.#leaves.splice(number + 1, 0, other);
   }
@@ -220,6 +287,7 @@ export class OrderedIndex {
   #join(number: number): void {
     const leaf = this.#leaves[number]!;
     if (leaf.count === 0) {
+      this.#setHints(leaf, undefined);
       this.#leaves.splice(number, 1);
       return;
     }
@@ -227,6 +295,7 @@ export class OrderedIndex {
     const first = this.#leaves[left]!;
     const second = this.#leaves[left + 1];
     if (second === undefined || (first.count + second.count) * 4 > this.#leafIds * 3) return;
+    for (const each of [first, second]) this.#setHints(each, undefined);
     first.ids.set(second.ids.subarray(0, second.count), first.count);
     first.count += second.count;
     this.#leaves.splice(left + 1, 1);
