@@ -186,8 +186,9 @@ export class OrderedIndex {
   /** Frees the hints if memory is short, or if keys are no longer added. */
   tend(nowMs: number): void {
     this.#hintedAtMs ??= nowMs;
-    if (Math.abs(nowMs - this.#hintedAtMs) >= hintsLastMs || this.#room.freeShare < hintsFreeShareMin)
+    if (Math.abs(nowMs - this.#hintedAtMs) >= hintsLastMs || this.#room.freeShare < hintsFreeShareMin) {
       this.#dropHints();
+    }
   }
 
   clear(): void {
