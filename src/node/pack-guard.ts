@@ -30,7 +30,8 @@ export interface PackGuardOptions {
 }
 
 /** Returns a function that says whether a table without the setting `pack` may pack the value that is written now. */
-export function packGuardOf(name: string, { entries, tables, logger }: PackGuardOptions): () => boolean {
+export function packGuardOf(opened: TableSettings, { entries, tables, logger }: PackGuardOptions): () => boolean {
+  const { name } = opened;
   let seenEntries: ReturnType<typeof entries>;
   let seenTables: TableList | undefined;
   let writer: Entry | undefined;
@@ -42,7 +43,8 @@ export function packGuardOf(name: string, { entries, tables, logger }: PackGuard
       seenTables = tables();
       const table = seenTables.find((each) => each.name === name);
       const before = writer;
-      if (table !== undefined) writer = blindWriterOf(now.values(), table);
+      // During a swap, the list describes the next topic, and only its views apply to this one.
+      if (table !== undefined) writer = blindWriterOf(now.values(), { ...opened, views: table.views });
       if (writer !== undefined && before === undefined) logger.warn(whyUnpacked(writer, name));
     }
     return writer === undefined;

@@ -85,7 +85,7 @@ export function tableOpener(parts: OpenerParts): Opener {
       sizeMax: settings.sizeMax,
       partitioner: settings.partitioner,
       ordered: settings.orderedIndex === 'on',
-      packs: settings.pack ?? (rights && packGuardOf(name, { ...rights, logger })),
+      packs: settings.pack ?? (rights && packGuardOf(settings, { ...rights, logger })),
       indexes: settings.indexes,
       columns: settings.columns,
       strictColumns: settings.strictColumns,

@@ -8,7 +8,7 @@ const prefixBytesMax = 256;
  */
 export class LeafHints {
   /** The common prefix, as latin1. */
-  readonly prefix: string;
+  prefix: string;
   /** Has a word for each id of the leaf. Keys with different words sort as their words do. */
   readonly words: Int32Array;
 
@@ -36,6 +36,20 @@ export class LeafHints {
       word = (word << 8) | (at < key.length ? key.charCodeAt(at) : 0);
     }
     return word ^ (1 << 31);
+  }
+
+  /** Shortens the prefix until `key` has it too. The first `count` words then begin with the bytes that it has lost. */
+  widenFor(key: string, count: number): void {
+    const { prefix, words } = this;
+    let length = 0;
+    while (length < prefix.length && prefix[length] === key[length]) length += 1;
+    if (length === prefix.length) return;
+    this.prefix = prefix.slice(0, length);
+    const lost = this.wordOf(prefix);
+    const lostBits = 8 * (prefix.length - length);
+    for (let at = 0; at < count; at += 1) {
+      words[at] = lostBits < 32 ? lost | ((words[at]! ^ (1 << 31)) >>> lostBits) : lost;
+    }
   }
 
   /** Returns the first place from `start` to `end` whose word is at least `word`. */

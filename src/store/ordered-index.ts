@@ -5,8 +5,9 @@ import { copyText, sharedLength, TextList } from './texts/text-list.ts';
 
 /** The index remembers its last added key only up to this length. Copying a longer one costs more than a search. */
 const lastBytesMax = 256;
-/** Hints exist only while this share of the memory is free, and until no key has been added for `hintsLastMs`. */
+/** Hints exist only while this share of the memory is free, and `hintedKeysMin` keys use them in each `hintsLastMs`. */
 const hintsFreeShareMin = 0.25;
+const hintedKeysMin = 1_000;
 const hintsLastMs = 10_000;
 
 /** Ids in the order of their keys. */
@@ -52,8 +53,9 @@ export class OrderedIndex {
   #isInRun = false;
   readonly #room: Room;
   #hintedLeaves = 0;
-  /** When `tend` has last found that a key had been added with hints. It is undefined if one has been added since. */
-  #hintedAtMs: number | undefined;
+  /** The number of keys that were added with hints since `#countedSinceMs`. */
+  #hintedKeys = 0;
+  #countedSinceMs: number | undefined;
 
   /** `leafIds` is the capacity of a leaf, 4 or more. */
   constructor(keys: KeysById, leafIds: number, room: Room = { freeShare: 1 }) {
@@ -183,12 +185,15 @@ export class OrderedIndex {
     return end;
   }
 
-  /** Frees the hints if memory is short, or if keys are no longer added. */
+  /** Frees the hints if memory is short, or if few keys are added. */
   tend(nowMs: number): void {
-    this.#hintedAtMs ??= nowMs;
-    if (Math.abs(nowMs - this.#hintedAtMs) >= hintsLastMs || this.#room.freeShare < hintsFreeShareMin) {
-      this.#dropHints();
+    if (this.#countedSinceMs === undefined || this.#hintedKeys >= hintedKeysMin) {
+      this.#countedSinceMs = nowMs;
+      this.#hintedKeys = 0;
     }
+    const isIdle = Math.abs(nowMs - this.#countedSinceMs) >= hintsLastMs;
+    if (isIdle) this.#countedSinceMs = undefined;
+    if (isIdle || this.#room.freeShare < hintsFreeShareMin) this.#dropHints();
   }
 
   clear(): void {
@@ -236,7 +241,7 @@ export class OrderedIndex {
 
   /** Gives hints, or better ones, to a leaf whose searches have read many keys. */
   #reviewHints(leaf: Leaf): void {
-    this.#hintedAtMs = undefined;
+    this.#hintedKeys += 1;
     if (this.#room.freeShare < hintsFreeShareMin) this.#dropHints();
     else if (leaf.reads >= this.#leafIds / 4 && leaf.count > 0) {
       leaf.reads = 0;
@@ -244,12 +249,14 @@ export class OrderedIndex {
     }
   }
 
-  /** Inserts the word of a new key at `#at`. */
+  /**
+   * Inserts the word of a new key at `#at`. The hints stay even if the key lacks their prefix, because a drop in the
+   * index's memory would tell its writer how the other keys begin.
+   */
   #addHint(leaf: Leaf, text: string): void {
     const hints = leaf.hints!;
-    if (text.startsWith(hints.prefix)) {
-      hints.words.copyWithin(this.#at + 1, this.#at, leaf.count)[this.#at] = hints.wordOf(text);
-    } else this.#setHints(leaf, undefined);
+    hints.widenFor(text, leaf.count);
+    hints.words.copyWithin(this.#at + 1, this.#at, leaf.count)[this.#at] = hints.wordOf(text);
   }
 
   #setHints(leaf: Leaf, hints: LeafHints | undefined): void {

@@ -80,8 +80,11 @@ function taskCall(task: Task, inputs: string, isVolatile = false): string {
   return `${name}(${quoted(JSON.stringify(task))}, to_json(${inputs}))`;
 }
 
-/** Matches the names in the calls that `taskCall` makes, and also quoted texts, so that their contents are skipped. */
-const taskCalls = /'[^']*'|\b(postgres(?:_volatile|_operator)?)(?=\()/g;
+/**
+ * Matches the name in each call that `taskCall` makes, and looks ahead for its task. It also matches quoted texts, so
+ * that their contents are skipped.
+ */
+const taskCalls = /'[^']*'|\b(postgres(?:_volatile|_operator)?)(?=\(((?:'[^']*')*))/g;
 /** Each patient call takes DuckDB about 0.3 ms to plan, and 0.6 MB. */
 const patientCallsMax = 64;
 /** Matches the types with values of a fixed size. */
@@ -89,16 +92,25 @@ const fixedTypes = /^(bool|int[248]|float[48]|date|time|timestamp|timestamptz|in
 
 /**
  * Makes a statement's calls of PostgreSQL wait without blocking other statements, as far as their limit allows.
- * Arithmetic gets the places that other calls leave, because it is usually brief.
+ * Arithmetic gets the places that other calls leave, because it is usually brief. All calls of one task get the same
+ * form, because DuckDB must recognize an expression that DISTINCT and ORDER BY share.
  */
 export function withPatientCalls(sql: string): string {
   if (!sql.includes('postgres')) return sql;
-  let count = 0;
-  const others = sql.replace(taskCalls, (text, name) =>
-    name !== undefined && name !== 'postgres_operator' && ++count <= patientCallsMax ? `patient_${name}` : text,
-  );
-  return others.replace(taskCalls, (text, name) =>
-    name === 'postgres_operator' && ++count <= patientCallsMax ? 'patient_postgres' : text,
+  const [others, operators] = [new Map<string, number>(), new Map<string, number>()];
+  for (const [, name, task] of sql.matchAll(taskCalls)) {
+    const counts = name === 'postgres_operator' ? operators : others;
+    if (task !== undefined) counts.set(task, (counts.get(task) ?? 0) + 1);
+  }
+  const patient = new Set<string>();
+  let left = patientCallsMax;
+  for (const [task, count] of [...others, ...operators]) {
+    if (count > left) continue;
+    patient.add(task);
+    left -= count;
+  }
+  return sql.replace(taskCalls, (text, name, task) =>
+    patient.has(task) ? `patient_${name.replace('_operator', '')}` : text,
   );
 }
 

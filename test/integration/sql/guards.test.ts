@@ -320,6 +320,15 @@ describe('the guards of SQL', function () {
     expect(await long).to.deep.equal([['20000000']]);
   });
 
+  it('give both copies of an expression the same form at the limit of patient calls', async () => {
+    const shown = (i: number) => `to_char(n, '0"-${i}"')`;
+    const others = Array.from({ length: 63 }, (_, i) => `max(${shown(i)})`);
+    const [row] = (await rows(
+      `select ${others}, string_agg(distinct ${shown(99)}, '' order by ${shown(99)}) from t where n < 2`,
+    ))!;
+    expect(row!.at(-1)).to.equal(' 0-99 1-99');
+  });
+
   const unchecked = (more: string) => `translate(repeat('a', 900000), repeat('b', 900000), ${more})`;
   for (const [what, text] of [
     ['a constant', `select count(*) from t where _key = ${unchecked("''")}`],

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
-import { blindWriterOf } from '../../../src/node/pack-guard.ts';
+import { blindWriterOf, packGuardOf } from '../../../src/node/pack-guard.ts';
 import type { TableSettings } from '../../../src/node/table-settings.ts';
 import { parseAccessFile } from '../../../src/runtime/access.ts';
+import { silentLogger } from '../../support/rigs/kafka-log.ts';
 
 const view = { where: '{}', fields: [], relations: [] };
 const orders = {
@@ -46,6 +47,13 @@ describe('a client that keeps a table from packing', () => {
   ]) {
     it(`does not have "${rights}"`, () => expect(isBlind(rights)).to.equal(false));
   }
+
+  it('counts for the old topic while the table is swapped to one that takes no writes', () => {
+    const entries = parseAccessFile('client jwt:acme/sub write');
+    const next = { ...orders, valueFormat: 'debezium' } as const;
+    const options = { entries: () => entries, tables: () => [next] as const, logger: silentLogger };
+    expect([orders, next].map((opened) => packGuardOf(opened, options)())).to.deep.equal([false, true]);
+  });
 
   it('counts on a read-only node, but not for a table that no node can write to', () => {
     expect(isBlind('write', { readOnly: true })).to.equal(true);

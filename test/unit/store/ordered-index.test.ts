@@ -55,7 +55,7 @@ describe('the ordered index', () => {
     });
   }
 
-  it('reads few keys for a new one, and has no further memory for that while it is short or once keys stop coming', () => {
+  it('reads few keys for a new one, and has no further memory for that while it is short or once few keys come', () => {
     const rig = new Rig(1_024);
     const random = new Random(1);
     const readsForEach = (count: number): number => {
@@ -66,7 +66,9 @@ describe('the ordered index', () => {
     readsForEach(40_000);
     expect(readsForEach(5_000)).to.be.below(2);
     const hintedBytes = rig.index.bytes;
-    for (const nowMs of [0, 9_000]) rig.index.tend(nowMs);
+    rig.index.tend(0);
+    for (const text of ['sk', 'sku-1', 'skv']) rig.toggle(text);
+    rig.index.tend(9_000);
     expect(rig.index.bytes).to.equal(hintedBytes);
     rig.index.tend(10_000);
     expect(rig.index.bytes).to.equal(hintedBytes / 2);
