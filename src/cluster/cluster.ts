@@ -6,9 +6,9 @@ import { FatalError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Logger } from '../runtime/logger.ts';
 import type { Metrics } from '../runtime/metrics.ts';
-import { type Trouble, trouble } from '../runtime/troubles.ts';
 import type { Holder, PeerCopy, Peers } from '../table/peers.ts';
-import type { Shard } from '../table/shard.ts';
+import type { Shard } from '../table/placement.ts';
+import { placementIn } from './health.ts';
 import { membersMax } from './membership/member-set.ts';
 import { type Membership, type Self, takenMessage } from './membership/membership.ts';
 import {
@@ -32,7 +32,7 @@ export interface ClusterOptions {
   readonly tls?: boolean;
   /** The value of CLUSTER_SECRET, with which requests to peers are signed. */
   readonly secret?: string | undefined;
-  /** The partitions that this node keeps, or undefined if it keeps whole tables. */
+  /** The partitions that this node keeps of its divided tables. */
   readonly shard?: Shard | undefined;
   readonly tables?: () => OwnTables;
   readonly clock: Clock;
@@ -116,7 +116,7 @@ export class Cluster implements Service, Peers {
     breaker_open: 0,
   };
   /** Caches the holders of each topic until the next health report, because every read needs them. */
-  readonly #holders = new Map<string, readonly Peer[]>();
+  readonly #holders = new Map<string, readonly Holder[]>();
   #isRunning = false;
   /**
    * Whether `askAll` has already waited for the first list of members from the heartbeat topic or ZooKeeper. It waits
@@ -126,7 +126,6 @@ export class Cluster implements Service, Peers {
   #saidFull = false;
   #saidUnauthorized = false;
   #saidClockIsOff = false;
-  #saidObjection: string | undefined;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
@@ -200,9 +199,9 @@ export class Cluster implements Service, Peers {
     }
   }
 
-  reachable(): readonly Peer[] {
+  reachable(topic: string): readonly Peer[] {
     if (this.#peers.size === 0) return [];
-    const all = [...this.#peers.values()].filter((peer) => this.#hasSameShardTotal(peer));
+    const all = [...this.#peers.values()].filter(({ health }) => !health || placementIn(health, topic).isWhole);
     const possible = all.filter((peer) => !peer.isLeftAlone);
     this.#requests.breaker_open += all.length - possible.length;
     if (possible.length <= askedMax) return possible;
@@ -212,19 +211,21 @@ export class Cluster implements Service, Peers {
     return inTurn.sort((a, b) => b.chance - a.chance).slice(0, askedMax);
   }
 
+  get shard(): Shard | undefined {
+    return this.#options.shard;
+  }
+
   get ownId(): string {
     return this.#options.self.id;
   }
 
-  ranked(topic: string, partition: number): readonly (Peer | 'self')[] {
-    const serving = [...this.#peers.values()].filter(
-      (peer) => peer.canWrite(topic, partition) && this.#hasSameShardTotal(peer),
-    );
+  ranked(topic: string, partition: number, isKeptHere: boolean): readonly (Peer | 'self')[] {
+    const serving = [...this.#peers.values()].filter((peer) => peer.canWrite(topic, partition));
     const ready = serving.filter(({ health }) => health?.ready);
     // Prefer ready peers as owners, but fall back to lagging ones if none is ready. Without the fallback, when all
     // nodes lag, each would see itself as the only candidate and take the partition from the others.
     const able = ready.length > 0 ? ready : serving;
-    const own = (this.#options.shard?.holds(partition) ?? true) ? (['self'] as const) : [];
+    const own = isKeptHere ? (['self'] as const) : [];
     if (able.length === 0) return own;
     // Rendezvous hashing: when a node comes or goes, only its own partitions change hands.
     const weigh = (id: string) => createHash('md5').update(`${id} ${topic} ${partition}`).digest('hex');
@@ -261,9 +262,10 @@ export class Cluster implements Service, Peers {
     let holders = this.#holders.get(topic);
     if (holders === undefined) {
       const own = this.#options.shard?.index ?? 0;
-      const distance = ({ shard: { index, total } }: Peer): number => (index - own + total) % total;
+      const distance = ({ placement: its }: Holder): number =>
+        its.isWhole ? Number.MAX_SAFE_INTEGER : (its.index - (own % its.total) + its.total) % its.total;
       holders = [...this.#peers.values()]
-        .filter((peer) => this.#hasSameShardTotal(peer) && peer.has(topic))
+        .flatMap((peer) => peer.asHolder(topic) ?? [])
         .sort((a, b) => distance(a) - distance(b));
       this.#holders.set(topic, holders);
     }
@@ -271,7 +273,7 @@ export class Cluster implements Service, Peers {
   }
 
   copies(topic: TopicDescription): readonly PeerCopy[] {
-    return [...this.#peers.values()].flatMap((peer) => (this.#hasSameShardTotal(peer) ? peer.copiesOf(topic) : []));
+    return [...this.#peers.values()].flatMap((peer) => peer.copiesOf(topic));
   }
 
   /** Returns the state of this table at each other node that has it. */
@@ -282,7 +284,7 @@ export class Cluster implements Service, Peers {
       // With PEERS, treat an unreachable node as gone. That list is fixed, so it still names nodes that will never
       // return.
       const isGone = reach !== 'reachable' && this.#options.membership.registry === 'list';
-      if (health === undefined || isGone || !this.#hasSameShardTotal(peer)) continue;
+      if (health === undefined || isGone) continue;
       const table = health.named?.get(name);
       if (table !== undefined) {
         standings.push({
@@ -298,7 +300,7 @@ export class Cluster implements Service, Peers {
     return standings;
   }
 
-  /** Returns the ids of the other nodes that serve the table `name` from `topic`, whatever their SHARD is. */
+  /** Returns the ids of the other nodes that serve the table `name` from `topic`. */
   serving(name: string, topic: string): readonly string[] {
     return [...this.#peers.values()]
       .filter(({ health }) => health?.named?.get(name)?.topic === topic)
@@ -327,15 +329,10 @@ export class Cluster implements Service, Peers {
     return this.#options.membership.refusal !== undefined;
   }
 
-  /**
-   * The ids of the registered nodes for which this node has no current state of tables. Such a node either does not
-   * respond, or is ignored because its SHARD divides the tables into a different number of shards.
-   */
+  /** The ids of the registered nodes that do not respond, so that the state of their tables is unknown. */
   get unheard(): readonly string[] {
     if (this.#options.membership.registry === 'list') return [];
-    return this.#ownPeers
-      .filter((peer) => peer.reach !== 'reachable' || !this.#hasSameShardTotal(peer))
-      .map(({ id }) => id);
+    return this.#ownPeers.filter((peer) => peer.reach !== 'reachable').map(({ id }) => id);
   }
 
   /** The other nodes, except those that are known to use another Kafka. */
@@ -360,29 +357,6 @@ export class Cluster implements Service, Peers {
     const peers = this.#ownPeers;
     if (peers.length === 0 || peers.some(({ health }) => health !== undefined)) return undefined;
     return `node ${peers[0]!.id} has announced itself, but cannot be reached; check its NODENAME and the network`;
-  }
-
-  /**
-   * A message for users that says that a peer is ignored, because its SHARD divides the tables into a different number
-   * of shards. It is undefined if there is no such peer.
-   */
-  get objection(): string | undefined {
-    const stranger = [...this.#peers.values()].find((peer) => !this.#hasSameShardTotal(peer));
-    if (stranger === undefined) return undefined;
-    const textOf = (shard: Shard | undefined) => (shard === undefined ? 'no SHARD' : `SHARD=${shard}`);
-    return (
-      `node ${stranger.id} has ${textOf(stranger.health?.shard)} and this one ${textOf(this.#options.shard)}, so they ignore each other; ` +
-      'give all nodes of a cluster the same total'
-    );
-  }
-
-  get troubles(): Trouble[] {
-    const { objection } = this;
-    return objection === undefined ? [] : [trouble('shards_differ', objection)];
-  }
-
-  #hasSameShardTotal({ health }: Peer): boolean {
-    return health === undefined || health.shard?.total === this.#options.shard?.total;
   }
 
   get isClockOff(): boolean {
@@ -443,9 +417,6 @@ export class Cluster implements Service, Peers {
       onHealth: () => {
         this.#holders.clear();
         if (peer.health?.isThrottled) membership.excuse?.(id);
-        const { objection } = this;
-        if (objection !== undefined && objection !== this.#saidObjection) logger.error(objection);
-        this.#saidObjection = objection;
       },
       onReachChange: (trouble) => {
         if (trouble === undefined) logger.info(`node ${id} can be reached again`);

@@ -1,7 +1,8 @@
 import type { PartitionStatus } from '../kafka/follow/follower.ts';
 import { getOrAdd } from '../runtime/maps.ts';
-import { Shard } from '../table/shard.ts';
-import { isCount } from './json-checks.ts';
+import { type Placement, Shard, wholeTable } from '../table/placement.ts';
+import { strayMarks } from '../table/stray-keys.ts';
+import { isCount, isMark } from './json-checks.ts';
 
 /** The state that a node reports at `/health/ready`. */
 export interface Health {
@@ -35,15 +36,23 @@ export interface Health {
    * Their tables always have the name of their topic, so the set of topics in `tables` lists them.
    */
   readonly named?: ReadonlyMap<string, NamedTable> | undefined;
-  /** The partitions that the node keeps, or undefined if it keeps whole tables. */
+  /** The partitions that the node keeps of its divided tables, or undefined if it has no SHARD. */
   readonly shard: Shard | undefined;
   readonly areHomesKept: boolean;
+  /** Describes the node's copy of each topic. Nodes before 0.6.0 do not report it, and then answer only with SHARD. */
+  readonly held?: ReadonlyMap<string, HeldTopic> | undefined;
   /** Whether the node runs release 0.1.0. */
   readonly isOld: boolean;
   /** Whether the node takes row terms with forwarded writes, as releases from 0.4.0 on do. */
   readonly judgesRows?: boolean;
   /** Whether the node compares the timestamp and the topic id of a version, as releases from 0.6.0 on do. */
   readonly judgesTopics?: boolean;
+}
+
+interface HeldTopic {
+  readonly isWhole: boolean;
+  readonly strayMark: string;
+  readonly isBuilding: boolean;
 }
 
 export interface NamedTable {
@@ -99,7 +108,8 @@ export function parseHealth(text: string): Health | undefined {
       tables: new Set(byTopic.keys()),
       byTopic,
       ...(fields.tables !== undefined && { named: namedTables(fields.tables) }),
-      shard: shard === undefined ? undefined : shardOf(shard, replicas),
+      shard: shard === undefined ? undefined : shardOf(shard, replicas, fields.stableReplicas),
+      ...(fields.held !== undefined && { held: heldTopics(fields.held) }),
       areHomesKept: keysAtHome === true,
       isOld: fields.writeProtocol === undefined,
       ...(Number(fields.writeProtocol) >= 3 && { judgesRows: true }),
@@ -129,10 +139,27 @@ function namedTables(tables: unknown): ReadonlyMap<string, NamedTable> {
   );
 }
 
-function shardOf(shard: unknown, replicas: unknown): Shard {
+function heldTopics(held: unknown): ReadonlyMap<string, HeldTopic> {
+  return new Map(
+    Object.entries(held as Record<string, Record<string, unknown>>).map(([topic, { whole, strays, building }]) => [
+      topic,
+      { isWhole: whole === true, strayMark: isMark(strays) ? strays : strayMarks.any, isBuilding: building === true },
+    ]),
+  );
+}
+
+/** Returns the partitions that the node keeps of the topic. */
+export function placementIn({ shard, held }: Health, topic: string): Placement {
+  return shard === undefined || held?.get(topic)?.isWhole ? wholeTable : shard;
+}
+
+function shardOf(shard: unknown, replicas: unknown, stableReplicas: unknown): Shard {
   const [, index, total] = /^(\d{1,6})\/(\d{1,6})$/.exec(String(shard)) ?? [];
-  if (!isCount(replicas) || !(Number(index) < Number(total))) throw new Error('no shard');
-  return new Shard(Number(index), Number(total), replicas);
+  const copies = stableReplicas ?? replicas;
+  const rule = stableReplicas === undefined ? 'modulo' : 'stable';
+  const found = isCount(copies) && Shard.checked(Number(index), Number(total), copies, rule);
+  if (!found) throw new Error('no shard');
+  return found;
 }
 
 /** Names must be short and printable, because they are kept in memory and written to log lines. */

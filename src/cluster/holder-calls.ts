@@ -1,7 +1,8 @@
 import { BitacoraError, type ErrorCode, errorTable } from '../runtime/errors.ts';
 import { bounded, type Consistency, sessionOf } from '../table/consistency.ts';
-import type { HolderAnswer, HolderQuestion } from '../table/peers.ts';
-import { isCount, isList, isOptional, isText } from './json-checks.ts';
+import type { HolderAnswer, HolderQuery, HolderQuestion } from '../table/peers.ts';
+import { strayKeysMax } from '../table/stray-keys.ts';
+import { isCount, isList, isMark, isOptional, isText } from './json-checks.ts';
 import { isFromOtherTopic, partitionsMax, type RawAnswer } from './peer-answer.ts';
 
 // Encodes and parses the messages of `POST /rpc/cluster/keys`, by which a node reads from partitions that only other
@@ -38,7 +39,8 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
     range: range && { ...bounds, limit: range.limit, byValue: range.byValue || undefined },
     meant: meant && { texts: meant.texts.map(base64Of), keys: meant.keys.map(base64Of) },
     needsAllKeys: question.needsAllKeys,
-    query: query && { ...query, prefixes: query.prefixes.map(base64Of) },
+    listsStrays: question.listsStrays,
+    query: query && { ...query, prefixes: query.prefixes.map(base64Of), except: query.except?.map(base64Of) },
     orders,
     example: example && base64Of(example),
   });
@@ -64,12 +66,16 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
     if (!isOptional(types, isText)) return undefined;
     if (!isOptional(limit, isCount) || !isOptional(after, isText) || !isOptional(group, isText)) return undefined;
     if (!isOptional(rangeGroup, isText) || !isOptional(nowMs, isCount)) return undefined;
+    const { view, except } = query as Fields;
+    if (!isOptional(view, isView) || !isOptional(except, isNames)) return undefined;
     const ofTime = { ...(rangeGroup !== undefined && { rangeGroup }), ...(nowMs !== undefined && { nowMs }) };
     return {
       ...question,
       query: {
         ...ofTime,
         ...((query as Fields).addsItems === true && { addsItems: true }),
+        ...(view !== undefined && { view }),
+        ...(except !== undefined && { except: except.map(bytesOf) }),
         where,
         group,
         sort,
@@ -87,6 +93,7 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
     const needsAllKeys = body.needsAllKeys === true;
     return { ...question, needsAllKeys, meant: { texts: texts.map(bytesOf), keys: others.map(bytesOf) } };
   }
+  if (body.listsStrays === true) return { ...question, listsStrays: true };
   if (range === undefined) return question;
   const { limit, byValue, ...bounds } = (range ?? {}) as Fields;
   if (!isCount(limit) || limit < 1 || limit > pageEntriesMax) return undefined;
@@ -108,6 +115,7 @@ export function encodeHeld({
   partitions,
   positions,
   ageMs,
+  strayMark,
   owners,
   copies,
   keys,
@@ -129,6 +137,7 @@ export function encodeHeld({
     partitions,
     positions,
     ageMs,
+    strayMark,
     owners,
     copies: rows,
     keys: keys.map(base64Of),
@@ -183,9 +192,10 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
   if (positions.length !== question.partitions.length || !isList(copies, Array.isArray)) return undefined;
   if (!isList(owners, isOwner) || owners.length !== positions.length) return undefined;
   // The response must cover at least the first key, or this node would repeat the request forever.
-  if (copies.length > question.keys.length || (copies.length === 0 && question.keys.length > 0)) return undefined;
-  const keysMax = (question.range ?? question.query)?.limit ?? 0;
+  if (copies.length === 0 && question.keys.length > 0) return undefined;
+  const keysMax = question.listsStrays ? strayKeysMax : ((question.range ?? question.query)?.limit ?? 0);
   if (!isList(keys, isText) || (question.meant === undefined && keys.length > keysMax)) return undefined;
+  if (copies.length > (question.query === undefined ? question.keys : keys).length) return undefined;
   if (!isOptional(after, isText) || (matches !== undefined && !areMatches(matches, keys.length))) return undefined;
   let at = 0;
   const parsed = copies.map((rows: readonly unknown[]) =>
@@ -201,6 +211,7 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
     partitions,
     positions,
     ...(isCount(head.ageMs) && { ageMs: head.ageMs }),
+    ...(isMark(head.strayMark) && { strayMark: head.strayMark }),
     owners: owners.map((owner) => owner ?? undefined),
     copies: parsed,
     keys: keys.map(bytesOf),
@@ -251,6 +262,11 @@ function bytesOf(text: string): Buffer {
 
 function base64Of(bytes: Buffer): string {
   return bytes.toString('base64');
+}
+
+function isView(value: unknown): value is NonNullable<HolderQuery['view']> {
+  const { where, fields } = (value ?? {}) as Fields;
+  return isText(where) && isNames(fields);
 }
 
 function isNames(value: unknown): value is readonly string[] {

@@ -15,3 +15,8 @@ export function isOptional<T>(value: unknown, is: (value: unknown) => value is T
 export function isList<T>(value: unknown, isItem: (item: unknown) => item is T): value is readonly T[] {
   return Array.isArray(value) && value.every(isItem);
 }
+
+/** Whether the value can name a node's list of stray keys. */
+export function isMark(value: unknown): value is string {
+  return isText(value) && value.length <= 32;
+}

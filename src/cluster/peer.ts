@@ -15,9 +15,9 @@ import type {
   ReportAnswer,
   SentQuestion,
 } from '../table/peers.ts';
-import { Shard } from '../table/shard.ts';
+import { strayMarks } from '../table/stray-keys.ts';
 import { Breaker } from './breaker.ts';
-import { type Health, type NamedTable, parseHealth } from './health.ts';
+import { type Health, type NamedTable, parseHealth, placementIn } from './health.ts';
 import { encodeQuestion, parseHeld } from './holder-calls.ts';
 import { answersBytesMax, encodeKeys, inRequests, parseAnswers } from './lookup-calls.ts';
 import { encodeCalls, noOutcomes, outcomesBytesMax, parseOutcomes, sha256 } from './owner-calls.ts';
@@ -97,11 +97,9 @@ const problemBytesMax = 16 * 1024;
  */
 const heldBytesMax = 16 * 1024 * 1024;
 const groupsBytesMax = 64 * 1024 * 1024;
-/** An empty shard, which stands in until the peer has reported which partitions it keeps. */
-const emptyShard = new Shard(0, 1, 0);
 
 /** Another node, with its connections, its health and its circuit breaker. */
-export class Peer implements AskedPeer, Holder {
+export class Peer implements AskedPeer {
   readonly id: string;
   reach: Reach = 'unknown';
   /** The peer's last health report. `seenAtMs` is the time of its arrival, in milliseconds since the epoch. */
@@ -165,7 +163,7 @@ export class Peer implements AskedPeer, Holder {
       isServing &&
       !health.readOnly &&
       this.#byTopic.get(topic)?.refuses !== 'read_only' &&
-      (health.shard?.holds(partition) ?? true)
+      placementIn(health, topic).holds(partition)
     );
   }
 
@@ -175,23 +173,26 @@ export class Peer implements AskedPeer, Holder {
     return this.health?.tables.has(topic) === true && !areDifferent(this.#byTopic.get(topic), own);
   }
 
-  get shard(): Shard {
-    return this.health?.shard ?? emptyShard;
-  }
-
-  get areHomesKept(): boolean {
-    return this.health?.areHomesKept ?? true;
-  }
-
-  /**
-   * Returns the age that the peer has reported for its copy of the topic. A ready peer that reports none counts as 0.
-   */
-  ageMsOf(topic: string): number {
-    const unknownMs = this.health?.ready ? 0 : Number.POSITIVE_INFINITY;
-    return (this.health?.byTopic?.get(topic) ?? []).reduce(
-      (oldest, { ageMs = unknownMs }) => Math.max(oldest, ageMs),
-      0,
-    );
+  /** Describes the peer as a holder of the topic. Returns undefined if it answers no question about the topic. */
+  asHolder(topic: string): Holder | undefined {
+    const { id, health } = this;
+    const held = health?.held?.get(topic);
+    if (health === undefined || !this.has(topic) || (held ?? health.shard) === undefined) return undefined;
+    // A ready peer of an older release reports no age.
+    const unknownMs = health.ready ? 0 : Number.POSITIVE_INFINITY;
+    const ageMs = (health.byTopic?.get(topic) ?? []).reduce((most, { ageMs = unknownMs }) => Math.max(most, ageMs), 0);
+    const isLeftAlone = (): boolean => this.isLeftAlone;
+    return {
+      id,
+      placement: placementIn(health, topic),
+      strayMark: held?.strayMark ?? (health.areHomesKept ? strayMarks.none : strayMarks.any),
+      ageMs: health.state === 'draining' ? Number.POSITIVE_INFINITY : ageMs,
+      isBuilding: held?.isBuilding ?? false,
+      get isLeftAlone() {
+        return isLeftAlone();
+      },
+      hold: (question) => this.hold(question),
+    };
   }
 
   /** Returns the peer's copies of the topic's partitions, if it is ready and reads that topic's Kafka. */

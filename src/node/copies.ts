@@ -5,6 +5,7 @@ import { withDeadline } from '../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
 import { TableApi } from '../table/api/table-api.ts';
 import { local } from '../table/consistency.ts';
+import type { Shard } from '../table/placement.ts';
 import type { Table } from '../table/table.ts';
 import type { Tables } from './tables.ts';
 
@@ -68,7 +69,7 @@ async function copyOf(table: Table): Promise<TopicCopy> {
 async function lookUpsIn(table: Table): Promise<LookUps> {
   const [lookUp, lookUpInAllParts] = await Promise.all([
     outcomeOf(table, lookUpHere),
-    table.shard && outcomeOf(table, lookUpInEachPart),
+    table.placement.isWhole ? undefined : outcomeOf(table, lookUpInEachPart),
   ]);
   return { lookUp, lookUpInAllParts };
 }
@@ -83,9 +84,9 @@ async function outcomeOf(table: Table, lookUp: (table: Table) => Promise<void>):
 
 /** Reads a stored key as a client would, or with SHARD as a peer would, and fetches the schemas of some values. */
 async function lookUpHere(table: Table): Promise<void> {
-  const { store, replica, shard, format } = table;
+  const { store, replica, placement, format } = table;
   const key = store.sample(1)[0]?.key ?? madeUpKey(0);
-  if (shard === undefined) await new TableApi(table).reads.read(key);
+  if (placement.isWhole) await new TableApi(table).reads.read(key);
   else {
     const partitions = replica.status().partitions.map(({ partition }) => partition);
     await table.hold({
@@ -110,11 +111,11 @@ async function lookUpHere(table: Table): Promise<void> {
 
 /** Reads a made-up key of each part of a divided table, as a client would. */
 async function lookUpInEachPart(table: Table): Promise<void> {
-  const { total } = table.shard!;
-  const parts = Math.min(total, table.replica.partitions ?? 1);
-  const keys = new Map<number, Buffer>();
+  const partOf = (partition: number): string => String((table.placement as Shard).holdersOf(partition));
+  const parts = new Set(table.replica.positions.map((_, partition) => partOf(partition))).size || 1;
+  const keys = new Map<string, Buffer>();
   for (let i = 0; keys.size < parts && i < triesPerPart * parts; i += 1) {
-    keys.set(table.homeOf(madeUpKey(i)) % total, madeUpKey(i));
+    keys.set(partOf(table.homeOf(madeUpKey(i))), madeUpKey(i));
   }
   const { reads } = new TableApi(table);
   await Promise.all([...keys.values()].map(async (key) => reads.read(key)));

@@ -3,14 +3,13 @@ import { BitacoraError, FatalError } from '../runtime/errors.ts';
 import { nameSuggestion } from '../runtime/options/file-options.ts';
 import type { TableSettings } from './table-settings.ts';
 
-export function includableOf(settings: TableSettings, relations: Relations, isSharded: boolean): Includable {
+export function includableOf(settings: TableSettings, relations: Relations): Includable {
   const { name, keep, keepFields, rows, indexes } = settings;
   return {
     name,
     relations,
     keep: keep === 'rows' ? { fields: keepFields } : undefined,
     hasRecords: rows === 'records',
-    isSharded,
     indexes: () => indexes,
   };
 }
@@ -19,8 +18,8 @@ export function includableOf(settings: TableSettings, relations: Relations, isSh
  * Validates the tables' relations. Throws a `FatalError` if one could never be used in `include`, for example because
  * its table is unknown.
  */
-export function checkRelations(tables: readonly TableSettings[], isSharded: boolean): void {
-  const all = tables.map((each) => includableOf(each, new Relations(each.relations), isSharded));
+export function checkRelations(tables: readonly TableSettings[]): void {
+  const all = tables.map((each) => includableOf(each, new Relations(each.relations)));
   const find = (name: string): Includable => {
     const found = all.find((table) => table.name === name);
     if (found !== undefined) return found;

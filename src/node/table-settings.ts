@@ -24,6 +24,8 @@ export interface TableSettings {
   readonly sinceTimeMs?: number | undefined;
   readonly memoryMax: number | undefined;
   readonly sizeMax: number | undefined;
+  /** Whether the node keeps all of the table even if it has SHARD. */
+  readonly whole: boolean;
   readonly keep: 'all' | 'rows';
   readonly keepFields: readonly string[] | undefined;
   readonly readOnly: boolean;

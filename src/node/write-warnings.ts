@@ -53,7 +53,7 @@ export function trustWarnings(lines: readonly JwtLine[], tables: readonly TableS
   if (written.length === 0) return [];
   const find = (name: string): Includable => {
     const found = tables.find((table) => table.name === name)!;
-    return includableOf(found, new Relations(found.relations), false);
+    return includableOf(found, new Relations(found.relations));
   };
   return tables.flatMap(({ name: own, views = [] }) =>
     views

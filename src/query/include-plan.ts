@@ -35,7 +35,6 @@ export interface Includable {
   readonly keep: Keep | undefined;
   readonly types?: FieldTypes | undefined;
   readonly hasRecords: boolean;
-  readonly isSharded: boolean;
   /** The open table, which knows whether its indexes are built. It is absent if only settings are being checked. */
   readonly table?: { readonly indexes: { readonly all: readonly { name: string; isBuilt: boolean }[] } | undefined };
   /** The fields of each index. */
@@ -146,9 +145,6 @@ function merged(relation: Include, given: Include): Include {
 function checkLink(name: string, { by, parentFields, names }: Link, parent: Includable, source: Includable): void {
   const refuse = (why: string): Error =>
     invalid(`The include ${shown(name)} cannot use table "${source.name}": ${why}`);
-  if (source.isSharded) {
-    throw refuse('with SHARD, this node keeps only a part of it. Ask a node that keeps the whole table.');
-  }
   if (source.hasRecords) throw refuse('it has records as rows, and keeps only the newest of them. Query it by itself.');
   checkKept(
     parent.keep,

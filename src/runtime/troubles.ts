@@ -150,10 +150,11 @@ export const troubleTable = {
     title: 'A table cannot switch to its new topic, and refuses writes',
     advice: 'Fix the reason, or change the topic back in the configuration file of all nodes.',
   },
-  shards_differ: {
-    severity: 'error',
-    title: 'Nodes ignore each other, because their SHARD has different totals',
-    advice: 'Set SHARD with the same total on all nodes, and restart them.',
+  stray_keys: {
+    severity: 'warning',
+    title: 'A key of a divided table has a value in another partition than PARTITIONER gives',
+    advice:
+      'Have all producers use that partitioner. Then delete the key through a node, and write its value again. Until then, reads of this key ask nodes of all parts.',
   },
   shard_missing: {
     severity: 'error',

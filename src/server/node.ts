@@ -213,7 +213,6 @@ export function createNode(
           keeper,
           ...tables.all.map(Preparation.of),
           memory,
-          cluster,
           access?.logins,
           audit,
           tls,
@@ -423,7 +422,7 @@ export async function runNode(config: Config): Promise<void> {
   const url = `${tls === undefined ? 'http' : 'https'}://${nodeId}`;
   const redis = redisPort === undefined ? '' : `, Redis at port ${redisPort}`;
   const sql = sqlPort === undefined ? '' : `, SQL at port ${sqlPort}`;
-  const part = config.shard === undefined ? '' : `, with a part of each table (${config.shard.coverage})`;
+  const part = config.shard === undefined ? '' : `, with a part of each divided table (${config.shard.coverage})`;
   logger.info(`starting bitacora ${packageVersion()}: HTTP at ${url}, Avro at ${avroSocket}${redis}${sql}${part}`);
   const node = createNode(config, logger, fail, { isProgram: true });
 

@@ -19,6 +19,7 @@ import type { ModelList } from './packing/model.ts';
 import { type PackRules, usualRules } from './packing/pack-rules.ts';
 import { Packer } from './packing/packer.ts';
 import { copyEntry } from './packing/repack.ts';
+import { PartitionSizes } from './partition-sizes.ts';
 import type { ComingValues } from './record-types.ts';
 import { Rows } from './rows.ts';
 import type { NewsPort, Share, SharedStore } from './share.ts';
@@ -51,6 +52,8 @@ export { type ArenaSizes, sizesFor } from './arena-sizes.ts';
 const sampleRefusalsMax = 4_096;
 
 export interface ArenaStoreOptions {
+  /** Whether the store has `partitionSizes`. */
+  readonly countsPartitions?: boolean | undefined;
   readonly tombstoneRetentionMs: number;
   readonly hash: KeyHash;
   /** Whether to keep keys in order, for scans. */
@@ -127,10 +130,12 @@ export class ArenaStore implements Store {
   #hasRewritten = false;
   #keyBytes = 0;
   #valueBytes = 0;
+  readonly partitionSizes: PartitionSizes | undefined;
 
   constructor(options: ArenaStoreOptions) {
     const { tombstoneRetentionMs, hash, ordered, share, sizes = nodeSizes, room, packRules = usualRules } = options;
     this.#share = share;
+    this.partitionSizes = options.countsPartitions ? new PartitionSizes() : undefined;
     this.tombstoneRetentionMs = tombstoneRetentionMs;
     this.#sizes = sizes;
     this.#hash = hash;
@@ -405,6 +410,7 @@ export class ArenaStore implements Store {
     this.drops = { to: [] };
     this.#keyBytes = 0;
     this.#valueBytes = 0;
+    this.partitionSizes?.clear();
     this.guard?.cleared();
     this.rows?.cleared();
     this.listeners.tell('emptied');
@@ -461,7 +467,9 @@ export class ArenaStore implements Store {
       this.#valueBytes = totals.valueBytes;
       this.#packer.restore(models, totals.savedBytes ?? 0);
     };
-    return new StoreRestore(this.#entries, table, this.expiries, totals, () => this.#changing(finish));
+    return new StoreRestore(this.#entries, table, this.expiries, this.partitionSizes, totals, () =>
+      this.#changing(finish),
+    );
   }
 
   get isOrdered(): boolean {
@@ -582,6 +590,7 @@ export class ArenaStore implements Store {
     else if (oldReference === 0 && this.#isIndexed) this.#index?.add(id, buffer, keyStart, keyEnd);
     this.#keyBytes += keyEnd - keyStart;
     if (!isTombstone) this.#valueBytes += record.valueEnd - record.valueStart;
+    this.partitionSizes?.count(entries.read(reference), 1);
     if (isBeaten) this.#beatenCount += 1;
     else if (isTombstone) this.#tombstones += 1;
     else this.#values += 1;
@@ -640,7 +649,9 @@ export class ArenaStore implements Store {
    * Updates the store's totals of bytes and entries. Pass a `sign` of 1 for an entry that is added, and -1 for one that
    * is removed.
    */
-  #count({ isBeaten, isTombstone, keyStart, keyEnd, valueBytes, savedBytes }: EntryCursor, sign: 1 | -1): void {
+  #count(entry: EntryCursor, sign: 1 | -1): void {
+    const { isBeaten, isTombstone, keyStart, keyEnd, valueBytes, savedBytes } = entry;
+    this.partitionSizes?.count(entry, sign);
     this.#keyBytes += sign * (keyEnd - keyStart);
     this.#valueBytes += sign * valueBytes;
     this.#packer.savedBytes += sign * savedBytes;

@@ -5,6 +5,7 @@ import { isBeatenAt, readExpiry, readId } from './entry-layout.ts';
 import type { ExpiryTimes } from './expiry-times.ts';
 import { IdSet } from './id-set.ts';
 import type { KeyTable } from './key-table.ts';
+import type { PartitionSizes } from './partition-sizes.ts';
 import { slotBytes } from './store-dump.ts';
 
 /**
@@ -46,6 +47,7 @@ export class StoreRestore {
   readonly #entries: Entries;
   readonly #table: KeyTable;
   readonly #expiries: ExpiryTimes;
+  readonly #sizes: PartitionSizes | undefined;
   readonly #presizing: Generator<void, void>;
   readonly #onFinish: () => void;
   /**
@@ -59,10 +61,18 @@ export class StoreRestore {
   #lastHash = 0;
   #entriesOfHash = 0;
 
-  constructor(entries: Entries, table: KeyTable, expiries: ExpiryTimes, totals: DumpTotals, onFinish: () => void) {
+  constructor(
+    entries: Entries,
+    table: KeyTable,
+    expiries: ExpiryTimes,
+    sizes: PartitionSizes | undefined,
+    totals: DumpTotals,
+    onFinish: () => void,
+  ) {
     this.#entries = entries;
     this.#table = table;
     this.#expiries = expiries;
+    this.#sizes = sizes;
     this.#presizing = table.presize(totals.entries);
     this.#onFinish = onFinish;
     this.#entriesOfHashMax = keysOfHashMax + totals.beaten;
@@ -111,6 +121,7 @@ export class StoreRestore {
       if (!this.#isNextHash(view.getUint32(at, true))) return false;
       this.#table.add(view.getInt32(at, true), reference + granule);
       this.#expiries.add(reference + granule, readExpiry(bytes, granule * granuleBytes, this.#entries.hasIds));
+      this.#sizes?.count(this.#entries.read(reference + granule), 1);
       // The dump has numbered its entries from 0, in order. `addId` counts in the same way, so it gives each entry the
       // id that it has in the dump.
       if (isNumbered) this.#entries.addId(reference + granule, true);

@@ -135,6 +135,8 @@ export interface Store {
   entries(nowMs: number): IterableIterator<[key: Buffer, value: StoredValue]>;
 
   readonly size: StoreSize;
+  /** Only a store with a part of a table has these. */
+  readonly partitionSizes?: { of(partition: number): PartitionSize } | undefined;
 
   /** The topic's `delete.retention.ms`. A change also applies to the tombstones that the store has already. */
   tombstoneRetentionMs: number;
@@ -361,5 +363,7 @@ export interface StoreSize {
   readonly keyBytes: number;
   readonly valueBytes: number;
 }
+
+export type PartitionSize = Omit<StoreSize, 'splitKeys'>;
 
 export type CopyTest = (copy: ClosedEntry) => boolean;

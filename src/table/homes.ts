@@ -1,8 +1,10 @@
 import { type PartitionerName, partitioners } from '../kafka/partitioner.ts';
 import { commandLine } from '../runtime/shell-words.ts';
-import type { Store } from '../store/store.ts';
+import type { SavedStrays } from '../store/snapshot/snapshot-format.ts';
+import type { KeyCopy, Store } from '../store/store.ts';
 import { type AgreedHomes, OldRecords } from './protocol/old-records.ts';
 import type { Generation } from './protocol/side-records.ts';
+import { StrayKeys, strayMarks } from './stray-keys.ts';
 
 /** Names a partitioner. `auto` chooses the one that fits most keys of the topic. */
 export type PartitionerChoice = PartitionerName | 'auto';
@@ -17,6 +19,13 @@ export interface Partitioning {
   readonly splitKeys: number;
   /** Set if no known partitioner explains where the keys lie. Nodes before 0.5.0 do not report it. */
   readonly fitsNone?: boolean;
+}
+
+export interface StrayExample {
+  readonly key: Buffer;
+  readonly copy: KeyCopy;
+  readonly home: number;
+  readonly isListed: boolean;
 }
 
 type Sample = readonly { readonly key: Buffer; readonly partition: number }[];
@@ -48,6 +57,7 @@ const judgedKeysMin = 20;
  */
 export class Homes {
   readonly records = new OldRecords();
+  readonly strays: StrayKeys;
   /** Returns the agreement that is stored in the side topic, or undefined if there is none. */
   agreedInSide: () => Generation | undefined = () => undefined;
   /** Returns whether the nodes have agreed on a spelling for new keys. */
@@ -64,14 +74,17 @@ export class Homes {
   /** The last answer of `fitsNone`, and the number of keys at that time. */
   #judged = { keys: 0, fitsNone: false };
   /**
-   * The partition count under which every record so far was in its key's home. The values are:
+   * The partition count under which every record so far was in its key's home, or has its key in `strays`:
    * - undefined: no record has been checked yet.
-   * - A positive number: the topic's partition count, and all records were in their homes.
-   * - 0: a record was outside its home, or the partition count has changed.
+   * - A positive number: the topic's partition count.
+   * - 0: too many keys were outside their homes, or the partition count has changed.
    */
   #keptPartitionCount: number | undefined;
+  /** Whether any record so far was outside its key's home, even if memory no longer has it. */
+  #hasSeenStray = false;
 
-  constructor(choice: PartitionerChoice, store: Pick<Store, 'sample' | 'size'>) {
+  constructor(choice: PartitionerChoice, store: Pick<Store, 'sample' | 'size' | 'copies'>) {
+    this.strays = new StrayKeys(store);
     this.#chosen = choice === 'auto' ? undefined : choice;
     this.#store = store;
   }
@@ -114,12 +127,22 @@ export class Homes {
    * that all producers use it, and if no record has shown otherwise.
    */
   areKept(partitions: number): boolean {
+    return !this.#hasSeenStray && this.strayMark(partitions) !== strayMarks.any;
+  }
+
+  /** Returns the mark of `strays`, or `strayMarks.any` if other keys may lie outside their homes too. */
+  strayMark(partitions: number): string {
     // Nodes write a new row to the home of its agreed spelling, which need not be the home of its bytes.
-    return this.isFollowed(partitions) && !(partitions > 1 && this.isSpellingAgreed());
+    const isListed = this.#listsStrays(partitions) && !(partitions > 1 && this.isSpellingAgreed());
+    return isListed ? this.strays.mark : strayMarks.any;
   }
 
   /** Returns whether a key can only be in its home, or in the home of its agreed spelling. */
   isFollowed(partitions: number): boolean {
+    return !this.#hasSeenStray && this.#listsStrays(partitions);
+  }
+
+  #listsStrays(partitions: number): boolean {
     const { agreed } = this;
     // After a rehome, report that keys may be outside their homes. A key may still be in its former home, of which this
     // node may not have read all records yet. Only a rehome sets the agreement's `markers` field, so that field shows
@@ -141,9 +164,23 @@ export class Homes {
   }
 
   applied(key: Buffer, partition: number): void {
-    if (this.#keptPartitionCount && partitioners[this.#chosen!](key, this.#keptPartitionCount) !== partition) {
-      this.#keptPartitionCount = 0;
-    }
+    if (!this.#keptPartitionCount || this.#promisedHome(key) === partition) return;
+    this.#hasSeenStray = true;
+    if (!this.strays.add(key.toString('latin1'))) this.#keptPartitionCount = 0;
+  }
+
+  readonly #promisedHome = (key: Buffer): number => partitioners[this.#chosen!](key, this.#keptPartitionCount!);
+
+  /** Forgets the stray keys whose records have left memory. Call it only while memory has the whole topic. */
+  pruneStrays(): void {
+    if (this.#keptPartitionCount) this.strays.prune(this.#promisedHome);
+  }
+
+  /** Returns a key that has a value outside its home, and whether there are more such keys than the node lists. */
+  strayExample(partitions: number, nowMs: number): StrayExample | undefined {
+    const homeOf = (key: Buffer): number => partitioners[this.#chosen!](key, partitions);
+    const found = this.strays.firstLive(homeOf, nowMs);
+    return found && { ...found, home: homeOf(found.key), isListed: this.#keptPartitionCount === partitions };
   }
 
   /**
@@ -154,12 +191,20 @@ export class Homes {
     return this.#chosen !== undefined && this.areKept(partitions) ? this.#chosen : 'auto';
   }
 
+  /** Returns the stray keys for a snapshot, if there have been any and the list has all. */
+  savedStrays(partitions: number): SavedStrays | undefined {
+    if (!this.#hasSeenStray || this.strayMark(partitions) === strayMarks.any) return undefined;
+    return { partitioner: this.#chosen!, keys: [...this.strays.keys] };
+  }
+
   /**
    * Restores from a snapshot whether all records so far lie in their keys' homes. `keptBy` is the partitioner that all
    * of the snapshot's records followed, or `auto` if none is known.
    */
-  resumed(keptBy: string, partitions: number): void {
-    this.#keptPartitionCount = keptBy === this.#chosen ? partitions : 0;
+  resumed(keptBy: string, partitions: number, saved?: SavedStrays): void {
+    const isListed = (saved?.partitioner ?? keptBy) === this.#chosen;
+    this.#hasSeenStray = saved !== undefined;
+    this.#keptPartitionCount = isListed && (saved?.keys ?? []).every((key) => this.strays.add(key)) ? partitions : 0;
   }
 
   /**
@@ -170,6 +215,8 @@ export class Homes {
     this.records.clear();
     this.#judged = { keys: 0, fitsNone: false };
     this.#keptPartitionCount = undefined;
+    this.#hasSeenStray = false;
+    this.strays.clear();
   }
 
   /**

@@ -6,6 +6,7 @@ import { SnapshotFile } from '../store/snapshot/snapshot-file.ts';
 import { Homes, type PartitionerChoice } from './homes.ts';
 import { IndexKeeper } from './index/index-keeper.ts';
 import { maxMessageBytesFor } from './key-limits.ts';
+import { type Placement, wholeTable } from './placement.ts';
 import { Holders } from './read/holders.ts';
 import type { MissLookupPolicy } from './read/lookup.ts';
 import { RecordWindow, type WindowLimits } from './records/record-window.ts';
@@ -15,14 +16,16 @@ import { ShardedTable } from './shard/sharded-table.ts';
 import { Table, type TableParts } from './table.ts';
 
 /** The parts that `openTable` makes itself. */
-type Made = 'store' | 'replica' | 'homes' | 'holders' | 'window' | 'settings' | 'snapshots';
+type Made = 'store' | 'replica' | 'homes' | 'holders' | 'window' | 'settings' | 'snapshots' | 'placement';
 
 /**
  * The options of `openTable`. The table starts and stops `log` itself. `indexes` and `columns` require `ordered`, and
- * `shard` requires `peers`.
+ * a divided table requires `peers`.
  */
 export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>, Omit<ReplicaOptions, Made> {
-  /** The limits of a table of records. Such a table has no snapshots, peers or `shard`. */
+  /** By default, the node keeps the whole table. */
+  readonly placement?: Placement | undefined;
+  /** The limits of a table of records. Such a table has no snapshots or peers, and is whole. */
   readonly records?: WindowLimits | undefined;
   /** The number of partitions with which a missing topic is created. */
   readonly partitions: number;
@@ -42,7 +45,7 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
 /** Creates a table with all its parts. The table does nothing until `run` is called. */
 export function openTable(options: OpenTableOptions): Table {
   const { log, partitions, partitioner, ordered, snapshots, missLookup = 'always', valueBytesMax } = options;
-  const { records, memory, share, shard, packs, clock } = options;
+  const { records, memory, share, placement = wholeTable, packs, clock } = options;
   const bytes = randomBytes(8);
   const seed: HashSeed = [bytes.readInt32LE(0), bytes.readInt32LE(4)];
   const sizes = memory && sizesFor(memory.bytesMax, valueBytesMax);
@@ -54,6 +57,7 @@ export function openTable(options: OpenTableOptions): Table {
     sizes,
     room: memory,
     packs,
+    countsPartitions: !placement.isWhole,
   });
   const homes = new Homes(partitioner, store);
   const window = records && new RecordWindow({ ...records, log, store, memory, clock });
@@ -64,6 +68,7 @@ export function openTable(options: OpenTableOptions): Table {
   };
   const replica = new Replica({
     ...options,
+    placement,
     store,
     homes,
     window,
@@ -76,8 +81,8 @@ export function openTable(options: OpenTableOptions): Table {
     },
   });
   memory?.add(store, window && (() => replica.dropper.trim()));
-  const parts = { ...options, store, replica, homes, missLookup, window };
-  const sharded = shard && { ...parts, shard, peers: options.peers! };
+  const parts = { ...options, placement, store, replica, homes, missLookup, window };
+  const sharded = placement.isWhole ? undefined : { ...parts, placement, peers: options.peers! };
   const holders = sharded && new Holders(sharded);
   const table = sharded === undefined ? new Table(parts) : new ShardedTable({ ...sharded, holders: holders! });
   store.guard = holders && new ShardGuard({ ...parts, holders, finder: table.keys.finder });

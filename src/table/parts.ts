@@ -6,7 +6,7 @@ import type { Metrics } from '../runtime/metrics.ts';
 import type { Store } from '../store/store.ts';
 import type { MemoryBudget } from './memory/memory-budget.ts';
 import type { Peers } from './peers.ts';
-import type { Shard } from './shard.ts';
+import type { Placement } from './placement.ts';
 
 /**
  * The settings and services that exist before the parts of a table are made. Each part takes the members that it needs,
@@ -20,8 +20,7 @@ export interface Basics {
   readonly store: Store;
   /** Other nodes that hold the same topic. */
   readonly peers?: Peers | undefined;
-  /** The partitions that this node keeps, or undefined if it keeps all. */
-  readonly shard?: Shard | undefined;
+  readonly placement: Placement;
   /** The memory budget that all tables share, or undefined if memory is not limited. */
   readonly memory?: MemoryBudget | undefined;
   readonly valueBytesMax: number;

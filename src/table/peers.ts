@@ -7,9 +7,9 @@ import type { QueryTexts } from '../query/query.ts';
 import type { BitacoraError } from '../runtime/errors.ts';
 import type { KeyCopy, KeyRange, StoredValue } from '../store/store.ts';
 import type { Consistency } from './consistency.ts';
+import type { Placement } from './placement.ts';
 import type { NamedCall, Outcome } from './protocol/operation.ts';
 import type { ShownTicket } from './protocol/tickets.ts';
-import type { Shard } from './shard.ts';
 
 export { isNote, shownType } from '../formats/kept/row-note.ts';
 export type { StoredValue } from '../store/store.ts';
@@ -17,8 +17,11 @@ export { NewTicket, NoOutcome, type ShownTicket, type Ticket } from './protocol/
 
 /** A table's only interface to other nodes. */
 export interface Peers {
-  /** Returns the peers that are most likely to know a key. Peers that have failed repeatedly are left out. */
-  reachable(): readonly Peer[];
+  /**
+   * Returns the peers that are most likely to know a key of the topic. Peers that have failed repeatedly, or that keep
+   * only a part of the topic, are left out.
+   */
+  reachable(topic: string): readonly Peer[];
   /** How long the node waits for a peer's answer. */
   readonly timeoutMs: number;
   /** `host:port` of this node. */
@@ -26,10 +29,10 @@ export interface Peers {
   /** Whether this node's clock differs from those of most other nodes. */
   readonly isClockOff: boolean;
   /**
-   * Returns the nodes that can own the partition now, including this one, the best first. Nodes that know the same
-   * peers get the same order.
+   * Returns the nodes that can own the partition now, the best first. This node is among them if it keeps the
+   * partition. Nodes that know the same peers get the same order.
    */
-  ranked(topic: string, partition: number): readonly (Peer | 'self')[];
+  ranked(topic: string, partition: number, isKeptHere: boolean): readonly (Peer | 'self')[];
   /** Returns the `host:port` of a node of release 0.1.0 that writes to the topic, or undefined if there is none. */
   oldNode(topic: string): string | undefined;
   /** Whether another node may run a release before 0.6.0. */
@@ -37,8 +40,8 @@ export interface Peers {
   /** Whether a node that writes to the topic runs a release before 0.4.0, and so judges conditions by a key's bytes. */
   hasOwnerByBytes?(topic: string): boolean;
   /**
-   * With SHARD, returns the nodes that keep other parts of the topic, in the order in which to ask them. Some may not
-   * respond.
+   * Returns the other nodes that answer for the partitions that they keep of the topic, in the order in which to ask
+   * them. Some may not respond. The result is the same object until a node reports its state again.
    */
   holders?(topic: string): readonly Holder[];
   /**
@@ -63,13 +66,17 @@ export interface PeerCopy {
   readonly currentAtMs: number;
 }
 
-/** A node that keeps a part of a table. */
+/** A node that keeps a table or a part of it, as the node last reported that. */
 export interface Holder {
-  readonly shard: Shard;
-  /** Whether every record that the node has read is in its key's home partition. */
-  readonly areHomesKept: boolean;
-  /** Returns the age of the node's copy of the topic, as the node last reported it. */
-  ageMsOf(topic: string): number;
+  /** The node's `host:port`. */
+  readonly id: string;
+  readonly placement: Placement;
+  /** Names the node's list of stray keys, or is one of `strayMarks`. */
+  readonly strayMark: string;
+  /** The age of the node's copy. It is infinite while the node shuts down. */
+  readonly ageMs: number;
+  /** Whether the node is still sorting its keys or building an index, which makes its queries slow. */
+  readonly isBuilding: boolean;
   /** Whether requests skip this holder because it does not respond. */
   readonly isLeftAlone: boolean;
   /**
@@ -91,7 +98,10 @@ export interface HolderQuestion {
   readonly partitions: readonly number[];
   readonly consistency: Consistency;
   readonly keys: readonly Buffer[];
+  /** Whether the copies of `keys`, or the matches of `query`, are to come with their values. */
   readonly withValues: boolean;
+  /** Asks for the holder's list of stray keys. */
+  readonly listsStrays?: boolean | undefined;
   /** Asks for the keys in this range that have a value. */
   readonly range?: KeyRange | undefined;
   /**
@@ -151,6 +161,10 @@ export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after'
    * The holder refuses the query if its own setting differs.
    */
   readonly types?: string | undefined;
+  /** The named view through which the client asks. Its filter has the client's claims filled in. */
+  readonly view?: { readonly where: string; readonly fields: readonly string[] } | undefined;
+  /** The stray keys that a count or groups must leave out, because the sender judges them itself. */
+  readonly except?: readonly Buffer[] | undefined;
 }
 
 /**
@@ -184,6 +198,8 @@ export interface HeldMatches {
   readonly types?: string | undefined;
   /** Echoes `HolderQuery.addsItems`. */
   readonly addsItems?: true | undefined;
+  /** Confirms that the holder knows `HolderQuery.view` and `except`, which nodes before 0.6.0 ignore. */
+  readonly narrows?: true | undefined;
   readonly index: string | undefined;
   readonly examined: number;
   readonly notJson: number;
@@ -198,6 +214,8 @@ export interface HolderAnswer {
   readonly positions: readonly number[];
   /** The age of the data in this answer (see `AnswerAge`). Nodes before 0.6.0 do not send it. */
   readonly ageMs?: number | undefined;
+  /** The holder's present `Holder.strayMark`. Nodes before 0.6.0 do not send it. */
+  readonly strayMark?: string | undefined;
   /**
    * The `host:port` of the owner of each requested partition, in the order of the request. An item is undefined if
    * there is no owner, or none is known.
@@ -205,12 +223,13 @@ export interface HolderAnswer {
   readonly owners: readonly (string | undefined)[];
   /**
    * For each requested key, its copies in the requested partitions. If the answer would be too large, the list covers
-   * only the first keys, but at least one.
+   * only the first keys, but at least one. For a query `withValues`, it has the copy of each match, if the holder's
+   * release sends them.
    */
   readonly copies: readonly (readonly KeyCopy[])[];
   /**
    * The keys that the holder has found. Depending on the request, they are the keys of a scan in order (`range`), the
-   * stored spellings of the given keys (`meant`), or the matches of a query (`query`).
+   * stored spellings of the given keys (`meant`), the matches of a query (`query`), or its stray keys.
    */
   readonly keys: readonly Buffer[];
   /**

@@ -19,7 +19,8 @@ import { correctedHints, hasNoFieldHints, usedFieldHints } from './execute/used-
 import type { Included, IncludedTables, Inclusion } from './include/inclusion.ts';
 import type { PageMemory } from './memory/page-memory.ts';
 import { ShownValue } from './shown-value.ts';
-import type { Steps } from './steps.ts';
+import { errorAsAnswer } from './slices.ts';
+import { awaited, type Steps } from './steps.ts';
 import type { Table } from './table.ts';
 import type { View, ViewedQuery } from './view.ts';
 
@@ -42,7 +43,7 @@ export interface Match {
 type ShownEntry = QueryEntry & { match?: Match };
 
 /** The result of a query as a client gets it. */
-export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'horizon'> {
+export interface QueryPage extends Omit<QueryResult, 'entries' | 'after' | 'horizon' | 'more'> {
   readonly entries: readonly Match[];
   /** The cursor that the client sends to get the next page, or undefined on the last page. */
   readonly after: string | undefined;
@@ -101,15 +102,23 @@ export function* cutPage(
   const { hidesFields } = query.view;
   let length = 0;
   let shownLength = 0;
-  const { entries: copied, positions } = result;
-  const matches = copied.length + (pinned?.size ?? 0);
+  // A divided table gives a page in several parts. `first` is the index of the first match of the latest part.
+  let [part, first] = [result, 0];
+  let matches = result.entries.length + (pinned?.size ?? 0);
   const pace = matches > 1 ? paced(table.clock, query.user) : undefined;
   let last: Place | undefined;
-  for (let i = 0; i < matches && shownLength < pageBytesMax && length < lengthMax; i += 1) {
+  for (let i = 0; shownLength < pageBytesMax && length < lengthMax; i += 1) {
     const mayEnd = i > 0 && !isLive;
-    const isPinned = i >= copied.length;
+    while (i === matches && part.more !== undefined) {
+      const next = yield* awaited(() => errorAsAnswer(part.more!));
+      if (mayEnd && hasCode(next, 'query_too_slow')) break;
+      [part, first] = [orThrow(next), i];
+      matches += part.entries.length;
+    }
+    if (i === matches) break;
+    const isPinned = i - first >= part.entries.length;
     if (mayEnd && (inclusion?.isLate || (isPinned && deadline !== undefined && deadline.leftMs < 0))) break;
-    const taken = isPinned ? orError(() => pinned!.take()) : copied[i]!;
+    const taken = isPinned ? orError(() => pinned!.take()) : part.entries[i - first]!;
     if (mayEnd && hasCode(taken, 'query_too_slow')) break;
     const entry: ShownEntry = orThrow(taken);
     let match = entry.match;
@@ -140,7 +149,8 @@ export function* cutPage(
     if (hidesFields) shownLength += match.key.length + match.json.length;
     length += match.json.length + (match.included?.json.length ?? 0);
   }
-  const after = entries.length < matches ? last : result.after;
+  const after = entries.length < matches ? last : part.after;
+  const { positions } = part;
   const { count, groups, groupedRows, index, examined, notJson } = result;
   const hints = yield* hintsOf(table, query, result, options, inclusion);
   return {
@@ -170,9 +180,9 @@ function cursorOf(table: Table, query: ViewedQuery, after: Place, topicId?: stri
   return query.order.format(after, maySkip && table.hasOlderPeer ? undefined : topicId, maySkip);
 }
 
-function mayHaveZeroAfter({ store, clock, shard }: Table, view: View, key: Buffer | undefined): boolean {
+function mayHaveZeroAfter({ store, clock, placement }: Table, view: View, key: Buffer | undefined): boolean {
   // The client of a named view may not learn of such a key. A prefix that covers `key` covers it too.
-  if (key === undefined || view.hidesFields || shard !== undefined || !store.isOrdered) return true;
+  if (key === undefined || view.hidesFields || !placement.isWhole || !store.isOrdered) return true;
   const page = store.scan({ prefix: Buffer.concat([key, Buffer.of(0)]), limit: 1, keysOnly: true }, clock.nowMs());
   return page.entries.length > 0 || page.after !== undefined;
 }

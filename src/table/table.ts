@@ -14,6 +14,7 @@ import { KeyRun, keyStates } from '../store/key-run.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
 import { Columns } from './columns/columns.ts';
 import { type Consistency, local, timed } from './consistency.ts';
+import { answerFromMemory } from './execute/held-answers.ts';
 import { PagingIndex } from './execute/paths/paging-index.ts';
 import type { Probed } from './execute/paths/probe.ts';
 import { QueryLog } from './execute/query-log.ts';
@@ -44,18 +45,19 @@ import {
   peekedValueBytesMax,
   type Reading,
 } from './peers.ts';
+import type { Placement } from './placement.ts';
 import { isOwnHeader } from './protocol/records.ts';
 import { ConsistentReads, notYet } from './read/consistent-reads.ts';
 import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/lookup.ts';
 import { type Asked, Misses } from './read/misses.ts';
 import { Scan } from './read/scan.ts';
 import { watchStoredKeys } from './read/stored-keys.ts';
+import { strayTroubles } from './read/stray-troubles.ts';
 import { ValueRoom } from './read/value-room.ts';
 import type { RecordWindow } from './records/record-window.ts';
 import type { Replica, ReplicaStatus } from './replica/replica.ts';
 import { emptiness } from './replica/skipped.ts';
 import { Samples } from './samples.ts';
-import type { Shard } from './shard.ts';
 import { errorAsAnswer } from './slices.ts';
 import { SplitKeys } from './split-keys.ts';
 import { topicIdOf } from './topic-id.ts';
@@ -100,6 +102,8 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   /** The format in which doors show keys and values. The table itself treats them as bytes. */
   readonly format?: TableFormat;
   readonly missLookup: MissLookupPolicy;
+  /** Whether troubles may quote a key, because whoever can read them may read the table too. */
+  readonly isPublic?: boolean | undefined;
   readonly window?: RecordWindow | undefined;
   /** Returns the topic for queries over the log. Throws if they may not read it. */
   readonly openLog?: (() => TableLog) | undefined;
@@ -125,8 +129,7 @@ export class Table implements Service {
   readonly valueBytesMax: number;
   readonly store: Store;
   readonly replica: Replica;
-  /** The partitions that this node keeps, or undefined if it keeps the whole table. */
-  readonly shard: Shard | undefined;
+  readonly placement: Placement;
   readonly kind: TableKind;
   readonly keys: Keys;
   readonly reads: ConsistentReads;
@@ -170,7 +173,7 @@ export class Table implements Service {
     this.working = parts.memory?.working ?? allowancesOf();
     this.store = store;
     this.replica = replica;
-    this.shard = parts.shard;
+    this.placement = parts.placement;
     this.kind = replica.kind;
     this.splitKeys = new SplitKeys(store);
     this.#parts = parts;
@@ -231,7 +234,7 @@ export class Table implements Service {
     this.optionalFields = parts.optionalFields;
     this.recordsAuthors = parts.recordsAuthors ?? false;
     this.queryLog = new QueryLog({ ...parts, table: this.name, indexes, rowCount: () => this.rowCount });
-    this.viewChecks = new ViewChecks({ store, format, clock, logger: parts.logger });
+    this.viewChecks = new ViewChecks({ ...parts, format });
     replica.onComplete = () => {
       keys?.begin();
       this.indexes?.begin();
@@ -297,6 +300,28 @@ export class Table implements Service {
     return homes.areKept(replica.partitions ?? 0);
   }
 
+  /** Says whether, as far as this node can tell, any key of the table has records in several partitions. */
+  get spread(): { readonly areHomesKept: boolean; readonly hasSplitKeys: boolean } {
+    return { areHomesKept: this.areHomesKept, hasSplitKeys: this.store.size.splitKeys > 0 };
+  }
+
+  /** Names the list `strayKeys`, or is one of `strayMarks`. */
+  get strayMark(): string {
+    return this.#parts.homes.strayMark(this.replica.partitions ?? 0);
+  }
+
+  /** The keys of which this node has a record outside their homes. */
+  get strayKeys(): Buffer[] {
+    return [...this.#parts.homes.strays.keys].map((key) => Buffer.from(key, 'latin1'));
+  }
+
+  /** Whether the node is still sorting its keys or building an index. */
+  get isBuilding(): boolean {
+    const { store, indexes } = this;
+    const isSorting = store.keepsOrder && !store.isOrdered;
+    return isSorting || (indexes?.all.some(({ isBuilt, failure }) => !isBuilt && failure === undefined) ?? false);
+  }
+
   /** Whether this node can tell in which partitions a key may be written, as a watch of one key with SHARD needs. */
   get isPartitionerFollowed(): boolean {
     const { homes, replica } = this.#parts;
@@ -318,7 +343,7 @@ export class Table implements Service {
    * scan can tell.
    */
   count(): number | undefined {
-    return this.shard === undefined && this.replica.hasCaughtUp ? this.rowCount : undefined;
+    return this.placement.isWhole && this.replica.hasCaughtUp ? this.rowCount : undefined;
   }
 
   /** Returns how many rows this node keeps, including expired ones that are not removed yet. */
@@ -437,9 +462,10 @@ export class Table implements Service {
       ...(this.writes.isReadOnly ? [] : this.sizeLimit.troubles),
       ...(ready || reading.some(({ severity }) => severity === 'error') ? [] : [trouble('catching_up', reason)]),
       // With SHARD, one node cannot tell whether the whole table is empty.
-      ...(ready && values + tombstones === 0 && this.shard === undefined ? emptiness(skipped) : []),
+      ...(ready && values + tombstones === 0 && this.placement.isWhole ? emptiness(skipped) : []),
       ...(this.#parts.memory?.packingTroubles(this.store.threatenedBytes) ?? []),
       ...(this.indexes?.troubles ?? []),
+      ...(this.placement.isWhole ? [] : strayTroubles({ ...this.#parts, format: this.format })),
     ];
     return all.map((each) => (each.code === 'kafka_unreachable' ? each : { ...each, table: this.name }));
   }
@@ -459,6 +485,21 @@ export class Table implements Service {
     return this.reads.reach(consistency, this.#scopeOf(key, consistency)).then(() => this.#readNow(key, consistency));
   }
 
+  /** Whether a read with this session has nothing to wait for, so that `find` can answer it. */
+  isReached(session: Extract<Consistency, { level: 'session' }>): boolean {
+    return this.reads.isReached(session);
+  }
+
+  /** Waits until local reads of any key meet `consistency`. Rejects as `read` does. */
+  reach(consistency: Consistency): Promise<void> {
+    return this.reads.reach(consistency);
+  }
+
+  /** Returns a position of the partition that is at least that of each read so far. */
+  position(partition: number): number {
+    return this.replica.position(partition);
+  }
+
   /**
    * Returns the record headers of a value that `read` has found, except the headers that nodes add themselves. Returns
    * undefined if Kafka has removed the record. Headers are fetched from Kafka, so it rejects with `log_unavailable` if
@@ -476,6 +517,11 @@ export class Table implements Service {
    */
   view(key: Buffer): ValueView | undefined {
     return this.replica.partitions === undefined ? undefined : this.#parts.store.view(key, this.#nowMs);
+  }
+
+  /** Returns a copy of the key's value in the table. Unlike `read`, it asks no peer whether that has read further. */
+  async stored(key: Buffer): Promise<StoredValue | undefined> {
+    return this.placement.isWhole ? this.view(key)?.copy() : (await this.read(key)).found;
   }
 
   /**
@@ -694,7 +740,7 @@ export class Table implements Service {
   }
 
   get #answersAtOnce(): boolean {
-    return this.shard === undefined && this.replica.hasCaughtUp && this.store.isOrdered;
+    return this.placement.isWhole && this.replica.hasCaughtUp && this.store.isOrdered;
   }
 
   /**
@@ -717,13 +763,9 @@ export class Table implements Service {
     return listenToKeys(this.store.listeners, prefix, listener);
   }
 
-  /**
-   * Answers a question from a node that keeps other partitions. Only `ShardedTable` does so. This class rejects with
-   * `path_not_found`.
-   */
-  async hold(_question: HolderQuestion): Promise<HolderAnswer> {
-    const detail = 'This node has no SHARD. Only nodes that have one ask each other for keys.';
-    throw new BitacoraError('path_not_found', detail);
+  /** Answers the question of a node that divides the table, without asking any further node. */
+  hold(question: HolderQuestion): Promise<HolderAnswer> {
+    return answerFromMemory(this, question);
   }
 
   /**

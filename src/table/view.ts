@@ -44,6 +44,12 @@ export interface PinnedMatches {
 
 type Prefixes = readonly Buffer[];
 
+/** The rows for which a node of a divided table asks a holder. A key has one character for each byte. */
+interface Part {
+  readonly partitions: readonly number[] | undefined;
+  readonly except: ReadonlySet<string> | undefined;
+}
+
 const everyKey = [Buffer.alloc(0)];
 const noPaths: readonly InnerPath[] = [];
 
@@ -69,8 +75,7 @@ export class View {
   readonly #recordKeys: Prefixes | undefined;
   /** The named view from the configuration file, if any. */
   readonly #named: BoundView | undefined;
-  /** If set, the view has only the rows in these partitions. With SHARD, another node may ask for just some of them. */
-  readonly #partitions: readonly number[] | undefined;
+  readonly #part: Part | undefined;
   #name: string | undefined;
   #hasRow: ((key: Buffer) => boolean) | undefined;
 
@@ -92,19 +97,13 @@ export class View {
     return new View(granted.length === 0 ? [] : everyKey, [], withoutOverlap(granted));
   }
 
-  private constructor(
-    prefixes: Prefixes,
-    granted?: Prefixes,
-    recordKeys?: Prefixes,
-    partitions?: readonly number[],
-    named?: BoundView,
-  ) {
+  private constructor(prefixes: Prefixes, granted?: Prefixes, recordKeys?: Prefixes, part?: Part, named?: BoundView) {
     this.#named = named;
     this.prefixes = prefixes;
     this.granted = granted;
     this.#recordKeys = recordKeys;
     this.hasAllKeys = prefixes.some(({ length }) => length === 0);
-    this.#partitions = partitions;
+    this.#part = part;
   }
 
   /**
@@ -162,7 +161,7 @@ export class View {
   }
 
   get hasAllRows(): boolean {
-    return this.hasAllKeys && this.#recordKeys === undefined && this.#partitions === undefined;
+    return this.hasAllKeys && this.#recordKeys === undefined && this.#part === undefined;
   }
 
   /** A text that identifies the view. Views with equal names have the same rows. */
@@ -172,14 +171,16 @@ export class View {
       texts(this.prefixes),
       this.hidesRows,
       texts(this.#recordKeys),
-      this.#partitions,
+      this.#part && [this.#part.partitions, [...(this.#part.except ?? [])]],
       this.#named?.id,
     ]);
     return this.#name;
   }
 
-  inPartitions(partitions: readonly number[]): View {
-    return new View(this.prefixes, this.granted, this.#recordKeys, partitions, this.#named);
+  /** Narrows the view to the rows in `partitions`, and leaves out the keys in `except`. */
+  inPart({ partitions, except }: Pick<Part, 'partitions'> & { readonly except?: readonly Buffer[] | undefined }): View {
+    const part = { partitions, except: except && new Set(except.map((key) => key.toString('latin1'))) };
+    return new View(this.prefixes, this.granted, this.#recordKeys, part, this.#named);
   }
 
   /**
@@ -194,7 +195,7 @@ export class View {
   }
 
   through(named: BoundView): View {
-    return new View(this.prefixes, this.granted, this.#recordKeys, this.#partitions, named);
+    return new View(this.prefixes, this.granted, this.#recordKeys, this.#part, named);
   }
 
   /**
@@ -255,7 +256,7 @@ export class View {
   }
 
   sees(entry: RowBytes & { readonly partition: number }): boolean {
-    if (this.#partitions?.includes(entry.partition) === false) return false;
+    if (this.#part !== undefined && !isIn(this.#part, entry)) return false;
     if (this.#recordKeys !== undefined) return hasRecordKey(entry.chunk.bytes, entry.valueStart, this.#recordKeys);
     for (const prefix of this.prefixes) if (hasPrefix(entry, prefix)) return true;
     return false;
@@ -277,8 +278,13 @@ export class View {
     const both = this.prefixes.flatMap((each) =>
       beginsWith(prefix, each) ? [prefix] : beginsWith(each, prefix) ? [each] : [],
     );
-    return new View(both, this.granted, this.#recordKeys, this.#partitions, this.#named);
+    return new View(both, this.granted, this.#recordKeys, this.#part, this.#named);
   }
+}
+
+function isIn({ partitions, except }: Part, entry: RowBytes & { readonly partition: number }): boolean {
+  if (partitions?.includes(entry.partition) === false) return false;
+  return !except?.has(entry.chunk.bytes.toString('latin1', entry.keyStart, entry.keyEnd));
 }
 
 /** Returns the prefixes in order, without those that begin with another prefix. */

@@ -480,6 +480,6 @@ describe('include', function () {
     expect(() => relationsOf('{ table: a, on: { y: x } }')).to.throw('indexes: [y]');
     expect(() => relationsOf('{ table: a, key: x, include: [r] }')).to.throw('2 levels');
     expect(() => relationsOf('{ table: a }')).to.throw(/line 4.*either "key"/);
-    expect(() => relationsOf('{ table: a, key: x }', 'shard: 0/2\n')).to.throw('with SHARD');
+    expect(relationsOf('{ table: a, key: x }', 'shard: 0/2\n')).to.contain('"key":"x"');
   });
 });

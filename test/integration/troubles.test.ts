@@ -4,6 +4,7 @@ import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writ
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { Agent, request } from 'undici';
+import { partitioners } from '../../src/kafka/partitioner.ts';
 import { BatchColumns } from '../../src/kafka/read/batch-columns.ts';
 import { loadRecord } from '../../src/kafka/side-topic.ts';
 import { type TroubleCode, troubleTable } from '../../src/runtime/troubles.ts';
@@ -374,14 +375,14 @@ const stories: Record<TroubleCode, (stage: TroubleStage) => Promise<void>> = {
     await stage.seesItGo(node);
   },
 
-  async shards_differ(stage) {
+  async stray_keys(stage) {
     await stage.createTopic(stage.topic, 2);
-    const [a, b] = await pair();
-    const node = await stage.start(a);
-    const other = await stage.launch({ ...b, SHARD: '1/2' });
-    await stage.sees(node);
-    await other.end();
-    await stage.start(b);
+    const node = await stage.start({ SHARD: '0/1', PARTITIONER: 'murmur2' });
+    const partition = 1 - partitioners.murmur2(Buffer.from('lost'), 2);
+    await produceRaw(stage.broker, stage.topic, [{ key: 'lost', value: 'v', partition }]);
+    expect((await stage.sees(node, stage.topic)).problem).to.include(`key "lost" has a value at offset`);
+    await node.fetch('/rpc?key=lost', { method: 'DELETE' });
+    expect(await put(node, 'lost')).to.equal(200);
     await stage.seesItGo(node);
   },
 

@@ -12,7 +12,7 @@ import { loggerTo } from '../../runtime/logger.ts';
 import { warningsOf } from '../../runtime/logins/entry.ts';
 import { mayHaveSecret } from '../../runtime/options/as-typed.ts';
 import { fileNameOf } from '../../runtime/options/file-options.ts';
-import type { Option } from '../../runtime/options/option-types.ts';
+import { type Option, oneOf } from '../../runtime/options/option-types.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { type Config, nodeConfig } from '../../server/config/config.ts';
 import type { ConfigFile } from '../../server/config/config-file.ts';
@@ -23,6 +23,7 @@ import { command } from '../command.ts';
 import { configFileArgument } from '../dispatch.ts';
 import { textTable } from '../print/output.ts';
 import { defaultsReport, defaultsText } from './config-defaults.ts';
+import { checkStep } from './config-step.ts';
 import { withCredentials } from './start-command.ts';
 
 interface Row {
@@ -42,14 +43,18 @@ export const configCommand = command({
     ...options,
     all: { help: 'Show defaults too.' },
     strict: { help: 'Fail if a file that the options name cannot be read here.' },
+    step: {
+      type: oneOf('start', 'stop'),
+      help: 'Ask the running nodes whether each partition keeps a copy if this node starts or restarts with these options, or stops for good.',
+    },
     json: { help: 'Print JSON.' },
   },
   unlistedFlags: options,
   notes: [
-    'Takes the same flags, variables and file as "bitacora start", and makes the same checks, but opens no port and connects to nothing. Secrets are hidden.',
+    'Takes the same flags, variables and file as "bitacora start", and makes the same checks, but opens no port. It connects to Kafka and the nodes only with --step. Secrets are hidden.',
     'ACCESS_FILE, the certificates of the API and the keys of issuers may exist only on the node’s machine. If one of them cannot be read here, that is a warning, unless you add --strict.',
     'It also lists what the setting "defaults" changes, or would change.',
-    'Exit code 0 means that the options are valid, 1 that they are not.',
+    'Exit code 0 means that the options are valid, 1 that they are not, or that the step is not safe.',
   ],
   examples: ['bitacora config check bitacora.yaml'],
   async run({ flags, positionals: [path], file, sources = new Map<string, string>() }, { environment, output }) {
@@ -83,7 +88,10 @@ export const configCommand = command({
     const views = config.tables.flatMap((table) =>
       (table.views ?? []).map((view) => ({ table, view: new NamedView(view) })),
     );
+    const step = flags.step && (await checkStep(flags.step, withCredentials(config, environment, loggerTo())));
+    if (step?.isSafe === false) throw new FatalError(step.lines.join(' '));
     const report = {
+      step: step?.lines[0],
       options: nodeRows.filter(isShown),
       tables: config.tables.map((table) => ({
         name: table.name,
@@ -145,6 +153,7 @@ export const configCommand = command({
       ...(report.defaults.changes.length > 0 ? [defaultsText(report.defaults)] : []),
       ...report.unused.map(({ source, reason }) => `${source} is not used: ${reason}.`),
       ...report.warnings,
+      ...(step?.lines ?? []),
       `The options are valid${gaps.length > 0 ? ' as far as they were checked' : ''}. Requests that name no table go to "${config.tables[0].name}".`,
     ];
     await output.line(parts.join('\n\n'));
@@ -213,8 +222,7 @@ async function rehearse(
     ...trustWarnings(jwtLines, tables),
     ...posingWarnings(tables),
     ...shareWarnings(jwtLines, tables),
-    // With SHARD, a table cannot have `sizeMax`.
-    ...(config.shard === undefined ? sizeWarnings(jwtLines, tables) : []),
+    ...sizeWarnings(jwtLines, tables),
   ];
   return { unchecked, warnings };
 }

@@ -1,6 +1,6 @@
 // Judges the evidence: which copies of each partition can answer, and what could not be checked.
 
-import type { Health } from '../../cluster/health.ts';
+import { type Health, placementIn } from '../../cluster/health.ts';
 import type { TopicEnds } from '../../kafka/cluster-state.ts';
 import type { TopicCopy } from '../../node/copies.ts';
 import { getOrAdd, groupBy } from '../../runtime/maps.ts';
@@ -118,10 +118,11 @@ function about(some: readonly { readonly partition: number }[], describe: (names
 }
 
 /** Lists the partitions that the node should keep, also those that it has not noticed. An unknown end is 0. */
-function held(copy: TopicCopy, { shard }: Health, known: TopicEnds | string | undefined) {
+function held(copy: TopicCopy, health: Health, known: TopicEnds | string | undefined) {
   const ends = typeof known === 'object' ? known.ends : [];
   const reported = new Map(copy.partitions.map((each) => [each.partition, each]));
-  const numbers = [...new Set([...ends.keys(), ...reported.keys()])].filter((each) => shard?.holds(each) ?? true);
+  const placement = placementIn(health, copy.topic);
+  const numbers = [...new Set([...ends.keys(), ...reported.keys()])].filter((each) => placement.holds(each));
   return numbers.map((partition) => {
     const { position, ageMs } = reported.get(partition) ?? { position: 0, ageMs: copy.ageMs };
     return { partition, position, end: ends[partition] ?? 0, ageMs: ageMs ?? Number.POSITIVE_INFINITY };
@@ -130,9 +131,7 @@ function held(copy: TopicCopy, { shard }: Health, known: TopicEnds | string | un
 
 /** Counts the copies of each partition of each table whose ends Kafka has told. */
 export function countCopies({ nodes, ends }: Findings): CountedTable[] {
-  // Nodes whose SHARD has different totals ignore each other.
-  const keyOf = ({ firstTopic, health }: Responding) => `${firstTopic} ${health.shard?.total}`;
-  return [...groupBy(nodes.filter(isResponding), keyOf).values()].flatMap((members) => {
+  return [...groupBy(nodes.filter(isResponding), ({ firstTopic }) => firstTopic).values()].flatMap((members) => {
     const cluster = members[0]!.firstTopic;
     const isWhole =
       members.every((node) => unaskedPeers(node, nodes) === 0) &&
@@ -158,22 +157,24 @@ function countPartitions(
   const older = members.filter(
     ({ copies, health }) => copies === undefined && health.ready && health.tables.has(topic),
   );
-  const { shard } = members[0]!.health;
+  const shards = members.map(({ health }) => placementIn(health, topic)).filter((each) => !each.isWhole);
+  // While the total changes, nodes have different ones. The least then tells what is wanted, because it has all nodes.
+  const [shard] = shards.sort((a, b) => a.total - b.total);
   return known.ends.map((end, partition) => {
-    const keeps = ({ health }: Responding): boolean => health.shard?.holds(partition) ?? true;
+    const keeps = ({ health }: Responding): boolean => placementIn(health, topic).holds(partition);
     const answering = judged.filter(keeps).filter((node) => {
       const fault = faults.get(node);
       return fault === undefined || fault.partitions?.includes(partition) === false;
     });
     const unchecked = older.filter(keeps);
     const present = [...answering, ...unchecked].map(({ health }) => String(health.shard));
-    const wanted = isWhole && shard !== undefined ? new Set(shard.holdersOf(partition).split(', ')) : [];
+    const wanted = isWhole && shard !== undefined && present.length < shard.replicas ? shard.holdersOf(partition) : [];
     return {
       partition,
       end,
       answering: answering.map(({ id }) => id),
       unchecked: unchecked.map(({ id }) => id),
-      missingShards: [...wanted].filter((each) => !present.includes(each)),
+      missingShards: wanted.filter((each) => !present.includes(each)),
       isLost: isWhole && present.length === 0,
     };
   });

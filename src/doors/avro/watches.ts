@@ -49,7 +49,7 @@ export class Watches {
     if (waitMs < 0 || waitMs > waitMsMax) throw invalid(`waitMs must be from 0 to ${waitMsMax}.`);
     if (key !== null && prefix.length > 0) throw invalid('Watch a key or a prefix, not both.');
     const after = position === null ? (initial ? 'start' : 'now') : parseWatchPosition(position);
-    if (table.facts.shard !== undefined && (key === null || !table.facts.isPartitionerFollowed)) throw partialWatch;
+    if (!table.facts.placement.isWhole && (key === null || !table.facts.isPartitionerFollowed)) throw partialWatch;
     const keys = key === null ? { prefix } : { key };
     // A filtered watch treats all spellings of a key as one row, as a query does. A watch of one key follows only the
     // spelling that the client sent.

@@ -46,7 +46,7 @@ export interface ApiContext {
   /** The mode is `explore` in `bitacora explore`, and undefined in a node. */
   readonly mode?: 'explore' | undefined;
   /** The other nodes. */
-  readonly cluster: Pick<Cluster, 'members' | 'objection' | 'ownUrl'> & { readonly isThrottled?: boolean };
+  readonly cluster: Pick<Cluster, 'members' | 'ownUrl'> & Partial<Pick<Cluster, 'isThrottled' | 'shard'>>;
   readonly identity: NodeIdentity;
   readonly facts: OwnFacts;
   readonly clock: Clock;

@@ -153,7 +153,7 @@ async function describeTable(table: TableApi, { tables, signal }: ToolCall): Pro
     format: format.names,
     ...(view === undefined
       ? {
-          rowCount: table.facts.shard === undefined ? await table.scans.rowCount() : undefined,
+          rowCount: table.facts.placement.isWhole ? await table.scans.rowCount() : undefined,
           ...table.queries.timeFields,
         }
       : { viewFields: view.shown.names, ...(await table.queries.timeFieldsOfView()) }),

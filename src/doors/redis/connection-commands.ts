@@ -130,7 +130,7 @@ function track({ args: [, state, ...options], table, session, shared: { tracker 
     return new ErrorReply(`ERR A client may have at most ${prefixesMax} prefixes, of ${keyBytesMax} bytes together`);
   }
   if (session.version !== 3) return trackingNeedsVersion3;
-  if (table.facts.shard !== undefined) {
+  if (!table.facts.placement.isWhole) {
     return new ErrorReply('ERR This node keeps a part of the table (SHARD), so it does not see all changes');
   }
   const reads = flags.has('optin') ? 'optin' : flags.has('optout') ? 'optout' : 'all';

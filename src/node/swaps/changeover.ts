@@ -238,7 +238,7 @@ export class Changeover {
         (index) => indexes === 'all' || (index.isBuilt && !spareIndexes.includes(index.name)),
       );
       const fields = usable.map((index) => index.fields);
-      return { ...includableOf(settings, this.relationsOf(name), false), table, indexes: () => fields };
+      return { ...includableOf(settings, this.relationsOf(name)), table, indexes: () => fields };
     };
   }
 
@@ -299,7 +299,7 @@ function whyUnusable(reading: Reading, indexName: string | undefined): string | 
 }
 
 function wantedIn(list: TableList): Map<string, Includable> {
-  return new Map(list.map((each) => [each.name, includableOf(each, new Relations(each.relations), false)]));
+  return new Map(list.map((each) => [each.name, includableOf(each, new Relations(each.relations))]));
 }
 
 function keyOf(table: string, index?: string): string {

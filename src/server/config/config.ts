@@ -11,7 +11,7 @@ import { FatalError } from '../../runtime/errors.ts';
 import { canonicalHostPort, isLoopback } from '../../runtime/host-port.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import type { Troubled } from '../../runtime/troubles.ts';
-import { Shard } from '../../table/shard.ts';
+import { Shard, stableTotalMax } from '../../table/placement.ts';
 import { type ConfigFile, issuersOf } from './config-file.ts';
 import { ConfigWatch } from './config-watch.ts';
 import { schemaFilesOf } from './format-options.ts';
@@ -32,7 +32,7 @@ type Values = ValuesOf<typeof options>;
 
 export type Config = Omit<
   Values,
-  keyof typeof kafkaOptions | 'avroPort' | 'nodename' | 'peers' | 'shard' | 'replicas'
+  keyof typeof kafkaOptions | 'avroPort' | 'nodename' | 'peers' | 'shard' | 'replicas' | 'placement'
 > & {
   /** The topics of `tables`. */
   readonly topics: Values['kafkaTopic'];
@@ -56,7 +56,7 @@ export type Config = Omit<
   readonly avroPort: number;
   /** The addresses of all nodes, if they are fixed. An empty list means that this node looks for no other nodes. */
   readonly peers: readonly string[] | undefined;
-  /** The part of each table that this node keeps, or undefined if it keeps whole tables. */
+  /** The part that this node keeps of each table without `whole`, or undefined if it keeps whole tables. */
   readonly shard: Shard | undefined;
   /** `NODENAME:AVRO_PORT`, where binary clients connect. */
   readonly avroSocket: string;
@@ -124,7 +124,7 @@ export function nodeConfig(values: Values, file?: ConfigFile): Config {
     for (const table of tables) fingerprintsOf(table, schemaFiles);
     if (peers === undefined && zookeeperHost === undefined) checkTopicNames(tables, file);
     const limited = views.map((view) => withWriteDefaults(view, values.defaults));
-    const served = withViews(tables, limited, shard !== undefined);
+    const served = withViews(tables, limited);
     const [posing] = values.defaults?.refusesPosingKeys ? posingWarnings(served) : [];
     if (posing !== undefined) throw new FatalError(`${posing} The setting "defaults" makes this an error.`);
     return served;
@@ -204,18 +204,22 @@ function checkTopicNames(tables: TableList, file: ConfigFile | undefined): void 
   );
 }
 
-function shardOf({ shard, replicas }: Values): Shard | undefined {
+function shardOf({ shard, replicas, placement }: Values): Shard | undefined {
   if (shard === undefined && replicas !== undefined) {
     throw new FatalError(
       'REPLICAS is set, but SHARD is not, so each node keeps everything: set SHARD too, or unset REPLICAS',
     );
   }
+  // BITACORA_PLACEMENT may be set ahead of SHARD, because one file often serves whole and divided nodes.
   if (shard === undefined) return undefined;
   const { index, total } = shard;
+  if (placement === 'stable' && total > stableTotalMax) {
+    throw new FatalError(`BITACORA_PLACEMENT=stable takes up to ${stableTotalMax} nodes: lower the total of SHARD`);
+  }
   if (replicas !== undefined && replicas > total) {
     throw new FatalError(`REPLICAS=${replicas} is more than the ${total} node(s) of SHARD=${index}/${total}: lower it`);
   }
-  return new Shard(index, total, replicas ?? Math.min(2, total));
+  return new Shard(index, total, replicas ?? Math.min(2, total), placement);
 }
 
 /**
@@ -253,6 +257,8 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
     }),
     ...(config.recordAuthor && { RECORD_AUTHOR: 'true' }),
     ...(shard !== undefined && { REPLICAS: String(shard.replicas) }),
+    ...(shard?.rule === 'stable' && { BITACORA_PLACEMENT: shard.rule }),
+    ...(shard !== undefined && tables.some(({ whole }) => whole) && { whole: each('whole') }),
   };
 }
 

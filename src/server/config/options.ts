@@ -271,13 +271,19 @@ export const options = {
   shard: {
     env: 'SHARD',
     type: nodeOfSeveral,
-    help: 'Keep only a part of each table, because the whole is too large for one node. 0/3 is the first of three nodes. All nodes need the same total. They ask each other for keys that they do not keep. Set PARTITIONER too, or each read has to ask. See docs/CLUSTER.md.',
+    help: 'Keep only a part of each table that is not set to be whole, because it is too large for one node. 0/3 is the first of three nodes. Nodes ask each other for keys that they do not keep. Set PARTITIONER too, or each read has to ask. See docs/CLUSTER.md.',
   },
   replicas: {
     env: 'REPLICAS',
     type: integer(1, 1_000),
     defaultNote: '2, with SHARD',
     help: 'How many nodes keep each partition, if SHARD is set.',
+  },
+  placement: {
+    env: 'BITACORA_PLACEMENT',
+    type: oneOf('modulo', 'stable'),
+    defaultNote: 'modulo, with SHARD',
+    help: 'How SHARD gives partitions to nodes. With stable, an added node takes its partitions from the others, and they load none. Nodes before 0.6.0 know only modulo.',
   },
   missLookup: {
     env: 'MISS_LOOKUP',

@@ -61,7 +61,7 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
   if (values.since !== undefined && tables.every(({ rows }) => rows === 'keys')) {
     throw new FatalError('SINCE is only for tables of records: set ROWS=records too, or unset it');
   }
-  for (const [at, { name, rows, orderedIndex }] of tables.entries()) {
+  for (const [at, { name, rows, orderedIndex, whole }] of tables.entries()) {
     const { own, places } = listed?.[at] ?? {};
     const idle = (['since', 'memoryMax'] as const).find((setting) => rows === 'keys' && own?.[setting] !== undefined);
     if (idle !== undefined) {
@@ -69,8 +69,8 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     }
     if (rows === 'keys') continue;
     const refusal = `table "${name}" has records as rows, and so`;
-    if (values.shard !== undefined) {
-      throw new FatalError(`${refusal} cannot be split: serve it on a node without SHARD`);
+    if (values.shard !== undefined && !whole) {
+      throw new FatalError(`${refusal} cannot be split: give it "whole: true", or serve it on a node without SHARD`);
     }
     if (orderedIndex === 'off') throw new FatalError(`${refusal} needs ORDERED_INDEX=on`);
     if (own?.readOnly === false) throw new FatalError(`${refusal} takes no writes: remove "readOnly: false"`);
@@ -87,10 +87,10 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     throw new FatalError('KEEP_FIELDS is only for tables that keep rows: set KEEP=rows too, or unset it');
   }
   for (const [at, table] of tables.entries()) checkKeep(table, listed?.[at]);
-  for (const [at, table] of tables.entries()) checkSizeMax(values, table, listed?.[at]);
+  for (const [at, table] of tables.entries()) checkSizeMax(table, listed?.[at]);
   checkNewestSchema(values, tables, listed);
   checkKeepPast(values, tables, listed);
-  checkRelations(tables, values.shard !== undefined);
+  checkRelations(tables);
   const { defaultTable = names[0]! } = values;
   const first = tables.find(({ name }) => name === defaultTable);
   if (first === undefined) {
@@ -105,8 +105,8 @@ function hasSchemaVersions({ schemaRegistryUrl }: Values, { valueFormat }: Table
 }
 
 /** Whether the table's schemas are in its records, of which this node reads only a part. */
-function missesSchemas({ shard }: Values, { valueFormat }: TableSettings): boolean {
-  return shard !== undefined && embedsSchemas(valueFormat);
+function missesSchemas({ shard }: Values, { valueFormat, whole }: TableSettings): boolean {
+  return shard !== undefined && !whole && embedsSchemas(valueFormat);
 }
 
 function checkNewestSchema(
@@ -125,7 +125,7 @@ function checkNewestSchema(
     }
     if (table.newestSchema && missesSchemas(values, table)) {
       throw new FatalError(
-        `table "${table.name}" cannot have newestSchema with SHARD, because the format ${table.valueFormat} finds the newest schema among all records, and this node reads only a part: set "newestSchema: false" for the table, or unset SHARD`,
+        `table "${table.name}" cannot have newestSchema with SHARD, because the format ${table.valueFormat} finds the newest schema among all records, and this node reads only a part: set "newestSchema: false" or "whole: true" for the table`,
       );
     }
   }
@@ -144,16 +144,13 @@ function checkKeepPast(
   }
 }
 
-function checkSizeMax({ shard }: Values, table: TableSettings, entry: FileTable | undefined): void {
+function checkSizeMax(table: TableSettings, entry: FileTable | undefined): void {
   if (table.sizeMax === undefined) return;
   const refusal = `${entry!.places.sizeMax}: table "${table.name}" cannot have sizeMax`;
   // `readOnly` is no obstacle, because users switch it on for a while.
   if (!takesWrites({ ...table, readOnly: false })) {
     const cure = table.rows === 'records' ? 'use memoryMax for a table of records' : 'remove the setting';
     throw new FatalError(`${refusal}, which limits writes, because it takes none: ${cure}`);
-  }
-  if (shard !== undefined) {
-    throw new FatalError(`${refusal} with SHARD, because this node knows only a part of its size: remove one of them`);
   }
 }
 

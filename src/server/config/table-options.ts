@@ -61,6 +61,7 @@ export const tableOptions = {
     () => undefined,
     'Size beyond which writes may not grow a table of keys, such as 100MiB. No row is evicted. Default: no limit.',
   ),
+  whole: single(options.readOnly.type, () => false, 'Keep all of this table on the node, although SHARD is set.'),
   keep: likeNode('keep', 'What the node keeps of a value: all of it, or only its row. Rows take no writes.'),
   keepFields: {
     type: { label: 'a list of fields', placeholder: 'FIELD', parse: (text) => text },

@@ -138,7 +138,7 @@ export function withWriteDefaults(view: FileView, defaults: Defaults | undefined
  * Validates the views, and returns the tables with their views attached. Throws a `FatalError` for a view that the node
  * cannot serve.
  */
-export function withViews(tables: TableList, views: readonly FileView[], isSharded: boolean): TableList {
+export function withViews(tables: TableList, views: readonly FileView[]): TableList {
   const checkEach = (problemIn: (view: FileView, index: number) => string | undefined): void => {
     for (const [index, view] of views.entries()) {
       const problem = orError(() => problemIn(view, index));
@@ -154,11 +154,7 @@ export function withViews(tables: TableList, views: readonly FileView[], isShard
   const shared = new Map(
     [...viewsByTable].map(([table, own]) => [table, own.flatMap(({ settings }) => settings.sharedTables ?? [])]),
   );
-  checkEach(({ table, settings }) =>
-    isSharded
-      ? 'With SHARD, a node keeps only a part of each table. Serve views on a node without SHARD.'
-      : problemOf(settings, table, { byName, byTopic }, shared.get(table)!),
-  );
+  checkEach(({ table, settings }) => problemOf(settings, table, { byName, byTopic }, shared.get(table)!));
   const all = views.map(({ table, settings }) => ({ table, view: new NamedView(settings) }));
   const reachOf = reachAmong(all, tables);
   checkEach((_, index) => reachOf(all[index]!));
@@ -211,7 +207,7 @@ function problemOf(
   if (settings.relations.length === 0) return undefined;
   const find = (name: string): Includable => {
     const found = byName.get(name)!;
-    return includableOf(found, new Relations(found.relations), false);
+    return includableOf(found, new Relations(found.relations));
   };
   const plan = planIncludes(parseIncludes(JSON.stringify(settings.relations)), find(tableName), find);
   checkHaveFields(plan);

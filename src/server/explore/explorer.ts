@@ -79,7 +79,6 @@ export async function startExplorer(options: ExplorerOptions): Promise<Explorer>
     },
     cluster: {
       members: () => [],
-      objection: undefined,
       get ownUrl() {
         return `http://${address()}`;
       },

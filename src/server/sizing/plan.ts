@@ -1,6 +1,6 @@
 import { FatalError } from '../../runtime/errors.ts';
 import { inMiB, sizeText } from '../../runtime/size-text.ts';
-import { Shard } from '../../table/shard.ts';
+import { type PlacementRule, Shard } from '../../table/placement.ts';
 import { type MemorySettings, machineBytesFor, memoryLimitsOf } from '../memory-plan.ts';
 import type { Measured } from './measure.ts';
 
@@ -41,7 +41,13 @@ export function checkMachine(config: MemorySettings, machineBytes: number): void
 }
 
 /** Returns the fewest machines of this size that hold the table. Throws a `FatalError` if no number is enough. */
-export function planNodes(table: Measured, config: MemorySettings, machineBytes: number, replicas: number): NodePlan {
+export function planNodes(
+  table: Measured,
+  config: MemorySettings,
+  machineBytes: number,
+  replicas: number,
+  rule?: PlacementRule,
+): NodePlan {
   const { bytesMax, partitionShares: shares } = table;
   const limits = { machineBytes, ...limitsOn(config, machineBytes) };
   const fittingShare = (limits.memoryMax * filledShare) / bytesMax;
@@ -49,7 +55,7 @@ export function planNodes(table: Measured, config: MemorySettings, machineBytes:
   const shareOf = (shard: Shard): number => shares.reduce((sum, share, at) => (shard.holds(at) ? sum + share : sum), 0);
   const evenNodes = Math.ceil(replicas / fittingShare);
   for (let nodes = evenNodes; nodes <= shares.length; nodes += 1) {
-    const shards = Array.from({ length: nodes }, (_, index) => new Shard(index, nodes, replicas));
+    const shards = Array.from({ length: nodes }, (_, index) => new Shard(index, nodes, replicas, rule));
     if (shards.every((shard) => shareOf(shard) <= fittingShare)) return { nodes, replicas, ...limits };
   }
   const sql = limits.sqlBytes > 0 ? ` BITACORA_SQL_PROCESSES_MAX=0 frees ${sizeText(limits.sqlBytes)} of each.` : '';

@@ -28,6 +28,12 @@ export const footerBytes = 20;
 /** The most blocks that a file may have. Even the largest store with the smallest entries needs fewer. */
 const blocksMax = 2 ** 20;
 
+/** All keys that have a record outside the partition that `partitioner` gives, with one character for each byte. */
+export interface SavedStrays {
+  readonly partitioner: string;
+  readonly keys: readonly string[];
+}
+
 /** The metadata at the start of a snapshot file, before the entries. */
 export interface SnapshotHeader {
   /** One of `entryLayouts`. */
@@ -45,6 +51,8 @@ export interface SnapshotHeader {
   readonly clusterId: string | undefined;
   /** The partitioner that all keys are known to follow, or `auto` if none is known. */
   readonly partitioner: string;
+  /** It is set if `partitioner` is `auto` only because of a few keys. Its name has the version of its form. */
+  readonly strayKeys1?: SavedStrays | undefined;
   /** The table's `OwnerRecords`, serialized. It is empty if there are none. */
   readonly owners: string;
   /** Says which partitions the node kept. It is absent if the node kept all. */
@@ -223,6 +231,7 @@ export function decodeHeader(bytes: Buffer): SnapshotHeader {
       : { topicId: string(fields, 'topicId', at) }),
     clusterId: fields.clusterId === undefined ? undefined : string(fields, 'clusterId', at),
     partitioner: string(fields, 'partitioner', at),
+    ...(fields.strayKeys1 !== undefined && { strayKeys1: decodeStrays(fields.strayKeys1, at) }),
     // Older snapshots do not have this field.
     owners: fields.owners === undefined ? '' : string(fields, 'owners', at),
     coverage: fields.coverage === undefined ? undefined : string(fields, 'coverage', at),
@@ -239,6 +248,13 @@ export function decodeHeader(bytes: Buffer): SnapshotHeader {
     ...(fields.hasEmptyKey !== undefined && { hasEmptyKey: boolean(fields, 'hasEmptyKey', at) }),
     ...(fields.unavailable !== undefined && { unavailable: counts(fields, 'unavailable', at) }),
   };
+}
+
+function decodeStrays(value: unknown, at: number): SavedStrays {
+  const { partitioner, keys } = (value ?? {}) as Record<string, unknown>;
+  const areTexts = Array.isArray(keys) && keys.every((key) => typeof key === 'string');
+  if (typeof partitioner !== 'string' || !areTexts) throw invalidField('the list of stray keys', at);
+  return { partitioner, keys };
 }
 
 /** Encodes the end of the file: the index of the blocks, the summary and the footer. */

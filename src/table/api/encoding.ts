@@ -141,7 +141,7 @@ async function likenessOf(rights: Rights, key: Key): Promise<Likeness | undefine
     if (row!.isRefused || !rights.allow('write', row!.key)) return 'refused';
     bytes = row!.key;
     if (row!.isAbsent) return undefined;
-    return (table.shard === undefined ? table.recall(row!.key) : await table.read(row!.key))?.found;
+    return (table.placement.isWhole ? table.recall(row!.key) : await table.read(row!.key))?.found;
   };
   const found = await errorAsAnswer(look);
   // If reading the key's current value failed, `found` is a `BitacoraError`. Treat that as no stored value, because the

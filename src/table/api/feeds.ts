@@ -127,7 +127,7 @@ export class FeedApi extends ApiGroup {
     const { table } = this;
     this.#view();
     this.rights.checkAny('read');
-    if (table.shard !== undefined) {
+    if (!table.placement.isWhole) {
       const detail = `SQL needs all rows of "${table.name}" on one node, but this node has SHARD and keeps only a part of them. Ask a node without SHARD, or use a query.`;
       throw new BitacoraError('parameter_invalid', detail);
     }

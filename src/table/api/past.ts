@@ -86,9 +86,6 @@ export class PastApi extends ApiGroup {
     rights.checkIsTable();
     rights.checkAny('history');
     this.table.kind.refuse?.('history', this.table.name);
-    if (this.table.shard !== undefined) {
-      throw invalid("A node with SHARD does not read a table's past. Ask a node without it.");
-    }
   }
 
   /** Returns a row's value at a moment. Rejects with `key_not_found` if it had none, and with `past_unknown`. */

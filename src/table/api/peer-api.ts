@@ -34,6 +34,7 @@ export class PeerApi extends ApiGroup {
     // are a search for a key's spellings (`meant`), a query, and a scan in the order of decoded keys (`orders`,
     // `byValue`).
     if (meant !== undefined || query !== undefined || orders !== undefined || range?.byValue) rights.check('read');
+    if (question.listsStrays) rights.check('read');
     if (range !== undefined) rights.check('read', range.prefix);
     return rights.table.hold(question);
   }

@@ -96,7 +96,7 @@ export class ReadApi extends ApiGroup {
   /** Whether a read with this consistency has nothing to wait for, so that `find` can answer it. */
   isReached(consistency: Consistency): boolean {
     const { level } = consistency;
-    return level === 'local' || (level === 'session' && this.table.reads.isReached(consistency));
+    return level === 'local' || (level === 'session' && this.table.isReached(consistency));
   }
 
   /** Replaces the texts in a run by the stored bytes of their keys, and gives up those that memory cannot tell. */
@@ -111,7 +111,7 @@ export class ReadApi extends ApiGroup {
     const { table } = this;
     const view = this.rights.view('read');
     const key = table.keys.recall(text, view, consistency);
-    const waitsOnce = consistency.level === 'local' && table.shard === undefined;
+    const waitsOnce = consistency.level === 'local' && table.placement.isWhole;
     if (key === undefined) return this.#find({ text }, view, waitsOnce ? consistency : timed(consistency, table));
     if (!view.hasKey(key)) throw this.rights.refusal('read');
     const reading = table.read(key, consistency);
@@ -131,6 +131,9 @@ export class ReadApi extends ApiGroup {
     const latest = this.recall(text)?.reading.found;
     const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
     const positions = isLatest ? [...replica.positions] : before;
+    if (found.reading.source === 'peer' && !this.table.placement.isWhole) {
+      positions[found.reading.partition] = found.reading.position;
+    }
     const { deadline } = consistency;
     return this.running(() =>
       this.making(consistency, (memory) =>
@@ -211,7 +214,7 @@ export class ReadApi extends ApiGroup {
   ): Promise<void> | undefined {
     if (memory === undefined) return undefined;
     memory.keptBytes = keys.length * waitingKeyBytes;
-    if (this.table.shard !== undefined) return this.#expectValues(memory, keys, bytesMax);
+    if (!this.table.placement.isWhole) return this.#expectValues(memory, keys, bytesMax);
     const storedBytes = keys.reduce((bytes, key) => bytes + (this.table.view(key)?.valueBytes ?? 0), 0);
     return memory.add(Math.min(storedBytes, bytesMax), 0);
   }

@@ -41,7 +41,7 @@ export async function checkRepetition(rights: Rights, repetition: Repetition): P
   const claimed = view.declaration!.where.owning.filter((field) => mayDiffer(view, field));
   const owning = owningFields(table, view);
   if (claimed.length + owning.length === 0) return 'retry';
-  const found = table.view(key)?.copy() ?? (await valueInLog(rights, repetition));
+  const found = (await table.stored(key)) ?? (await valueInLog(rights, repetition));
   if (found === undefined) {
     if (!view.declaration!.settings.strictRepeats) return 'gone';
     const detail =

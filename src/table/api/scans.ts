@@ -77,9 +77,9 @@ export class ScanApi extends ApiGroup {
    * Whether a listed key is known to be an outdated spelling, so that a read by it does not return its stored value.
    */
   isOutdated(key: Buffer): boolean {
-    const { keys, shard } = this.table;
+    const { keys, placement } = this.table;
     // With SHARD, this node's index cannot tell, because another node may have a later record of the key.
-    return shard === undefined && (keys.finder?.index.isSuperseded(key) ?? false);
+    return placement.isWhole && (keys.finder?.index.isSuperseded(key) ?? false);
   }
 
   /** Lists each row once. */

@@ -11,6 +11,7 @@ import { notYet } from '../read/consistent-reads.ts';
 import { type Client, Rights, viewChanged } from '../rights.ts';
 import { formatOfViews } from '../shown-value.ts';
 import type { Table } from '../table.ts';
+import { viewReadsOf } from './divided-view-reads.ts';
 import { FeedApi } from './feeds.ts';
 import { FollowApi } from './followed-rows.ts';
 import { PastApi } from './past.ts';
@@ -18,7 +19,6 @@ import { PeerApi } from './peer-api.ts';
 import { QueryApi } from './queries.ts';
 import { ReadApi } from './reads.ts';
 import { ScanApi } from './scans.ts';
-import { ViewReadApi } from './view-reads.ts';
 import { ViewWriteApi, viewTakesNo } from './view-writes.ts';
 import { WatchApi } from './watches.ts';
 import { type OnWritten, WriteApi } from './writes.ts';
@@ -58,7 +58,7 @@ export type { Client };
  */
 export type TableFacts = Pick<
   Table,
-  | 'shard'
+  | 'placement'
   | 'staleMs'
   | 'completeSince'
   | 'isCutByAge'
@@ -146,7 +146,7 @@ export class TableApi {
   }
 
   get reads(): ReadApi {
-    return new (this.view === undefined ? ReadApi : ViewReadApi)(this.#rights, this.#others);
+    return this.view === undefined ? new ReadApi(this.#rights, this.#others) : viewReadsOf(this.#rights, this.#others);
   }
 
   get scans(): ScanApi {

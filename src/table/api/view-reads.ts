@@ -8,18 +8,25 @@ import { Inclusion } from '../include/inclusion.ts';
 import { checkKey } from '../key-limits.ts';
 import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
 import type { PageMemory } from '../memory/page-memory.ts';
+import type { Reading } from '../peers.ts';
 import { notCaughtUp, readingOf } from '../read/lookup.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import { ShownValue } from '../shown-value.ts';
 import { errorAsAnswer, inSlices } from '../slices.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
+import type { View } from '../view.ts';
 import { type EachFound, type FoundIncluding, including, ReadApi } from './reads.ts';
 
 /**
  * A read of many keys copies their values out of the store in portions of about this many bytes. Each portion is copied
  * synchronously, so its rows are all from the same point in time.
  */
-const copiedBytesMax = 4 * 1024 * 1024;
+export const copiedBytesMax = 4 * 1024 * 1024;
+
+/** The bytes of the key to read, a refusal, or undefined if the key names no row. */
+export type Resolved = Buffer | BitacoraError | undefined;
+/** The reading of a value, the error that has kept it from being read, or undefined if there is none. */
+export type Copied = Reading | BitacoraError | undefined;
 
 /**
  * Reads keys through a named view. The client must not be able to tell a row that the view hides from a missing one. An
@@ -41,10 +48,10 @@ export class ViewReadApi extends ReadApi {
     const { table, rights } = this;
     if (!rights.mayRead || table.kind.hasRecords || !table.replica.hasCaughtUp) return undefined;
     const key = table.keys.recall(text, rights.readable);
-    const stored = key !== undefined && rights.readable.hasKey(key) ? table.recall(key)?.found : undefined;
-    if (stored === undefined) return undefined;
+    const reading = key !== undefined && rights.readable.hasKey(key) ? table.recall(key) : undefined;
+    if (reading === undefined) return undefined;
     const includes = include === undefined ? undefined : new Includes(include, rights, this.others, true);
-    return atOnce(this.#shown(key!, stored, includes && new Inclusion(includes)));
+    return atOnce(this.#shown(key!, reading, includes && new Inclusion(includes)));
   }
 
   override async getMany(
@@ -53,7 +60,8 @@ export class ViewReadApi extends ReadApi {
     valueBytesMax: number,
     memory?: PageMemory,
   ): Promise<EachFound[]> {
-    const rows = await this.#keysOf(keys, timed(asked, this.table));
+    const consistency = timed(asked, this.table);
+    const rows = await this.#keysOf(keys, consistency);
     const waited = this.reserveValues(
       memory,
       rows.filter((key) => Buffer.isBuffer(key)),
@@ -61,21 +69,20 @@ export class ViewReadApi extends ReadApi {
     );
     await waited;
     if (waited !== undefined && this.mayHaveMoved(rows)) return this.getMany(keys, asked, valueBytesMax);
+    const here = asLocal(consistency);
     const room = new ValueRoom(valueBytesMax);
     const pace = paced(this.table.clock, this.rights.user);
-    const copies: (StoredValue | undefined)[] = [];
+    const copies: Copied[] = [];
     const all: EachFound[] = [];
     for (const [i, key] of rows.entries()) {
-      if (i === copies.length) {
-        for (let bytes = 0; copies.length < rows.length && bytes < copiedBytesMax; ) {
-          copies.push(this.#stored(rows[copies.length]));
-          bytes += copies.at(-1)?.latin1.length ?? 0;
-        }
-      }
-      const found = copies[i] && (await inSteps(this.#shown(key as Buffer, copies[i])));
+      if (i === copies.length) for (const copy of await this.copiesOf(rows.slice(i), here)) copies.push(copy);
+      const copy = key instanceof BitacoraError ? key : copies[i];
       copies[i] = undefined;
-      if (key instanceof BitacoraError) all.push({ key: undefined, reading: key });
-      else all.push({ key: found?.key, reading: room.admit((found ?? this.#missing(keys[i]!)).reading) });
+      if (copy instanceof BitacoraError) all.push({ key: undefined, reading: copy });
+      else {
+        const found = copy && (await inSteps(this.#shown(key as Buffer, copy)));
+        all.push({ key: found?.key, reading: room.admit((found ?? this.#missing(keys[i]!)).reading) });
+      }
       await pace();
     }
     return all;
@@ -85,37 +92,30 @@ export class ViewReadApi extends ReadApi {
     const consistency = timed(asked, this.table);
     const [[row]] = await Promise.all([this.#keysOf([{ text }], consistency), includes?.reach(consistency)]);
     const key = orThrow(row);
-    const stored = this.#stored(key);
+    const copy = orThrow((await this.copiesOf([key], asLocal(consistency)))[0]);
     return this.making(consistency, async (memory) => {
       const inclusion = includes && new Inclusion(includes, consistency.deadline, { memory });
-      return (stored && (await inSteps(this.#shown(key!, stored, inclusion)))) ?? this.#missing({ text });
+      return (copy && (await inSteps(this.#shown(key!, copy, inclusion)))) ?? this.#missing({ text });
     });
   }
 
-  /**
-   * Waits until memory meets `consistency`, and resolves the keys. Each result is the key bytes to read, a refusal, or
-   * undefined if the key names no row.
-   */
-  async #keysOf(keys: readonly Key[], consistency: Consistency): Promise<(Buffer | BitacoraError | undefined)[]> {
+  /** Waits until local reads meet `consistency`, and resolves the keys. */
+  async #keysOf(keys: readonly Key[], consistency: Consistency): Promise<Resolved[]> {
     const { table, rights } = this;
     const view = rights.readable;
-    await table.reads.reach(consistency);
-    this.#checkWhole();
+    await table.reach(consistency);
+    this.checkWhole();
     if (consistency.level !== 'local') await table.keys.whole(consistency.deadline);
-    const here = { ...consistency, level: 'local' } as const;
-    const own = view.keeping((key) => {
-      const stored = table.view(key)?.copy();
-      return stored !== undefined && view.hasValue(table.format, key, stored) !== false;
-    });
+    const here = asLocal(consistency);
     // Even if the client gave the key as exact bytes, read the row's current spelling. An older spelling may hold an
     // outdated value that still passes the view's filter, although the current value does not.
-    const rowsOf = async (key: Key): Promise<readonly Row[]> =>
+    const rowsOf = async (key: Key, own: View): Promise<readonly Row[]> =>
       Buffer.isBuffer(key) && table.keys.finder?.haveSpellings
         ? table.keys.finder.find([key], { purpose: 'read', consistency: here, view: own })
         : (await table.keys.rowsToRead([key], own, here)).rows;
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key), table.format);
-      const found = await errorAsAnswer(() => rowsOf(key));
+      const found = await errorAsAnswer(() => this.searching((hasRow) => rowsOf(key, view.keeping(hasRow)), here));
       // If the client's key cannot be encoded, report a missing row instead of the error. Where keys have several
       // spellings, a look-up first searches the stored keys, and encodes the client's key only if none matches. So the
       // error would tell the client that no hidden row has this key.
@@ -128,21 +128,39 @@ export class ViewReadApi extends ReadApi {
     });
   }
 
-  #stored(key: Buffer | BitacoraError | undefined): StoredValue | undefined {
-    this.#checkWhole();
-    return Buffer.isBuffer(key) ? this.table.view(key)?.copy() : undefined;
+  /** Runs a search for a key's row. `hasRow` tells it whether the client may see a row that the key may mean. */
+  protected searching<T>(search: (hasRow: (key: Buffer) => boolean) => Promise<T>, _here: Consistency): Promise<T> {
+    return search((key) => this.mayShow(key, this.table.view(key)?.copy()));
   }
 
-  #checkWhole(): void {
+  protected mayShow(key: Buffer, stored: StoredValue | undefined): boolean {
+    return stored !== undefined && this.rights.readable.hasValue(this.table.format, key, stored) !== false;
+  }
+
+  /** Returns the values of the first keys, and of at least one. */
+  protected copiesOf(keys: readonly Resolved[], _here: Consistency): Copied[] | Promise<Copied[]> {
+    this.checkWhole();
+    const copies: Copied[] = [];
+    for (let bytes = 0; copies.length < keys.length && bytes < copiedBytesMax; ) {
+      const key = keys[copies.length];
+      const stored = Buffer.isBuffer(key) ? this.table.view(key)?.copy() : undefined;
+      copies.push(stored && readingOf(stored, 0, this.table.replica));
+      bytes += stored?.latin1.length ?? 0;
+    }
+    return copies;
+  }
+
+  protected checkWhole(): void {
     if (!this.table.replica.hasCaughtUp) throw notCaughtUp('A view needs all of it.');
   }
 
   /** Returns the row with only the fields that the view shows, or undefined if the row is outside of the view. */
-  *#shown(key: Buffer, stored: StoredValue, inclusion?: Inclusion): Steps<FoundIncluding | undefined> {
+  *#shown(key: Buffer, reading: Reading, inclusion?: Inclusion): Steps<FoundIncluding | undefined> {
     const { format, replica, kind } = this.table;
     const view = this.rights.readable;
-    const reading = readingOf(stored, 0, replica);
-    const positions = inclusion && [...replica.positions];
+    const stored = reading.found!;
+    const positions =
+      inclusion && replica.positions.map((own, at) => (at === stored.partition ? reading.position : own));
     if (!view.seesRecord(stored)) return undefined;
     let isIn = view.hasValue(format, key, stored);
     for (; isIn === 'lacking'; isIn = view.hasValue(format, key, stored)) {
@@ -162,8 +180,16 @@ export class ViewReadApi extends ReadApi {
    */
   #missing(key: Key): FoundIncluding {
     const { table } = this;
-    return { key: bytesOf(key), reading: readingOf(undefined, table.homeOf(bytesOf(key)), table.replica) };
+    const partition = table.homeOf(bytesOf(key));
+    return {
+      key: bytesOf(key),
+      reading: { partition, position: table.position(partition), found: undefined, source: 'log' },
+    };
   }
+}
+
+function asLocal({ deadline, age }: Consistency): Consistency {
+  return { level: 'local', deadline, age };
 }
 
 function bytesOf(key: Key): Buffer {

@@ -17,9 +17,9 @@ import { type Executed, type Written, writtenOf } from '../write/after-append.ts
 import { notInView, RowJudge, type RuleTerms, readingOf, rowTooLarge } from '../write/view-write.ts';
 import { checkSchema } from '../write/write-checks.ts';
 import { ApiGroup } from './api-group.ts';
+import { viewReadsOf } from './divided-view-reads.ts';
 import { encode, type Write } from './encoding.ts';
 import { checkRepetition } from './repeated-insert.ts';
-import { ViewReadApi } from './view-reads.ts';
 import { type Room, unchanged, ViewSize } from './view-sizes.ts';
 import type { Amendment } from './writes.ts';
 
@@ -73,7 +73,7 @@ export class ViewWriteApi extends ApiGroup {
     room.settle(records.length > 0 ? size : unchanged);
     if (records.length > 0) return { ...writtenOf(records[0]!, executed), isRepeated: false };
     if (typeof result !== 'object') throw room.refusal;
-    const reached = await errorAsAnswer(async () => table.reads.reach(sessionAfter([result])));
+    const reached = await errorAsAnswer(async () => table.reach(sessionAfter([result])));
     const repetition = { row: await this.#newRowOf(key.text), last: result, json: text.toString(), unwritten: stored };
     const isGone = (await checkRepetition(rights, repetition)) === 'gone';
     return { ...result, key: bytes, applied: !(reached instanceof Error), isRepeated: true, isGone };
@@ -177,7 +177,7 @@ export class ViewWriteApi extends ApiGroup {
     const { table } = this;
     if (patches !== undefined) table.format.value.checkWritable?.();
     // Only a row that the client can read goes on to the owner, so nothing that happens there tells of a hidden one.
-    const reads = new ViewReadApi(this.rights);
+    const reads = viewReadsOf(this.rights);
     const text = Buffer.isBuffer(key) ? key : key.text;
     let row = await reads.get(text, local);
     if (row.reading.found === undefined) row = await reads.get(text, linearizable);

@@ -157,8 +157,8 @@ export class WriteApi extends ApiGroup {
    * The most writes that a caller should start in one turn, because more would keep other requests waiting.
    */
   get atOnceMax(): number {
-    const { keys, shard } = this.table;
-    return keys.areBytes && shard === undefined ? Number.POSITIVE_INFINITY : costlyWritesMax;
+    const { keys, placement } = this.table;
+    return keys.areBytes && placement.isWhole ? Number.POSITIVE_INFINITY : costlyWritesMax;
   }
 
   /** Rejects if a value does not fit the table's format. */

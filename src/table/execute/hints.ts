@@ -28,7 +28,7 @@ const idStep = 2_654_435_761;
  * the promises that the generator yields; none is yielded after the deadline.
  */
 export function* hintsFor(
-  table: Pick<Basics, 'store' | 'format' | 'shard' | 'clock'>,
+  table: Pick<Basics, 'store' | 'format' | 'placement' | 'clock'>,
   query: Pick<ViewedQuery, 'view' | 'texts'>,
   fields: readonly CheckedField[],
   deadline: Deadline | undefined,
@@ -54,7 +54,7 @@ export function* hintsFor(
   let values = 0;
   let ids = 0;
   let bytes = 0;
-  let isAll = table.shard === undefined && !query.texts.prefix?.length;
+  let isAll = table.placement.isWhole && !query.texts.prefix?.length;
   for (const id of idsOf(rows, query.view)) {
     const needsValue = values === 0 ? checks.length > 0 : checks.some(({ isOpen }) => isOpen);
     if (!needsValue || values === valuesMax || ids === limits.keys || bytes >= limits.bytes) {

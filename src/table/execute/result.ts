@@ -13,6 +13,11 @@ export interface QueryResult {
    * change to any row may affect them.
    */
   readonly horizon?: Place | undefined;
+  /**
+   * Continues a page that has ended before its limit. A divided table sets it for a query with `pinned`, because it
+   * cannot pin the rows of other nodes.
+   */
+  readonly more?: (() => Promise<QueryResult>) | undefined;
   /** The number of matches, if the query is a count. */
   readonly count: number | undefined;
   /** The JSON of each group, if the query has `group`. */

@@ -8,7 +8,7 @@ import { inSteps } from '../steps.ts';
 import { View } from '../view.ts';
 import { fieldsPerSample, hintsFor, needing } from './hints.ts';
 
-type Parts = Pick<Basics, 'store' | 'format' | 'clock' | 'logger'>;
+type Parts = Pick<Basics, 'store' | 'placement' | 'format' | 'clock' | 'logger'>;
 
 /** Each named view is checked at most this often. If you change the interval, update docs/reference/QUERIES.md. */
 const checkEveryMs = 60_000;

@@ -12,13 +12,14 @@ import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { Deadline } from '../consistency.ts';
 import { PinnedRows } from '../execute/pinned-rows.ts';
+import type { QueryResult } from '../execute/result.ts';
 import type { PageMemory } from '../memory/page-memory.ts';
 import { awaited, type Steps } from '../steps.ts';
 import type { Table } from '../table.ts';
 import { foreignValues, keyTextOf } from './foreign-keys.ts';
 import type { Includes } from './includes.ts';
 import { Mismatch } from './mismatch.ts';
-import type { Source } from './source.ts';
+import type { Here, Source } from './source.ts';
 
 type Planned = PlannedInclude<Source>;
 
@@ -67,6 +68,8 @@ export interface ReadListener {
  */
 const entryLimits = { rows: 10_000, length: 16 * 1024 * 1024 } as const;
 const defaultLimit = 100;
+/** Limits the stored values of one list that are fetched from other nodes, whatever fields are shown of them. */
+const listBytesMax = 4 * entryLimits.length;
 const plainQuery = parseQuery({});
 const nestedMember = '$included';
 
@@ -79,6 +82,9 @@ export class Inclusion {
   readonly #memory: PageMemory | undefined;
   readonly #pace: ReturnType<typeof paced>;
   readonly #deadline: Deadline;
+  readonly #here: Here;
+  /** The age of the oldest data that other nodes have sent. */
+  #ageMs = 0;
   /**
    * The threshold for `isLate`: once less time than this is left until the deadline, the page takes no more entries.
    */
@@ -108,6 +114,10 @@ export class Inclusion {
     this.#memory = memory;
     this.#pace = paced(clock, includes.own.rights.user);
     this.#deadline = deadline;
+    const note = (ageMs: number): void => {
+      this.#ageMs = Math.max(this.#ageMs, ageMs);
+    };
+    this.#here = { level: 'local', deadline, age: { note } };
     this.#reserveMs = Math.max(0, deadline.leftMs - deadline.timeoutMs / 2);
     this.#positions = includes.sources.map((source) => [...source.table.replica.positions]);
   }
@@ -154,7 +164,7 @@ export class Inclusion {
     // Throw if a joined table was closed or cleared while the response was being built. Some of its rows may then have
     // been reported as missing.
     for (const source of sources) source.checkWhole();
-    let staleMs: number | undefined;
+    let staleMs = own.table.replica.staleMsOf(this.#ageMs);
     const tables = [own, ...sources.filter((source) => source !== own)].map((source) => {
       const { name: tableName, topic, staleMs: ms } = source.table;
       if (ms !== undefined) staleMs = Math.max(ms, staleMs ?? 0);
@@ -192,7 +202,7 @@ export class Inclusion {
     const text = values && keyTextOf(link, values, format.names.key === 'json');
     if (text === undefined) return 'null';
     this.#onRead?.key(source, text);
-    const entry = yield* source.entryOf(text, this.#deadline);
+    const entry = yield* source.entryOf(text, this.#here);
     if (entry === undefined) return 'null';
     const [key, stored] = entry;
     const document = yield* documentOf(source, key, stored, include.include, where);
@@ -218,7 +228,7 @@ export class Inclusion {
       const pinned = new PinnedRows(source.table.working.account, this.#includes.own.rights.user);
       try {
         const query = { ...plainQuery, filter, order, limit: asked, index: index!.join() };
-        const { entries, after } = yield* source.resultOf(query, this.#deadline, pinned);
+        const { entries, after } = yield* this.#whole(yield* source.resultOf(query, this.#here, pinned));
         const matches = entries.length + pinned.size;
         if (after === undefined || matches >= limit) {
           // Concatenate the rows, because `join` would copy all values once more.
@@ -239,6 +249,21 @@ export class Inclusion {
       }
       this.#checkTime();
     }
+  }
+
+  /** Adds the rest of a divided table's list. The rows of other nodes cannot be pinned, so they count as they come. */
+  *#whole(first: QueryResult): Steps<QueryResult> {
+    let result = first;
+    while (result.more !== undefined) {
+      this.#checkTime();
+      if (result.entries.reduce((bytes, { 1: { latin1 } }) => bytes + latin1.length, 0) > listBytesMax) {
+        const detail = `The rows of one list take more than ${listBytesMax} bytes in their divided table. Give it a lower "limit".`;
+        throw new BitacoraError('include_too_large', detail);
+      }
+      const next = yield* awaited(result.more);
+      result = { ...next, entries: [...result.entries, ...next.entries] };
+    }
+    return result;
   }
 
   *#row(include: Planned, stored: StoredValue, document: Document | undefined, place: string): Steps<string> {

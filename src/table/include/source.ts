@@ -2,10 +2,11 @@ import type { Keep } from '../../formats/kept/kept-fields.ts';
 import type { Includable, Relations } from '../../query/include-plan.ts';
 import type { Query } from '../../query/query.ts';
 import { pause } from '../../runtime/clock.ts';
-import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, orError, orThrow } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
-import type { Consistency, Deadline } from '../consistency.ts';
+import type { Consistency, Timed } from '../consistency.ts';
 import type { QueryResult } from '../execute/result.ts';
+import { checkKey } from '../key-limits.ts';
 import { countingKey, isWithin } from '../keys/row.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
@@ -15,9 +16,12 @@ import type { PinnedMatches, View } from '../view.ts';
 
 const lookForIndexMs = 20;
 
+/** The consistency of the reads for one response, which has already waited for what its client has asked. */
+export type Here = Timed & { readonly level: 'local' };
+
 /**
- * A table that one client's includes read. It reads only this node's memory, and treats rows that the client may not
- * read as missing.
+ * A table that one client's includes read. It treats rows that the client may not read as missing. It asks other nodes
+ * only for the parts of a divided table.
  */
 export class Source implements Includable {
   readonly rights: Rights;
@@ -27,7 +31,6 @@ export class Source implements Includable {
   readonly relations: Relations;
   readonly keep: Keep | undefined;
   readonly hasRecords: boolean;
-  readonly isSharded: boolean;
 
   constructor(rights: Rights) {
     const { table } = rights;
@@ -38,7 +41,6 @@ export class Source implements Includable {
     this.relations = table.relations;
     this.keep = table.format.keep;
     this.hasRecords = table.format.hasRecords ?? false;
-    this.isSharded = table.shard !== undefined;
   }
 
   get types(): Includable['types'] {
@@ -53,7 +55,7 @@ export class Source implements Includable {
    * Throws `not_caught_up` unless this node has read the whole table. Until then, a row that seems missing may exist.
    */
   checkWhole(): void {
-    if (this.table.count() !== undefined) return;
+    if (this.table.replica.hasCaughtUp) return;
     const detail = `This node has not read all of table "${this.name}", so includes would leave rows out. Try again later, or ask another node.`;
     throw new BitacoraError('not_caught_up', detail);
   }
@@ -63,26 +65,31 @@ export class Source implements Includable {
    * as a read.
    */
   async reach(consistency: Consistency): Promise<void> {
-    await this.table.reads.reach(consistency);
+    await this.table.reach(consistency);
     await this.table.keys.whole(consistency.deadline);
   }
 
   /** Returns the key and the value that `?key=` would find for this text, or undefined if there is no such row. */
-  *entryOf(text: Buffer, deadline: Deadline): Steps<[key: Buffer, value: StoredValue] | undefined> {
+  *entryOf(text: Buffer, here: Here): Steps<[key: Buffer, value: StoredValue] | undefined> {
     const { table, view } = this;
     this.checkWhole();
-    const key = table.keys.recall(text, view) ?? (yield* awaited(() => this.#keyOf(text, deadline)));
+    const key = table.keys.recall(text, view) ?? (yield* awaited(() => this.#keyOf(text, here)));
     this.checkWhole();
-    const value = key !== undefined && view.hasKey(key) ? table.recall(key)?.found : undefined;
-    return value && [key!, value];
+    if (key === undefined || !view.hasKey(key)) return undefined;
+    let value = table.recall(key)?.found;
+    if (value === undefined && !table.placement.isWhole && orError(() => checkKey(key, table.format)) === undefined) {
+      value = (yield* awaited(async () => table.read(key, here))).found;
+    }
+    return value && [key, value];
   }
 
   /**
    * Runs a query with the index that `query.index` names. It waits until the deadline if that index is still being
    * built.
    */
-  *resultOf(query: Query, deadline: Deadline, pinned: PinnedMatches): Steps<QueryResult> {
+  *resultOf(query: Query, here: Here, pinned: PinnedMatches): Steps<QueryResult> {
     const { table } = this;
+    const { deadline } = here;
     this.checkWhole();
     while (!this.#isBuilt(query.index!)) {
       if (deadline.leftMs < 0) {
@@ -93,7 +100,7 @@ export class Source implements Includable {
       this.checkWhole();
     }
     const within = this.view.ask(query, pinned);
-    const inSlices = () => table.query({ ...within, user: this.rights.user }, { level: 'local', deadline });
+    const inSlices = () => table.query({ ...within, user: this.rights.user }, here);
     return table.queryAtOnce(within) ?? (yield* awaited(inSlices));
   }
 
@@ -105,9 +112,9 @@ export class Source implements Includable {
     throw new BitacoraError('index_missing', detail);
   }
 
-  async #keyOf(text: Buffer, deadline: Deadline): Promise<Buffer | undefined> {
+  async #keyOf(text: Buffer, here: Here): Promise<Buffer | undefined> {
     const { table, view } = this;
-    const found = await errorAsAnswer(() => table.keys.rowsToRead([{ text }], view, { level: 'local', deadline }));
+    const found = await errorAsAnswer(() => table.keys.rowsToRead([{ text }], view, here));
     // Two errors only mean that no row has the wanted key:
     // - `parameter_invalid`: the key does not fit the table's key format.
     // - `schema_unavailable`, if all stored keys have been decoded. No stored key can then use the unavailable schema.

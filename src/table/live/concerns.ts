@@ -100,7 +100,7 @@ export class Concerns {
     this.#scheduler = scheduler;
     this.#reader = new DocumentReader(table.format.value);
     this.included = new IncludedReads(table, () => this.changes);
-    const isWhole = table.shard === undefined;
+    const { isWhole } = table.placement;
     const expired = (key: Buffer, id: number): void => {
       if (isWhole) this.#sift(() => this.#siftRow(id, undefined));
       if (this.included.hasKeys) this.#noteKey(key.toString('latin1'));

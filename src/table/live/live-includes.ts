@@ -18,6 +18,11 @@ export class LiveIncludes {
     this.#readsOf = readsOf;
   }
 
+  /** Whether other nodes keep parts of the joined tables. */
+  get areDivided(): boolean {
+    return this.#includes.tables.some(({ placement }) => !placement.isWhole);
+  }
+
   get bytes(): number {
     return [...this.#readers.values()].reduce((sum, { bytes }) => sum + bytes, 0);
   }

@@ -89,7 +89,7 @@ export class LiveResults {
     const haveRightsChanged = rights.watch();
     const { query, options } = request;
     const needsRun = request.consistency.level !== 'local';
-    const isWhole = table.shard === undefined;
+    const { isWhole } = table.placement;
     const first = timed(request.consistency, table);
     if (isWhole && (needsRun || table.indexes === undefined)) await table.scanHere(first);
     for (const each of includes?.tables ?? []) if (each.indexes === undefined) await each.scanHere(local);

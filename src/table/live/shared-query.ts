@@ -123,10 +123,16 @@ export class SharedQuery implements Kept {
     const { table, query, includes } = parts;
     this.query = query;
     this.#job = new Job(() => this.#run(), parts.user);
-    const canKeep = includes === undefined && table.shard === undefined && !query.filter.isRelative;
+    const canKeep = includes === undefined && table.placement.isWhole && !query.filter.isRelative;
     this.#kept = canKeep ? new KeptResult(table, query, parts.states) : undefined;
     parts.concerns.add(this);
     this.outdate();
+  }
+
+  /** Whether the result can change without a write at this node. */
+  get #isAging(): boolean {
+    const { table, includes } = this.#parts;
+    return !table.placement.isWhole || includes?.areDivided === true || this.query.filter.isRelative;
   }
 
   get tellsOfUndecoded(): boolean {
@@ -138,13 +144,12 @@ export class SharedQuery implements Kept {
    * run, so that the first result also reports the current positions. Closing the subscription calls `left`.
    */
   join({ onNews, gathers }: LiveRequest, needsRun: boolean, isOver: () => boolean, left: () => void): Subscription {
-    const { table, concerns, includes } = this.#parts;
+    const { concerns, includes } = this.#parts;
     const { page, error } = this.#outcome ?? {};
     // Hints can go stale while the result stays the same, because they also depend on rows that are not in the result,
     // even rows of included tables.
     const hasOldHints = !!page?.hints.length && (includes !== undefined || concerns.changes !== this.#outcomeChanges);
-    const isAging = table.shard !== undefined || this.query.filter.isRelative;
-    if (needsRun || isAging || error !== undefined || hasOldHints) this.outdate();
+    if (needsRun || this.#isAging || error !== undefined || hasOldHints) this.outdate();
     this.#hasNewcomers ||= this.#outcomeVersion < this.#version;
     const version = this.#version;
     let taken: Content | undefined;
@@ -255,7 +260,7 @@ export class SharedQuery implements Kept {
         if (turn !== undefined) await turn;
       }
     }
-    return table.shard !== undefined && outcome.error === undefined;
+    return !table.placement.isWhole && outcome.error === undefined;
   }
 
   /**
@@ -278,7 +283,7 @@ export class SharedQuery implements Kept {
     // limit, although more matches exist. Withhold such a page once and run the query again, so that a top-20 list does
     // not flicker.
     const matches = result.entries.length + (pinned?.size ?? 0);
-    const isShort = result.after !== undefined && result.groups === undefined && matches < query.limit;
+    const isShort = result.after !== undefined && (result.groups ?? result.more) === undefined && matches < query.limit;
     this.#hasWithheld = isShort && this.#isOutdated && !this.#hasWithheld;
     if (this.#hasWithheld) return undefined;
     const inclusion = await includes?.begin(deadline);
@@ -363,7 +368,7 @@ export class SharedQuery implements Kept {
    */
   #planNextRun({ page }: LiveOutcome): void {
     const { table, concerns } = this.#parts;
-    const { clock, shard } = table;
+    const { clock } = table;
     if (page !== undefined) this.#backoff.reset();
     if (this.#isOutdated) return;
     let waitMs = intervalMs;
@@ -372,7 +377,7 @@ export class SharedQuery implements Kept {
       // would start an attempt.
       concerns.disarm(this);
       waitMs = this.#backoff.nextMs();
-    } else if (shard === undefined && !this.query.filter.isRelative) return;
+    } else if (!this.#isAging) return;
     this.#cancelTimer = clock.after(waitMs, () => this.outdate());
   }
 }

@@ -3,6 +3,7 @@ import type { ReadLog } from '../../kafka/read/patience.ts';
 import { BitacoraError, invalidParameters } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import { hasPrefixAt } from '../../store/key-run.ts';
+import { local, timed } from '../consistency.ts';
 import { asApplied } from '../history/as-applied.ts';
 import { type LogLimits, Meter } from '../log/limits.ts';
 import { describeTopic } from '../log/plan.ts';
@@ -67,6 +68,8 @@ export class Past {
     const meter = new Meter(parts.limits, parts.listener.signal);
     const log = meter.limited(parts.table.log);
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot tell yet how keys are spelled.');
+    // Only other nodes of a divided table may have keys with a schema. Their answer about any key shows that.
+    if (keys.finder?.isPlain) await keys.finder.gather?.([], [Buffer.from('0')], timed(local, parts.table));
     await keys.whole();
     const topic = await describeTopic(log);
     const known = { log, ends: await log.ends(), nowMs: clock.nowMs() };
@@ -153,7 +156,7 @@ export class Past {
   /** Reads the whole log for the added rows. Returns the means to tell their states at the two cuts. */
   async trace(): Promise<Record<'before' | 'after', States>> {
     const { reader, since, until } = this;
-    const { store, keys, areHomesKept } = this.#parts.table;
+    const { keys } = this.#parts.table;
     this.rows.checkSize();
     await this.#read(stages.within, since.offsets, until.offsets);
     await this.#read(stages.before, [], since.offsets);
@@ -166,8 +169,7 @@ export class Past {
       deleteRetentionMs: this.topic.deleteRetentionMs,
       nowMs: this.#parts.table.clock.nowMs(),
       haveSpellings: keys.haveSpellings,
-      areHomesKept,
-      hasSplitKeys: store.size.splitKeys > 0,
+      ...this.#parts.table.spread,
       firstMs: this.ends.map((_, partition) => this.#firsts[partition]?.timestampMs),
     };
     return { before: new States(since, stages.before, facts), after: new States(until, stages.within, facts) };

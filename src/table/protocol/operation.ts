@@ -20,6 +20,8 @@ export interface Operation<Args = never, Result = unknown> {
   bytesOf?(args: Args): number;
   /** Returns true if `run` reads no key. The operation then need not wait until the owner has read the partition. */
   isBlind?(args: Args): boolean;
+  /** Returns whether the operation is blind, and deletes nothing. */
+  onlyPuts?(args: Args): boolean;
   /**
    * Returns whether `run` may write a record that keeps the Kafka headers of the key's current value. If so, the owner
    * fetches those headers before it calls `run`.

@@ -11,7 +11,7 @@ import type { HolderParts } from './holders.ts';
 /** A partition, and the position that it has to reach. */
 type Target = readonly [partition: number, position: number];
 
-export type ConsistentReadsOptions = Pick<HolderParts, 'log' | 'replica' | 'holders' | 'readTimeoutMs' | 'clock'>;
+export type ConsistentReadsOptions = Pick<HolderParts, 'log' | 'replica' | 'placement' | 'readTimeoutMs' | 'clock'>;
 
 export type ReadParts = HolderParts & { readonly reads: ConsistentReads };
 
@@ -54,8 +54,8 @@ export class ConsistentReads {
 
   /** Asks Kafka only if memory is older than the bound. Rejects with `too_stale` if that does not make it younger. */
   async #reachBound(asked: Consistency, { maxStaleMs, positions }: AgeBound, only?: number): Promise<void> {
-    const { replica, holders } = this.#options;
-    const isHeld = (partition: number): boolean => holders?.holds(partition) ?? true;
+    const { replica, placement } = this.#options;
+    const isHeld = (partition: number): boolean => placement.holds(partition);
     const { deadline, age } = timed(asked, this.#options);
     if (positions !== undefined) {
       const held = new Map([...positions].filter(([partition]) => isHeld(partition)));
@@ -221,7 +221,7 @@ export class ConsistentReads {
   }
 
   async #latestEnds(only: number | undefined, timeoutMs: number): Promise<readonly Target[]> {
-    const { log, replica, holders, clock } = this.#options;
+    const { log, replica, placement, clock } = this.#options;
     checkTopic(replica);
     const before = [...replica.positions];
     const ends = await withDeadline(log.latestEnds(only), timeoutMs, clock).catch((error: unknown) => {
@@ -234,7 +234,7 @@ export class ConsistentReads {
     // Partitions were added, so the key may have another home.
     if (only !== undefined && ends.length !== before.length) return this.#latestEnds(undefined, timeoutMs);
     const targets = ends.flatMap((end, partition) => {
-      return end === undefined || holders?.holds(partition) === false ? [] : [[partition, end] as const];
+      return end === undefined || !placement.holds(partition) ? [] : [[partition, end] as const];
     });
     if (targets.some(([partition, end]) => end < (before[partition] ?? 0))) {
       const detail = 'The topic has fewer records than the node has read, so the node is checking it. Try again later.';

@@ -4,15 +4,16 @@ import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import { bounded, type Consistency, local, sessionOf } from '../consistency.ts';
 import type { Holder, HolderAnswer, Peers, SentQuestion } from '../peers.ts';
+import type { Shard } from '../placement.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
-import type { Shard } from '../shard.ts';
 import { sliceEnd } from '../slices.ts';
 import { topicIdOf } from '../topic-id.ts';
+import { KnownStrays } from './known-strays.ts';
 import { ValueRoom } from './value-room.ts';
 
 export interface HoldersOptions extends Pick<ReplicaParts, 'replica' | 'homes' | 'readTimeoutMs' | 'clock'> {
-  readonly shard: Shard;
-  readonly peers: Pick<Peers, 'timeoutMs' | 'holders' | 'recheck'>;
+  readonly placement: Shard;
+  readonly peers: Pick<Peers, 'ownId' | 'timeoutMs' | 'holders' | 'recheck'>;
 }
 
 /** The components of a table that its reads depend on. `holders` is undefined on a node that keeps the whole table. */
@@ -32,6 +33,13 @@ interface Share<T> {
  */
 export type Send = (what: Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
 type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>;
+
+interface How {
+  readonly consistency: Consistency;
+  readonly timeoutMs?: number;
+  /** Whether to avoid holders that are still building their indexes. */
+  readonly needsIndexes?: boolean;
+}
 
 /** A request that was sent to a holder and has not been answered yet. */
 interface Asking<T> {
@@ -55,10 +63,11 @@ interface HeldCopies {
   readonly partitions: number;
 }
 
-/** The limits on the number and total size of the keys in one request to another node. Most requests have one key. */
-const questionKeysMax = 1_000;
-const questionBytesMax = 512 * 1024;
+/** The limits on the number and total size of the keys in one request to another node. */
+export const questionKeysMax = 1_000;
+export const questionBytesMax = 512 * 1024;
 const retryEveryMs = 50;
+const noHolders: readonly Holder[] = [];
 /**
  * While another node is slow to answer a query, this node sends it an empty request to see whether it is alive. That
  * request gets at least this long.
@@ -74,11 +83,11 @@ export class Holders {
   self: Holder | undefined;
   readonly #options: HoldersOptions;
   /**
-   * Maps each partition to the offset after the last write that was made through this node. Later reads at this node
-   * must include that write.
+   * The positions in one topic. `required` has what later reads at this node must include, such as the last write that
+   * was made through it. `heard` has the highest that any holder has answered from.
    */
-  #written = new Map<number, number>();
-  #writtenTo: object | undefined;
+  #positions: { topic?: object | undefined; required: Map<number, number>; heard: Map<number, number> } | undefined;
+  readonly #strays: KnownStrays;
   /**
    * The owner of each partition, as other nodes last reported it. This node does not read the owner records of
    * partitions that it does not keep.
@@ -87,6 +96,12 @@ export class Holders {
 
   constructor(options: HoldersOptions) {
     this.#options = options;
+    this.#strays = new KnownStrays({
+      homes: options.homes,
+      partitions: () => options.replica.partitions ?? 0,
+      others: () => this.#others,
+      fetch: (holder) => this.#fetchStrays(holder),
+    });
   }
 
   /** The partitions of the topic. */
@@ -95,20 +110,77 @@ export class Holders {
   }
 
   holds(partition: number): boolean {
-    return this.#options.shard.holds(partition);
+    return this.#options.placement.holds(partition);
+  }
+
+  /** The only keys that may lie outside their homes, or undefined if any key may. See `KnownStrays`. */
+  get strayKeys(): ReadonlySet<string> | undefined {
+    return this.#strays.keys;
+  }
+
+  listedStrayKeys(): Promise<ReadonlySet<string> | undefined> {
+    return this.#strays.listed();
   }
 
   /**
-   * Whether each key can only be in its home: the user has named the partitioner, and no node has found a record that
-   * contradicts it (see `Homes.areKept`).
+   * Whether these keys can only be in their homes. The lists of stray keys may be two seconds old, and a producer that
+   * has written one may write another. So with `isStrict`, no key counts as at home while any is a stray one.
    */
-  areHomesKept(partitions: number): boolean {
-    return this.#options.homes.areKept(partitions) && this.#others.every(({ areHomesKept }) => areHomesKept);
+  areAtHome(keys: readonly Buffer[], isStrict: boolean): boolean {
+    const strays = this.#strays.keys;
+    if (strays === undefined || strays.size === 0) return strays !== undefined;
+    return !isStrict && !keys.some((key) => strays.has(key.toString('latin1')));
+  }
+
+  async #fetchStrays(holder: Holder): Promise<{ mark: string; keys: readonly Buffer[] } | undefined> {
+    const { replica, peers } = this.#options;
+    const topic = { topic: replica.memoryName ?? '', topicId: topicIdOf(replica.topic) };
+    const empty = { ...topic, partitions: [], consistency: local, keys: [], withValues: false };
+    const asked = holder.hold({ ...empty, listsStrays: true, timeoutMs: Math.max(peers.timeoutMs, probeTimeoutMsMin) });
+    const answer = await asked.catch(() => undefined);
+    if (answer instanceof BitacoraError || answer?.strayMark === undefined) return undefined;
+    return { mark: answer.strayMark, keys: answer.keys };
+  }
+
+  /** Returns the other node that a read of this partition alone asks first. */
+  preferred(partition: number): Holder | undefined {
+    return this.#others.find((each) => each.placement.holds(partition) && !each.isLeftAlone && this.#isFresh(each));
+  }
+
+  /** Returns the highest position that a holder of the partition has answered from. */
+  position(partition: number): number {
+    return this.#known.heard.get(partition) ?? 0;
+  }
+
+  get #known(): { readonly required: Map<number, number>; readonly heard: Map<number, number> } {
+    const { topic } = this.#options.replica;
+    if (this.#positions?.topic !== topic) this.#positions = undefined;
+    this.#positions ??= { topic, required: new Map(), heard: new Map() };
+    return this.#positions;
+  }
+
+  /** Waits until holders of the other partitions meet `consistency`. Local reads at this node then meet it too. */
+  async reach(consistency: Consistency, count = this.#options.replica.partitions ?? 0): Promise<void> {
+    if (consistency.level === 'local') return;
+    const { required } = this.#known;
+    const seen = consistency.level === 'session' ? consistency.positions : undefined;
+    const late = seen && [...seen].flatMap(([each, position]) => (position > (required.get(each) ?? 0) ? each : []));
+    const partitions = (late ?? firstPartitions(count)).filter((partition) => !this.holds(partition));
+    if (partitions.length === 0) return;
+    let reported = count;
+    for (const share of await this.ask(partitions, { consistency }, (send) => send({}))) {
+      const answer = orThrow(share.answer);
+      reported = Math.max(reported, answer.partitions);
+      for (const [i, each] of share.partitions.entries()) {
+        raisePosition(required, each, seen?.get(each) ?? answer.positions[i]!);
+      }
+    }
+    if (seen === undefined && reported > count) await this.reach(consistency, reported);
   }
 
   /** The first partition that no known node keeps. */
   get orphan(): number | undefined {
-    return this.#divide(this.all, []).lacking[0];
+    return this.#divide(this.all, [], false).lacking[0];
   }
 
   /**
@@ -117,9 +189,10 @@ export class Holders {
    */
   async elsewhere(
     keys: readonly Buffer[],
-    { withValues, positions }: { withValues?: boolean; positions?: readonly number[] | undefined } = {},
+    how: { withValues?: boolean; onlyPuts?: boolean | undefined; positions?: readonly number[] | undefined } = {},
   ): Promise<readonly (readonly KeyCopy[])[]> {
-    if (this.areHomesKept(this.#options.replica.partitions ?? 0)) return keys.map(() => []);
+    const { withValues, onlyPuts, positions } = how;
+    if (this.areAtHome(keys, !onlyPuts)) return keys.map(() => []);
     const { copies } = await this.copies(keys, {
       partitions: this.all.filter((partition) => !this.holds(partition)),
       consistency: positions === undefined ? local : { level: 'session', positions: new Map(positions.entries()) },
@@ -147,14 +220,12 @@ export class Holders {
    */
   async reaches(partition: number, position: number, timeoutMs: number): Promise<boolean> {
     const consistency = { level: 'session', positions: new Map([[partition, position]]) } as const;
-    const { topic } = this.#options.replica;
+    const { required } = this.#known;
     // The empty request only waits until a holder has applied a write that Kafka has already acknowledged. An error
     // must not fail that write, so it is ignored.
     const shares = await this.ask([partition], { consistency, timeoutMs }, (send) => send({})).catch(() => []);
     if (shares.length === 0 || shares[0]!.answer instanceof BitacoraError) return false;
-    if (this.#writtenTo !== topic) this.#written = new Map();
-    this.#writtenTo = topic;
-    raisePosition(this.#written, partition, position);
+    raisePosition(required, partition, position);
     return true;
   }
 
@@ -224,7 +295,7 @@ export class Holders {
    */
   async ask<T>(
     partitions: readonly number[],
-    how: { readonly consistency: Consistency; readonly timeoutMs?: number },
+    how: How,
     ask: (send: Send, partitions: readonly number[]) => Promise<T | BitacoraError | undefined>,
   ): Promise<readonly Share<T>[]> {
     const { replica, peers, clock } = this.#options;
@@ -234,6 +305,7 @@ export class Holders {
       throw new BitacoraError('not_caught_up', 'The node is opening the topic. Try again later.');
     }
     const topicId = topicIdOf(replica.topic);
+    const { heard } = this.#known;
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + timeoutMs;
     // A local read retries only briefly, instead of waiting until its deadline.
@@ -249,6 +321,8 @@ export class Holders {
         if (answer !== undefined && !(answer instanceof BitacoraError)) {
           consistency.age?.note(answer.ageMs ?? 0);
           for (const [i, owner] of answer.owners.entries()) this.#owners.set(part[i]!, owner);
+          for (const [i, position] of answer.positions.entries()) raisePosition(heard, part[i]!, position);
+          if (holder !== this.self && answer.strayMark !== undefined) this.#strays.hear(holder, answer.strayMark);
         }
         return answer;
       };
@@ -260,11 +334,11 @@ export class Holders {
     };
     const answered: Share<T>[] = [];
     for (let left = partitions; ; ) {
-      const shares = await this.#spread(left, askOne, []);
+      const shares = await this.#spread(left, askOne, [], how.needsIndexes ?? false);
       const failed = shares.filter(({ answer }) => !isFinal(answer));
       answered.push(...shares.filter((share) => !failed.includes(share)));
       const lost = failed.find(({ answer }) => hasCode(answer, 'position_unknown'));
-      if (lost !== undefined) this.#written.clear();
+      if (lost !== undefined) this.#positions = undefined;
       if (lost !== undefined && sessionOf(consistency) !== undefined) throw lost.answer;
       if (failed.length === 0 || clock.monotonicMs() + retryEveryMs >= retryUntilMs) return [...answered, ...failed];
       left = failed.flatMap((share) => share.partitions);
@@ -285,22 +359,22 @@ export class Holders {
 
   get #others(): readonly Holder[] {
     const { peers, replica } = this.#options;
-    return peers.holders?.(replica.topic?.topic ?? '') ?? [];
+    return peers.holders?.(replica.topic?.topic ?? '') ?? noHolders;
   }
 
   /**
    * Returns the consistency to request from a holder of these partitions. It drops the positions of other partitions.
-   * It adds the positions of the writes made through this node, so that even a `local` read shows them, whichever
+   * It adds the required positions, so that even a `local` read shows the writes made through this node, whichever
    * holder answers.
    */
   #narrowed(consistency: Consistency, partitions: readonly number[]): Consistency {
     const bound = consistency.level === 'linearizable' ? consistency.bound : undefined;
     if (consistency.level === 'linearizable' && bound === undefined) return consistency;
     const seen = sessionOf(consistency);
-    const written = this.#writtenTo === this.#options.replica.topic ? this.#written : new Map<number, number>();
+    const { required } = this.#known;
     const positions = new Map<number, number>();
     for (const partition of partitions) {
-      const position = Math.max(seen?.get(partition) ?? 0, written.get(partition) ?? 0);
+      const position = Math.max(seen?.get(partition) ?? 0, required.get(partition) ?? 0);
       if (position > 0) positions.set(partition, position);
     }
     return bounded(positions.size === 0 ? local : { level: 'session', positions }, bound?.maxStaleMs);
@@ -314,16 +388,17 @@ export class Holders {
   async #spread<T>(
     partitions: readonly number[],
     ask: AskHolder<T>,
-    tried: readonly Holder[],
+    tried: readonly string[],
+    needsIndexes: boolean,
     failure?: BitacoraError,
   ): Promise<readonly Share<T>[]> {
-    const { shares, lacking } = this.#divide(partitions, tried);
+    const { shares, lacking } = this.#divide(partitions, tried, needsIndexes);
     const asked = shares.map(async ([holder, part]): Promise<readonly Share<T>[]> => {
       const asking = ask(holder, part);
       const first = await this.#inTime(asking);
       if (isFinal(first?.answer)) return [{ partitions: part, answer: first!.answer!, holder }];
       const reason = first?.answer instanceof BitacoraError ? first.answer : failure;
-      const others = this.#spread(part, ask, [...tried, holder], reason);
+      const others = this.#spread(part, ask, [...tried, holder.id], needsIndexes, reason);
       if (first !== undefined) return others;
       const atLast = asking.answer.then((each) =>
         isFinal(each) ? [{ partitions: part, answer: each as T, holder }] : others,
@@ -350,39 +425,40 @@ export class Holders {
   }
 
   /**
-   * Assigns each partition to a node that keeps it, choosing greedily to use few nodes. A node whose copy is stale gets
-   * only the partitions that no other keeps. `lacking` lists the partitions that are left over.
+   * Assigns each partition to a node that keeps it: first to this one, and then greedily to few others. A node that is
+   * building an index that is needed, and after it one whose copy is stale, gets only what no better one keeps.
+   * `lacking` lists the partitions that are left over.
    */
-  #divide(partitions: readonly number[], tried: readonly Holder[]) {
+  #divide(partitions: readonly number[], tried: readonly string[], needsIndexes: boolean) {
     const own = this.self !== undefined && this.#options.replica.hasCaughtUp ? [this.self] : [];
-    const holders = [...own, ...this.#others].filter((holder) => !holder.isLeftAlone && !tried.includes(holder));
+    const holders = [...own, ...this.#others].filter(({ id, isLeftAlone }) => !isLeftAlone && !tried.includes(id));
+    const fresh = holders.filter((holder) => this.#isFresh(holder));
+    const best = needsIndexes ? fresh.filter(({ isBuilding }) => !isBuilding) : fresh;
     const shares: (readonly [Holder, readonly number[]])[] = [];
     let lacking = partitions;
-    const { replica } = this.#options;
-    let candidates = holders.filter(
-      (each) => replica.staleMsOf(each.ageMsOf(replica.topic?.topic ?? '')) === undefined,
-    );
-    while (lacking.length > 0) {
-      let best: readonly [Holder, readonly number[]] | undefined;
-      for (const holder of candidates) {
-        const part = lacking.filter((partition) => holder.shard.holds(partition));
-        if (part.length > (best?.[1].length ?? 0)) best = [holder, part];
+    for (const candidates of [best[0] === this.self ? own : [], best, fresh, holders]) {
+      while (lacking.length > 0) {
+        let widest: readonly [Holder, readonly number[]] | undefined;
+        for (const holder of candidates) {
+          const part = lacking.filter((partition) => holder.placement.holds(partition));
+          if (part.length > (widest?.[1].length ?? 0)) widest = [holder, part];
+        }
+        if (widest === undefined) break;
+        shares.push(widest);
+        const [{ placement }] = widest;
+        lacking = lacking.filter((partition) => !placement.holds(partition));
       }
-      if (best === undefined && candidates === holders) break;
-      if (best === undefined) {
-        candidates = holders;
-        continue;
-      }
-      shares.push(best);
-      const [, part] = best;
-      lacking = lacking.filter((partition) => !part.includes(partition));
     }
     return { shares, lacking };
   }
 
+  #isFresh({ ageMs }: Holder): boolean {
+    return this.#options.replica.staleMsOf(ageMs) === undefined;
+  }
+
   unavailable(partition: number): BitacoraError {
     const detail =
-      `No node that keeps partition ${partition} responds. It is kept by the nodes with SHARD=${this.#options.shard.holdersOf(partition)}. ` +
+      `No node that keeps partition ${partition} responds. It is kept by the nodes with SHARD=${this.#options.placement.holdersOf(partition).join(', ')}. ` +
       'Start one of them, or try again later.';
     return new BitacoraError('partition_unavailable', detail);
   }

@@ -164,7 +164,7 @@ export class Lookups {
     const { policy } = this.#options;
     if (policy === 'never' || (policy === 'behind' && !this.#isBehind)) return undefined;
     if (this.#unsent !== undefined) return this.#unsent;
-    const peers = this.#options.peers.reachable();
+    const peers = this.#options.peers.reachable(this.#options.replica.topic?.topic ?? '');
     if (peers.length === 0) return undefined;
     const round: Round = {
       peers,

@@ -8,7 +8,7 @@ import type { Changes } from '../watch/changes.ts';
 import type { ApplyCounters } from './apply.ts';
 import type { OffsetWaits } from './offset-waits.ts';
 
-interface DropperParts extends Pick<Basics, 'store' | 'logger'> {
+interface DropperParts extends Pick<Basics, 'store' | 'placement' | 'logger'> {
   readonly homes: Homes;
   readonly window?: RecordWindow | undefined;
   readonly changes: Changes;
@@ -87,6 +87,19 @@ export class Dropper {
         'reading the topic took longer than its delete.retention.ms, so the node has served deleted keys until now; raise that setting',
       );
     });
+  }
+
+  /** Drops the records that a snapshot has brought of partitions that the node no longer keeps. */
+  async dropOthers(partitions: number, signal: AbortSignal): Promise<void> {
+    const { store, placement } = this.#parts;
+    const ends = Array.from({ length: partitions }, (_, each) =>
+      placement.holds(each) ? 0 : Number.POSITIVE_INFINITY,
+    );
+    const pace = pacedInBackground();
+    for (const _ of store.dropBefore(ends, () => {})) {
+      await pace();
+      signal.throwIfAborted();
+    }
   }
 
   #inTurn(drop: () => Promise<void>): Promise<void> {

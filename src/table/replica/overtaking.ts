@@ -4,7 +4,7 @@ import type { TopicDescription } from '../../kafka/log.ts';
 import type { Basics } from '../parts.ts';
 import type { PeerCopy } from '../peers.ts';
 
-interface OvertakingOptions extends Pick<Basics, 'peers' | 'shard' | 'clock'> {
+interface OvertakingOptions extends Pick<Basics, 'peers' | 'placement' | 'clock'> {
   readonly readyLagMaxMs: number;
 }
 
@@ -77,15 +77,13 @@ export class Overtaking {
 
   /** Returns the ready peers' copies that have records which this node lacks, and were current later than its own. */
   #copiesAhead(topic: TopicDescription): readonly PeerCopy[] {
-    const { peers, shard, clock } = this.#options;
+    const { peers, placement, clock } = this.#options;
     const copy = this.#copy;
     const nowMs = clock.monotonicMs();
     const ageMsOf = (partition: number): number => copy.ageMs(partition < copy.partitions! ? partition : undefined);
     return (peers?.copies?.(topic) ?? []).filter(
       ({ partition, position, currentAtMs }) =>
-        (shard?.holds(partition) ?? true) &&
-        position > copy.position(partition) &&
-        nowMs - currentAtMs < ageMsOf(partition),
+        placement.holds(partition) && position > copy.position(partition) && nowMs - currentAtMs < ageMsOf(partition),
     );
   }
 }

@@ -44,7 +44,7 @@ import { UnavailableColumns } from './unavailable-columns.ts';
 import { awaitValueSchemas } from './value-schemas.ts';
 
 export interface ReplicaOptions
-  extends Pick<Basics, 'log' | 'store' | 'memory' | 'shard' | 'peers' | 'clock' | 'logger' | 'metrics'>,
+  extends Pick<Basics, 'log' | 'store' | 'memory' | 'placement' | 'peers' | 'clock' | 'logger' | 'metrics'>,
     Partial<Pick<Basics, 'format'>>,
     Pick<FollowerOptions, 'settings' | 'readOnly' | 'whyNotCreate' | 'whyWait'>,
     Pick<TopicMemory, 'prepare'>,
@@ -174,17 +174,17 @@ export class Replica extends TopicCopy implements Service {
     super();
     this.#options = options;
     this.#overtaking = new Overtaking(this, options);
-    const { store, homes, snapshots, shard, share, window, clock, logger } = options;
+    const { store, homes, snapshots, placement, share, window, clock, logger } = options;
     this.kind = kindOf(options.format ?? plain);
     const { kept } = this.kind;
     const decoder = this.kind.decoding?.format;
     const versions = options.format?.versions;
     this.#memoryPrefix = memoryPrefix(kept);
-    const coverage = shard?.coverage;
+    const { coverage } = placement;
     this.#waits = new OffsetWaits(clock);
     this.overruns = new Overruns(store, logger, options.memory?.working.account);
     const lineage = () => this.lineage;
-    this.changes = new Changes({ ...options, lineage, coverage, kept, onlyGrows: window !== undefined });
+    this.changes = new Changes({ ...options, lineage, kept, onlyGrows: window !== undefined });
     const parts = { ...options, lineage, changes: this.changes, overruns: this.overruns, counters: this.#counters };
     this.sweeper = new Sweeper(parts);
     this.#expiryTimer = new ExpiryTimer({
@@ -213,6 +213,7 @@ export class Replica extends TopicCopy implements Service {
         skipped: this.skipped,
         unavailable: this.unavailable,
         coverage: snapshotCoverage(coverage, this.kind.settings),
+        dropOthers: (partitions, signal) => this.dropper.dropOthers(partitions, signal),
         schemas: decoder?.schemas,
         seen: versions?.seen,
         readsBareEvents: options.format?.deletions?.mayBeBareEvent && true,
@@ -286,7 +287,7 @@ export class Replica extends TopicCopy implements Service {
       ...following,
       copy: this,
       memory,
-      reads: shard && ((partition) => shard.reads(partition)),
+      reads: placement.isWhole ? undefined : (partition) => placement.reads(partition),
       narrow: this.#upkeep.narrow,
       readOnly: options.readOnly || this.kind.whyReadOnly !== undefined,
       retention: options.retention ?? { isAllowed: false },
@@ -431,7 +432,7 @@ export class Replica extends TopicCopy implements Service {
 
   status(): ReplicaStatus {
     const status = this.follower.status();
-    const { store, shard } = this.#options;
+    const { store, placement } = this.#options;
     const { splitKeys } = store.size;
     const overtaken = this.#overtaking.review();
     const lagMs = Math.max(status.lagMs, overtaken?.ms ?? 0);
@@ -441,7 +442,7 @@ export class Replica extends TopicCopy implements Service {
     const cause = why === undefined ? '' : `: ${why}`;
     const serves = isServing || (status.state === 'degraded' && this.#options.readyFromSnapshot === true);
     const reason = serves && isLate ? `the node is ${Math.round(lagMs)} ms behind Kafka${cause}` : status.reason;
-    const partitions = status.partitions.filter(({ partition }) => shard?.holds(partition) ?? true);
+    const partitions = status.partitions.filter(({ partition }) => placement.holds(partition));
     const skipped = this.skipped.status;
     return {
       ...status,
@@ -468,12 +469,12 @@ export class Replica extends TopicCopy implements Service {
   }
 
   #apply(records: RecordSlices, lineage: Lineage): void {
-    const { store, homes, shard, share, format, recordsAuthors, clock } = this.#options;
+    const { store, homes, placement, share, format, recordsAuthors, clock } = this.#options;
     const { firstRecords, overruns } = this;
     const changes = this.changes.isWatched ? this.changes : undefined;
     store.tombstoneRetentionMs = lineage.deleteRetentionMs;
     const partitions = lineage.positions.length;
-    const isKept = shard?.holds(records.partition) ?? true;
+    const isKept = placement.holds(records.partition);
     const counters = this.#counters;
     const { decoding } = this.kind;
     const { topicId } = lineage.topic;
@@ -516,12 +517,12 @@ export class Replica extends TopicCopy implements Service {
   /** Drops the keys whose deletions a slow first read has missed. Reads are served meanwhile. */
   async #checkDeletions(lineage: Lineage): Promise<void> {
     if (!lineage.hasOutlastedTombstones) return;
-    const { shard, window } = this.#options;
+    const { placement, window } = this.#options;
     // A table of records has no deletions to miss.
     if (window !== undefined) return lineage.droppedMissedDeletions();
     await dropMissedDeletions({
       ...this.#options,
-      positions: lineage.positions.map((position, partition) => (shard?.reads(partition) === false ? 0 : position)),
+      positions: lineage.positions.map((position, partition) => (placement.reads(partition) ? position : 0)),
       signal: this.#stopping.signal,
       settledPosition: (partition) => lineage.settledPosition(partition),
       isCurrent: () => lineage === this.lineage,
@@ -609,6 +610,7 @@ export class Replica extends TopicCopy implements Service {
         if (this.hasCaughtUp && !this.isFromSnapshot) this.overruns.review();
         this.#overtaking.review();
         this.#warnOfHomes();
+        if (this.hasCaughtUp) this.#options.homes.pruneStrays();
         // Listeners must hear of an expired value before the sweep drops it.
         await this.#expiryTimer.report();
         for (let left = sweepsPerRound; left > 0 && !this.#hasEnded; left -= 1) {

@@ -3,6 +3,7 @@ import { recognize } from '../../kafka/follow/landmarks.ts';
 import type { Log, PartitionEnds, TopicDescription } from '../../kafka/log.ts';
 import { entryLayouts, isKnownLayout } from '../../store/entry-layout.ts';
 import type { SnapshotHeader, SnapshotSummary } from '../../store/snapshot/snapshot-format.ts';
+import { type Placement, Shard } from '../placement.ts';
 import { tombstonesLast } from '../protocol/records.ts';
 
 /**
@@ -19,6 +20,11 @@ export interface NodeNow {
   /** Names the partitions that the node keeps. It is undefined if the node keeps all. */
   readonly coverage?: string | undefined;
   readonly nowMs: number;
+}
+
+interface Described {
+  readonly header: SnapshotHeader;
+  readonly summary: SnapshotSummary;
 }
 
 export interface Refusal {
@@ -102,6 +108,28 @@ export async function unrecognized(header: SnapshotHeader, log: Log): Promise<Re
  */
 export function snapshotCoverage(coverage: string | undefined, settings: readonly string[]): string | undefined {
   return settings.length === 0 ? coverage : [coverage ?? whole, ...settings].join(' and ');
+}
+
+/**
+ * Describes a snapshot of another shard as if a node with `placement` had written it. Returns undefined unless it has
+ * all partitions of that placement, as after a node was added. The caller must drop the other partitions.
+ */
+export function narrowedTo(placement: Placement, { header, summary }: Described): Described | undefined {
+  const [text = '', ...settings] = header.coverage?.split(' and ') ?? [];
+  const then = Shard.ofCoverage(text);
+  if (placement.isWhole || then === undefined || text === placement.coverage) return undefined;
+  if (header.positions.some((_, partition) => placement.holds(partition) && !then.holds(partition))) return undefined;
+  const read = (numbers: readonly number[], unread: number): number[] =>
+    numbers.map((number, partition) => (placement.reads(partition) ? number : unread));
+  return {
+    header: {
+      ...header,
+      coverage: snapshotCoverage(placement.coverage, settings),
+      positions: read(header.positions, 0),
+      logStarts: read(header.logStarts, 0),
+    },
+    summary: { ...summary, knownTo: read(summary.knownTo, 0), leaderEpochs: read(summary.leaderEpochs, -1) },
+  };
 }
 
 /** Returns a refusal if the snapshot's records may have been decoded with other schemas than `now` would use. */

@@ -16,8 +16,18 @@ import { SnapshotFault, type SnapshotHeader } from '../../store/snapshot/snapsho
 import type { SnapshotReader } from '../../store/snapshot/snapshot-reader.ts';
 import type { Homes } from '../homes.ts';
 import type { Basics } from '../parts.ts';
+import type { Placement } from '../placement.ts';
 import type { Overruns } from './overruns.ts';
-import { otherCoverage, otherEmptyKey, otherSchemas, type Refusal, refusalOf, tooOld, unrecognized } from './resume.ts';
+import {
+  narrowedTo,
+  otherCoverage,
+  otherEmptyKey,
+  otherSchemas,
+  type Refusal,
+  refusalOf,
+  tooOld,
+  unrecognized,
+} from './resume.ts';
 import type { SkippedRecords } from './skipped.ts';
 import { type Comparison, SnapshotGuard, type SnapshotGuardOptions } from './snapshot-guard.ts';
 import type { UnavailableColumns } from './unavailable-columns.ts';
@@ -30,15 +40,18 @@ export interface SnapshotOptions extends Pick<SnapshotPaths, 'keptPath'> {
 export interface SnapshotKeeperOptions
   extends SnapshotOptions,
     Pick<SnapshotGuardOptions, 'retention' | 'memory'>,
-    Pick<Basics, 'log' | 'clock' | 'logger' | 'metrics'> {
+    Pick<Basics, 'log' | 'store' | 'clock' | 'logger' | 'metrics'> {
   readonly homes: Homes;
   readonly skipped: SkippedRecords;
   readonly unavailable?: UnavailableColumns;
   readonly overruns: Overruns;
   /** Returns the topic and positions of the data in memory, or undefined while that data is incomplete. */
   readonly source: () => Lineage | undefined;
-  /** Names the partitions that the node keeps. It is undefined if the node keeps all. */
+  /** Names the partitions that the node keeps, and its settings. See `snapshotCoverage`. */
   readonly coverage?: string | undefined;
+  readonly placement: Placement;
+  /** Drops the records of the partitions that the node does not keep. */
+  dropOthers(partitions: number, signal: AbortSignal): Promise<void>;
   /** The schemas with which the records in memory were decoded, or undefined if memory depends on none. */
   readonly schemas?: Format['schemas'];
   readonly seen?: SeenSchemas | undefined;
@@ -264,8 +277,9 @@ export class SnapshotKeeper {
         .catch((error: unknown) => logger.warn(`could not remove an unfinished snapshot: ${rootMessage(error)}`));
       snapshot = await file.open();
       if (snapshot === undefined) return { code: 'absent', reason: 'there is no snapshot' };
-      const { header, summary } = snapshot;
-      const refusal = await refuse(snapshot);
+      const narrowed = narrowedTo(this.#options.placement, snapshot);
+      const { header, summary } = narrowed ?? snapshot;
+      const refusal = await refuse({ header, summary });
       if (refusal !== undefined) return refusal;
       const startedMs = clock.monotonicMs();
       homes.records.resumed(header.owners);
@@ -274,16 +288,17 @@ export class SnapshotKeeper {
       for (const fault of await file.restore(snapshot, signal)) {
         logger.warn(`cannot use an order in the snapshot ${file.path}: ${rootMessage(fault)}; sorting again`);
       }
+      if (narrowed !== undefined) await this.#options.dropOthers(header.positions.length, signal);
       const seconds = ((clock.monotonicMs() - startedMs) / 1000).toFixed(1);
-      const keys = valuesAmong(summary);
+      const keys = narrowed === undefined ? valuesAmong(summary) : this.#options.store.size.values;
       logger.info(`resumed from the snapshot: ${keys} keys in ${seconds} s`);
       this.#restored = keys;
       this.startedFrom = { place: 'snapshot', keys };
       this.knewBareEvents = summary.readsBareEvents === true;
-      this.#saved = header;
+      this.#saved = narrowed === undefined ? header : undefined;
       this.#options.skipped.restart(header.skipped);
       this.#options.unavailable?.restart(header.unavailable);
-      homes.resumed(header.partitioner, header.positions.length);
+      homes.resumed(header.partitioner, header.positions.length, header.strayKeys1);
       return { header, summary };
     } catch (error) {
       homes.records.clear();
@@ -436,6 +451,7 @@ export class SnapshotKeeper {
       landmarks,
       clusterId,
       partitioner: homes.keptBy(positions.length),
+      strayKeys1: homes.savedStrays(positions.length),
       owners: homes.records.toText(),
       coverage,
       deleteRetentionMs,

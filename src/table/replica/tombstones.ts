@@ -7,7 +7,7 @@ import type { Forgettable } from '../memory/memory-budget.ts';
 import type { Basics } from '../parts.ts';
 import type { Overruns } from './overruns.ts';
 
-interface TombstonesParts extends Pick<Basics, 'store' | 'shard' | 'clock'>, Partial<Pick<Basics, 'format'>> {
+interface TombstonesParts extends Pick<Basics, 'store' | 'placement' | 'clock'>, Partial<Pick<Basics, 'format'>> {
   readonly homes: Homes;
   readonly overruns: Overruns;
   readonly lineage: () => Lineage | undefined;
@@ -60,16 +60,16 @@ export class Tombstones implements Forgettable {
   }
 
   get whyKept(): string | undefined {
-    if (this.#parts.shard !== undefined) return 'with SHARD they may hide values at other nodes';
+    if (!this.#parts.placement.isWhole) return 'with SHARD they may hide values at other nodes';
     if (this.#hasMetSpellings || this.#hasSchemaKeys) return 'they may hide values under other spellings of their keys';
     if (this.#hasOnePlace) return undefined;
     return 'they may hide values in other partitions, unless PARTITIONER names the partitioner of all records';
   }
 
   forget(bytes: number, entriesMax: number): boolean {
-    const { store, shard, clock, lineage, onFirstForgotten } = this.#parts;
+    const { store, placement, clock, lineage, onFirstForgotten } = this.#parts;
     const applied = lineage()?.positions;
-    if (applied === undefined || shard !== undefined || !this.#hasOnePlace || this.#isTextSpelled()) return false;
+    if (applied === undefined || !placement.isWhole || !this.#hasOnePlace || this.#isTextSpelled()) return false;
     const count = (): number => store.size.tombstones;
     const isUrgent = entriesMax === Number.POSITIVE_INFINITY;
     this.#neededCount = Math.min(this.#neededCount, count());

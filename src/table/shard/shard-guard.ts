@@ -123,10 +123,10 @@ export class ShardGuard implements DropGuard {
   }
 
   #unanswered(copies: readonly DeadCopy[]): void {
-    const { holders, replica, finder, clock } = this.#parts;
+    const { holders, finder, clock } = this.#parts;
     this.#unansweredSinceMs ??= clock.monotonicMs();
     const isOverdue = clock.monotonicMs() - this.#unansweredSinceMs > unansweredMsMax;
-    const mayGo = isOverdue && !finder?.haveSpellings && holders.areHomesKept(replica.partitions ?? 0);
+    const mayGo = isOverdue && !finder?.haveSpellings && holders.strayKeys?.size === 0;
     for (const copy of copies) {
       if (mayGo) this.#allowed.push(copy);
       else this.#release(copy);

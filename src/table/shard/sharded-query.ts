@@ -1,75 +1,87 @@
-import { awaitKeySchema, awaitSchema, DocumentReader } from '../../formats/documents/documents.ts';
-import { type Path, rootOf } from '../../formats/documents/path.ts';
-import type { TableFormat } from '../../formats/format.ts';
+import { awaitKeySchema, awaitRowSchemas } from '../../formats/documents/documents.ts';
+import { rootOf } from '../../formats/documents/path.ts';
 import { type Document, documentOf, openBrace } from '../../formats/json/bytes.ts';
+import { withoutOuter } from '../../query/expr.ts';
 import { Order, type Place } from '../../query/order.ts';
 import { queryLimitMax } from '../../query/query.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
-import type { Consistency, Deadline, Timed } from '../consistency.ts';
-import { pageBytesMax, type QueryFacts, type QueryResult } from '../execute/result.ts';
+import type { Deadline, Timed } from '../consistency.ts';
+import { partialSum } from '../execute/held-answers.ts';
+import { pageBytesMax, type QueryEntry, type QueryResult } from '../execute/result.ts';
+import { RowMatcher } from '../execute/row-matcher.ts';
 import { GroupSink } from '../execute/sinks/groups.ts';
-import { PageSink } from '../execute/sinks/page.ts';
+import { Ranking } from '../execute/sinks/ranking.ts';
+import type { Sink } from '../execute/sinks/sink.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Fits } from '../memory/allowance.ts';
-import { comparingText, type HeldMatches, type HolderQuery, outerMark } from '../peers.ts';
+import type { HeldMatches } from '../peers.ts';
+import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
-import { partialSum } from './answers.ts';
-import { mergePages, type ShardParts, ShardSession } from './sharded-reads.ts';
+import { mergePages, type ShardParts } from './sharded-reads.ts';
+import { OlderNodeError, type Question, type Share, ShareQuestions } from './share-questions.ts';
 
-/**
- * A key that one node has reported as matching the query's filter. That node has checked only the listed `partitions`.
- * The key may have a newer record in another partition, and so may not match after all.
- */
-interface Candidate extends Place {
+/** A key whose row may match. A record in another partition than the listed ones may be newer, and not match. */
+interface Candidate {
   readonly key: Buffer;
-  readonly partitions: readonly number[];
+  /** The partitions in which a node has found it to match. It is undefined for a stray key. */
+  readonly partitions?: readonly number[];
 }
 
-type Question = Omit<HolderQuery, 'where' | 'prefixes'>;
+/** A candidate that a node has reported, with its value if the node has sent that. */
+type Reported = Candidate & Place & { readonly value: StoredValue | undefined };
+type Strays = ReadonlySet<string> | undefined;
 
 /** A grouped query fetches the values of this many matches at a time. */
 const valuesPerRead = 500;
+/** How often a query begins with a list of stray keys. After that, it takes any key for a stray one. */
+const listsMax = 3;
 const byKey = new Order([]);
 
-/** A node has answered, but has ignored a part of the question that its release does not know. */
-class OlderNodeError extends BitacoraError {}
+/** This is thrown if an answer has shown that there are other stray keys than the query has assumed. */
+const otherStrays = Symbol('other stray keys');
 
 /** Answers a query with the help of nodes that together keep all partitions. */
-export class ShardedQuery {
-  readonly #format: TableFormat;
+export async function queryShards(
+  parts: ShardParts,
+  table: Table,
+  query: ViewedQuery,
+  first: Timed,
+): Promise<QueryResult> {
+  for (let lists = table.keys.haveSpellings ? listsMax : 0; ; lists += 1) {
+    const strays = lists < listsMax ? await parts.holders.listedStrayKeys() : undefined;
+    const attempt = (): ShardedQuery => new ShardedQuery(parts, table, query, first, strays);
+    try {
+      if (query.grouping === undefined) return await (query.isCount ? attempt().count() : attempt().page());
+      return await table.working.merging.run(first.deadline, (fits) => attempt().groups(fits), query.user);
+    } catch (error) {
+      // An older node cannot leave stray keys out.
+      if (error instanceof OlderNodeError && strays?.size) lists = listsMax;
+      else if (error !== otherStrays) throw error;
+    }
+  }
+}
+
+class ShardedQuery {
+  readonly #parts: ShardParts;
+  readonly #table: Table;
   /** This is undefined if each key has only one spelling. */
   readonly #finder: KeyFinder | undefined;
   readonly #query: ViewedQuery;
   readonly #deadline: Deadline;
-  readonly #session: ShardSession;
-  /** Whether each row is in only one partition, so that the nodes' counts and groups can simply be added up. */
-  readonly #areDisjoint: boolean;
-  readonly #indexes = new Set<string>();
-  /**
-   * The consistency for the next request to other nodes. At first it is the client's. Afterwards it is a session with
-   * the positions of the answers so far, so that no later answer is older.
-   */
-  #consistency: Consistency;
-  /** Whether nodes before 0.5.0 may answer for `$record.key` and `$record.value`. */
-  #acceptsOlderNodes = false;
-  #examined = 0;
-  #notJson = 0;
+  readonly #questions: ShareQuestions;
+  /** The only keys that may be in several partitions, if they are known. What nodes say of any other key is final. */
+  readonly #strays: Strays;
 
-  constructor(parts: ShardParts, format: TableFormat, finder: KeyFinder | undefined, query: ViewedQuery, first: Timed) {
-    this.#format = format;
-    this.#finder = finder;
+  constructor(parts: ShardParts, table: Table, query: ViewedQuery, first: Timed, strays: Strays) {
+    this.#parts = parts;
+    this.#table = table;
+    this.#finder = table.keys.haveSpellings ? table.keys.finder : undefined;
     this.#query = query;
     this.#deadline = first.deadline;
-    this.#session = new ShardSession(parts, first);
-    this.#areDisjoint = finder === undefined && parts.holders.areHomesKept(parts.replica.partitions ?? 0);
-    this.#consistency = first;
-  }
-
-  get #facts(): QueryFacts {
-    const index = this.#indexes.size === 0 ? undefined : [...this.#indexes].join(' or ');
-    return { index, examined: this.#examined, notJson: this.#notJson, positions: this.#session.positions };
+    this.#questions = new ShareQuestions(parts, table.format, query, first);
+    this.#strays = strays;
   }
 
   /**
@@ -78,22 +90,19 @@ export class ShardedQuery {
    * more candidates are requested.
    */
   async page(): Promise<QueryResult> {
-    const { order, limit, texts } = this.#query;
-    const matches: [key: Buffer, value: StoredValue][] = [];
+    const { order, limit, pinned } = this.#query;
+    const sort = order.fields.map(({ path, isDescending }) => (isDescending ? '-' : '') + path.name);
+    const entries: QueryEntry[] = [];
     const rowOf = (key: Buffer): string => this.#finder?.index.placeOf(key) ?? key.toString('latin1');
     let rows = new Set<string>();
     let version = this.#finder?.placesVersion;
-    const sink = new PageSink(this.#query, (id) => ({
-      copyKey: () => matches[id]![0],
-      copy: () => matches[id]![1],
-      bytes: 0,
-    }));
     let { after } = this.#query;
     let asked = limit;
     let bytes = 0;
     do {
-      const question = { sort: texts.sort, limit: asked, after: after && order.format(after) };
-      const answer = await this.#candidates(question).catch((error: unknown) => {
+      const cursor = after && order.format(after);
+      const question = { sort: sort.length === 0 ? undefined : sort, limit: asked, after: cursor };
+      const answer = await this.#candidates(question, this.#strays !== undefined).catch((error: unknown) => {
         // Each pass of this loop asks the nodes for more candidate keys. If the first pass times out, `after` is still
         // the query's own cursor, and the query fails. If a later pass times out, return the rows found so far as a
         // short page, from which the client can continue.
@@ -101,46 +110,54 @@ export class ShardedQuery {
       });
       if (answer === undefined) break;
       const { items: candidates, end } = answer;
-      for await (const [{ key }, value, document] of this.#matching(candidates)) {
-        const keyText = key.toString('latin1');
+      for (const entry of await this.#entriesOf(candidates)) {
         // `rows` has the rows that are already on the page. It identifies each by a string that is the same for all
         // spellings of the key, because a row may get another spelling between two requests. These strings change when
         // the node learns of a new order of key fields (`placesVersion`), and the set must then be rebuilt.
-        let row = rowOf(key);
+        let row = rowOf(entry[0]);
         while (version !== this.#finder?.placesVersion) {
           version = this.#finder?.placesVersion;
-          rows = new Set(matches.map(([each]) => rowOf(each)));
-          row = rowOf(key);
+          rows = new Set(entries.map(([each]) => rowOf(each)));
+          row = rowOf(entry[0]);
         }
         // Skip a row that is already on the page. Also skip a row whose current value sorts after `end`. The nodes have
         // reported their matches only up to `end`, so other matches may lie between `end` and this row.
-        if (rows.has(row) || (end !== undefined && order.placeOf(document, keyText).text > end.text)) continue;
+        if (rows.has(row) || (end !== undefined && entry[2].text > end.text)) continue;
         rows.add(row);
-        sink.add(matches.push([key, value]) - 1, document, { keyText });
-        bytes += value.latin1.length;
+        entries.push(entry);
+        bytes += entry[1].latin1.length;
       }
       after = end && { text: end.text, first: end.first };
       asked = Math.min(4 * asked, queryLimitMax);
     } while (
       after !== undefined &&
-      sink.best.size < limit &&
+      entries.length < limit &&
       bytes < pageBytesMax / 2 &&
       this.#deadline.leftMs > this.#deadline.timeoutMs / 2
     );
-    const page = sink.result(this.#facts);
-    return { ...page, after: page.after ?? after, horizon: undefined };
+    const page = firstEntries(entries, limit);
+    if (page.length < entries.length) after = page.at(-1)![2];
+    const rest = { ...this.#query, after, limit: limit - page.length };
+    const hasRest = pinned !== undefined && after !== undefined && rest.limit > 0;
+    const more = hasRest ? () => this.#table.query(rest, this.#questions.consistency) : undefined;
+    return { entries: page, after, more, count: undefined, ...this.#questions.facts };
   }
 
   async count(): Promise<QueryResult> {
     let count = 0;
-    if (this.#areDisjoint) for (const each of await this.#ask({ count: true })) count += each.count ?? 0;
-    else {
+    if (this.#strays === undefined) {
       for await (const candidates of this.#allCandidates(queryLimitMax)) {
-        const values = await this.#values(candidates, 0);
-        count += values.filter(([candidate, { partition }]) => candidate.partitions.includes(partition)).length;
+        count += (await this.#values(candidates, 0)).filter(isWhereFound).length;
+      }
+    } else {
+      for (const each of await this.#ask({ count: true, except: this.#strayKeys })) count += each.count ?? 0;
+      const counter = new Ranking({ ...this.#query, order: byKey, limit: 1, after: undefined }, true);
+      const add: Sink<unknown>['add'] = (...match) => counter.add(...match) && ++count > 0;
+      for (const candidates of this.#strayCandidates()) {
+        await this.#match(await this.#values(candidates), { paths: [], add });
       }
     }
-    return { entries: [], after: undefined, count, ...this.#facts };
+    return { entries: [], after: undefined, count, ...this.#questions.facts };
   }
 
   /**
@@ -148,48 +165,64 @@ export class ShardedQuery {
    */
   async groups(fits: Fits): Promise<QueryResult | undefined> {
     const sink = new GroupSink(this.#query, this.#deadline.clock);
-    if (this.#areDisjoint) {
-      let heldBytes = 0;
-      let isHolding = true;
-      const holds = ({ groups1 = [] }: HeldMatches): boolean => {
-        for (const { length } of groups1) heldBytes += length;
-        isHolding &&= fits(heldBytes);
-        return isHolding;
-      };
-      let shares: readonly HeldMatches[];
-      try {
-        const { json, hasRanges } = sink.groups.grouping;
-        shares = await this.#ask({ count: true, addsItems: true, [hasRanges ? 'rangeGroup' : 'group']: json }, holds);
-        if (!isHolding) return undefined;
-      } finally {
-        // The request is over, so make the callback `holds` above discard the groups of any further answer. A slow node
-        // may still answer after another node has answered in its place, and its groups would only take memory.
-        isHolding = false;
-      }
-      const hasSkippedItems = ({ addsItems, passedOver }: HeldMatches): boolean =>
-        !addsItems &&
-        sink.groups.grouping.values.some(
-          ({ path }, i) => path?.name.includes('.') && passedOver?.[i]?.includes('arrays'),
-        );
-      if (shares.some(hasSkippedItems)) throw partialSum();
-      for (const [member, kinds] of sink.groups.passedOver.entries()) {
-        for (const kind of shares.flatMap(({ passedOver }) => passedOver?.[member] ?? [])) kinds.add(kind);
-      }
-      const pace = paced();
-      for (const state of shares.flatMap(({ groups1 }) => groups1!)) {
-        sink.groups.merge(state);
-        if (!fits(heldBytes + sink.bytes)) return undefined;
-        await pace();
-      }
-    } else {
-      for await (const candidates of this.#allCandidates(valuesPerRead)) {
-        for await (const [candidate, { partition }, document] of this.#matching(candidates)) {
-          if (candidate.partitions.includes(partition)) sink.add(-1, document);
-        }
-        if (!fits(sink.bytes)) return undefined;
-      }
+    if (this.#strays !== undefined && !(await this.#mergeGroups(sink, fits))) return undefined;
+    const unjudged = this.#strays === undefined ? this.#allCandidates(valuesPerRead) : this.#strayCandidates();
+    const add: Sink<unknown>['add'] = (_, document) => sink.add(-1, document);
+    for await (const candidates of unjudged) {
+      await this.#match((await this.#values(candidates)).filter(isWhereFound), { paths: sink.paths, add });
+      if (!fits(sink.bytes)) return undefined;
     }
-    return sink.result(this.#facts);
+    return sink.result(this.#questions.facts);
+  }
+
+  /** Adds each node's groups of all keys but the stray ones. Returns false if they do not fit. */
+  async #mergeGroups(sink: GroupSink, fits: Fits): Promise<boolean> {
+    let heldBytes = 0;
+    let isHolding = true;
+    const holds = ({ groups1 = [] }: HeldMatches): boolean => {
+      for (const { length } of groups1) heldBytes += length;
+      isHolding &&= fits(heldBytes);
+      return isHolding;
+    };
+    let shares: readonly HeldMatches[];
+    try {
+      const { json, hasRanges } = sink.groups.grouping;
+      const question = { count: true, addsItems: true, except: this.#strayKeys } as const;
+      shares = await this.#ask({ ...question, [hasRanges ? 'rangeGroup' : 'group']: json }, holds);
+      if (!isHolding) return false;
+    } finally {
+      // The request is over, so make the callback `holds` above discard the groups of any further answer. A slow node
+      // may still answer after another node has answered in its place, and its groups would only take memory.
+      isHolding = false;
+    }
+    const hasSkippedItems = ({ addsItems, passedOver }: HeldMatches): boolean =>
+      !addsItems &&
+      sink.groups.grouping.values.some(
+        ({ path }, i) => path?.name.includes('.') && passedOver?.[i]?.includes('arrays'),
+      );
+    if (shares.some(hasSkippedItems)) throw partialSum();
+    for (const [member, kinds] of sink.groups.passedOver.entries()) {
+      for (const kind of shares.flatMap(({ passedOver }) => passedOver?.[member] ?? [])) kinds.add(kind);
+    }
+    const pace = paced();
+    for (const state of shares.flatMap(({ groups1 }) => groups1!)) {
+      sink.groups.merge(state);
+      if (!fits(heldBytes + sink.bytes)) return false;
+      await pace();
+    }
+    return true;
+  }
+
+  /** The stray keys that the client may see, or undefined if there are none. */
+  get #strayKeys(): Buffer[] | undefined {
+    const all = [...this.#strays!].map((key) => Buffer.from(key, 'latin1'));
+    const keys = all.filter((key) => this.#query.view.hasKey(key));
+    return keys.length === 0 ? undefined : keys;
+  }
+
+  *#strayCandidates(): Generator<readonly Candidate[], void> {
+    const all = this.#strayKeys?.map((key) => ({ key })) ?? [];
+    for (let from = 0; from < all.length; from += valuesPerRead) yield all.slice(from, from + valuesPerRead);
   }
 
   /**
@@ -200,7 +233,7 @@ export class ShardedQuery {
     const { timeoutMs } = this.#deadline;
     let after: string | undefined;
     do {
-      const { items: candidates, end } = await this.#candidates({ limit: queryLimitMax, after });
+      const { items: candidates, end } = await this.#candidates({ limit: queryLimitMax, after }, false);
       for (let from = 0; from < candidates.length; from += count) {
         if (from > 0 && this.#deadline.leftMs < 0) throw tooSlow(timeoutMs);
         yield candidates.slice(from, from + count);
@@ -210,118 +243,105 @@ export class ShardedQuery {
     } while (after !== undefined);
   }
 
-  /**
-   * Takes keys that matched in the partitions of some node, and yields those whose latest value across all partitions
-   * matches the filter.
-   */
-  async *#matching(candidates: readonly Candidate[]): AsyncGenerator<[Candidate, StoredValue, Document], void> {
-    const { filter, order, grouping } = this.#query;
-    const paths = [...filter.fields, ...order.fields].map(({ path }) => path).concat(grouping?.paths ?? []);
-    const { key: keyFormat, value: format } = this.#format;
-    const reader = new DocumentReader(format);
+  /** Returns the candidates whose latest values match, and lie after the query's cursor. */
+  async #entriesOf(candidates: readonly Reported[]): Promise<QueryEntry[]> {
+    const strays = this.#strays;
+    const entries: QueryEntry[] = [];
+    const doubtful: Candidate[] = [];
+    for (const each of candidates) {
+      const { key, value, text, first } = each;
+      if (value === undefined || (strays!.size > 0 && strays!.has(key.toString('latin1')))) doubtful.push(each);
+      else entries.push([key, value, { text, first }]);
+    }
+    if (doubtful.length === 0) return entries;
+    const values = await this.#values(doubtful);
+    const ranking = new Ranking({ ...this.#query, limit: doubtful.length }, false);
+    await this.#match(values, ranking);
+    for (const [i, place] of ranking.best.sorted()) entries.push([values[i]![0].key, values[i]![1], place]);
+    return entries;
+  }
+
+  /** Gives the sink the rows that match, as a whole table does. A row's id is its index in `values`. */
+  async #match(values: readonly [Candidate, StoredValue][], sink: Pick<Sink<unknown>, 'add' | 'paths'>): Promise<void> {
+    const { format } = this.#table;
+    const { filter } = this.#query;
+    const { acceptsOlderNodes } = this.#questions;
+    const query = acceptsOlderNodes ? { ...this.#query, filter: filter.changed(withoutOuter) } : this.#query;
+    const add: typeof sink.add = (id, document, row) =>
+      sink.add(id, acceptsOlderNodes ? onlyFields(document) : document, row);
+    const matcher = new RowMatcher(query, format, format.value, { paths: sink.paths, add });
+    const readsKey = [...filter.fields.map(({ path }) => path), ...sink.paths].some((path) => path.readsKey);
     const pace = paced();
-    for (const [candidate, value] of await this.#values(candidates, Number.POSITIVE_INFINITY)) {
+    for (const [i, [{ key }, value]] of values.entries()) {
       await pace();
-      let document = reader.of(value);
-      for (; document === 'lacking'; document = reader.of(value)) await awaitSchema(format, value);
-      if (paths.some(({ readsKey }) => readsKey)) await awaitKeySchema(format, candidate.key);
-      if (!this.#acceptsOlderNodes) reader.withKey(document, candidate.key);
-      else if (document !== 'not JSON') document = onlyFields(document);
-      if (filter.hasSearch) await keyFormat.prepare?.(candidate.key.toString('latin1'));
-      const row = filter.rowOf(this.#format, candidate.key, value);
-      if (document !== 'not JSON' && (await filter.matchesInTurns(document, row))) yield [candidate, value, document];
+      const keyText = key.toString('latin1');
+      if (readsKey) await awaitKeySchema(format.value, key);
+      if (filter.hasSearch) await format.key.prepare?.(keyText);
+      while (matcher.matchCopy(i, keyText, value) !== undefined) await awaitRowSchemas(format.value, key, value);
+      if (matcher.hasLargeRow) await matcher.matchLarge(async () => pace());
     }
   }
 
   /** Fetches one page of candidates: the keys that match at one or more nodes. */
-  async #candidates(page: Question & { readonly limit: number }) {
+  async #candidates(page: Question & { readonly limit: number }, withValues: boolean) {
     const order = page.sort === undefined ? byKey : this.#query.order;
-    const shares = await this.#ask(page);
-    const all = shares.flatMap(({ keys, places, partitions }) =>
-      keys.map((key, i): Candidate => ({ ...order.parse(places[i]!), key, partitions })),
+    const shares = await this.#ask({ ...page, withValues });
+    const all = shares.flatMap(({ keys, copies, places, partitions }) =>
+      keys.map((key, i): Reported => {
+        const { text, first } = order.parse(places[i]!);
+        return { text, first, key, partitions, value: withValues ? copies[i]?.[0]?.found : undefined };
+      }),
     );
     const ends = shares.flatMap(({ after }) => (after === undefined ? [] : order.parse(after)));
     return mergePages(all, ends, page.limit);
   }
 
-  /**
-   * Sends the query to nodes that together keep all partitions, and returns each node's matches. For a grouped query,
-   * `holds` is called with each answer as it arrives. If it returns false, that answer's groups are discarded to save
-   * memory.
-   */
-  async #ask(question: Question, holds?: (matches: HeldMatches) => boolean) {
-    const { filter, order, grouping } = this.#query;
-    const compared = [...filter.fields, ...(question.sort === undefined ? [] : order.fields)].map(({ path }) => path);
-    if ((question.group ?? question.rangeGroup) !== undefined) compared.push(...grouping!.paths);
-    const outer = compared.filter(({ readsKeyOrValue }) => readsKeyOrValue);
-    if (outer.length > 0 && !this.#acceptsOlderNodes) {
-      try {
-        return await this.#askWith(comparingText(this.#format, compared, true), question, holds);
-      } catch (error) {
-        // Earlier releases refuse to read keys, but can answer for rows that have their own `$record`. Their
-        // refusal has no code of its own, and only quotes the mark.
-        const isRefusal =
-          error instanceof OlderNodeError || (error instanceof BitacoraError && error.detail.includes(outerMark));
-        if (!isRefusal || this.#deadline.leftMs <= 0 || !(await this.#anyValueHas(outer))) throw error;
-        this.#acceptsOlderNodes = true;
-      }
-    }
-    return this.#askWith(comparingText(this.#format, compared, false), question, holds);
-  }
-
-  /** Whether a value within the client's prefixes has its own `$record`, or its own field at one of these paths. */
-  async #anyValueHas(paths: readonly Path[]): Promise<boolean> {
-    const names = new Set(['$record', ...paths.map(({ name }) => name)]);
-    const where = JSON.stringify({ $or: [...names].map((name) => ({ [name]: { $exists: true } })) });
-    const types = comparingText(this.#format, paths, false);
-    const query = { where, limit: 1, types, prefixes: this.#query.view.prefixes };
-    const how = { consistency: this.#consistency, timeoutMs: Math.max(1, this.#deadline.leftMs) };
-    const shares = await this.#session.ask(how, (send) => send({ query }));
-    return shares.some(({ answer }) => answer.keys.length > 0);
-  }
-
-  /** Does the work of `#ask`. Each node must confirm `types`, which is a result of `comparingText`. */
-  async #askWith(types: string | undefined, question: Question, holds?: (matches: HeldMatches) => boolean) {
-    const { filter, view } = this.#query;
-    const nowMs = filter.isRelative ? filter.nowMs : undefined;
-    const query = { ...question, types, where: filter.json, nowMs, prefixes: view.prefixes };
-    const how = { consistency: this.#consistency, timeoutMs: Math.max(1, this.#deadline.leftMs) };
-    const shares = await this.#session.ask(how, async (send) => {
-      const answer = await send({ query });
-      if (answer instanceof BitacoraError || !answer?.matches?.groups1 || holds?.(answer.matches)) return answer;
-      return { ...answer, matches: { ...answer.matches, groups1: [] } };
-    });
-    this.#consistency = this.#session.consistency;
-    return shares.map(({ partitions, answer: { keys, matches } }) => {
-      const lacksGroups = (question.group ?? question.rangeGroup) !== undefined && matches?.groups1 === undefined;
-      if (matches === undefined || lacksGroups || matches.nowMs !== nowMs || matches.types !== types) {
-        const detail = `The node with partition ${partitions[0]} is too old for this query. Upgrade it.`;
-        throw new OlderNodeError('partition_unavailable', detail);
-      }
-      if (matches.index !== undefined) this.#indexes.add(matches.index);
-      this.#examined += matches.examined;
-      this.#notJson += matches.notJson;
-      return { ...matches, keys, partitions };
-    });
+  /** Asks the nodes. Their answers bring the present marks of their stray keys, which the query must have assumed. */
+  async #ask(...asked: Parameters<ShareQuestions['ask']>): Promise<Share[]> {
+    const shares = await this.#questions.ask(...asked);
+    const assumed = this.#strays;
+    const present = this.#parts.holders.strayKeys;
+    if (assumed === undefined || assumed === present) return shares;
+    if (present === undefined || [...present].some((key) => !assumed.has(key))) throw otherStrays;
+    return shares;
   }
 
   /**
-   * Takes keys that matched in the partitions of some node, and returns each with its latest value across all
-   * partitions. It leaves out a key that has no value any more, or whose row has a later record under another spelling.
+   * Returns each candidate with its latest value across all partitions. It leaves out a key that has no value any more,
+   * or whose row has a later record under another spelling.
    */
-  async #values(candidates: readonly Candidate[], valueBytesMax: number): Promise<[Candidate, StoredValue][]> {
+  async #values(
+    candidates: readonly Candidate[],
+    valueBytesMax = Number.POSITIVE_INFINITY,
+  ): Promise<[Candidate, StoredValue][]> {
+    const { session, consistency } = this.#questions;
     const keysOf = (some: readonly Candidate[]): Buffer[] => some.map(({ key }) => key);
-    const spellings = await this.#finder?.spellingsEverywhere(keysOf(candidates), this.#consistency);
+    const spellings = await this.#finder?.spellingsEverywhere(keysOf(candidates), consistency);
     const counting = candidates.filter(({ key }, i) => spellings?.[i]?.[0]?.key.equals(key) ?? true);
-    const values = await this.#session.values(keysOf(counting), valueBytesMax);
+    const values = await session.values(keysOf(counting), valueBytesMax);
     return values.flatMap((value, i): [Candidate, StoredValue][] => (value ? [[counting[i]!, value]] : []));
   }
 }
 
-/** Replaces a bare value by an empty object, which is how queries read it before release 0.5.0. */
+/** Whether the latest value is the one that a node has found. Of a key that several nodes report, one thus counts. */
+function isWhereFound([{ partitions }, { partition }]: [Candidate, StoredValue]): boolean {
+  return partitions?.includes(partition) ?? true;
+}
+
+/** Sorts the entries, and returns the first ones that fit a page. */
+function firstEntries(entries: QueryEntry[], limit: number): QueryEntry[] {
+  entries.sort((a, b) => (a[2].text < b[2].text ? -1 : 1));
+  let count = 0;
+  for (let bytes = 0; count < Math.min(limit, entries.length) && bytes < pageBytesMax; count += 1) {
+    bytes += entries[count]![0].length + entries[count]![1].latin1.length;
+  }
+  return entries.slice(0, count);
+}
+
+/** Takes away a row's key, and replaces a bare value by an empty object, as queries before release 0.5.0 read it. */
 function onlyFields(document: Document): Document {
   const { bytes, start } = rootOf(document);
-  return bytes[start] === openBrace ? document : documentOf('{}');
+  return bytes[start] === openBrace ? { ...document, key: undefined } : documentOf('{}');
 }
 
 function tooSlow(timeoutMs: number): BitacoraError {

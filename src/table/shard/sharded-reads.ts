@@ -18,7 +18,8 @@ export async function readShards(
 ): Promise<(Reading | BitacoraError)[]> {
   const { holders, homes } = parts;
   const all = keys.map((key) => homes.of(key, count));
-  const only = holders.areHomesKept(count) ? all : undefined;
+  const areAtHome = count === parts.replica.partitions && holders.areAtHome(keys, consistency.level === 'linearizable');
+  const only = areAtHome ? all : undefined;
   // A client may have seen partitions that this node does not know yet.
   const seen = sessionOf(consistency)?.keys() ?? [];
   const partitions = [...new Set(only ?? [...firstPartitions(count), ...seen])];

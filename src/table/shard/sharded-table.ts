@@ -1,23 +1,24 @@
-import { BitacoraError, knownError, orThrow } from '../../runtime/errors.ts';
-import type { KeyRun } from '../../store/key-run.ts';
+import { BitacoraError, knownError, orError, orThrow } from '../../runtime/errors.ts';
+import { type KeyRun, keyStates } from '../../store/key-run.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import type { ReserveValues } from '../memory/page-memory.ts';
-import type { HolderAnswer, HolderQuestion, Peeked, Reading } from '../peers.ts';
+import type { Holder, Peeked, PeekedMany, Reading } from '../peers.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Scan } from '../read/scan.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import type { ReplicaStatus } from '../replica/replica.ts';
-import { errorAsAnswer } from '../slices.ts';
-import { type QueryResult, type Readings, Table, type TableParts } from '../table.ts';
+import { type Asked, type QueryResult, type Readings, Table, type TableParts } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import type { ChangePage } from '../watch/change.ts';
 import type { WatchRequest } from '../watch/watch-filter.ts';
-import { answerFromMemory } from './answers.ts';
+import { HomeReads } from './home-reads.ts';
 import { gatherKeys } from './sharded-keys.ts';
-import { ShardedQuery } from './sharded-query.ts';
+import { queryShards } from './sharded-query.ts';
 import { readShards, type ShardParts } from './sharded-reads.ts';
 import { ShardedScan } from './sharded-scan.ts';
+
+type Session = Extract<Consistency, { level: 'session' }>;
 
 /**
  * A new node waits this long to find holders of all other partitions, and then reports ready anyway, because the first
@@ -31,6 +32,7 @@ const meetingMs = 10_000;
  */
 export class ShardedTable extends Table {
   readonly #own: TableParts & ShardParts;
+  readonly #homeReads: HomeReads;
   readonly #startedMs: number;
   #hasMet = false;
 
@@ -39,10 +41,10 @@ export class ShardedTable extends Table {
     // partitions instead.
     super({ ...parts, missLookup: 'never' });
     this.#own = parts;
-    const { shard, holders, replica, clock } = parts;
+    this.#homeReads = new HomeReads(parts);
+    const { holders, peers, clock } = parts;
     this.#startedMs = clock.monotonicMs();
-    const hold = (question: HolderQuestion) => this.hold(question).catch(knownError);
-    holders.self = { shard, areHomesKept: true, isLeftAlone: false, ageMsOf: () => replica.ageMs(), hold };
+    holders.self = asHolder(this, peers.ownId);
     const { finder } = this.keys;
     if (finder !== undefined) finder.gather = (...asked) => gatherKeys(holders, finder, ...asked);
   }
@@ -61,27 +63,60 @@ export class ShardedTable extends Table {
   }
 
   override read(key: Buffer, consistency: Consistency = local): Reading | Promise<Reading> {
-    const { holders, homes, replica, shard } = this.#own;
+    const { homes, replica, placement } = this.#own;
     const partitions = this.check(key);
     const home = homes.of(key, partitions);
-    const isHere = shard.holds(home) && replica.hasCaughtUp && holders.areHomesKept(partitions);
-    if (!isHere) return this.#readOne(key, consistency);
-    const reading = super.read(key, narrowed(consistency, home));
+    if (!this.#areAtHome([key], consistency)) return this.#readEverywhere(key, consistency);
+    if (!placement.holds(home)) {
+      if (consistency.level === 'linearizable') return this.#readEverywhere(key, consistency);
+      return this.#homeReads.read([key], [home], consistency, Number.POSITIVE_INFINITY).then(firstOf);
+    }
+    const reading = super.read(
+      key,
+      narrowed(consistency, (partition) => partition === home),
+    );
     if (!(reading instanceof Promise)) return reading;
     // Partitions may have been added during the wait.
-    return reading.then((found) => (replica.partitions === partitions ? found : this.#readOne(key, consistency)));
+    return reading.then((found) =>
+      replica.partitions === partitions ? found : this.#readEverywhere(key, consistency),
+    );
   }
 
-  /**
-   * `Table.view` returns a key's value straight from this node's memory. With SHARD, the key's latest value may be at
-   * another node, so this override always returns undefined, and the caller falls back to `read`.
-   */
+  /** Returns nothing, because its callers would take a key of another node for a missing one. They call `read`. */
   override view(): undefined {
     return undefined;
   }
 
+  /** Finds the keys whose homes this node keeps. The others stay unknown, and stray keys are given up. */
   override find(run: KeyRun): void {
-    run.giveUp();
+    const { holders, homes, replica, placement } = this.#own;
+    const strays = replica.hasCaughtUp && !this.keys.haveSpellings ? holders.strayKeys : undefined;
+    if (strays === undefined) {
+      run.giveUp();
+      return;
+    }
+    super.find(run);
+    const { bytes, starts, ends, states, references } = run;
+    for (let i = 0; i < run.count; i += 1) {
+      if (states[i] === keyStates.unusual) continue;
+      if (strays.size > 0 && strays.has(bytes.toString('latin1', starts[i], ends[i]))) states[i] = keyStates.unusual;
+      else if (references[i] === 0 && !placement.holds(homes.of(run.keyAt(i), replica.partitions!))) {
+        states[i] = keyStates.unknown;
+      }
+    }
+  }
+
+  /** Reads the unknown keys of a run at the holders of their homes. */
+  override async askPeers(run: KeyRun, from: number, asked: Asked, valueBytesMax: number): Promise<void> {
+    const places = [...asked.keys()].filter((i) => run.states[from + i] === keyStates.unknown && !asked[i]);
+    if (places.length === 0) return;
+    // The run's buffer is free again when this method returns.
+    const keys = places.map((i) => Buffer.from(run.keyAt(from + i)));
+    const homes = keys.map((key) => this.homeOf(key));
+    const room = new ValueRoom(valueBytesMax);
+    for (const [i, result] of (await this.#homeReads.read(keys, homes, local, valueBytesMax)).entries()) {
+      asked[places[i]!] = room.admit(result);
+    }
   }
 
   /** Reads many keys. Each node answers for up to a thousand keys from one state of its memory. */
@@ -93,11 +128,67 @@ export class ShardedTable extends Table {
   ): Promise<Readings> {
     // The values arrive with the nodes' answers, so the wait for memory comes first. The timeout starts after it.
     const consistency = (await reserve?.(keys)?.then(() => timed({ ...asked, deadline: undefined }, this))) ?? asked;
-    const refusals = await Promise.all(keys.map((key) => errorAsAnswer(() => this.check(key))));
-    const isSound = (_: Buffer, i: number) => typeof refusals[i] === 'number';
-    const found = (await readShards(this.#own, keys.filter(isSound), consistency, valueBytesMax)).values();
+    const homes = keys.map((key) => orError(() => this.homeOf(key)));
+    const soundHomes = homes.filter((home) => typeof home === 'number');
+    const sound = keys.filter((_, i) => typeof homes[i] === 'number');
+    const isAtHome = consistency.level !== 'linearizable' && this.#areAtHome(sound, consistency);
+    const found =
+      (isAtHome ? await this.#readAtHomes(sound, soundHomes, consistency, valueBytesMax) : undefined) ??
+      (await readShards(this.#own, sound, consistency, valueBytesMax));
     const room = new ValueRoom(valueBytesMax);
-    return refusals.map((refusal) => (refusal instanceof BitacoraError ? refusal : room.admit(found.next().value!)));
+    let at = 0;
+    return homes.map((home) => (home instanceof BitacoraError ? home : room.admit(found[at++]!)));
+  }
+
+  /** Returns undefined if partitions were added meanwhile. */
+  async #readAtHomes(
+    keys: readonly Buffer[],
+    homes: readonly number[],
+    consistency: Consistency,
+    valueBytesMax: number,
+  ): Promise<Readings | undefined> {
+    const { placement, replica } = this.#own;
+    const { partitions } = replica;
+    const areHere = homes.map((home) => placement.holds(home));
+    const own = keys.filter((_, i) => areHere[i]);
+    const isElsewhere = (_: unknown, i: number): boolean => !areHere[i];
+    const ownConsistency = narrowed(
+      consistency,
+      (partition) => placement.holds(partition) && homes.includes(partition),
+    );
+    const [here, elsewhere] = await Promise.all([
+      own.length === 0 ? [] : super.readMany(own, ownConsistency, valueBytesMax),
+      own.length === keys.length
+        ? []
+        : this.#homeReads.read(keys.filter(isElsewhere), homes.filter(isElsewhere), consistency, valueBytesMax),
+    ]);
+    let [hereAt, elsewhereAt] = [0, 0];
+    const all = areHere.map((isHere) => (isHere ? here[hereAt++]! : elsewhere[elsewhereAt++]!));
+    return replica.partitions === partitions ? all : undefined;
+  }
+
+  #areAtHome(keys: readonly Buffer[], { level }: Consistency): boolean {
+    const { replica, holders } = this.#own;
+    return replica.hasCaughtUp && holders.areAtHome(keys, level === 'linearizable');
+  }
+
+  /** Counts only the partitions that this node keeps, because `find` answers for no others. */
+  override isReached(session: Session): boolean {
+    return super.isReached(narrowed(session, (partition) => this.placement.holds(partition)));
+  }
+
+  override async reach(consistency: Consistency): Promise<void> {
+    const own = narrowed(consistency, (partition) => this.placement.holds(partition));
+    await Promise.all([super.reach(own), this.#own.holders.reach(consistency)]);
+  }
+
+  override get spread(): Table['spread'] {
+    const areHomesKept = this.areHomesKept && this.#own.holders.strayKeys?.size === 0;
+    return { areHomesKept, hasSplitKeys: !areHomesKept };
+  }
+
+  override position(partition: number): number {
+    return this.placement.holds(partition) ? super.position(partition) : this.#own.holders.position(partition);
   }
 
   override async scan(consistency: Consistency, of?: 'bytes' | 'rows'): Promise<Scan> {
@@ -107,14 +198,7 @@ export class ShardedTable extends Table {
 
   override async query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> {
     if (this.replica.partitions === undefined) throw notCaughtUp('A query would leave keys out.');
-    const { keys, format } = this;
-    const finder = keys.finder?.haveSpellings ? keys.finder : undefined;
-    const first = timed(consistency, this);
-    const attempt = () => new ShardedQuery(this.#own, format, finder, query, first);
-    if (query.grouping !== undefined) {
-      return this.working.merging.run(first.deadline, (fits) => attempt().groups(fits), query.user);
-    }
-    return query.isCount ? attempt().count() : attempt().page();
+    return queryShards(this.#own, this, query, timed(consistency, this));
   }
 
   /**
@@ -123,10 +207,10 @@ export class ShardedTable extends Table {
    */
   override watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const { keys } = request;
-    const { shard } = this.#own;
-    const home = 'key' in keys ? this.#homesOf(keys.key).find((each) => !shard.holds(each)) : undefined;
+    const { placement } = this.#own;
+    const home = 'key' in keys ? this.#homesOf(keys.key).find((each) => !placement.holds(each)) : undefined;
     if (home === undefined) return super.watch(request, rows);
-    const detail = `This node does not keep partition ${home}, to which the key belongs. Watch it at a node with SHARD=${shard.holdersOf(home)}.`;
+    const detail = `This node does not keep partition ${home}, to which the key belongs. Watch it at a node with SHARD=${placement.holdersOf(home).join(', ')}.`;
     return Promise.reject(new BitacoraError('partition_unavailable', detail));
   }
 
@@ -136,8 +220,8 @@ export class ShardedTable extends Table {
     return { ...super.peek(key), caughtUp: false };
   }
 
-  override hold(question: HolderQuestion): Promise<HolderAnswer> {
-    return answerFromMemory(this, question);
+  override peekMany(run: KeyRun): PeekedMany {
+    return { ...super.peekMany(run), caughtUp: false };
   }
 
   /** Returns the partitions to which nodes may write the key. Its row may lie at another node, under its own bytes. */
@@ -149,13 +233,35 @@ export class ShardedTable extends Table {
     return liesThere ? [ofRow] : [ofRow, homes.of(key, partitions)];
   }
 
-  async #readOne(key: Buffer, consistency: Consistency): Promise<Reading> {
-    return orThrow((await readShards(this.#own, [key], consistency))[0]!);
+  #readEverywhere(key: Buffer, consistency: Consistency): Promise<Reading> {
+    return readShards(this.#own, [key], consistency).then(firstOf);
   }
 }
 
-function narrowed(consistency: Consistency, partition: number): Consistency {
+function asHolder(table: Table, id: string): Holder {
+  return {
+    id,
+    placement: table.placement,
+    isLeftAlone: false,
+    get strayMark() {
+      return table.strayMark;
+    },
+    get ageMs() {
+      return table.replica.ageMs();
+    },
+    get isBuilding() {
+      return table.isBuilding;
+    },
+    hold: (question) => table.hold(question).catch(knownError),
+  };
+}
+
+function firstOf(readings: Readings): Reading {
+  return orThrow(readings[0]!);
+}
+
+/** Leaves a session only the positions of the chosen partitions. */
+function narrowed<T extends Consistency>(consistency: T, isChosen: (partition: number) => boolean): T {
   if (consistency.level !== 'session') return consistency;
-  const position = consistency.positions.get(partition);
-  return { ...consistency, positions: new Map(position === undefined ? [] : [[partition, position]]) };
+  return { ...consistency, positions: new Map([...consistency.positions].filter(([each]) => isChosen(each))) };
 }

@@ -8,7 +8,7 @@ import { topicName } from '../peers.ts';
 import { tombstonesLast } from '../protocol/records.ts';
 import { type WatchPosition, withStarts } from './watch-position.ts';
 
-export interface PositionsOptions extends Pick<Basics, 'store' | 'clock'> {
+export interface PositionsOptions extends Pick<Basics, 'store' | 'placement' | 'clock'> {
   /**
    * True for a table of records, whose rows are added but never changed. Its oldest rows are dropped eventually, but
    * watchers are not told of that.
@@ -16,11 +16,6 @@ export interface PositionsOptions extends Pick<Basics, 'store' | 'clock'> {
   readonly onlyGrows?: boolean;
   /** Returns the topic and positions of the data in memory, or undefined while they are unknown. */
   readonly lineage: () => Lineage | undefined;
-  /**
-   * Names the partitions in memory, or is undefined for all. A watch can continue only at a node with the same
-   * partitions.
-   */
-  readonly coverage?: string | undefined;
   /**
    * The settings that decide which fields rows keep (`Keeper.settings`). A watch cannot continue at a node with other
    * settings, because its rows differ.
@@ -60,7 +55,7 @@ export class Positions {
   /** Throws `position_gone` if the position belongs to another topic than the one in memory. */
   recognize({ topic, timeMs }: WatchPosition): void {
     if (topic === this.#nameOf(this.caughtUp().topic) && timeMs >= this.clearedAtMs) return;
-    const setting = this.#options.coverage !== undefined ? 'SHARD' : this.#options.kept && 'KEEP';
+    const setting = this.#options.placement.isWhole ? this.#options.kept && 'KEEP' : 'SHARD';
     const other = setting === undefined ? '' : `, or the position is from a node with another ${setting}`;
     throw gone(`the topic was recreated or has lost records${other}`);
   }
@@ -75,8 +70,9 @@ export class Positions {
     if (seen.some((offset, partition) => offset > (now.seen[partition] ?? 0))) throw gone('the topic has lost records');
     const needed = [...(isRecent ? [] : [seen]), ...(walk?.since === undefined ? [] : [walk.since])];
     if (needed.length === 0) return;
-    const { store, lineage, clock, onlyGrows } = this.#options;
-    const isMissed = (end: number, partition: number): boolean => needed.some((since) => end > (since[partition] ?? 0));
+    const { store, placement, lineage, clock, onlyGrows } = this.#options;
+    const isMissed = (end: number, partition: number): boolean =>
+      placement.holds(partition) && needed.some((since) => end > (since[partition] ?? 0));
     if (onlyGrows) {
       if (store.droppedTo.some(isMissed) || now.starts?.some(isMissed)) {
         throw gone('records have left the table since then');
@@ -95,7 +91,8 @@ export class Positions {
    */
   #nameOf(topic: TopicDescription): string {
     return getOrAdd(this.#topicNames, topic, () => {
-      const { coverage = '', kept = '' } = this.#options;
+      const { placement, kept = '' } = this.#options;
+      const coverage = placement.coverage ?? '';
       const text = `${topicName(topic)} ${topic.topicId ?? randomBytes(8).toString('hex')}${coverage}${kept}`;
       return createHash('sha256').update(text).digest('base64url').slice(0, 8);
     });

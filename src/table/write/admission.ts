@@ -88,9 +88,9 @@ export class Admission {
    * the write fits into `roomBytes`, which the caller knows to be free.
    */
   homeFor({ key, value, rows }: OwnedWrite, roomBytes = 0): number {
-    const { replica, homes, holders, memory } = this.#parts;
+    const { replica, homes, placement, memory } = this.#parts;
     const home = homes.of(rows?.anchor ?? key, replica.partitions!);
-    if (value !== null && key.length + value.length > roomBytes && (holders?.holds(home) ?? true)) {
+    if (value !== null && key.length + value.length > roomBytes && placement.holds(home)) {
       memory?.requireRoom(key.length + value.length);
     }
     if (value === null && replica.partitions! > 1 && !replica.hasCaughtUp) {

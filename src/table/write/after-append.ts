@@ -48,7 +48,7 @@ export function startAt({ replica }: WriteParts, partition: number, deadlineMs: 
  * applied by then.
  */
 export function afterAppend(parts: WriteParts, records: Records, wait: Wait, start: Start): Soon<Visibility> {
-  const { replica, holders } = parts;
+  const { replica, placement } = parts;
   const last = records.at(-1);
   if (last === undefined) return visible;
   // Kafka gave the write an offset that this node had already read past before the write began. So the topic was
@@ -57,7 +57,7 @@ export function afterAppend(parts: WriteParts, records: Records, wait: Wait, sta
     replica.follower.look();
     return inOtherTopic;
   }
-  const isApplied = (holders?.holds(last.partition) ?? true) && replica.settledPosition(last.partition) > last.offset;
+  const isApplied = placement.holds(last.partition) && replica.settledPosition(last.partition) > last.offset;
   const isClean = replica.partitions === 1 || !records.some(({ isDeletion }) => isDeletion);
   return isApplied && isClean ? visible : awaitApplied(parts, records, wait, start);
 }
@@ -68,10 +68,10 @@ export function afterAppend(parts: WriteParts, records: Records, wait: Wait, sta
  * write.
  */
 async function awaitApplied(parts: WriteParts, records: Records, wait: Wait, start: Start): Promise<Visibility> {
-  const { replica, holders, clock } = parts;
+  const { replica, placement, holders, clock } = parts;
   const { partition, offset } = records.at(-1)!;
   const leftMs = Math.max(0, start.deadlineMs - clock.monotonicMs());
-  const isHere = holders?.holds(partition) ?? true;
+  const isHere = placement.holds(partition);
   let applied = isHere && replica.settledPosition(partition) > offset;
   const reason = applied ? undefined : replica.follower.blockedBy(partition);
   if (!isHere) applied = wait === 'applied' && (await holders!.reaches(partition, offset + 1, leftMs));

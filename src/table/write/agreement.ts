@@ -135,9 +135,9 @@ export class Agreement {
 
   /** Waits until the node has applied everything that owners wrote before the last change of the agreement. */
   async reachMarkers(): Promise<void> {
-    const { shard } = this.#options;
+    const { placement } = this.#options;
     for (const [partition, end] of (this.active?.markers ?? []).entries()) {
-      if (shard?.reads(partition) ?? true) await this.#reach(partition, end);
+      if (placement.reads(partition)) await this.#reach(partition, end);
     }
   }
 

@@ -56,7 +56,7 @@ export class OperationBatch implements Batch<Job> {
     this.#canRead = tenure.isRead;
     this.#knowsRows = options.keyIndex()?.isSettled ?? true;
     this.#state = new PendingState(options, tenure);
-    this.#claim = options.sizeLimit?.claim();
+    this.#claim = options.sizeLimit?.claim(options.partition);
   }
 
   add(job: Job): 'added' | 'later' | 'full' {

@@ -25,6 +25,7 @@ export const writeOperation: Operation<WriteGroup, undefined> = {
   keys: (group) => ({ reads: none, writes: group.map(({ key }) => key) }),
   bytesOf: (group) => group.reduce((sum, write) => sum + bytesOfWrite(write), 0),
   isBlind: (group) => group.every(({ onlyIf, keepsHeaders }) => onlyIf === undefined && !keepsHeaders),
+  onlyPuts: (group) => group.every(({ onlyIf, keepsHeaders, value }) => !onlyIf && !keepsHeaders && value !== null),
   keepsHeaders: (group) => group.some(({ keepsHeaders }) => keepsHeaders),
   // `accepts` validates arguments that come from another node. A trivial check is enough here, because forwarded writes
   // have their own message format, whose parser has already validated them.

@@ -120,7 +120,7 @@ export class Router {
     if (peers === undefined) return ['self'];
     // The topic is undefined while the node opens a recreated topic.
     if (replica.topic === undefined) return [];
-    const ranked = peers.ranked(replica.topic.topic, partition);
+    const ranked = peers.ranked(replica.topic.topic, partition, this.#keeps(partition));
     // Rank the current owner first among the candidates, because each change of owner delays writes.
     const ownerId = this.#ownerIdOf(partition);
     const rank = (node: Peer | 'self'): number => {
@@ -248,7 +248,8 @@ export class Router {
     let elsewhere: Job['elsewhere'];
     if (holders !== undefined) {
       const withValues = !call.operation.isBlind?.(call.args);
-      const asked = holders.elsewhere(call.keys, { withValues, positions: agreement.active?.markers });
+      const onlyPuts = call.operation.onlyPuts?.(call.args);
+      const asked = holders.elsewhere(call.keys, { withValues, onlyPuts, positions: agreement.active?.markers });
       // With SHARD, each call first asks other nodes for its keys' copies (`asked`). The answers may arrive in any
       // order, so each call also waits for the answers to earlier calls. This keeps the writes of one key in order.
       const inTurn = Promise.allSettled([this.#asking.get(partition), asked]).then(() => {});
@@ -265,7 +266,7 @@ export class Router {
   }
 
   #keeps(partition: number): boolean {
-    return this.#options.holders?.holds(partition) ?? true;
+    return this.#options.placement.holds(partition);
   }
 
   /** The partition to which all nodes write the keys of the call. */

@@ -1,7 +1,8 @@
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
-import type { Store } from '../../store/store.ts';
+import type { PartitionSize, Store } from '../../store/store.ts';
 import type { KeyIndex } from '../index/key-index.ts';
 import type { MemoryBudget } from '../memory/memory-budget.ts';
 import type { OwnedWrite, Version } from '../protocol/operation.ts';
@@ -28,13 +29,24 @@ interface SizeParts {
   keyIndex(): KeyIndex | undefined;
 }
 
-/** The setting `sizeMax`, which limits how far this node's writes may grow a table. */
+/** One partition of a divided table, and the limit of that table. */
+interface Share {
+  readonly partition: number;
+  readonly whole: SizeLimit;
+}
+
+/**
+ * The setting `sizeMax`, which limits how far this node's writes may grow a table. No node knows the size of a divided
+ * table, so each partition has a limit of its own there, with an equal share.
+ */
 export class SizeLimit {
-  bytesMax: number | undefined;
   /**
    * Whether a view takes inserts. Each has a new key, so the keys of tombstones then count only as overhead.
    */
   hasInserts = false;
+  #bytesMax: number | undefined;
+  readonly #share: Share | undefined;
+  readonly #shares = new Map<number, SizeLimit>();
   /** The growth that was admitted, and that the store may not have yet. */
   claimedBytes = 0;
   /** The claims of batches that Kafka has acknowledged, and that the node may not have applied yet. */
@@ -43,9 +55,30 @@ export class SizeLimit {
   /** The room that the latest refused write has needed, and the table's size with all claims at that time. */
   #refused = { bytes: 0, usedBytes: 0, atMs: Number.NEGATIVE_INFINITY };
 
-  constructor(parts: SizeParts) {
+  constructor(parts: SizeParts, share?: Share) {
     this.#parts = parts;
-    this.bytesMax = parts.sizeMax;
+    this.#bytesMax = parts.sizeMax;
+    this.#share = share;
+  }
+
+  get bytesMax(): number | undefined {
+    const bytes = (this.#share?.whole ?? this).#bytesMax;
+    return bytes && this.#share ? Math.floor(bytes / (this.#parts.replica.partitions ?? 1)) : bytes;
+  }
+
+  set bytesMax(bytes: number | undefined) {
+    this.#bytesMax = bytes;
+  }
+
+  get #size(): PartitionSize {
+    const { store } = this.#parts;
+    return this.#share === undefined ? store.size : store.partitionSizes!.of(this.#share.partition);
+  }
+
+  /** The part of the store's memory that counts for this limit. It goes by the number of records. */
+  get #fraction(): number {
+    const count = ({ values, tombstones }: PartitionSize): number => values + tombstones;
+    return this.#share === undefined ? 1 : count(this.#size) / Math.max(1, count(this.#parts.store.size));
   }
 
   /** The size of the table. Overhead counts only if memory is short, and never for tombstones that can be dropped. */
@@ -66,10 +99,10 @@ export class SizeLimit {
 
   /** Estimates the size of the keys and values. */
   get #contentBytes(): number {
-    const { keyBytes, valueBytes, values, tombstones } = this.#parts.store.size;
+    const { keyBytes, valueBytes, values, tombstones } = this.#size;
+    const { hasInserts } = this.#share?.whole ?? this;
     const freeBytes =
-      tombstones &&
-      Math.floor(tombstones * Math.min(this.hasInserts ? shortKeyBytes : 0, keyBytes / (values + tombstones)));
+      tombstones && Math.floor(tombstones * Math.min(hasInserts ? shortKeyBytes : 0, keyBytes / (values + tombstones)));
     return keyBytes - freeBytes + valueBytes + values * rowOverheadBytes;
   }
 
@@ -79,19 +112,23 @@ export class SizeLimit {
    */
   #sizeWithout(droppableBytes: number): number {
     const { size, unpackedBytes } = this.#parts.store;
-    const memoryBytes = Math.floor(unpackedBytes + (size.values + size.tombstones) * slotBytes - droppableBytes);
+    const memoryBytes = Math.floor(
+      this.#fraction * (unpackedBytes + (size.values + size.tombstones) * slotBytes - droppableBytes),
+    );
     return Math.max(this.#contentBytes, memoryBytes - (this.bytesMax ?? memoryBytes));
   }
 
   /** The table is full if it has no room for the smallest row, or still none for the latest refused write. */
   get troubles(): Trouble[] {
     if (this.bytesMax === undefined) return [];
+    if (this.#shares.size > 0) return [...this.#shares.values()].flatMap(({ troubles }) => troubles).slice(0, 1);
     const { bytesMax, usedBytes } = this;
     const isRecent = this.#parts.clock.monotonicMs() - this.#refused.atMs < refusalLastsMs;
     const staysNearlyFull = Math.min(usedBytes, this.#refused.usedBytes) >= bytesMax * nearlyFullShare;
     const refusedBytes = isRecent || staysNearlyFull ? this.#refused.bytes : 0;
     if (usedBytes + Math.max(refusedBytes, rowOverheadBytes + 1) <= bytesMax) return [];
-    return [trouble('table_full', 'the table refuses writes that would grow it beyond its "sizeMax"')];
+    const what = this.#share === undefined ? 'it beyond its' : `partition ${this.#share.partition} beyond its share of`;
+    return [trouble('table_full', `the table refuses writes that would grow ${what} "sizeMax"`)];
   }
 
   /** Returns the key's part of `usedBytes`. It looks at the time 0, because expired values count too. */
@@ -113,9 +150,16 @@ export class SizeLimit {
     return current?.copy.isLive ? current.key.toString('latin1') : undefined;
   }
 
-  /** Begins to count the growth of one batch. Returns undefined if the table has no limit. */
-  claim(): Claim | undefined {
-    return this.bytesMax === undefined ? undefined : new Claim(this, this.bytesMax);
+  /**
+   * Begins to count the growth of one batch. An owner names its `partition`. Returns undefined if the table has no
+   * limit, or if it is divided and the batch is yet to reach its owners.
+   */
+  claim(partition?: number): Claim | undefined {
+    if (this.bytesMax === undefined) return undefined;
+    if (this.#parts.store.partitionSizes === undefined) return new Claim(this, this.bytesMax);
+    if (partition === undefined) return undefined;
+    const share = getOrAdd(this.#shares, partition, () => new SizeLimit(this.#parts, { partition, whole: this }));
+    return new Claim(share, share.bytesMax!);
   }
 
   /**

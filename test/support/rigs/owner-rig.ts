@@ -5,6 +5,7 @@ import type { Clock } from '../../../src/runtime/clock.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import { Homes } from '../../../src/table/homes.ts';
 import type { Peer, Peers } from '../../../src/table/peers.ts';
+import { wholeTable } from '../../../src/table/placement.ts';
 import { Replica } from '../../../src/table/replica/replica.ts';
 import { Table } from '../../../src/table/table.ts';
 import { MemoryLog } from '../fakes/memory-log.ts';
@@ -44,6 +45,7 @@ export class OwnerNode {
     log.queues.clock = clock;
     const common = { log, store, homes, clock, metrics, logger: keepingLogger(this.lines) };
     this.replica = new Replica({
+      placement: wholeTable,
       ...common,
       settings,
       readyLagMaxMs: 10_000,
@@ -51,6 +53,7 @@ export class OwnerNode {
     });
     const limits = { valueBytesMax: 1_000_000, readTimeoutMs: 10_000, writeTimeoutMs };
     this.table = new Table({
+      placement: wholeTable,
       ...common,
       ...limits,
       topic: 'topic',

@@ -9,6 +9,7 @@ import { type ArenaSizes, ArenaStore } from '../../../src/store/arena-store.ts';
 import { keyHash } from '../../../src/store/key-hash.ts';
 import { Homes, type PartitionerChoice } from '../../../src/table/homes.ts';
 import type { Peers } from '../../../src/table/peers.ts';
+import { wholeTable } from '../../../src/table/placement.ts';
 import { RecordWindow, type WindowLimits } from '../../../src/table/records/record-window.ts';
 import { Replica } from '../../../src/table/replica/replica.ts';
 import { Table, type TableParts } from '../../../src/table/table.ts';
@@ -84,6 +85,7 @@ export class ReplicaRig {
       format: recordsFormat({ topic: 'test', key: 'auto', value: 'auto', registry: undefined }),
     };
     this.replica = new Replica({
+      placement: wholeTable,
       ...this.#ofRecords,
       log: this.log,
       store,
@@ -106,6 +108,7 @@ export class ReplicaRig {
     const { log, store, replica, clock } = this;
     const metrics = new Metrics({ process: false });
     return new Table({
+      placement: wholeTable,
       topic: 'test',
       log,
       store,

@@ -6,7 +6,7 @@ import { Metrics } from '../../../src/runtime/metrics.ts';
 import type { PartitionerChoice } from '../../../src/table/homes.ts';
 import { openTable } from '../../../src/table/open-table.ts';
 import type { Holder, HolderQuestion, Peer, Peers } from '../../../src/table/peers.ts';
-import { Shard } from '../../../src/table/shard.ts';
+import { type Placement, Shard } from '../../../src/table/placement.ts';
 import type { Table } from '../../../src/table/table.ts';
 import { MemoryLog } from '../fakes/memory-log.ts';
 import { SkippingClock } from '../fakes/skipping-clock.ts';
@@ -19,7 +19,7 @@ const factor = 20;
 /** One of several nodes that keep a part of a topic each, as far as a table needs one. */
 export class ShardNode {
   readonly id: string;
-  readonly shard: Shard;
+  readonly shard: Placement;
   readonly log: SteeredLog;
   readonly table: Table;
   readonly clock: Clock;
@@ -27,10 +27,15 @@ export class ShardNode {
   reach: 'well' | 'away' | 'mute' | 'back' = 'well';
   /** Keys that others have asked for. */
   asked = 0;
+  /** Questions that others have sent. */
+  questions = 0;
   whyIsolated: string | undefined;
+  isBuilding = false;
+  /** If this is set, the node's reports of its stray keys have stopped at this mark. */
+  reportedStrayMark: string | undefined;
 
   constructor(
-    shard: Shard,
+    shard: Placement,
     topic: MemoryLog,
     nodes: readonly ShardNode[],
     partitioner: PartitionerChoice,
@@ -38,7 +43,7 @@ export class ShardNode {
     format: TableFormat = plain,
   ) {
     this.clock = clock;
-    this.id = `node${shard.index}:1`;
+    this.id = `node${nodes.length}:1`;
     this.shard = shard;
     this.log = new SteeredLog(topic);
     this.log.queues.clock = clock;
@@ -48,7 +53,7 @@ export class ShardNode {
       partitions: 1,
       partitioner,
       ordered: true,
-      shard,
+      placement: shard,
       clock,
       format,
       valueBytesMax: 1_000_000,
@@ -103,9 +108,11 @@ export class ShardNode {
   };
 
   readonly #holder: Holder = Object.defineProperties({} as Holder, {
-    shard: { get: () => this.shard },
-    areHomesKept: { get: () => this.table.areHomesKept },
-    ageMsOf: { value: () => 0 },
+    id: { get: () => this.id },
+    placement: { get: () => this.shard },
+    strayMark: { get: () => this.reportedStrayMark ?? this.table.strayMark },
+    ageMs: { value: 0 },
+    isBuilding: { get: () => this.isBuilding },
     isLeftAlone: { get: () => this.#seemsAway },
     hold: { value: (question: HolderQuestion) => this.#hold(question) },
   });
@@ -113,6 +120,7 @@ export class ShardNode {
   /** As over HTTP. */
   async #hold(question: HolderQuestion) {
     this.asked += question.keys.length;
+    this.questions += 1;
     if (this.reach === 'mute') return new Promise<undefined>(() => {});
     const received = parseQuestion(JSON.parse(encodeQuestion(question).toString()) as Record<string, unknown>);
     try {

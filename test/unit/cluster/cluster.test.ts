@@ -107,9 +107,9 @@ describe('a node among others', () => {
 
     it('stops using that node as soon as it has opened its own topic', async () => {
       await meet({ clusterId: 'a', topicId: '2' });
-      expect(cluster.ranked('prices', 0)).to.have.length(2);
+      expect(cluster.ranked('prices', 0, true)).to.have.length(2);
       tables = own('prices');
-      expect([cluster.ranked('prices', 0), cluster.holders('prices')]).to.deep.equal([['self'], []]);
+      expect([cluster.ranked('prices', 0, true), cluster.holders('prices')]).to.deep.equal([['self'], []]);
     });
   });
 
@@ -144,7 +144,7 @@ describe('a node among others', () => {
       'unknown',
       'unreachable',
     ]);
-    expect(cluster.reachable().map(({ id }) => id)).to.have.members([good.id, silent.id]);
+    expect(cluster.reachable('prices').map(({ id }) => id)).to.have.members([good.id, silent.id]);
     expect(stateOf(wrong)).to.deep.include({ ready: false, lastSeenMs: undefined });
     expect(stateOf(good)).to.deep.include({ ready: true, lastSeenMs: clock.nowMs() });
   });
@@ -157,7 +157,7 @@ describe('a node among others', () => {
     answering(reader, vitals(reader.id, { partitions, readOnly: true }));
     await start(peers.map(({ id }) => id));
     await until(() => cluster.members().every(({ state }) => state === 'serving'));
-    const nodes = (topic: string) => cluster.ranked(topic, 0).map((node) => (node === 'self' ? node : node.id));
+    const nodes = (topic: string) => cluster.ranked(topic, 0, true).map((node) => (node === 'self' ? node : node.id));
     expect(nodes('orders')).to.have.members(['self', able.id]);
     // Behind Kafka, but nobody is better.
     expect(nodes('prices')).to.have.members(['self', other.id]);
@@ -185,7 +185,7 @@ describe('a node among others', () => {
     await start(peers.map(({ id }) => id).reverse());
     await until(() => cluster.members().filter(({ state }) => state !== 'unknown').length === 2);
     for (let turn = 0; turn < 10; turn += 1) {
-      const asked = cluster.reachable().map(({ id }) => id);
+      const asked = cluster.reachable('prices').map(({ id }) => id);
       expect(asked).to.have.length(8);
       expect(asked.slice(0, 2)).to.deep.equal([good.id, behind.id]);
     }

@@ -51,7 +51,7 @@ describe('what a node says of itself', () => {
 
   it('names the part of each table that it keeps', () => {
     const { shard, areHomesKept } = parse({ ...good, shard: '1/3', replicas: 2, keysAtHome: true })!;
-    expect({ ...shard }).to.deep.equal({ index: 1, total: 3, replicas: 2 });
+    expect({ ...shard }).to.deep.equal({ index: 1, total: 3, replicas: 2, rule: 'modulo' });
     expect(areHomesKept).to.equal(true);
     for (const bad of ['3/3', '1', '-1/3', '1/3/3', 1, null, {}, '9999999/9999999']) {
       expect(parse({ ...good, shard: bad, replicas: 2 }), JSON.stringify(bad)).to.equal(undefined);

@@ -74,7 +74,7 @@ describe('asking peers for a key', () => {
   async function ask(key = 'k'): Promise<string> {
     const question = { keys: [key], topic: '-/test' };
     const answers = cluster
-      .reachable()
+      .reachable('topic')
       .map((peer) => new Promise<PeerAnswer | undefined>((report) => peer.ask(question, report)));
     return (await Promise.all(answers)).map(told).sort().join(', ');
   }

@@ -72,7 +72,7 @@ describe('a node with many tables, views and users', () => {
       const tables = names.map((name) => counted({ name, topic: name, keyFormat: 'auto', valueFormat: 'json' }));
       const settings = { where: '{"c":{"$claim":"c"}}', fields: ['a'], relations: [], update: { fields: ['a'] } };
       const views = names.map((table) => counted({ table, place: '', settings: { name: `my_${table}`, ...settings } }));
-      expect(withViews(tables as unknown as TableList, views, false).at(-1)!.views).to.have.length(1);
+      expect(withViews(tables as unknown as TableList, views).at(-1)!.views).to.have.length(1);
     });
   });
 

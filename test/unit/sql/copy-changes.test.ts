@@ -426,7 +426,7 @@ describe('the copy of a table for SQL', () => {
   });
 
   it('is refused with SHARD', async () => {
-    const { feeds } = new TableApi(Object.create((await rig.add()).table, { shard: { value: {} } }));
+    const { feeds } = new TableApi(Object.create((await rig.add()).table, { placement: { value: {} } }));
     const error = await failureOf((async () => feeds.reach(local))());
     expect(error).to.have.property('detail').that.includes('has SHARD and keeps only a part');
   });

@@ -51,7 +51,7 @@ async function scanAndRespond(call: TableCall<ScanValues>, memory: PageMemory): 
   for await (const page of scan.pages()) {
     pages.push(page);
     await memory.add(page.entries.reduce((bytes, [key, stored]) => bytes + key.length + stored.latin1.length, 0));
-    if (table.facts.shard !== undefined) memory.stepAside();
+    if (!table.facts.placement.isWhole) memory.stepAside();
   }
   const position = formatAllPositions(scan.positions, topic);
   const json = new LongResponse(

@@ -180,7 +180,7 @@ function showReady(api: ApiContext, response: ServerResponse, isStrict = api.fac
     node: identity.id,
     instance: identity.instance,
     state: isShuttingDown() ? 'draining' : state,
-    reason: isShuttingDown() ? 'the node is shutting down' : (whyNotComplete ?? reason ?? cluster.objection),
+    reason: isShuttingDown() ? 'the node is shutting down' : (whyNotComplete ?? reason),
     // Other nodes go on using a node that fails only the strict check.
     readyUnlessStrict: failsOnlyStrictly || undefined,
     hint: failsOnlyStrictly
@@ -197,7 +197,7 @@ function showReady(api: ApiContext, response: ServerResponse, isStrict = api.fac
     tables: Object.fromEntries(tables.all.map((table) => [table.name, readinessOf(table, tables)])),
     swaps: swaps.length === 0 ? undefined : swaps,
     writesStopped: stopped.length === 0 ? undefined : stopped,
-    ...shardOf(tables),
+    ...partsOf(api),
   };
   sendJson(response, shown, serves ? 200 : 503);
 }
@@ -217,7 +217,7 @@ function readinessOf(table: Table, { changes }: ApiContext['tables']) {
     // These members let "bitacora status" warn, without a login, that a table has no rows because all its records were
     // skipped, for example for lack of a key. With SHARD, that command must know whether every shard is empty, so a
     // node sends `empty` even if it has skipped nothing itself.
-    ...((skipped || table.shard) && { skipped, empty: ready && values + tombstones === 0 }),
+    ...((skipped || !table.placement.isWhole) && { skipped, empty: ready && values + tombstones === 0 }),
   };
 }
 
@@ -274,10 +274,18 @@ function ownershipOf({ writes: { ownership, isReadOnly } }: Table): Ownership {
 }
 
 /** Returns the members of `/health/ready` from which other nodes learn which partitions this node keeps. */
-function shardOf({ all, announced }: ApiContext['tables']) {
-  const shard = all[0]?.shard;
-  if (shard === undefined) return {};
-  return { shard: String(shard), replicas: shard.replicas, keysAtHome: announced.every((table) => table.areHomesKept) };
+function partsOf({ tables: { announced }, cluster: { shard } }: ApiContext) {
+  const heldOf = ({ placement, strayMark, isBuilding }: Table) => ({
+    whole: placement.isWhole,
+    strays: strayMark,
+    building: isBuilding || undefined,
+  });
+  const held = Object.fromEntries(announced.map((table) => [table.topic, heldOf(table)]));
+  if (shard === undefined) return { held };
+  // Nodes before 0.6.0 know only the rule `modulo`. They take a node with 0 replicas for one that keeps nothing.
+  const copies =
+    shard.rule === 'stable' ? { replicas: 0, stableReplicas: shard.replicas } : { replicas: shard.replicas };
+  return { held, shard: String(shard), ...copies, keysAtHome: announced.every((table) => table.areHomesKept) };
 }
 
 /**
@@ -332,6 +340,7 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
       strictColumns: table.hasStrictColumns || undefined,
       newestSchema: table.format.versions?.fills || undefined,
       readOnly: table.writes.isReadOnly || undefined,
+      divided: !table.placement.isWhole || undefined,
       state,
       ready,
       reason,
@@ -410,6 +419,7 @@ async function viewJson(own: TableApi, table: Table, { state, ready }: TableStat
     strictColumns: table.hasStrictColumns || undefined,
     hasClaims: view!.hasClaims || undefined,
     readOnly: true,
+    divided: !table.placement.isWhole || undefined,
     state,
     ready,
     ...times,
@@ -426,7 +436,7 @@ function showCluster(
   const { state, ready, partitions, lagMs, ageMs, logAnswers, splitKeys } = tables.status();
   const isPartial = tables.all.some(({ name }) => client.named(name, 'login').rights.shown.hidesRows);
   const own = isShuttingDown() ? { state: 'draining', ready: false } : { state, ready };
-  const shard = tables.all[0]?.shard?.toString();
+  const shard = cluster.shard?.toString();
   const self = { id: identity.id, url: cluster.ownUrl, ...own, partitions, lagMs, ageMs, logAnswers, splitKeys, shard };
   const members = [{ ...self, lastSeenMs: clock.nowMs() }, ...cluster.members()];
   sendJson(response, {

@@ -5,6 +5,7 @@ import { checkKeptQuery } from '../../../query/kept-query.ts';
 import { parseQuery } from '../../../query/query.ts';
 import { BitacoraError, errorTable } from '../../../runtime/errors.ts';
 import type { NextChanges, TableApi } from '../../../table/api/table-api.ts';
+import type { Shard } from '../../../table/placement.ts';
 import {
   type Change,
   type ChangePage,
@@ -109,7 +110,7 @@ export async function watchKeys(call: TableCall<WatchValues>): Promise<void> {
   const parsed = where === undefined && names === undefined ? undefined : parseQuery({ where, fields: names });
   if (parsed !== undefined) checkKeptQuery(table.format.keep, parsed);
   const open = () => {
-    openStream(call, format.contentType, table.facts.shard && { 'Bitacora-Shard': String(table.facts.shard) });
+    openStream(call, format.contentType, shardOf(table) && { 'Bitacora-Shard': String(shardOf(table)) });
     if (request.method !== 'HEAD') sendText(response, format.opening());
   };
   const watcher = new AbortController();
@@ -171,7 +172,7 @@ async function sendChanges(
   const drained = () => once(output, 'drain', { signal }).catch(() => {});
   let isSynced = false;
   // The `synced` event names the node's shard, because the client gets no changes to keys outside it.
-  const { shard } = table.facts;
+  const shard = shardOf(table);
   // This is a function so that `completeSince` is current when it is sent. Old records may leave the table while the
   // first events go out.
   const coverage = (): string =>
@@ -255,4 +256,9 @@ function startOf({ headers }: IncomingMessage, initial: boolean): WatchRequest['
 
 function codeOf(error: unknown) {
   return error instanceof BitacoraError ? error.code : undefined;
+}
+
+/** Returns the part of the table that a watch covers, or undefined if it covers all. */
+function shardOf({ facts: { placement } }: TableApi): Shard | undefined {
+  return placement.isWhole ? undefined : placement;
 }

@@ -86,7 +86,7 @@ export class UndoCounts {
   async #noteTouched({ change: { before, after }, present: read }: Step): Promise<boolean> {
     if (before === undefined || after === undefined) return true;
     // The log was not read up to a write that has come during the undo.
-    const present = read === undefined ? this.#table.view(bytesOf(after.key))?.copy() : read;
+    const present = read === undefined ? await this.#table.stored(bytesOf(after.key)).catch(() => undefined) : read;
     const changed = await this.#changes.fieldsOf(before, after);
     const since = present && (await this.#changes.fieldsOf(after, present));
     if (!changed?.length || !since) return true;

@@ -8,7 +8,7 @@ import type { Health } from '../../../../src/cluster/health.ts';
 import type { BrokerState, PartitionState } from '../../../../src/kafka/cluster-state.ts';
 import type { TopicCopy } from '../../../../src/node/copies.ts';
 import { troubleTable } from '../../../../src/runtime/troubles.ts';
-import { Shard } from '../../../../src/table/shard.ts';
+import { Shard } from '../../../../src/table/placement.ts';
 
 const brokers = [1, 2, 3].map((id): BrokerState => ({ id, address: `kafka${id}:19092`, state: 'responding' }));
 const controllers = [101, 102, 103].map((id) => ({ id, isLeader: id === 102, behind: 0, isSilent: false }));

@@ -77,7 +77,7 @@ describe('a change of relations', () => {
     const find = (name: string) => {
       const found = keeper.tables.find(name);
       const indexes = () => found.indexes!.all.map(({ fields }) => fields);
-      return { ...includableOf(table(name, found.topic), found.relations, false), table: found, indexes };
+      return { ...includableOf(table(name, found.topic), found.relations), table: found, indexes };
     };
     try {
       const { source, index } = planIncludes(parseIncludes(include), find('orders'), find)[0]!;

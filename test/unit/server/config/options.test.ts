@@ -113,6 +113,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   strictReadiness: { text: 'true', value: true, bad: ['strict'] },
   readyFromSnapshot: { text: 'true', value: true, bad: ['only'] },
   readOnly: { text: 'true', value: true, bad: ['10'] },
+  placement: { text: 'stable', value: 'stable', bad: ['random'] },
   shard: {
     text: 'bitacora-eu-2/12',
     value: { index: 2, total: 12 },

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import type { Cluster } from '../../../../src/cluster/cluster.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { Metrics } from '../../../../src/runtime/metrics.ts';
+import { wholeTable } from '../../../../src/table/placement.ts';
 import type { MissLookupPolicy } from '../../../../src/table/read/lookup.ts';
 import { type Consistency, type Reading, Table } from '../../../../src/table/table.ts';
 import { settled } from '../../../support/fakes/fake-clock.ts';
@@ -42,6 +43,7 @@ describe('a key that is not in memory', () => {
     const limits = { valueBytesMax: 1_000, readTimeoutMs, writeTimeoutMs: 100 };
     const parts = { topic: 'test', log, store, replica, peers, missLookup, homes, clock, metrics };
     table = new Table({
+      placement: wholeTable,
       logger: keepingLogger([]),
       ...parts,
       ...limits,

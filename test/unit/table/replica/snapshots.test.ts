@@ -14,8 +14,8 @@ import { SnapshotFile } from '../../../../src/store/snapshot/snapshot-file.ts';
 import type { SnapshotDisk } from '../../../../src/store/snapshot/snapshot-writer.ts';
 import { Homes } from '../../../../src/table/homes.ts';
 import { MemoryBudget } from '../../../../src/table/memory/memory-budget.ts';
+import { Shard, wholeTable } from '../../../../src/table/placement.ts';
 import { Replica } from '../../../../src/table/replica/replica.ts';
-import { Shard } from '../../../../src/table/shard.ts';
 import { Table } from '../../../../src/table/table.ts';
 import { FailingDisk } from '../../../support/fakes/failing-disk.ts';
 import { FakeClock, settled } from '../../../support/fakes/fake-clock.ts';
@@ -91,7 +91,7 @@ class Run {
       snapshots: { file, intervalMs },
       retention: { isAllowed: allowsRetention },
       ...(format !== undefined && { format }),
-      shard,
+      placement: shard ?? wholeTable,
       memory,
       homes,
       settings: { partitions: 1, maxMessageBytes },
@@ -102,6 +102,7 @@ class Run {
       onFatal,
     });
     this.table = new Table({
+      placement: wholeTable,
       logger: keepingLogger([]),
       topic: 'topic',
       log,

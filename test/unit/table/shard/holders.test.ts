@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { bounded, type Consistency, linearizable } from '../../../../src/table/consistency.ts';
 import type { Holder, HolderAnswer } from '../../../../src/table/peers.ts';
+import { Shard } from '../../../../src/table/placement.ts';
 import { Holders, type HoldersOptions } from '../../../../src/table/read/holders.ts';
-import { Shard } from '../../../../src/table/shard.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 const empty: HolderAnswer = { partitions: 1, positions: [0], owners: [], copies: [], keys: [], after: undefined };
@@ -26,10 +26,12 @@ describe('a query for a partition that two other nodes keep', () => {
     const asked: number[] = [];
     const nodes = [0, 1].map(
       (i): Holder => ({
-        shard: new Shard(i, 2, 2),
-        areHomesKept: true,
+        id: `node${i}`,
+        placement: new Shard(i, 2, 2),
+        strayMark: '',
+        isBuilding: false,
         isLeftAlone: false,
-        ageMsOf: () => 0,
+        ageMs: 0,
         hold: async ({ query }) => {
           if (query !== undefined) asked.push(i);
           if (i === 1) return outcome === lost ? lost : empty;
@@ -39,7 +41,7 @@ describe('a query for a partition that two other nodes keep', () => {
       }),
     );
     const holders = new Holders({
-      shard: new Shard(0, 1, 0),
+      placement: new Shard(0, 1, 0),
       readTimeoutMs: 5_000,
       clock,
       peers: { timeoutMs: 250, holders: () => nodes },

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { plain, type TableFormat } from '../../../../src/formats/format.ts';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
-import { Shard } from '../../../../src/table/shard.ts';
+import { Shard } from '../../../../src/table/placement.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { MemoryLog } from '../../../support/fakes/memory-log.ts';
 import { ShardNode } from '../../../support/rigs/shard-rig.ts';

@@ -3,7 +3,7 @@ import { partitioners } from '../../../../src/kafka/partitioner.ts';
 import { parseQuery } from '../../../../src/query/query.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { ArenaStore } from '../../../../src/store/arena-store.ts';
-import { Shard } from '../../../../src/table/shard.ts';
+import { Shard } from '../../../../src/table/placement.ts';
 import type { Consistency, KeyRange, Table } from '../../../../src/table/table.ts';
 import { View } from '../../../../src/table/view.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
@@ -32,7 +32,7 @@ describe('the part of a table that a node keeps', () => {
           shard.holds(partition),
         );
         expect(holders).to.have.length(replicas);
-        expect(holders.map(String).sort()).to.deep.equal(holders[0]!.holdersOf(partition).split(', ').sort());
+        expect(holders.map(String).sort()).to.deep.equal(holders[0]!.holdersOf(partition).sort());
       }
     }
   });

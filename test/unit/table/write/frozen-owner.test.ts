@@ -3,7 +3,7 @@ import { runOperationOf } from '../../../../src/doors/redis/operations.ts';
 import type { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import type { CallOutcome, OwnerCall } from '../../../../src/table/peers.ts';
-import { Shard } from '../../../../src/table/shard.ts';
+import { Shard } from '../../../../src/table/placement.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { MemoryLog } from '../../../support/fakes/memory-log.ts';
 import { OwnerNode, writeTimeoutMs } from '../../../support/rigs/owner-rig.ts';

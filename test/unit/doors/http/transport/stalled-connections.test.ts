@@ -28,7 +28,7 @@ describe('a client that stops reading', () => {
     clock = new FakeClock();
     http = new HttpServer({
       tables: new Tables([node.table]),
-      cluster: { objection: undefined, ownUrl: '', members: () => [] },
+      cluster: { ownUrl: '', members: () => [] },
       host: '127.0.0.1',
       port: 0,
       identity: self,

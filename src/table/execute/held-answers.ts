@@ -1,28 +1,49 @@
 import { joined, readsOuter, withoutOuter } from '../../query/expr.ts';
 import { Filter } from '../../query/filter.ts';
+import { BoundView, NamedView } from '../../query/named-view.ts';
 import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
-import type { KeyCopy } from '../../store/store.ts';
-import { Deadline } from '../consistency.ts';
-import type { GroupsEnd } from '../execute/sinks/groups.ts';
-import { comparingText, fillsMark, type HolderAnswer, type HolderQuestion, topicIn } from '../peers.ts';
+import type { KeyCopy, StoredValue } from '../../store/store.ts';
+import { type Consistency, Deadline } from '../consistency.ts';
+import type { Keys } from '../keys/keys.ts';
+import {
+  comparingText,
+  fillsMark,
+  type HolderAnswer,
+  type HolderQuery,
+  type HolderQuestion,
+  topicIn,
+} from '../peers.ts';
 import { AnswerAge } from '../read/answer-age.ts';
+import type { ReadParts } from '../read/consistent-reads.ts';
 import { firstPartitions } from '../read/holders.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
 import { inSlices } from '../slices.ts';
-import type { Table } from '../table.ts';
 import { View, type ViewedQuery } from '../view.ts';
+import type { Writes } from '../write/writes.ts';
+import type { QueryResult } from './result.ts';
+import type { GroupsEnd } from './sinks/groups.ts';
+
+/** The members of a table with which it answers other nodes. */
+interface HeldTable
+  extends Pick<ReadParts, 'store' | 'replica' | 'placement' | 'format' | 'reads' | 'clock' | 'readTimeoutMs'> {
+  readonly name: string;
+  readonly keys: Keys;
+  readonly writes: Writes;
+  readonly strayMark: string;
+  readonly strayKeys: readonly Buffer[];
+  queryHere(query: ViewedQuery, consistency: Consistency, end?: GroupsEnd): Promise<QueryResult>;
+}
 
 /** The most bytes of values in one answer to another node, unless a single value is larger. */
 const heldBytesMax = 4 * 1024 * 1024;
 
 /** Answers another node's question from this node's memory, without asking any further node. */
-export async function answerFromMemory(table: Table, question: HolderQuestion): Promise<HolderAnswer> {
+export async function answerFromMemory(table: HeldTable, question: HolderQuestion): Promise<HolderAnswer> {
   const { partitions, consistency, keys, withValues, range, meant, orders = [], example } = question;
-  const { store, replica, clock, readTimeoutMs } = table;
-  const shard = table.shard!;
+  const { store, replica, placement, clock, readTimeoutMs } = table;
   const deadline = new Deadline(clock, Math.min(readTimeoutMs, question.timeoutMs ?? readTimeoutMs));
   const topic = replica.memoryName;
   if (topic !== undefined && topic !== question.topic) {
@@ -32,9 +53,9 @@ export async function answerFromMemory(table: Table, question: HolderQuestion): 
         : `This node serves ${topic}, not ${question.topic}.`;
     throw new BitacoraError('topic_unusable', detail);
   }
-  const other = partitions.find((partition) => !shard.holds(partition));
+  const other = partitions.find((partition) => !placement.holds(partition));
   if (other !== undefined) {
-    const detail = `This node has SHARD=${shard} and does not keep partition ${other}.`;
+    const detail = `This node has SHARD=${placement} and does not keep partition ${other}.`;
     throw new BitacoraError('partition_unavailable', detail);
   }
   if (!replica.hasCaughtUp || replica.isFromSnapshot) throw notCaughtUp('Another node has to answer.');
@@ -73,24 +94,25 @@ export async function answerFromMemory(table: Table, question: HolderQuestion): 
     partitions: replica.partitions!,
     positions: partitions.map((partition) => replica.position(partition)),
     ageMs: Math.ceil(Math.min(age.ms, nowMs)),
+    strayMark: table.strayMark,
     owners: partitions.map((partition) => table.writes.agreement.ownerOf(partition)?.node),
     copies,
-    keys: spellings ?? page?.entries.map(([key]) => key) ?? [],
+    keys: question.listsStrays ? table.strayKeys : (spellings ?? page?.entries.map(([key]) => key) ?? []),
     ...(range?.byValue && { orders: finder!.values.orders.all }),
     after: page?.after,
     ...found,
   };
 }
 
-async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadline): Promise<Partial<HolderAnswer>> {
-  const { prefixes, types, nowMs, addsItems, rangeGroup, group = rangeGroup, ...texts } = question.query!;
-  const { partitions } = question;
-  const all = firstPartitions(table.replica.partitions!);
-  const isAll = all.every((each) => !table.shard!.holds(each) || partitions.includes(each));
-  // Limit the query to `prefixes`, because the asking node's client may have rights only to those keys. Also limit it
-  // to the requested partitions, unless they include all that this node keeps (`isAll`).
-  const view = isAll ? View.ofKeys(prefixes) : View.ofKeys(prefixes).inPartitions(partitions);
-  const asked = parseQuery({ ...texts, group, count: texts.count && group === undefined });
+async function matchesOf(
+  table: HeldTable,
+  question: HolderQuestion,
+  deadline: Deadline,
+): Promise<Partial<HolderAnswer>> {
+  const { where, sort, limit, after: cursor, count: counts, ...rest } = question.query!;
+  const { types, nowMs, addsItems, rangeGroup, group = rangeGroup } = rest;
+  const view = viewOf(table, question.partitions, rest);
+  const asked = parseQuery({ where, sort, limit, after: cursor, group, count: counts && group === undefined });
   const query = view.ask(queryAt(typedQuery(asked, table.format.value.types), nowMs ?? table.clock.nowMs()));
   const { filter, order, grouping } = query;
   const paths = [...[...filter.fields, ...order.fields].map(({ path }) => path), ...(grouping?.paths ?? [])];
@@ -108,14 +130,36 @@ async function matchesOf(table: Table, question: HolderQuestion, deadline: Deadl
   const after = result.after && order.format(result.after);
   const passedOver = result.passedOver?.map((kinds) => [...kinds]);
   const matches = { places, after, count, groups1, passedOver, index, examined, notJson, nowMs, types, addsItems };
-  return { keys: entries.map(([key]) => key), matches };
+  const copies = question.withValues ? entries.map(([, found]) => [liveCopyOf(found)]) : [];
+  return { keys: entries.map(([key]) => key), copies, matches: { ...matches, narrows: true } };
+}
+
+/** Returns the rows that the asking node's client may see, as far as they lie in the requested partitions. */
+export function viewOf(
+  table: HeldTable,
+  partitions: readonly number[],
+  asked: Pick<HolderQuery, 'prefixes' | 'view' | 'except'>,
+): View {
+  const { prefixes, view: named, except } = asked;
+  const all = firstPartitions(table.replica.partitions!);
+  const isAll = all.every((each) => !table.placement.holds(each) || partitions.includes(each));
+  let view = View.ofKeys(prefixes);
+  if (!isAll || except !== undefined) view = view.inPart({ partitions: isAll ? undefined : partitions, except });
+  if (named === undefined) return view;
+  const definition = new NamedView({ name: table.name, where: '{}', fields: named.fields, relations: [] });
+  return view.through(new BoundView(definition, Filter.parse(named.where).typed(table.format.value.types)));
+}
+
+function liveCopyOf(found: StoredValue): KeyCopy {
+  const { partition, offset, timestampMs } = found;
+  return { partition, offset, timestampMs, isTombstone: false, isLive: true, found };
 }
 
 /**
  * Returns the query as releases before 0.5.0 read it, so that all shares of a result agree. Throws `topic_unusable` if
  * it would sort or group a match by its key or bare value.
  */
-async function asInOlderNodes(table: Table, query: ViewedQuery, deadline: Deadline): Promise<ViewedQuery> {
+async function asInOlderNodes(table: HeldTable, query: ViewedQuery, deadline: Deadline): Promise<ViewedQuery> {
   const { order, grouping, view } = query;
   const filter = query.filter.changed(withoutOuter);
   const paths = grouping?.paths ?? order.fields.map(({ path }) => path);

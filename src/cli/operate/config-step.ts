@@ -1,0 +1,73 @@
+// Tells whether starting a node with some settings, in place of the one at its address, leaves a partition without a
+// copy. It judges only that one step, by what the running nodes report.
+
+import { type Health, placementIn } from '../../cluster/health.ts';
+import { FatalError } from '../../runtime/errors.ts';
+import type { Config } from '../../server/config/config.ts';
+import type { Findings } from './findings.ts';
+import { count, ranges } from './status-words.ts';
+import { survey } from './survey.ts';
+
+interface Step {
+  /** The id of the node that stops. It need not run. */
+  readonly id: string;
+  /** The settings with which it starts again. They are undefined if it stays away. */
+  readonly config: Pick<Config, 'shard' | 'tables'> | undefined;
+  readonly topics: readonly string[];
+}
+
+interface StepVerdict {
+  readonly isSafe: boolean;
+  readonly lines: readonly string[];
+}
+
+/** Asks Kafka and the running nodes. Throws a `FatalError` if they cannot tell. */
+export async function checkStep(kind: 'start' | 'stop', config: Config): Promise<StepVerdict> {
+  const { kafka, nodeId: id, clusterName, peers, zookeeperHost } = config;
+  const findings = await survey(kafka, [], { clusterName, peers, zookeeperHost });
+  if (typeof findings.kafka === 'string') throw new FatalError(`the step was not checked: ${findings.kafka}`);
+  const topics = config.tables.map(({ topic }) => topic);
+  const serving = findings.nodes.filter(({ served }) => served?.some(({ topic }) => topics.includes(topic)));
+  // Nodes of different clusters do not answer each other.
+  const cluster = clusterName ?? serving.find((node) => node.id === id)?.firstTopic;
+  const nodes = serving.filter(({ firstTopic = cluster }) => cluster === undefined || firstTopic === cluster);
+  if (new Set(nodes.map(({ firstTopic }) => firstTopic ?? cluster)).size > 1) {
+    throw new FatalError('the step was not checked, because several clusters serve these topics: set CLUSTER_NAME');
+  }
+  return judgeStep({ id, topics, config: kind === 'start' ? config : undefined }, { ...findings, nodes });
+}
+
+export function judgeStep(
+  { id, config, topics }: Step,
+  { nodes, ends }: Pick<Findings, 'nodes' | 'ends'>,
+): StepVerdict {
+  const isRunning = nodes.some((node) => node.id === id && typeof node.health === 'object');
+  if (config === undefined && !isRunning) {
+    return { isSafe: false, lines: [`No node ${id} responds. Give this command the node's NODENAME and API_PORT.`] };
+  }
+  const others = nodes.flatMap((node) => (node.id !== id && typeof node.health === 'object' ? node.health : []));
+  const problems = topics.flatMap((topic) => {
+    const known = ends?.get(topic);
+    if (typeof known !== 'object') return [`Topic "${topic}" was not checked: ${known ?? 'no running node reads it'}.`];
+    const kept = others.filter((health) => answersFor(health, topic)).map((health) => placementIn(health, topic));
+    const bare = [...known.ends.keys()].filter((partition) => !kept.some((each) => each.holds(partition)));
+    const table = config?.tables.find((each) => each.topic === topic);
+    const keeps = (partition: number): boolean => !!table && (table.whole || (config!.shard?.holds(partition) ?? true));
+    const lost = bare.filter((partition) => !keeps(partition));
+    const away = isRunning ? bare.filter(keeps) : [];
+    const named = (some: number[]): string =>
+      `${count(some.length, 'partition')} of topic "${topic}" (${ranges(some)})`;
+    return [
+      ...(lost.length === 0 ? [] : [`After this step, no ready node would keep ${named(lost)}.`]),
+      ...(away.length === 0 ? [] : [`While node ${id} restarts, no ready node would keep ${named(away)}.`]),
+    ];
+  });
+  const verb = config === undefined ? 'stop' : isRunning ? 'restart with these options' : 'start with these options';
+  if (problems.length === 0) return { isSafe: true, lines: [`Node ${id} can ${verb}: each partition keeps a copy.`] };
+  return { isSafe: false, lines: [...problems, 'First start a node that keeps them, and wait until it is ready.'] };
+}
+
+/** A whole node before 0.6.0 keeps the topic, but answers no other node for it. */
+function answersFor(health: Health, topic: string): boolean {
+  return health.ready && health.tables.has(topic) && (health.held ?? health.shard) !== undefined;
+}

@@ -1,0 +1,35 @@
+import type { PartitionSize } from './store.ts';
+
+/** The parts of a stored record that count. A tombstone has no bytes of a value. */
+interface Counted {
+  readonly partition: number;
+  readonly isTombstone: boolean;
+  readonly keyStart: number;
+  readonly keyEnd: number;
+  readonly valueBytes: number;
+}
+
+const empty: PartitionSize = { values: 0, tombstones: 0, keyBytes: 0, valueBytes: 0 };
+
+/** Counts the records of each partition, and their unpacked bytes. */
+export class PartitionSizes {
+  #sizes: { -readonly [Name in keyof PartitionSize]: number }[] = [];
+
+  of(partition: number): PartitionSize {
+    return this.#sizes[partition] ?? empty;
+  }
+
+  /** Pass a `sign` of 1 for a record that is added, and -1 for one that is removed. */
+  count({ partition, isTombstone, keyStart, keyEnd, valueBytes }: Counted, sign: 1 | -1): void {
+    this.#sizes[partition] ??= { ...empty };
+    const size = this.#sizes[partition];
+    size.keyBytes += sign * (keyEnd - keyStart);
+    size.valueBytes += sign * valueBytes;
+    if (isTombstone) size.tombstones += sign;
+    else size.values += sign;
+  }
+
+  clear(): void {
+    this.#sizes = [];
+  }
+}
