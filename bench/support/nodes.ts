@@ -25,11 +25,17 @@ export async function post<Answer>(node: NodeProcess, path: string, body: object
 }
 
 /** Connects the built client, as the package exports it, for as long as the benchmark runs. */
-export async function connectClient(stage: Stage, { avroPort, token }: NodeProcess): Promise<Client> {
+export async function connectClient(
+  stage: Stage,
+  first: NodeProcess,
+  others: readonly NodeProcess[] = [],
+): Promise<Client> {
   const { connect }: typeof import('../../src/client/client.ts') = await import(
     import.meta.resolve('bitacora-db/client')
   );
-  const client = await connect({ nodes: [`127.0.0.1:${avroPort}`], ...(token !== undefined && { token }) });
+  const { token } = first;
+  const nodes = [first, ...others].map(({ avroPort }) => `127.0.0.1:${avroPort}`);
+  const client = await connect({ nodes, ...(token !== undefined && { token }) });
   stage.defer(() => client.close());
   return client;
 }

@@ -9,10 +9,14 @@ imagePullSecret: ""
 # Every node has all data, so more nodes serve more reads and survive more failures.
 replicas: 3
 # For topics that are too large for one node: how many nodes keep each key. With 0, every node keeps all keys.
-# With copies, the chart refuses to change `replicas` while nodes run: install a second release instead, and move the clients to it
-# (docs/CLUSTER.md). Nothing can check this for "kubectl scale", or for "helm template", which Argo CD uses.
-# A change of `copies` from or to 0 can make some keys unavailable until the last pod is replaced. A second release avoids that, too.
+# A change from or to 0 can make some keys unavailable until the last pod is replaced. docs/CLUSTER.md has a way that avoids this.
 copies: 0
+# With copies: how partitions are given to nodes. Choose stable for a new release, because only then can `replicas` change while nodes run.
+placement: modulo
+# With stable: among how many pods the keys are divided. 0 means `replicas`. To grow, raise `replicas`. To shrink, first set `parts` to the
+# new number, wait for the restarts, and then lower `replicas`. The chart checks that order, but it cannot check "kubectl scale", or
+# "helm template", which Argo CD uses.
+parts: 0
 
 # Kafka brokers to connect to first, as host:port,host:port. Required unless strimzi.enabled is true.
 brokers: ""

@@ -3,6 +3,7 @@ import { Call, CallList, type CallOptions, Deadlines } from './calls.ts';
 import type { ConnectionEvents, NodeConnection, TlsOptions } from './connection.ts';
 import { DatabaseError, PositionUnknownError } from './errors.ts';
 import { Failover } from './failover.ts';
+import { HolderConnections, withPlacements } from './holder-connections.ts';
 import { type SessionPositions, WriteOrder } from './session.ts';
 
 const waitingCallsMax = 100_000;
@@ -25,6 +26,7 @@ export interface CallQueueOptions {
   readonly token: string | undefined;
   readonly tls: TlsOptions | undefined;
   readonly sessions: TopicSessions<SessionPositions>;
+  readonly table?: string | null;
 }
 
 /** A response with the id of its topic. Nodes before 0.6.0 name none. */
@@ -39,6 +41,9 @@ export type Identified<T> = T & { readonly topicId?: string | undefined };
 export class CallQueue {
   readonly #options: CallQueueOptions;
   readonly #failover: Failover;
+  readonly #holders: HolderConnections;
+  /** The reads that the next send gives to the holders of their keys. */
+  #forHolders: Call[] = [];
   readonly #order = new WriteOrder();
   /** Tracks every call in progress. */
   readonly #deadlines: Deadlines;
@@ -53,14 +58,19 @@ export class CallQueue {
     this.#options = options;
     const { nodes, timeoutMs, token, tls } = options;
     this.#deadlines = new Deadlines(timeoutMs, (call) => this.#expire(call));
-    this.#failover = new Failover({
+    const connecting = {
       nodes,
       token,
       tls,
       // Keep each attempt to connect short enough that a call can try all nodes before it times out.
       attemptTimeoutMs: Math.min(attemptTimeoutMsMax, Math.ceil(timeoutMs / (nodes.length + 1))),
       checkEveryMs: Math.min(checkEveryMsMax, Math.ceil(timeoutMs / 10)),
-      events: this.#events(),
+      events: withPlacements(this.#events(), () => this.#holders),
+    };
+    const current = (): NodeConnection | undefined => this.#failover.current;
+    this.#holders = new HolderConnections({ ...connecting, table: options.table ?? null, current });
+    this.#failover = new Failover({
+      ...connecting,
       onAttempted: () => {
         if (this.#failover.isMisconfigured) {
           const error = new DatabaseError('unavailable', `${this.#failover.errors}.`);
@@ -79,7 +89,12 @@ export class CallQueue {
     if (refusal !== undefined) return Promise.reject(refusal);
     const call = new Call(options, options.writes && this.#order.begin(options.writes));
     this.#deadlines.start(call);
-    this.#enqueue(call);
+    // A read must not overtake a write of its key, which goes to the current node.
+    if (options.key !== undefined && this.#holders.mayTake() && !this.#order.isWriting(options.key)) {
+      call.topicChanges = this.#options.sessions.current.topicChanges;
+      this.#forHolders.push(call);
+      this.#sendSoon();
+    } else this.#enqueue(call);
     if (signal === undefined) return call.outcome;
     const giveUp = (): void => {
       call.sent?.node.forget(call);
@@ -87,6 +102,10 @@ export class CallQueue {
     };
     signal.addEventListener('abort', giveUp);
     return call.outcome.finally(() => signal.removeEventListener('abort', giveUp));
+  }
+
+  get hasWritten(): boolean {
+    return this.#order.hasWritten;
   }
 
   /** Accepts no more calls, and resolves when those in progress have their outcomes and every connection is closed. */
@@ -101,7 +120,7 @@ export class CallQueue {
         this.#onIdle = resolve;
       });
     }
-    await this.#failover.close();
+    await Promise.all([this.#failover.close(), this.#holders.close()]);
   }
 
   #refusalOf({ bytes }: CallOptions): DatabaseError | undefined {
@@ -110,7 +129,8 @@ export class CallQueue {
       const detail = `The keys and values have ${bytes} bytes; no node accepts more than ${callBytesMax} in one call.`;
       return new DatabaseError('value_too_large', detail, 413);
     }
-    if (this.#waiting.size < waitingCallsMax && this.#waitingBytes + bytes <= waitingBytesMax) return undefined;
+    const waitingCalls = this.#waiting.size + this.#forHolders.length;
+    if (waitingCalls < waitingCallsMax && this.#waitingBytes + bytes <= waitingBytesMax) return undefined;
     const detail = 'Too many calls of this client are waiting to be sent; await some of them first.';
     return new DatabaseError('overloaded', detail, 503);
   }
@@ -131,6 +151,11 @@ export class CallQueue {
   }
 
   #send(): void {
+    if (this.#forHolders.length > 0) {
+      const reads = this.#forHolders;
+      this.#forHolders = [];
+      for (const call of this.#holders.send(reads)) this.#enqueue(call);
+    }
     this.#isSendDue = false;
     if (this.#waiting.size === 0) return;
     const node = this.#failover.use();
@@ -210,6 +235,8 @@ export class CallQueue {
     if (call.ticket !== undefined && !this.#order.isLatest(call.ticket)) return false;
     // Always retry after `shutting_down`: the node will soon be gone, or will accept the call after its restart.
     if (code === 'shutting_down') return true;
+    // A holder that was asked directly does not use up one of the attempts.
+    if (call.options.key !== undefined && this.#holders.has(node)) return true;
     call.refusals += 1;
     if (call.refusals >= this.#options.nodes.length) return false;
     return node !== this.#failover.current || this.#failover.mayLeave;
@@ -233,6 +260,7 @@ export class CallQueue {
 
   /** Switches to another node if `node` is still the current one. Calls in progress continue at `node`. */
   #leave(node: unknown, why: string): void {
+    this.#holders.leave(node);
     const { current } = this.#failover;
     if (current === undefined || current !== node) return;
     for (const { ticket } of current.pending) if (ticket !== undefined) this.#order.leave(ticket);

@@ -17,6 +17,7 @@ export interface CallOptions {
     | 'queryIncluding'
     | 'count'
     | 'groups'
+    | 'placement'
     | '';
   /** Builds the parameters. It runs for each attempt, because the session's positions advance. */
   readonly parameters: () => unknown;
@@ -26,6 +27,8 @@ export interface CallOptions {
   readonly cursorTopicId?: string | undefined;
   /** The total size of the call's keys and values. */
   readonly bytes: number;
+  /** The key of a read that any holder of that key may answer. */
+  readonly key?: Buffer | undefined;
   /** The keys that the call writes. Absent for a read, which may be sent any number of times. */
   readonly writes?: readonly Buffer[];
 }

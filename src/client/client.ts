@@ -154,7 +154,7 @@ export class Client<Row = unknown, Related = unknown> {
       tls: tls === true ? {} : tls || undefined,
       sessions: this.#sessions,
     };
-    this.#calls = new CallQueue({ ...common, timeoutMs: timeoutOf(timeoutMs) });
+    this.#calls = new CallQueue({ ...common, timeoutMs: timeoutOf(timeoutMs), table: this.#table });
     this.#watches = new Watches(common, this.#table);
     this.#ownWrites = getOrAdd(writesByNodes, nodes.join(), () => new OwnWrites());
   }
@@ -175,6 +175,8 @@ export class Client<Row = unknown, Related = unknown> {
     const parameters = () => ({ table, key: bytes, consistency, positions: this.#positionsFor(level), maxStaleMs });
     const reading = (await this.#calls.call({
       message: 'get',
+      // A local read sees this client's writes only at the node that took them.
+      key: level === 'LOCAL' && this.#calls.hasWritten ? undefined : bytes,
       bytes: bytes.length,
       parameters,
       topicId: this.#topicIdFor(level),

@@ -126,6 +126,15 @@ export class WriteOrder {
     return names.every((name) => this.#latest.get(name) === number);
   }
 
+  /** Whether any write has begun. */
+  get hasWritten(): boolean {
+    return this.#count > 0;
+  }
+
+  isWriting(key: Buffer): boolean {
+    return this.#latest.size > 0 && this.#latest.has(key.toString('latin1'));
+  }
+
   /** Whether the write must wait for an earlier one. */
   isBlocked({ names }: Ticket): boolean {
     return this.#left.size > 0 && names.some((name) => this.#left.has(name));

@@ -1,12 +1,14 @@
+import { deserialize, serialize } from 'node:v8';
 import { BitacoraError, type ErrorCode, errorTable } from '../runtime/errors.ts';
 import { bounded, type Consistency, sessionOf } from '../table/consistency.ts';
-import type { HolderAnswer, HolderQuery, HolderQuestion } from '../table/peers.ts';
+import type { HolderAnswer, HolderFeed, HolderQuery, HolderQuestion, HolderWatch } from '../table/peers.ts';
 import { strayKeysMax } from '../table/stray-keys.ts';
 import { isCount, isList, isMark, isOptional, isText } from './json-checks.ts';
 import { isFromOtherTopic, partitionsMax, type RawAnswer } from './peer-answer.ts';
 
 // Encodes and parses the messages of `POST /rpc/cluster/keys`, by which a node reads from partitions that only other
-// nodes keep. The request is JSON. The response is one line of JSON, followed by the bytes of all values.
+// nodes keep. The request is JSON. The response is one line of JSON, followed by the bytes of all values, or
+// by a feed's reply in V8's serialization, as the SQL process gets it.
 
 type Fields = Readonly<Record<string, unknown>>;
 type Copy = HolderAnswer['copies'][number][number];
@@ -14,6 +16,7 @@ type Copy = HolderAnswer['copies'][number][number];
 const lineEnd = 0x0a;
 const rangeBounds = ['prefix', 'from', 'to', 'after'] as const;
 const pageEntriesMax = 500;
+const changesMax = 10_000;
 /**
  * The most keys that a holder looks up for one request. It ignores the rest, which is safe because a response may
  * always omit the last keys. Nodes normally ask for fewer.
@@ -40,7 +43,9 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
     meant: meant && { texts: meant.texts.map(base64Of), keys: meant.keys.map(base64Of) },
     needsAllKeys: question.needsAllKeys,
     listsStrays: question.listsStrays,
-    query: query && { ...query, prefixes: query.prefixes.map(base64Of), except: query.except?.map(base64Of) },
+    watch: question.watch && { ...question.watch, keys: watchedTexts(question.watch.keys) },
+    query: query && withKeysAsTexts(query),
+    feed: question.feed && withKeysAsTexts(question.feed),
     orders,
     example: example && base64Of(example),
   });
@@ -93,6 +98,14 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
     const needsAllKeys = body.needsAllKeys === true;
     return { ...question, needsAllKeys, meant: { texts: texts.map(bytesOf), keys: others.map(bytesOf) } };
   }
+  if (body.feed !== undefined) {
+    const feed = feedOf((body.feed ?? {}) as Fields);
+    return feed && { ...question, feed };
+  }
+  if (body.watch !== undefined) {
+    const watch = watchOf((body.watch ?? {}) as Fields);
+    return watch && { ...question, watch };
+  }
   if (body.listsStrays === true) return { ...question, listsStrays: true };
   if (range === undefined) return question;
   const { limit, byValue, ...bounds } = (range ?? {}) as Fields;
@@ -111,6 +124,32 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
   };
 }
 
+function withKeysAsTexts(rows: Pick<HolderQuery, 'prefixes' | 'except'>): object {
+  return { ...rows, prefixes: rows.prefixes.map(base64Of), except: rows.except?.map(base64Of) };
+}
+
+function feedOf({ id, call, reading, prefixes, view, except }: Fields): HolderFeed | undefined {
+  if (!isText(id) || id.length > 100 || !isText(reading) || !isText((call as Fields | undefined)?.kind))
+    return undefined;
+  if (!isNames(prefixes) || !isOptional(view, isView) || !isOptional(except, isNames)) return undefined;
+  const rows = { prefixes: prefixes.map(bytesOf), view, except: except?.map(bytesOf) };
+  return { id, call: call as HolderFeed['call'], reading, ...rows };
+}
+
+function watchedTexts(keys: HolderWatch['keys']): object {
+  return 'prefix' in keys ? { prefix: base64Of(keys.prefix) } : { all: [keys.key, ...keys.others].map(base64Of) };
+}
+
+function watchOf({ keys, after, where, limit, isExact }: Fields): HolderWatch | undefined {
+  const { prefix, all } = (keys ?? {}) as Fields;
+  if (!isText(after) || !isOptional(where, isText) || typeof isExact !== 'boolean') return undefined;
+  if (!isCount(limit) || limit < 1 || limit > changesMax) return undefined;
+  const watch = { after, where, limit, isExact };
+  if (isText(prefix)) return { ...watch, keys: { prefix: bytesOf(prefix) } };
+  const [key, ...others] = isNames(all) && all.length <= answeredKeysMax ? all.map(bytesOf) : [];
+  return key && { ...watch, keys: { key, others } };
+}
+
 export function encodeHeld({
   partitions,
   positions,
@@ -122,8 +161,10 @@ export function encodeHeld({
   after,
   orders,
   matches,
+  changes,
+  fed,
 }: HolderAnswer): Buffer {
-  const values: Buffer[] = [];
+  const values: Buffer[] = fed === undefined ? [] : [serialize(fed)];
   const rows = copies.map((each) =>
     each.map(({ partition, offset, timestampMs, isTombstone, isLive, found }) => {
       const row = [partition, offset, timestampMs, isTombstone, isLive];
@@ -144,6 +185,7 @@ export function encodeHeld({
     after: after && base64Of(after),
     orders,
     matches,
+    changes,
   };
   return Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), ...values]);
 }
@@ -175,7 +217,7 @@ export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswe
  * signature.
  */
 function errorOf({ code, detail, buildingColumns }: Fields, { status, headers }: RawAnswer): BitacoraError | undefined {
-  if (![409, 422, 501, 503].includes(status)) return undefined;
+  if (![409, 410, 422, 501, 503].includes(status)) return undefined;
   if (!isText(code) || !Object.hasOwn(errorTable, code) || !isText(detail)) return undefined;
   const known = code as ErrorCode;
   if (errorTable[known].status !== status) return undefined;
@@ -193,20 +235,26 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
   if (!isList(owners, isOwner) || owners.length !== positions.length) return undefined;
   // The response must cover at least the first key, or this node would repeat the request forever.
   if (copies.length === 0 && question.keys.length > 0) return undefined;
-  const keysMax = question.listsStrays ? strayKeysMax : ((question.range ?? question.query)?.limit ?? 0);
+  const { changes } = head;
+  const usualMax = question.listsStrays ? strayKeysMax : ((question.range ?? question.query)?.limit ?? 0);
+  const keysMax = question.watch === undefined ? usualMax : Number.POSITIVE_INFINITY;
   if (!isList(keys, isText) || (question.meant === undefined && keys.length > keysMax)) return undefined;
-  if (copies.length > (question.query === undefined ? question.keys : keys).length) return undefined;
+  if (copies.length > ((question.query ?? question.watch) === undefined ? question.keys : keys).length)
+    return undefined;
+  if (changes !== undefined && !(areChanges(changes, keys.length) && copies.length === keys.length)) return undefined;
   if (!isOptional(after, isText) || (matches !== undefined && !areMatches(matches, keys.length))) return undefined;
   let at = 0;
   const parsed = copies.map((rows: readonly unknown[]) =>
     rows.map((row) => {
       const copy = copyOf(row, values, at);
-      if (copy === undefined || !question.partitions.includes(copy.partition)) throw new Error('no copy');
+      if (copy === undefined || !(question.watch || question.partitions.includes(copy.partition)))
+        throw new Error('no copy');
       at += copy.found?.latin1.length ?? 0;
       return copy;
     }),
   );
-  if (at !== values.length) return undefined;
+  const hasFed = question.feed !== undefined && values.length > 0;
+  if (at !== values.length && !hasFed) return undefined;
   return {
     partitions,
     positions,
@@ -218,6 +266,8 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
     after: after === undefined ? undefined : bytesOf(after),
     ...(isList(orders, isNames) && { orders }),
     ...(matches !== undefined && { matches: matches as HolderAnswer['matches'] }),
+    ...(hasFed && { fed: deserialize(values) }),
+    ...(changes !== undefined && { changes: changes as HolderAnswer['changes'] }),
   } as HolderAnswer;
 }
 
@@ -226,6 +276,15 @@ function areMatches(matches: unknown, keys: number): boolean {
   if (!isOptional(groups1, isNames) || (passedOver !== undefined && !isList(passedOver, isNames))) return false;
   const hasPlaces = isList(places, isText) && places.length === keys && isOptional(after, isText);
   return hasPlaces && isOptional(count, isCount) && isOptional(index, isText) && isCount(examined) && isCount(notJson);
+}
+
+function areChanges(changes: unknown, keys: number): boolean {
+  const { items, position, isCurrent } = (changes ?? {}) as Fields;
+  const isItem = (item: unknown): item is Fields => {
+    const { gone, position: own } = (item ?? {}) as Fields;
+    return isText(own) && [undefined, 'deleted', 'expired'].includes(gone as string);
+  };
+  return isList(items, isItem) && items.length === keys && isText(position) && typeof isCurrent === 'boolean';
 }
 
 function copyOf(row: unknown, values: Buffer, at: number): Copy | undefined {

@@ -336,7 +336,8 @@ export class Peer implements AskedPeer {
 
   async hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined> {
     const { valueBytesMax, onOutcome } = this.#options;
-    const bytesMax = question.query?.group === undefined ? heldBytesMax + valueBytesMax : groupsBytesMax;
+    const bytesMax =
+      (question.query?.group ?? question.feed) === undefined ? heldBytesMax + valueBytesMax : groupsBytesMax;
     const post = (timeoutMs: number) =>
       this.#post('/rpc/cluster/keys', question.topic, encodeQuestion({ ...question, timeoutMs }), bytesMax);
     const { timeoutMs } = question;
@@ -483,9 +484,9 @@ function usesOtherKafka({ named }: Health, tables: OwnTables = new Map()): boole
   return areDifferent(clusterOf(own), clusterOf([...(named?.values() ?? [])]));
 }
 
-function laneOf({ query, range, keys, meant }: HolderQuestion): Lane {
+function laneOf({ query, range, watch, feed, keys, meant }: HolderQuestion): Lane {
   if (query !== undefined) return 'queries';
-  if (range !== undefined) return 'scans';
+  if ((range ?? watch ?? feed) !== undefined) return 'scans';
   const count = meant === undefined ? keys.length : meant.texts.length + meant.keys.length;
   return count > lookupKeysMax ? 'batches' : 'lookups';
 }

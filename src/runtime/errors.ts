@@ -223,7 +223,7 @@ export const errorTable = {
   watch_partial: {
     status: 501,
     title: 'This node keeps only a part of the table',
-    cure: 'With `SHARD`, use `GET /rpc/watch`, which [says what it covers](../CLUSTER.md#tables-larger-than-one-node).',
+    cure: 'Upgrade the node, and Kafka to 2.8 or later. Or use `GET /rpc/watch` without `parts=all`, which [says what it covers](../CLUSTER.md#what-shard-changes).',
   },
   scan_disabled: {
     status: 501,

@@ -5,7 +5,7 @@ import type { TableFormat } from '../formats/format.ts';
 import type { TopicDescription } from '../kafka/log.ts';
 import type { QueryTexts } from '../query/query.ts';
 import type { BitacoraError } from '../runtime/errors.ts';
-import type { KeyCopy, KeyRange, StoredValue } from '../store/store.ts';
+import type { KeyCopy, KeyRange, KeyState, StoredValue } from '../store/store.ts';
 import type { Consistency } from './consistency.ts';
 import type { Placement } from './placement.ts';
 import type { NamedCall, Outcome } from './protocol/operation.ts';
@@ -100,6 +100,10 @@ export interface HolderQuestion {
   readonly keys: readonly Buffer[];
   /** Whether the copies of `keys`, or the matches of `query`, are to come with their values. */
   readonly withValues: boolean;
+  /** Asks for the next changes. The holder returns their keys, and each one's record as its only copy. */
+  readonly watch?: HolderWatch | undefined;
+  /** Calls a feed of the requested partitions' rows, for SQL. */
+  readonly feed?: HolderFeed | undefined;
   /** Asks for the holder's list of stray keys. */
   readonly listsStrays?: boolean | undefined;
   /** Asks for the keys in this range that have a value. */
@@ -134,6 +138,33 @@ export interface HolderQuestion {
   readonly example?: Buffer | undefined;
   /** How much longer the sender waits for the answer. It is undefined if the sender runs a release before 0.3.0. */
   readonly timeoutMs: number | undefined;
+}
+
+/** The members of `HolderQuery` choose the rows. Only the call that opens a feed needs them. */
+export interface HolderFeed extends Pick<HolderQuery, 'prefixes' | 'view' | 'except'> {
+  /** The sender's random name for the feed. */
+  readonly id: string;
+  /** A `PartCall`. */
+  readonly call: { readonly kind: string };
+  /** The sender's formats and types, which the holder's must equal. */
+  readonly reading: string;
+}
+
+export interface HolderWatch {
+  readonly keys: { readonly prefix: Buffer } | { readonly key: Buffer; readonly others: readonly Buffer[] };
+  /** `start`, `now`, or the text of a position whose offsets are those of the requested partitions. */
+  readonly after: string;
+  readonly where: string | undefined;
+  readonly limit: number;
+  /** Whether each key lies in one partition, so that the holder's changes are final. */
+  readonly isExact: boolean;
+}
+
+/** A page of changes, without their keys and records. Its positions have the form of `HolderWatch.after`. */
+export interface HeldChanges {
+  readonly items: readonly { gone: KeyState['gone']; isUnmatched?: boolean | undefined; position: string }[];
+  readonly position: string;
+  readonly isCurrent: boolean;
 }
 
 export type SentQuestion = HolderQuestion & { readonly timeoutMs: number };
@@ -236,6 +267,10 @@ export interface HolderAnswer {
    * The result of the requested query. If the request had a query and this is missing, the node is too old to run it.
    */
   readonly matches?: HeldMatches | undefined;
+  /** Has the reply to `feed`, which is undefined if the feed has ended. Nodes before 0.6.0 send none. */
+  readonly fed?: { readonly reply: unknown } | undefined;
+  /** Nodes before 0.6.0 ignore `watch`, and send none. */
+  readonly changes?: HeldChanges | undefined;
   readonly orders?: FieldNames | undefined;
   /** The key after which the range continues, or undefined if the range is complete. */
   readonly after: Buffer | undefined;

@@ -48,6 +48,7 @@ import {
 import type { Placement } from './placement.ts';
 import { isOwnHeader } from './protocol/records.ts';
 import { ConsistentReads, notYet } from './read/consistent-reads.ts';
+import { HeldWatches } from './read/held-changes.ts';
 import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/lookup.ts';
 import { type Asked, Misses } from './read/misses.ts';
 import { Scan } from './read/scan.ts';
@@ -142,6 +143,7 @@ export class Table implements Service {
   /** The columns. They exist only if `indexes` does. */
   readonly columns: Columns | undefined;
   readonly history: History;
+  readonly heldWatches: HeldWatches;
   readonly log: TableLog['log'];
   readonly openLog: TableParts['openLog'];
   readonly recordsAuthors: boolean;
@@ -228,6 +230,7 @@ export class Table implements Service {
     };
     const inflatedBy = format.inflates?.value ? format.names.value : undefined;
     this.history = new History({ ...parts, reads, finder: keys, inflatedBy });
+    this.heldWatches = new HeldWatches(this);
     this.log = log;
     this.openLog = parts.openLog;
     this.hasStrictColumns = parts.strictColumns ?? false;
@@ -396,6 +399,19 @@ export class Table implements Service {
     const { store } = this;
     const isPrepared = this.keys.finder?.delay === undefined && !this.columns?.isPreparing;
     return this.replica.status().ready && isPrepared && (store.isOrdered || !store.keepsOrder);
+  }
+
+  /** Says for each home whether this node keeps it. It is undefined unless a key's home tells which node to ask. */
+  get keptHomes(): { readonly partitioner: string; readonly kept: readonly boolean[] } | undefined {
+    const { homes, holders, replica } = this.#parts;
+    if (holders?.strayKeys === undefined || this.keys.haveSpellings || !replica.hasCaughtUp) return undefined;
+    const { partitioner, partitions } = homes.agreed ?? homes.proposal(replica.partitions!);
+    return { partitioner, kept: Array.from({ length: partitions }, (_, home) => this.placement.holds(home)) };
+  }
+
+  /** The nodes that keep the parts of a divided table. It is undefined for a whole one. */
+  get holders(): TableParts['holders'] {
+    return this.#parts.holders;
   }
 
   /** With SHARD, the first partition that no responding node keeps. It is undefined if there is none. */

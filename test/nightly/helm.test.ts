@@ -349,6 +349,18 @@ describe('the Helm chart', function () {
     expect(await upgrade({ copies: 2 }, { copies: 2, memory: '4Gi' })).to.equal('none');
     expect(await upgrade({}, { replicas: 6 })).to.equal('none');
     expect(await upgrade({ copies: 2 }, { copies: 2, replicas: 6 }, { replicas: 0 })).to.equal('none');
+    const stable = { copies: 2, placement: 'stable' };
+    const [four, leaving] = [
+      { ...stable, replicas: 4 },
+      { ...stable, replicas: 4, parts: 3 },
+    ];
+    expect(await upgrade({ copies: 2 }, stable)).to.include('from the placement modulo to stable');
+    expect(await upgrade({ copies: 2 }, four)).to.include('First change only placement');
+    expect(await upgrade(stable, four)).to.equal('none');
+    expect(await upgrade(four, stable)).to.include('First upgrade with replicas=4 and parts=3');
+    expect(await upgrade(four, leaving)).to.equal('none');
+    expect(await upgrade(leaving, stable)).to.equal('none');
+    expect(await failureOf(podOf({ ...stable, parts: 4 }))).to.include('parts is more than replicas');
     expect(await failureOf(podOf({ copies: 4 }))).to.include('copies is more than replicas');
   });
 
@@ -419,7 +431,6 @@ describe('the Helm chart', function () {
     const options = { DEFAULT_TABLE: 'prices', KAFKA_TOPIC: 'prices' };
     expect(await refusal({ brokers, tables, options })).to.include('either tables or options.KAFKA_TOPIC');
     const views = { v: { table: 'prices', fields: ['id'] } };
-    expect(await refusal({ brokers, views, copies: 2 })).to.include('either views or copies');
     expect(await refusal({ brokers, views, options: { CONFIG_FILE: '/secrets/a' } })).to.include('into that file');
     expect(await refusal({ brokers, options: { MEMORY_MAX: '3GiB' } }))
       .to.include('set memory')

@@ -9,9 +9,6 @@
 {{- fail "set options.DEFAULT_TABLE to one of the tables: Helm sorts them, so a new table could otherwise become the default" }}
 {{- end }}
 {{- end }}
-{{- if and .Values.views .Values.copies }}
-{{- fail "set either views or copies, not both: a view needs a node that keeps its whole table" }}
-{{- end }}
 {{- if or .Values.tables .Values.views .Values.issuers }}
 {{- if hasKey .Values.options "CONFIG_FILE" }}
 {{- fail "with options.CONFIG_FILE, put views and issuers into that file" }}

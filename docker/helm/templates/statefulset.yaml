@@ -26,7 +26,13 @@
 {{- fail (printf "remove %s from podLabels: the chart finds its pods by that label" $name) }}
 {{- end }}
 {{- end }}
-{{- if gt (int .Values.copies) (int .Values.replicas) }}
+{{- if gt (int .Values.parts) (int .Values.replicas) }}
+{{- fail "parts is more than replicas, so some keys would lack their nodes: set parts to 0, or raise replicas" }}
+{{- end }}
+{{- if and .Values.parts (not (and .Values.copies (eq (toString .Values.placement) "stable"))) }}
+{{- fail "parts needs copies and placement=stable" }}
+{{- end }}
+{{- if gt (int .Values.copies) (int (.Values.parts | default .Values.replicas)) }}
 {{- fail "copies is more than replicas: a key cannot be kept by more nodes than there are" }}
 {{- end }}
 {{- if and .Values.sqlPort (eq (int .Values.sqlPort) (int .Values.redisPort)) }}
@@ -156,9 +162,13 @@ spec:
             {{- end }}
             {{- if .Values.copies }}
             - name: SHARD
-              value: $(POD_NAME)/{{ .Values.replicas }}
+              value: $(POD_NAME)/{{ .Values.parts | default .Values.replicas }}
             - name: REPLICAS
               value: {{ .Values.copies | quote }}
+            {{- if eq (toString .Values.placement) "stable" }}
+            - name: BITACORA_PLACEMENT
+              value: stable
+            {{- end }}
             {{- end }}
             {{- if .Values.strimzi.enabled }}
             - name: BROKER_LIST

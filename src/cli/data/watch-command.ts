@@ -77,9 +77,10 @@ async function* followKeys(
   });
   let position: string | undefined;
   let initial = 'false';
+  let parts: 'all' | undefined = 'all';
   const request = () => ({
     path: '/watch',
-    query: { ...watched, initial },
+    query: { ...watched, initial, parts },
     headers: position === undefined ? {} : { 'last-event-id': position },
   });
   while (!stop.aborted) {
@@ -91,6 +92,12 @@ async function* followKeys(
         position = id;
       }
     } catch (error) {
+      // A node before 0.6.0 knows no `parts`, and a Kafka before 2.8 cannot serve it.
+      const lacksParts = error instanceof NodeError && /^(parameter_\w+|watch_partial)$/.test(error.code ?? '');
+      if (lacksParts && parts !== undefined) {
+        parts = undefined;
+        continue;
+      }
       if (!(error instanceof NodeError) || error.code !== 'position_gone' || position === undefined) throw error;
     }
     if (stop.aborted) return;

@@ -97,6 +97,11 @@ export interface CountedData extends QueryFactsData {
   readonly count: number;
 }
 
+export interface PlacementData {
+  readonly partitioner: string;
+  readonly kept: readonly boolean[];
+}
+
 export interface ChangePageData {
   readonly changes: readonly (VersionData & {
     readonly key: Buffer;

@@ -58,13 +58,12 @@ export async function learnTypes(
     const key = keyParameter(row.key, row.keyEncoding);
     const done = new AbortController();
     try {
-      const response = await request(`/rpc/watch?table=${table}&key=${key}&initial=true&where=${where}`, {
+      const response = await request(`/rpc/watch?table=${table}&key=${key}&initial=true&parts=all&where=${where}`, {
         signal: AbortSignal.any([signal, done.signal]),
       });
-      const { event, shard } = JSON.parse((await lines(response).next()).value?.[0] ?? '{}');
-      // The watch sends `put` if the row matches the numeric filter. `synced` means that the value is text, unless the
-      // row is on another shard.
-      if (event === 'put' || (event === 'synced' && !shard)) quotedNumbers.set(name, event === 'put');
+      const { event } = JSON.parse((await lines(response).next()).value?.[0] ?? '{}');
+      // The watch sends `put` if the row matches the numeric filter. `synced` means that the value is text.
+      if (event === 'put' || event === 'synced') quotedNumbers.set(name, event === 'put');
       hasFound ||= event === 'put';
     } catch {
       // On an error, treat the column as text until the next load.

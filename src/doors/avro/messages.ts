@@ -173,6 +173,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
         run: (parameters: GroupParameters, table) =>
           inSession(parameters, table, (consistency) => groupPage(parameters, table, consistency)),
       },
+      placement: { needs: 'read', takesViews: true, run: (_: unknown, table) => table.reads.keptHomes() ?? null },
     },
   };
 }

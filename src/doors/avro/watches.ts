@@ -2,7 +2,7 @@ import type { MatchesParameters, WatchParameters } from '../../client/wire/datab
 import { parseQuery } from '../../query/query.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
-import type { NextChanges, TableApi, WatchFilter } from '../../table/api/table-api.ts';
+import { KeptFilters, type NextChanges, type TableApi } from '../../table/api/table-api.ts';
 import { type ChangePage, parseWatchPosition } from '../../table/table.ts';
 import { namedTopic } from '../topic-in-positions.ts';
 import type { WithTopic } from './encoders.ts';
@@ -14,31 +14,13 @@ const waitMsMax = 60_000;
  * for the client's next call.
  */
 const filterKeptMs = 5_000;
-const filtersKeptMax = 1_000;
-
-/**
- * The error for a watch that would cover only this node's shard. Such a watch is refused, because Avro clients assume
- * that they get all changes.
- */
-const partialWatch = new BitacoraError(
-  'watch_partial',
-  'This node has a SHARD, so it would send only a part of the changes. Use GET /rpc/watch, which says what it covers.',
-);
-
-interface KeptFilter {
-  readonly query: WatchFilter;
-  readonly ending: AbortController;
-  calls: number;
-  cancelEnd?: () => void;
-}
 
 /** Answers the messages `watch` and `watchMatches`. */
 export class Watches {
-  readonly #clock: Clock;
-  readonly #filters = new Map<string, KeptFilter>();
+  readonly #filters: KeptFilters;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    this.#filters = new KeptFilters(clock, filterKeptMs);
   }
 
   async next(
@@ -49,7 +31,6 @@ export class Watches {
     if (waitMs < 0 || waitMs > waitMsMax) throw invalid(`waitMs must be from 0 to ${waitMsMax}.`);
     if (key !== null && prefix.length > 0) throw invalid('Watch a key or a prefix, not both.');
     const after = position === null ? (initial ? 'start' : 'now') : parseWatchPosition(position);
-    if (!table.facts.placement.isWhole && (key === null || !table.facts.isPartitionerFollowed)) throw partialWatch;
     const keys = key === null ? { prefix } : { key };
     // A filtered watch treats all spellings of a key as one row, as a query does. A watch of one key follows only the
     // spelling that the client sent.
@@ -57,36 +38,20 @@ export class Watches {
       'where' in parameters && key === null ? await table.watches.rows({ prefix }, true) : table.watches.bytes(keys);
     const next = 'where' in parameters ? this.#filtered(changes, parameters.where, table) : changes;
     const topic = namedTopic(table);
-    const page = await next({ after, limit, waitMs: 0 });
+    const page = await next({ after, hasAllParts: true, limit, waitMs: 0 });
     if (page.changes.length > 0 || !page.isCurrent || after === 'now' || waitMs === 0) return { ...page, topic };
     return new LongPoll(async (signal) => {
       const release = table.watches.hold();
-      return { ...(await next({ after: page.position, limit, waitMs, signal }).finally(release)), topic };
+      return {
+        ...(await next({ after: page.position, hasAllParts: true, limit, waitMs, signal }).finally(release)),
+        topic,
+      };
     });
   }
 
   #filtered(changes: NextChanges, where: string, table: TableApi): NextChanges {
-    const name = `${table.topic} ${where}`;
-    return async (request) => {
-      const kept = this.#filters.get(name) ?? this.#keep(name, where, table);
-      kept.cancelEnd?.();
-      kept.calls += 1;
-      try {
-        return await changes({ ...request, query: kept.query });
-      } finally {
-        kept.calls -= 1;
-        if (kept.calls === 0 && this.#filters.size > filtersKeptMax) kept.ending.abort();
-        else if (kept.calls === 0) kept.cancelEnd = this.#clock.after(filterKeptMs, () => kept.ending.abort());
-      }
-    };
-  }
-
-  #keep(name: string, where: string, table: TableApi): KeptFilter {
-    const ending = new AbortController();
-    const kept = { query: table.watches.filter(parseQuery({ where }).filter, ending.signal), ending, calls: 0 };
-    this.#filters.set(name, kept);
-    ending.signal.addEventListener('abort', () => this.#filters.delete(name));
-    return kept;
+    const make = (signal: AbortSignal) => table.watches.filter(parseQuery({ where }).filter, signal);
+    return (request) => this.#filters.use(`${table.topic} ${where}`, make, (query) => changes({ ...request, query }));
   }
 }
 

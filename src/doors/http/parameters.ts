@@ -135,6 +135,10 @@ export const removeOldRecords = flag(
 /** The parameter `key` of a watch. It is optional, because a watch may name a `prefix` instead. */
 export const watchedKey = bytes('Only this key.');
 export const initial = flag('Begin with the entries that exist.');
+export const parts = choice(
+  ['own', 'all'],
+  'What to watch of a divided table. own: the partitions that this node keeps. all: the whole table.',
+);
 
 function bytes(description: string): Parameter<Buffer | undefined> {
   return { description, schema: { type: 'string' }, read: bytesOf };

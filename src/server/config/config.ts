@@ -212,7 +212,12 @@ function shardOf({ shard, replicas, placement }: Values): Shard | undefined {
   }
   // BITACORA_PLACEMENT may be set ahead of SHARD, because one file often serves whole and divided nodes.
   if (shard === undefined) return undefined;
-  const { index, total } = shard;
+  const { index } = shard;
+  if (index >= shard.total && placement !== 'stable') {
+    throw new FatalError(`SHARD names node ${index} of ${shard.total}, but they count from 0: raise the total`);
+  }
+  // A pod that is about to be removed goes on as the last node of a larger cluster.
+  const total = Math.max(shard.total, index + 1);
   if (placement === 'stable' && total > stableTotalMax) {
     throw new FatalError(`BITACORA_PLACEMENT=stable takes up to ${stableTotalMax} nodes: lower the total of SHARD`);
   }

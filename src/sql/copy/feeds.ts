@@ -1,4 +1,4 @@
-import type { RowFeed, TableApi } from '../../table/api/table-api.ts';
+import type { Feed, TableApi } from '../../table/api/table-api.ts';
 import type { Consistency } from '../../table/consistency.ts';
 import type { FeedReply, FeedRequest } from './messages.ts';
 
@@ -6,11 +6,13 @@ import type { FeedReply, FeedRequest } from './messages.ts';
 export interface Reach {
   table(name: string): Promise<TableApi>;
   consistency(name: string): Consistency;
+  /** Is told the age of a divided table's oldest part, if a response has to state it. */
+  onStale?(name: string, staleMs: number): void;
 }
 
 interface OpenFeed {
   readonly number: number;
-  readonly rows: RowFeed;
+  readonly rows: Feed;
   /**
    * Resolves when the SQL process's latest request for rows of this table has been handled. The next request waits for
    * that, because the request of a cancelled statement may still be running.
@@ -56,11 +58,13 @@ export class Feeds {
       feed = { number: ++this.#count, rows, lastCall: Promise.resolve() };
       this.#feeds.set(name, feed);
     }
+    if ((await rows.prepare?.()) === false) return this.#open(name, reach);
+    if (rows.staleMs !== undefined) reach.onStale?.(name, rows.staleMs);
     return { opened: { ...facts, feed: feed.number, unchanged: rows.unchanged() } };
   }
 }
 
-async function replyOf(rows: RowFeed, request: Exclude<FeedRequest, { kind: 'open' }>): Promise<FeedReply> {
+async function replyOf(rows: Feed, request: Exclude<FeedRequest, { kind: 'open' }>): Promise<FeedReply> {
   if (request.kind === 'pull') return { pulled: await rows.pull(request.received, request.beginsPass, request.needs) };
   if (request.kind === 'repeat') return { repeated: await rows.repeat(request.ids, request.wanted) };
   const { sought } = request;

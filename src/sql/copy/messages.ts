@@ -1,4 +1,4 @@
-import type { FeedBatch, FeedFacts, FeedNeeds, FoundRows, ListedBatch, RowFeed } from '../../table/api/table-api.ts';
+import type { Feed, FeedBatch, FeedFacts, FeedNeeds, FoundRows, ListedBatch } from '../../table/api/table-api.ts';
 
 /**
  * A request from the SQL process to the node for a table's rows. The node sends them through a *feed*: first all rows,
@@ -31,7 +31,7 @@ export interface FeedReply {
    * id by which later requests name that feed. Each new feed for the table has a higher id.
    */
   readonly opened?:
-    | (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<RowFeed['unchanged']> })
+    | (FeedFacts & { readonly feed: number; readonly unchanged: ReturnType<Feed['unchanged']> })
     | undefined;
   readonly pulled?: FeedBatch | undefined;
   readonly repeated?: ListedBatch | undefined;

@@ -181,6 +181,7 @@ export class Direct {
     if (plan.kind === 'refusal') decline(plan.why);
     if (plan.kind === 'constant') return plan;
     const api = client.openTable?.(plan.table) ?? decline('The node does not serve this table by itself.');
+    if (!api.facts.placement.isWhole) decline('Other nodes keep parts of the table.');
     const { feeds, follows } = api;
     if (plan.kind === 'outline' && !plan.names.includes('_key') && !follows.hasIndexOn(plan.names)) decline(noIndex);
     const consistency: Consistency = asked.consistency?.(api, [api.topic]) ?? local;

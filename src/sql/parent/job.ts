@@ -300,7 +300,11 @@ export class Job implements JobEvents {
       if (topics.length > 0 && consistency !== undefined) asked = consistency(found, topics);
       return found;
     };
-    return process.feeds.answer(request, { table, consistency: () => asked });
+    const onStale = (name: string, staleMs: number): void => {
+      const read = this.tables.get(name);
+      if (read !== undefined) this.tables.set(name, { ...read, staleMs: Math.max(staleMs, read.staleMs ?? 0) });
+    };
+    return process.feeds.answer(request, { table, consistency: () => asked, onStale });
   }
 
   readonly #abort = (): void => {

@@ -9,12 +9,12 @@ import { rowOf } from '../execute/search.ts';
 import { type PageRows, PageWriter, type RowCutter } from '../feed/page-writer.ts';
 import { BatchWriter, type RowBatch, type RowWriter } from '../feed/row-batch.ts';
 import { RowDecoder, type StoredRow } from '../feed/row-decoder.ts';
+import { RowFeed } from '../feed/row-feed.ts';
 import { isIndexFor, type Leading, leadingIds } from '../index/leading-ids.ts';
 import { SavedRows } from '../memory/saved-rows.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
-import { RowFeed } from './feeds.ts';
 
 /** Some rows of one moment. */
 export interface RowPage<Row> {

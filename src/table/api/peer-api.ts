@@ -1,5 +1,6 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { KeyRun } from '../../store/key-run.ts';
+import { HeldFeeds } from '../feed/held-feeds.ts';
 import type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Peeked, PeekedMany } from '../peers.ts';
 import type { Rehomed, RehomeRequest } from '../write/rehome.ts';
 import { ApiGroup } from './api-group.ts';
@@ -34,9 +35,14 @@ export class PeerApi extends ApiGroup {
     // are a search for a key's spellings (`meant`), a query, and a scan in the order of decoded keys (`orders`,
     // `byValue`).
     if (meant !== undefined || query !== undefined || orders !== undefined || range?.byValue) rights.check('read');
-    if (question.listsStrays) rights.check('read');
+    if (question.listsStrays || question.watch !== undefined) rights.check('read');
     if (range !== undefined) rights.check('read', range.prefix);
-    return rights.table.hold(question);
+    const { table, client } = rights;
+    if (question.feed === undefined) return table.hold(question);
+    // A feed takes memory until it is closed, and SQL needs a right of its own.
+    if (client && !client.isNode) throw new BitacoraError('access_denied', 'Only nodes open feeds. Send a statement.');
+    const answer = await table.hold(question);
+    return { ...answer, fed: { reply: await HeldFeeds.of(table).answer(question.feed, question.partitions) } };
   }
 
   async writeAsOwner(request: OwnerCall): Promise<readonly CallOutcome[]> {

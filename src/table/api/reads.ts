@@ -13,7 +13,7 @@ import type { Reading } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import { inSlices } from '../slices.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
-import type { Asked, Readings } from '../table.ts';
+import type { Asked, Readings, Table } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
 
@@ -48,6 +48,12 @@ export interface EachFound {
 
 /** Reads keys for one client. A record outside the client's view is treated as if it did not exist. */
 export class ReadApi extends ApiGroup {
+  /** Tells a client which keys of a divided table this node keeps. See `Table.keptHomes`. */
+  keptHomes(): Table['keptHomes'] {
+    this.rights.checkAny('read');
+    return this.table.keptHomes;
+  }
+
   /**
    * Finds the keys of a run in memory, for a local read. It neither waits nor logs, and a key that the client may not
    * read is only given up. With `text`, the keys are as a client writes them, and the run gets their stored bytes.

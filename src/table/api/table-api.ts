@@ -28,6 +28,7 @@ export type { ListedBatch } from '../feed/listed-rows.ts';
 export type { PageRows, RowCutter } from '../feed/page-writer.ts';
 export type { RowBatch } from '../feed/row-batch.ts';
 export type { DecodedRow } from '../feed/row-decoder.ts';
+export type { Feed, FeedBatch, FeedPoint, FoundRows } from '../feed/row-feed.ts';
 export type { FeedNeeds, Run, VectorBatch } from '../feed/vector-batch.ts';
 export type { KeyVersion } from '../history/history.ts';
 export type { Included, IncludedTables } from '../include/inclusion.ts';
@@ -38,9 +39,10 @@ export type { PageMemory } from '../memory/page-memory.ts';
 export type { QueryPage } from '../query-page.ts';
 export type { Measured } from '../read/answer-age.ts';
 export { otherTopic } from '../read/consistent-reads.ts';
+export { KeptFilters } from '../watch/kept-filters.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
-export type { FeedBatch, FeedFacts, FeedPoint, FeedState, FoundRows, RowFeed } from './feeds.ts';
+export type { FeedFacts, FeedState } from './feeds.ts';
 export { type FollowedRows, noRowId, type RowPage } from './followed-rows.ts';
 export { type LogBatch, LogFeed, type LogSelection } from './log-feed.ts';
 export type { ChangedRow, DiffRequest, Moment, PastListener, PastRecord } from './past.ts';
@@ -58,14 +60,7 @@ export type { Client };
  */
 export type TableFacts = Pick<
   Table,
-  | 'placement'
-  | 'staleMs'
-  | 'completeSince'
-  | 'isCutByAge'
-  | 'hasCompactedRecords'
-  | 'isPartitionerFollowed'
-  | 'hasOwners'
-  | 'hasKeysByValue'
+  'placement' | 'staleMs' | 'completeSince' | 'isCutByAge' | 'hasCompactedRecords' | 'hasOwners' | 'hasKeysByValue'
 >;
 
 /**

@@ -104,10 +104,10 @@ export class WatchApi extends ApiGroup {
       if ('key' in keys && page.changes.some(({ key }) => !view.hasKey(key))) throw rights.refusal('read');
       return request.expiries?.withoutRepeats(page) ?? page;
     };
-    return async ({ after, query, expiries, limit, waitMs, signal }) => {
+    return async ({ after, query, expiries, hasAllParts, limit, waitMs, signal }) => {
       checkLimit(limit);
       if ('prefix' in keys && keys.prefix.length > 0) table.kind.refuse?.('prefix', table.name);
-      const request = { keys, after, query, expiries, limit, waitMs, signal };
+      const request = { keys, after, query, expiries, hasAllParts, limit, waitMs, signal };
       if (!table.kind.hasRecords) return next(request);
       return watchSelected(next, request, table.clock, (changes) =>
         changes.filter(({ gone, record }) => gone === undefined && rights.view('read').seesRecord(record)),

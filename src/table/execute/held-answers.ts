@@ -17,7 +17,8 @@ import {
 } from '../peers.ts';
 import { AnswerAge } from '../read/answer-age.ts';
 import type { ReadParts } from '../read/consistent-reads.ts';
-import { firstPartitions } from '../read/holders.ts';
+import type { HeldWatches } from '../read/held-changes.ts';
+import { firstPartitions, withoutValue } from '../read/holders.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
 import { inSlices } from '../slices.ts';
@@ -32,6 +33,7 @@ interface HeldTable
   readonly name: string;
   readonly keys: Keys;
   readonly writes: Writes;
+  readonly heldWatches: HeldWatches;
   readonly strayMark: string;
   readonly strayKeys: readonly Buffer[];
   queryHere(query: ViewedQuery, consistency: Consistency, end?: GroupsEnd): Promise<QueryResult>;
@@ -77,7 +79,9 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
   const spellings = meant && (await finder?.meant(meant.texts, meant.keys, indexed));
   if (range !== undefined) await scan.fetch(range, deadline);
   const page = range && scan.page({ ...range, keysOnly: true });
-  const found = question.query && (await matchesOf(table, question, deadline));
+  const found = question.watch
+    ? await changesOf(table, question)
+    : question.query && (await matchesOf(table, question, deadline));
   if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to answer.');
   const copies: KeyCopy[][] = [];
   let bytes = 0;
@@ -102,6 +106,12 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
     after: page?.after,
     ...found,
   };
+}
+
+async function changesOf(table: HeldTable, { watch, partitions }: HolderQuestion): Promise<Partial<HolderAnswer>> {
+  const { changes, facts } = await table.heldWatches.next(watch!, partitions);
+  const copies = changes.map(({ record, gone }) => [liveCopyOf(gone === undefined ? record : withoutValue(record))]);
+  return { keys: changes.map(({ key }) => key), copies, changes: facts };
 }
 
 async function matchesOf(
@@ -132,6 +142,11 @@ async function matchesOf(
   const matches = { places, after, count, groups1, passedOver, index, examined, notJson, nowMs, types, addsItems };
   const copies = question.withValues ? entries.map(([, found]) => [liveCopyOf(found)]) : [];
   return { keys: entries.map(([key]) => key), copies, matches: { ...matches, narrows: true } };
+}
+
+/** Describes a client's view for a holder, which `viewOf` turns into a view again. */
+export function narrowingOf(view: View): Pick<HolderQuery, 'prefixes' | 'view'> {
+  return { prefixes: view.prefixes, view: view.filter && { where: view.filter.json, fields: view.shownFields!.names } };
 }
 
 /** Returns the rows that the asking node's client may see, as far as they lie in the requested partitions. */

@@ -240,9 +240,9 @@ export class KeyFinder implements Lookup {
    * exists yet. For example, `42` may mean the number, the string `"42"`, or `{"id":42}`. They come in the order in
    * which a look-up tries them.
    */
-  candidates(text: Buffer, view: View): readonly string[] {
+  candidates(text: Buffer, view: View, lookup: Lookup = this): readonly string[] {
     const { exact, short } = this.values.meanings(text);
-    const value = this.#stored(text, this, view)?.value;
+    const value = this.#stored(text, lookup, view)?.value;
     return value !== undefined && exact.includes(value)
       ? exact.slice(0, exact.indexOf(value) + 1)
       : [...exact, ...short];

@@ -1,7 +1,7 @@
 import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
-import type { KeyCopy } from '../../store/store.ts';
+import type { KeyCopy, StoredValue } from '../../store/store.ts';
 import { bounded, type Consistency, local, sessionOf } from '../consistency.ts';
 import type { Holder, HolderAnswer, Peers, SentQuestion } from '../peers.ts';
 import type { Shard } from '../placement.ts';
@@ -304,8 +304,6 @@ export class Holders {
     if (topic === undefined) {
       throw new BitacoraError('not_caught_up', 'The node is opening the topic. Try again later.');
     }
-    const topicId = topicIdOf(replica.topic);
-    const { heard } = this.#known;
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + timeoutMs;
     // A local read retries only briefly, instead of waiting until its deadline.
@@ -313,18 +311,11 @@ export class Holders {
     const leftMs = () => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
     const probeMs = Math.max(peers.timeoutMs, probeTimeoutMsMin);
     const askOne: AskHolder<T> = (holder, part) => {
-      const question = { topic, topicId, partitions: part, consistency: this.#narrowed(consistency, part) };
+      const sendNow = this.#sender(holder, part, consistency, topic, leftMs);
       let isQuery = false;
-      const send: Send = async (what) => {
+      const send: Send = (what) => {
         isQuery ||= what.query !== undefined;
-        const answer = await holder.hold({ ...question, keys: [], withValues: false, timeoutMs: leftMs(), ...what });
-        if (answer !== undefined && !(answer instanceof BitacoraError)) {
-          consistency.age?.note(answer.ageMs ?? 0);
-          for (const [i, owner] of answer.owners.entries()) this.#owners.set(part[i]!, owner);
-          for (const [i, position] of answer.positions.entries()) raisePosition(heard, part[i]!, position);
-          if (holder !== this.self && answer.strayMark !== undefined) this.#strays.hear(holder, answer.strayMark);
-        }
-        return answer;
+        return sendNow(what);
       };
       // Do not repeat a slow query at another node, where it would be just as slow. Instead, send this holder an empty
       // request, which shows whether it is alive and has reached the required positions.
@@ -345,6 +336,47 @@ export class Holders {
       peers.recheck?.();
       await pause(clock, retryEveryMs);
     }
+  }
+
+  /** Sends a local read to one node, and to no other. Resolves with undefined if it is gone or does not respond. */
+  async askAt(id: string, partitions: readonly number[], what: Parameters<Send>[0]): ReturnType<Send> {
+    const { replica, readTimeoutMs } = this.#options;
+    const holder = id === this.self?.id ? this.self : this.#others.find((each) => each.id === id && !each.isLeftAlone);
+    return holder && this.#sender(holder, partitions, local, replica.memoryName ?? '', () => readTimeoutMs)(what);
+  }
+
+  /** Returns the function that sends a holder questions about these partitions, and learns from its answers. */
+  #sender(
+    holder: Holder,
+    partitions: readonly number[],
+    asked: Consistency,
+    topic: string,
+    leftMs: () => number,
+  ): Send {
+    const topicId = topicIdOf(this.#options.replica.topic);
+    const consistency = this.#narrowed(asked, partitions);
+    const { heard } = this.#known;
+    return async (what) => {
+      const timeoutMs = leftMs();
+      const answer = await holder.hold({
+        topic,
+        topicId,
+        partitions,
+        consistency,
+        keys: [],
+        withValues: false,
+        timeoutMs,
+        ...what,
+      });
+      if (answer === undefined || answer instanceof BitacoraError) return answer;
+      asked.age?.note(answer.ageMs ?? 0);
+      for (const [i, partition] of partitions.entries()) {
+        this.#owners.set(partition, answer.owners[i]);
+        raisePosition(heard, partition, answer.positions[i]!);
+      }
+      if (holder !== this.self && answer.strayMark !== undefined) this.#strays.hear(holder, answer.strayMark);
+      return answer;
+    };
   }
 
   /**
@@ -466,6 +498,16 @@ export class Holders {
 
 export function firstPartitions(count: number): readonly number[] {
   return Array.from({ length: count }, (_, partition) => partition);
+}
+
+/** Returns the version of a record, in the form of an empty value. */
+export function withoutValue({
+  partition,
+  offset,
+  timestampMs,
+}: Pick<KeyCopy, 'partition' | 'offset' | 'timestampMs'>): StoredValue {
+  const value = Buffer.alloc(0);
+  return { partition, offset, timestampMs, expiresAtMs: undefined, contentType: undefined, value, latin1: '' };
 }
 
 function isAnswer(answer: unknown): boolean {

@@ -3,6 +3,7 @@ import { checkKey } from '../key-limits.ts';
 import type { ChangePage } from '../watch/change.ts';
 import { gone } from '../watch/positions.ts';
 import type { WatchRequest } from '../watch/watch-filter.ts';
+import type { WatchPosition } from '../watch/watch-position.ts';
 import type { ReadParts } from './consistent-reads.ts';
 import { Scan, type ScanOptions } from './scan.ts';
 
@@ -12,29 +13,37 @@ import { Scan, type ScanOptions } from './scan.ts';
  */
 const waitsAtOnceMax = 1_000;
 
-type WatchedTable = ScanOptions & Pick<ReadParts, 'reads' | 'format'>;
+export type WatchedTable = ScanOptions & Pick<ReadParts, 'reads' | 'format'>;
 
 /** Returns the next changes of stored keys, once the keys are sorted and memory has reached the watcher's position. */
 export async function watchStoredKeys(table: WatchedTable, request: WatchRequest): Promise<ChangePage> {
-  const { replica, reads } = table;
-  const { changes } = replica;
+  const { changes } = table.replica;
   const scan = new Scan(table);
   const sorted = scan.sorted(request.signal);
   if (sorted !== undefined) await sorted;
   scan.check();
   const { keys, after } = request;
   if ('key' in keys) checkKey(keys.key, table.format);
-  if (typeof after === 'object') {
-    const reached = after.walk?.reached ?? after.seen;
-    const behind = [...reached.keys()].filter((partition) => replica.position(partition) < reached[partition]!);
+  const reaching = typeof after === 'object' ? reachWatcher(table, after) : undefined;
+  if (reaching !== undefined) {
+    await reaching;
+    scan.check();
+  }
+  return request.expiries?.next(request, (each) => changes.next(each)) ?? changes.next(request);
+}
+
+/** Waits until memory has reached the watcher's position. Returns undefined if it has. */
+export function reachWatcher({ replica, reads }: WatchedTable, after: WatchPosition): Promise<void> | undefined {
+  const reached = after.walk?.reached ?? after.seen;
+  const behind = [...reached.keys()].filter((partition) => replica.position(partition) < reached[partition]!);
+  const reach = async (): Promise<void> => {
     for (let from = 0; from < behind.length; from += waitsAtOnceMax) {
-      changes.positions.recognize(after);
+      replica.changes.positions.recognize(after);
       const positions = new Map(behind.slice(from, from + waitsAtOnceMax).map((each) => [each, reached[each]!]));
       await reads.reach({ level: 'session', positions }).catch((error: unknown) => {
         throw hasCode(error, 'position_unknown') ? gone('the topic has lost records') : error;
       });
-      scan.check();
     }
-  }
-  return request.expiries?.next(request, (each) => changes.next(each)) ?? changes.next(request);
+  };
+  return behind.length === 0 ? undefined : reach();
 }

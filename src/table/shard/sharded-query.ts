@@ -97,7 +97,9 @@ class ShardedQuery {
     let rows = new Set<string>();
     let version = this.#finder?.placesVersion;
     let { after } = this.#query;
-    let asked = limit;
+    // A candidate beyond the page may not match, so only a further match shows that there is a next page.
+    const wanted = this.#strays?.size === 0 ? limit : limit + 1;
+    let asked = Math.min(wanted, queryLimitMax);
     let bytes = 0;
     do {
       const cursor = after && order.format(after);
@@ -131,7 +133,7 @@ class ShardedQuery {
       asked = Math.min(4 * asked, queryLimitMax);
     } while (
       after !== undefined &&
-      entries.length < limit &&
+      entries.length < wanted &&
       bytes < pageBytesMax / 2 &&
       this.#deadline.leftMs > this.#deadline.timeoutMs / 2
     );

@@ -1,10 +1,10 @@
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import { bestOf } from '../../store/copies.ts';
-import type { KeyCopy, StoredValue } from '../../store/store.ts';
+import type { StoredValue } from '../../store/store.ts';
 import { type AgeNotes, type Consistency, type Deadline, sessionOf } from '../consistency.ts';
 import type { HolderAnswer, Reading } from '../peers.ts';
-import { firstPartitions, type Holders, type HoldersOptions, type Send } from '../read/holders.ts';
+import { firstPartitions, type Holders, type HoldersOptions, type Send, withoutValue } from '../read/holders.ts';
 
 export type ShardParts = HoldersOptions & { readonly holders: Holders };
 
@@ -96,9 +96,4 @@ export function mergePages<T extends { readonly text: string }, End extends { re
   // not fetched yet, so the merged list could have gaps beyond that point.
   const [end] = [...ends, ...(sorted.length > limit ? [sorted[limit - 1]!] : [])].sort(byText);
   return { items: sorted.filter(({ text }) => end === undefined || text <= end.text), end };
-}
-
-function withoutValue({ partition, offset, timestampMs }: KeyCopy): StoredValue {
-  const value = Buffer.alloc(0);
-  return { partition, offset, timestampMs, expiresAtMs: undefined, contentType: undefined, value, latin1: '' };
 }

@@ -17,6 +17,7 @@ import { gatherKeys } from './sharded-keys.ts';
 import { queryShards } from './sharded-query.ts';
 import { readShards, type ShardParts } from './sharded-reads.ts';
 import { ShardedScan } from './sharded-scan.ts';
+import { ShardedWatch } from './sharded-watch.ts';
 
 type Session = Extract<Consistency, { level: 'session' }>;
 
@@ -33,6 +34,7 @@ const meetingMs = 10_000;
 export class ShardedTable extends Table {
   readonly #own: TableParts & ShardParts;
   readonly #homeReads: HomeReads;
+  readonly #allParts: ShardedWatch;
   readonly #startedMs: number;
   #hasMet = false;
 
@@ -42,6 +44,7 @@ export class ShardedTable extends Table {
     super({ ...parts, missLookup: 'never' });
     this.#own = parts;
     this.#homeReads = new HomeReads(parts);
+    this.#allParts = new ShardedWatch(parts, this);
     const { holders, peers, clock } = parts;
     this.#startedMs = clock.monotonicMs();
     holders.self = asHolder(this, peers.ownId);
@@ -202,15 +205,22 @@ export class ShardedTable extends Table {
   }
 
   /**
-   * Watches the partitions that this node keeps. Rejects with `partition_unavailable` for a single key whose home this
-   * node does not keep.
+   * Watches all partitions with `hasAllParts`, and otherwise those that this node keeps. It then rejects with
+   * `partition_unavailable` for a single key whose home this node does not keep.
    */
   override watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
-    const { keys } = request;
-    const { placement } = this.#own;
+    const { keys, after } = request;
+    const { placement, replica } = this.#own;
     const home = 'key' in keys ? this.#homesOf(keys.key).find((each) => !placement.holds(each)) : undefined;
+    // This node alone has all changes of the bytes of a key whose home it keeps. It need not poll for them.
+    const isOwnKey = 'key' in keys && rows === undefined && home === undefined && this.isPartitionerFollowed;
+    const isOwnWatch = isOwnKey && (typeof after === 'string' || replica.changes.positions.isOwnName(after.topic));
+    if (request.hasAllParts && !isOwnWatch) {
+      if ('key' in keys) this.check(keys.key);
+      return this.#allParts.next(request, rows);
+    }
     if (home === undefined) return super.watch(request, rows);
-    const detail = `This node does not keep partition ${home}, to which the key belongs. Watch it at a node with SHARD=${placement.holdersOf(home).join(', ')}.`;
+    const detail = `This node does not keep partition ${home}, to which the key belongs. Add parts=all, or watch it at a node with SHARD=${placement.holdersOf(home).join(', ')}.`;
     return Promise.reject(new BitacoraError('partition_unavailable', detail));
   }
 

@@ -2,6 +2,7 @@ import type { Path } from '../../formats/documents/path.ts';
 import type { TableFormat } from '../../formats/format.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Consistency, Deadline, Timed } from '../consistency.ts';
+import { narrowingOf } from '../execute/held-answers.ts';
 import type { QueryFacts } from '../execute/result.ts';
 import { comparingText, type HeldMatches, type HolderAnswer, type HolderQuery, outerMark } from '../peers.ts';
 import type { ViewedQuery } from '../view.ts';
@@ -92,9 +93,9 @@ export class ShareQuestions {
     const { filter, view } = this.#query;
     const nowMs = filter.isRelative ? filter.nowMs : undefined;
     // The holder joins the two filters again, because only the view's own may see hidden fields.
-    const named = view.filter && { where: view.filter.json, fields: view.shownFields!.names };
+    const { prefixes, view: named } = narrowingOf(view);
     const where = named === undefined ? filter.json : filter === view.filter ? '{}' : filter.second!.json;
-    const query = { ...question, types, where, nowMs, prefixes: view.prefixes, view: named };
+    const query = { ...question, types, where, nowMs, prefixes, view: named };
     const shares = await this.session.ask(this.#how, async (send) => {
       const answer = await send({ query, withValues });
       if (answer instanceof BitacoraError) return named === undefined ? answer : discreet(answer);

@@ -8,13 +8,13 @@ import type { Version } from '../protocol/operation.ts';
 import { type ChangePage, matcher, namesOf } from './change.ts';
 import { Decoded, type Transition } from './decoded.ts';
 import { Interests } from './interests.ts';
-import { Positions, type PositionsOptions } from './positions.ts';
+import { gone, Positions, type PositionsOptions } from './positions.ts';
 import { RecentChanges, Recorded, type Selection } from './recent-changes.ts';
 import { Removals } from './removals.ts';
 import { WaitingWatchers } from './waiting-watchers.ts';
 import { newWalk, walkPage, withRemovals } from './walks.ts';
 import type { WatchRequest } from './watch-filter.ts';
-import { type WatchPosition, withinPartitions, withStarts } from './watch-position.ts';
+import { type WatchPosition, withinPartitions, withOffsets, withStarts } from './watch-position.ts';
 
 export interface ChangesOptions extends PositionsOptions {
   /** How many bytes of recent changes to keep, for all watchers together. */
@@ -257,6 +257,28 @@ export class Changes {
       if (outcome === 'unchanged') position = 'now';
       else if (outcome !== 'cleared') position = withStarts(outcome, position.starts);
     }
+  }
+
+  /**
+   * Turns another node's position in some partitions into one of this node. In the other partitions, it takes the
+   * watcher to be where this node was when it passed that position, so that the changes come in their order. Throws
+   * `position_gone`.
+   */
+  ownPosition(given: WatchPosition, partitions: readonly number[]): WatchPosition {
+    const { positions } = this;
+    const now = positions.now(positions.caughtUp());
+    if (given.topic !== positions.wholeName)
+      throw gone('the topic was recreated, or the watch did not cover all parts');
+    const among = (others: readonly number[]) => (offsets: readonly number[]) => {
+      const all = Array.from(now.seen, (_, partition) => others[partition] ?? 0);
+      for (const [i, partition] of partitions.entries()) all[partition] = offsets[i] ?? 0;
+      return Array.from(all, (offset) => offset ?? 0);
+    };
+    const atEnd = withOffsets(given, among(now.seen));
+    const isRecent = this.#isKept && this.#recent.hasAllSince(atEnd.seen);
+    const seen = among((isRecent && this.#recent.before(atEnd.seen)) || now.seen)(given.seen);
+    const starts = (now.starts ?? given.starts) && among(now.starts ?? [])(given.starts ?? []);
+    return { ...atEnd, topic: now.topic, seen, starts };
   }
 
   /**

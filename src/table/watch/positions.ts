@@ -33,7 +33,7 @@ export class Positions {
   /** Set while clients may not watch: watches end with this error. */
   withdrawal: BitacoraError | undefined;
   readonly #options: PositionsOptions;
-  readonly #topicNames = new WeakMap<TopicDescription, string>();
+  readonly #topicNames = new WeakMap<TopicDescription, { readonly own: string; readonly whole: string }>();
 
   constructor(options: PositionsOptions) {
     this.#options = options;
@@ -48,13 +48,27 @@ export class Positions {
 
   /** Returns the position of a watcher that has seen everything that this node has applied. */
   now({ topic, positions, logStarts, caughtUpAtMs }: Lineage): WatchPosition {
-    const now = { topic: this.#nameOf(topic), timeMs: Math.max(caughtUpAtMs, this.clearedAtMs), seen: [...positions] };
+    const now = {
+      topic: this.#namesOf(topic).own,
+      timeMs: Math.max(caughtUpAtMs, this.clearedAtMs),
+      seen: [...positions],
+    };
     return logStarts.some((start) => start > 0) ? withStarts(now, logStarts) : now;
   }
 
+  /** The name of the topic in the positions of a node that keeps all of it. */
+  get wholeName(): string {
+    return this.#namesOf(this.caughtUp().topic).whole;
+  }
+
+  isOwnName(topic: string): boolean {
+    return topic === this.#namesOf(this.caughtUp().topic).own;
+  }
+
   /** Throws `position_gone` if the position belongs to another topic than the one in memory. */
-  recognize({ topic, timeMs }: WatchPosition): void {
-    if (topic === this.#nameOf(this.caughtUp().topic) && timeMs >= this.clearedAtMs) return;
+  recognize({ topic, timeMs, parts }: WatchPosition): void {
+    if (parts !== undefined) throw gone('only nodes of a divided table continue this list of keys, with parts=all');
+    if (this.isOwnName(topic) && timeMs >= this.clearedAtMs) return;
     const setting = this.#options.placement.isWhole ? this.#options.kept && 'KEEP' : 'SHARD';
     const other = setting === undefined ? '' : `, or the position is from a node with another ${setting}`;
     throw gone(`the topic was recreated or has lost records${other}`);
@@ -86,15 +100,16 @@ export class Positions {
   }
 
   /**
-   * Returns the short name by which positions identify the topic. Without a topic id, other nodes cannot recognize the
-   * topic, so the name is random.
+   * Returns the short names by which positions identify the topic. Without a topic id, other nodes cannot recognize the
+   * topic, so the names are random.
    */
-  #nameOf(topic: TopicDescription): string {
+  #namesOf(topic: TopicDescription): { readonly own: string; readonly whole: string } {
     return getOrAdd(this.#topicNames, topic, () => {
       const { placement, kept = '' } = this.#options;
-      const coverage = placement.coverage ?? '';
-      const text = `${topicName(topic)} ${topic.topicId ?? randomBytes(8).toString('hex')}${coverage}${kept}`;
-      return createHash('sha256').update(text).digest('base64url').slice(0, 8);
+      const id = `${topicName(topic)} ${topic.topicId ?? randomBytes(8).toString('hex')}`;
+      const nameOf = (coverage = ''): string =>
+        createHash('sha256').update(`${id}${coverage}${kept}`).digest('base64url').slice(0, 8);
+      return { own: nameOf(placement.coverage), whole: nameOf() };
     });
   }
 }

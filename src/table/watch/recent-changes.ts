@@ -141,6 +141,16 @@ export class RecentChanges {
     this.bytes = 0;
   }
 
+  /**
+   * Returns this node's position just before its first change that is beyond `seen`, or undefined if there is no such
+   * change.
+   */
+  before(seen: readonly number[]): readonly number[] | undefined {
+    const first = firstWhere(this.#changes, (change) => change.isBeyond(seen));
+    if (first === this.#changes.length) return undefined;
+    return first === 0 ? this.since : this.#changes[first - 1]!.position.seen;
+  }
+
   /** Returns whether the list still has every change since the positions `seen`. */
   hasAllSince(seen: readonly number[]): boolean {
     return this.since.every((position, partition) => (seen[partition] ?? 0) >= position);

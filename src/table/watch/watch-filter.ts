@@ -25,6 +25,8 @@ export interface WatchRequest {
    * that way. The caller applies the filter in either case.
    */
   readonly needsAll?: boolean;
+  /** Whether a divided table is to send the changes of all partitions, and not only of those that this node keeps. */
+  readonly hasAllParts?: boolean | undefined;
   /** Adds the expiry of values whose tombstones have not come. */
   readonly expiries?: Expiries | undefined;
   /** The most changes in a page. */

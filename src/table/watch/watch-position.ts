@@ -21,6 +21,14 @@ export interface WatchPosition {
    * Until the walk ends, the offsets in `seen` describe only the keys that it has passed, up to `walk.after`.
    */
   readonly walk?: Walk | undefined;
+  /** Set instead of `seen` while the holders of a divided table list their keys, each at its own pace. */
+  readonly parts?: readonly WatchPart[] | undefined;
+}
+
+/** Where a watcher is in some partitions. The offsets of `position` are in the order of `partitions`. */
+export interface WatchPart {
+  readonly partitions: readonly number[];
+  readonly position: WatchPosition;
 }
 
 export interface Walk {
@@ -46,6 +54,7 @@ export interface Walk {
 /** More partitions than any topic has. */
 const partitionsMax = 100_000;
 const separator = '~';
+const partSeparator = '!';
 /**
  * Stands for the key without bytes, because an empty field means that a walk has sent no key. It decodes to no bytes.
  */
@@ -56,7 +65,12 @@ const emptyKey = '-';
  * The partitions' first offsets (`starts`) are appended to the field with the time, so that nodes of older releases can
  * still parse the text. Those nodes do not know `starts`, and ignore extra numbers in that field.
  */
-export function formatWatchPosition({ topic, timeMs, seen, starts, walk }: WatchPosition): string {
+export function formatWatchPosition({ topic, timeMs, seen, starts, walk, parts }: WatchPosition): string {
+  if (parts !== undefined) {
+    return parts
+      .flatMap((part) => [vectorText(part.partitions), formatWatchPosition(part.position)])
+      .join(partSeparator);
+  }
   const time = starts === undefined ? timeMs.toString(36) : vectorText([timeMs, ...starts]);
   const fields = [topic, time, vectorText(seen)];
   if (walk !== undefined) {
@@ -69,6 +83,7 @@ export function formatWatchPosition({ topic, timeMs, seen, starts, walk }: Watch
 
 /** Parses the text that `formatWatchPosition` makes. Throws `parameter_invalid` if it is malformed. */
 export function parseWatchPosition(text: string): WatchPosition {
+  if (text.includes(partSeparator)) return parseParts(text.split(partSeparator));
   const [topic = '', time = '', seen = '', after, since = '', reached, ...rest] = text.split(separator, 7);
   const isSound = /^[\w-]{1,64}$/.test(topic) && /^[\w-]*$/.test(after ?? '') && rest.length === 0;
   const [timeMs, ...starts] = vectorOf(time);
@@ -81,6 +96,35 @@ export function parseWatchPosition(text: string): WatchPosition {
     reached: reached === undefined ? undefined : vectorOf(reached),
   };
   return { ...position, walk };
+}
+
+function parseParts(fields: readonly string[]): WatchPosition {
+  const parts: WatchPart[] = [];
+  for (let at = 0; at < fields.length; at += 2) {
+    parts.push({ partitions: vectorOf(fields[at]!), position: parseWatchPosition(fields[at + 1] ?? '') });
+  }
+  const all = parts.flatMap(({ partitions }) => partitions);
+  const isSound = parts.every(({ partitions, position }) => partitions.length === position.seen.length);
+  if (!isSound || new Set(all).size < all.length || all.some((partition) => partition >= all.length)) throw invalid();
+  return { topic: parts[0]!.position.topic, timeMs: parts[0]!.position.timeMs, seen: [], parts };
+}
+
+/** Returns the position with only the offsets at these places, in their order. */
+export function inPartitions(position: WatchPosition, places: readonly number[]): WatchPosition {
+  return withOffsets(position, (offsets) => places.map((place) => offsets[place] ?? 0));
+}
+
+/** Returns the position with each of its lists of offsets replaced. */
+export function withOffsets(
+  { topic, timeMs, seen, starts, walk }: WatchPosition,
+  change: (offsets: readonly number[]) => number[],
+): WatchPosition {
+  const cut = walk && {
+    after: walk.after,
+    since: walk.since && change(walk.since),
+    reached: walk.reached && change(walk.reached),
+  };
+  return { topic, timeMs, seen: change(seen), starts: starts && change(starts), walk: cut };
 }
 
 /**

@@ -10,9 +10,9 @@ import { graceMs, remindEveryMs, sharedGraceMs, straysMax } from '../../../src/s
 import { Pins, type SqlClient, type SqlResult, SqlService, type SqlServiceOptions } from '../../../src/sql/service.ts';
 import { SqlError } from '../../../src/sql/sql-error.ts';
 import type { Statement } from '../../../src/sql/statement.ts';
-import { RowFeed } from '../../../src/table/api/feeds.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
+import { RowFeed } from '../../../src/table/feed/row-feed.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { freeze, procFile, sqlProcessesOf } from '../../support/nodes/sql-processes.ts';
 import { type CopiedTopic, CopyRig } from '../../support/rigs/copy-rig.ts';

@@ -128,7 +128,7 @@ async function changeRelation(world: World, table: object, field: string, lists:
 
 /** The schema of keys changes, then SQL's copy, and then a relation, while queries and includes run. */
 export const changesUnderQueries: Strain = async (world) => {
-  const { keys, shard } = world.scenario;
+  const { keys } = world.scenario;
   const crowd = await world.addCrowd(keys === 'connect' || keys === 'registry' ? keys : 'json');
   const members = crowd.newMembers(rows);
   await crowd.produce(members);
@@ -139,14 +139,12 @@ export const changesUnderQueries: Strain = async (world) => {
     'respelled',
   );
   const types = { seen: 'time' };
-  world.moreTables = { crowd: crowd.settings(shard ? {} : { types, indexes: [['color', 'n']] }) };
-  // A node with SHARD refuses relations.
-  if (!shard) world.moreRelations = relationOn('color');
+  world.moreTables = { crowd: crowd.settings({ types, indexes: [['color', 'n']] }) };
+  world.moreRelations = relationOn('color');
 
   return async () => {
     await changeKeySchema(world, crowd);
     world.report('while the schema of keys changes');
-    if (shard) return;
     await addColumns(world, crowd);
     world.report('while SQL adds columns');
     await readTimesAsTexts(world, crowd);

@@ -20,6 +20,7 @@ export const fieldUndoScenarios = [
   { values: 'json', spellings: false, kills: true },
   { values: 'avro', spellings: true, kills: false },
   { values: 'protobuf', spellings: true, kills: true },
+  { values: 'json', spellings: true, kills: false, shard: true },
 ] as const;
 
 /** The long form repairs a deploy with each selection. A run with kills loses the node `victim` meanwhile. */
@@ -36,9 +37,10 @@ const rights = { app: ['read', 'write'], deploy: ['read', 'write'], operator: ['
 
 export async function runFieldUndo(
   stage: OnBroker & Pick<Stage, 'registry'>,
-  { values, spellings, kills }: (typeof fieldUndoScenarios)[number],
+  scenario: (typeof fieldUndoScenarios)[number],
   seed: number,
 ): Promise<string[]> {
+  const { values, spellings, kills } = scenario;
   Object.assign(stage.registry.answers, registryAnswers);
   const codec = codecs[values];
   const deploys = isShortForm ? [allDeploys[kills ? 1 : 0]!] : allDeploys;
@@ -53,7 +55,7 @@ export async function runFieldUndo(
   };
   const nodes = kills
     ? new ProcessPair(environment, rights)
-    : new Cluster({ size: 2, shard: false, environment, rights });
+    : new Cluster({ size: 2, shard: 'shard' in scenario, environment, rights });
   const shop = { random: new Random(seed), codec, topic, nodes, spellings };
   const writers = new ShopWriters(shop);
   try {

@@ -117,9 +117,7 @@ async function compareRefusal(world: World, compare: Comparison, doors: Doors, s
 
 export const includeReaders: Readonly<Record<string, NodeReader>> = {
   'refused include': async ({ world, compare, doors }) => {
-    const { shard, indexes } = world.scenario;
-    if (shard) await compareRefusal(world, compare, doors, { key: 'color' }, /SHARD/);
-    else if (!indexes) await compareRefusal(world, compare, doors, { on: { n: 'n' } }, /index_missing/);
+    if (!world.scenario.indexes) await compareRefusal(world, compare, doors, { on: { n: 'n' } }, /index_missing/);
   },
   include: async ({ world, compare, doors }) => {
     if (!world.scenario.include) return;

@@ -17,6 +17,8 @@ export const pastScenarios = [
   { partitions: 2, spellings: true, misdated: true, loss: 'values' },
   { partitions: 1, spellings: true, misdated: false, loss: 'tombstones' },
   { partitions: 2, spellings: false, misdated: true, loss: 'retention' },
+  { partitions: 3, spellings: true, misdated: false, loss: '', shard: true },
+  { partitions: 2, spellings: false, misdated: true, loss: 'values', shard: true },
 ] as const;
 
 type Scenario = (typeof pastScenarios)[number];
@@ -43,7 +45,7 @@ export async function runPast(stage: OnBroker, scenario: Scenario, seed: number)
   const topic = await Topic.create(stage, freshTopicName('past'), partitions, settings);
   const formats = { KEY_FORMAT: spellings ? 'json' : 'string', VALUE_FORMAT: 'json' };
   const environment = { BROKER_LIST: stage.broker.brokerList, KAFKA_TOPIC: topic.name, SNAPSHOT_INTERVAL_MS: '0' };
-  const cluster = new Cluster({ size: 2, shard: false, environment: { ...environment, ...formats } });
+  const cluster = new Cluster({ size: 2, shard: 'shard' in scenario, environment: { ...environment, ...formats } });
   const run = new PastRun(stage, scenario, new Random(seed), topic, cluster);
   try {
     await run.write();

@@ -46,10 +46,6 @@ export async function comparePast(world: World, number: number): Promise<void> {
   // The broker may still be removing records.
   if (world.isCompacted) return;
   const { rows, result, code } = await pastAt(doors, 'diff', { since: '1970-01-01' });
-  if (world.scenario.shard) {
-    if (code !== 'parameter_invalid') world.model.disagree('all', 'diff', 'a node with SHARD has not refused');
-    return;
-  }
   if (result === undefined) return world.model.disagree('all', 'diff', `it has failed with ${code}`);
   const hasLosses = result.hasLostRecords || result.notes.some((note) => note.code === 'changes_lost');
   for (const row of world.keys.rows) {

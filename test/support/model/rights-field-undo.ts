@@ -16,7 +16,7 @@ export async function undoFieldsOfTwins(
   keys: KeySpace,
   rightsCase: RightsCase,
 ): Promise<string[]> {
-  if (rightsCase.shard || rightsCase.keep) return [];
+  if (rightsCase.keep) return [];
   const faults: string[] = [];
   const texts: string[] = [];
   for (const [i, twin] of twins.entries()) {
@@ -37,11 +37,12 @@ export async function undoFieldsOfTwins(
         topic.name,
       ),
     );
-    faults.push(...(await forwardReversions(twin, keys, rightsCase)));
+    // A forwarded call names the partition of its key, and the node that owns it.
+    if (!rightsCase.shard) faults.push(...(await forwardReversions(twin, keys, rightsCase)));
     await topic.read();
     const written = topic.records.slice(length).map(({ key }) => key);
     const { bytes } = keys.own(items.own);
-    if (!isDeepStrictEqual(written, [bytes, bytes])) {
+    if (!isDeepStrictEqual(written, rightsCase.shard ? [bytes] : [bytes, bytes])) {
       faults.push(
         `FAULT an undo by field and a reversion must each write the token's row, but wrote: ${written}\n${texts[i]}`,
       );

@@ -39,13 +39,12 @@ function entriesOf(pages: readonly Response[]): Entry[] {
 }
 
 /** Look-ups and queries with includes. `isUnchanged`: nobody has written since the start. */
-export function includes(keys: KeySpace, { shard, crowd }: RightsCase, isUnchanged: boolean): Probe[] {
+export function includes(keys: KeySpace, { crowd }: RightsCase, isUnchanged: boolean): Probe[] {
   const [ofLinks, ofPeople] = [includesOfLinks, includesOfPeople].map((make) => JSON.stringify(make(crowd === 0)));
   const inLinks = (include: object) => ({ table: 'links', include: JSON.stringify(include) });
   const consistency = 'linearizable';
   const links = paged('/rpc/query', { table: 'links', include: ofLinks, limit: 7, consistency });
   const people = paged('/rpc/query', { include: ofPeople, limit: 4, consistency });
-  if (shard) return [expecting(links, 'a refusal', ([first]: Response[]) => /SHARD/.test(JSON.stringify(first)))];
   const findsOwnRows = (pages: Response[]): boolean => {
     const found = entriesOf(pages).map(({ included }) => included.person !== null);
     return (

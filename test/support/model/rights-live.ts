@@ -32,9 +32,9 @@ export class TwinLiveResults {
   readonly #queries: Readonly<Record<string, object>>;
   readonly #keep: boolean;
 
-  constructor(twins: readonly Twin[], { shard, keep = false }: RightsCase) {
+  constructor(twins: readonly Twin[], { keep = false }: RightsCase) {
     this.#twins = twins;
-    this.#queries = { ...queries, ...(!shard && including) };
+    this.#queries = { ...queries, ...including };
     this.#keep = keep;
   }
 

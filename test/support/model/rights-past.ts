@@ -21,13 +21,12 @@ async function fromStart(doors: Doors, what: 'diff' | 'undo', body: object) {
   return lawful(await pastAt(doors, what, { since: result?.since.position ?? '1d', ...body }));
 }
 
-export function pastReads(keys: KeySpace, { shard, keep }: RightsCase): Probe[] {
+export function pastReads(keys: KeySpace, { keep }: RightsCase): Probe[] {
   const diff = (body: object): Probe => ({
     name: `a diff with ${JSON.stringify(body)}`,
     send: (doors) => fromStart(doors, 'diff', body),
   });
   type Lawful = ReturnType<typeof lawful>;
-  if (shard) return [expecting(diff({}), 'a refusal', ({ code }: Lawful) => code === 'parameter_invalid')];
   const plan: Probe = { name: 'the plan of an undo', send: (doors) => fromStart(doors, 'undo', {}) };
   return [
     expecting(diff({}), 'its own rows', ({ counts }: Lawful) => counts?.added === items.stored.length),
@@ -41,7 +40,7 @@ export function pastReads(keys: KeySpace, { shard, keep }: RightsCase): Probe[] 
 }
 
 /** Deletes all that the token has ever written, and undoes that. */
-export function undos({ shard, keep }: RightsCase): Probe[] {
+export function undos({ keep }: RightsCase): Probe[] {
   const send = async (doors: Doors) => {
     const { result: all } = await pastAt(doors, 'diff', { since: '1970-01-01', limit: 0 });
     const range = { since: all.since.position, until: all.until.position, write: true };
@@ -51,5 +50,5 @@ export function undos({ shard, keep }: RightsCase): Probe[] {
     return [first.result.actions.delete, second.result.actions.restore];
   };
   const holds = ([deleted, restored]: number[]): boolean => deleted! > 0 && restored === deleted;
-  return shard || keep ? [] : [expecting({ name: 'an undo, and its undo', send }, 'all rows back', holds)];
+  return keep ? [] : [expecting({ name: 'an undo, and its undo', send }, 'all rows back', holds)];
 }

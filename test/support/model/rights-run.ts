@@ -72,7 +72,7 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
     await run.groupForeignRows();
     // With SHARD, /tables counts what the node keeps.
     await run.send('part', [...reads, ...statusPages(shard ? undefined : rows)]);
-    if (!shard) await run.send('links', [...refusedIncludes(), ...statementsOnLinks()]);
+    await run.send('links', [...refusedIncludes(), ...statementsOnLinks()]);
     const inSql = statements(keys, rightsCase, true);
     // The administrator asks first, so that the nodes might share its copies.
     if (keep) await run.readAsAdministrator([...reads, ...inSql]);

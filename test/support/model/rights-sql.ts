@@ -19,11 +19,6 @@ function onPort(text: string, line: RegExp): Probe {
   return expecting(probe, `${line}`, (lines: string[]) => lines.some((each) => line.test(each)));
 }
 
-/** Returns requests which check that the node answers the statement itself, and with this line. */
-function inNode(text: string, line: RegExp): Probe[] {
-  return [onPort(text, line), onPort(`EXPLAIN ${text}`, /^D Way: the node/)];
-}
-
 const repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ;';
 
 const catalogue = [
@@ -41,10 +36,15 @@ const catalogue = [
 
 /**
  * Returns the requests of the token with prefixes. Each token takes a process at each table, so the short form has them
- * only without SHARD. `isAtStart` says that the token has not written yet.
+ * with SHARD only for plain keys. `isAtStart` says that the token has not written yet.
  */
 export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boolean): Probe[] {
-  if (shard) return isShortForm ? [] : [sql('SELECT _key FROM people', 400), ...catalogue];
+  if (shard && isShortForm && keys.format !== 'auto') return [];
+  /** Checks the statement's line, and that a node with the whole table answers it itself. */
+  const inNode = (text: string, line: RegExp): Probe[] => [
+    onPort(text, line),
+    onPort(`EXPLAIN ${text}`, shard ? /^D Way: DuckDB/ : /^D Way: the node/),
+  ];
   const lookUp = 'SELECT _key, email FROM people WHERE _key = $1';
   const paidAt = "SELECT n FROM visits WHERE paid <> '' AND paid = ANY ($1) ORDER BY n";
   const hidden = [
@@ -96,7 +96,7 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
     onPort(`SET bitacora.records = 'complete'; EXPLAIN ${all}; EXPLAIN SELECT bonus FROM people`, /^E ERROR 42703/),
     onPort('COPY people (bonus) TO STDOUT', /^E ERROR 42703/),
     onPort(`${repeatable} ${all}; SELECT email FROM people WHERE _key = '${hidden[1]}'; COMMIT`, /^C SELECT 0$/),
-    onPort("SELECT reltuples > 0 FROM pg_class WHERE relname = 'people'", /^D t$/),
+    onPort("SELECT reltuples > 0 FROM pg_class WHERE relname = 'people'", shard ? /^D f$/ : /^D t$/),
     ...['people', 'links'].map((table) => http('GET', '/rpc/sql', { query: { table } }, 200)),
     ...catalogue,
   ];

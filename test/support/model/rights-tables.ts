@@ -248,8 +248,7 @@ export class Twin {
     const { cluster } = this;
     for (let i = 0; i < records.length; i += crowdPerBatch) await this.produce(records.slice(i, i + crowdPerBatch));
     await this.links.produce(links);
-    // With SHARD, SQL is refused.
-    if (!shard) await Promise.all(this.#visits.map((topic) => topic.produce(visits)));
+    await Promise.all(this.#visits.map((topic) => topic.produce(visits)));
     await cluster.start(shard ? [0, 1] : [0]);
     for (const number of cluster.numbers) {
       await until(() => hasIndexes(cluster.doors(number)), { what: 'the indexes' });

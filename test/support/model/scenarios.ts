@@ -26,11 +26,7 @@ export const dimensions = {
   file: [false, true],
 } as const;
 
-/**
- * A node does not start with the first pair. It refuses the includes of the second, which a reader checks in each
- * scenario with SHARD.
- */
-const refusedByNodes = ['shard=true threads=1', 'include=true shard=true'];
+const refusedByNodes = ['shard=true threads=1'];
 const needingFile = ['include=true', 'swap=true', 'strain=memory', 'strain=queries', 'strain=changes'];
 
 export const refusedPairs = [...refusedByNodes, ...needingFile.map((choice) => `file=false ${choice}`)];
@@ -105,7 +101,8 @@ export const viewScenarios: readonly Scenario[] = [...pairs, ...withMoreFormats]
   viewsOnly: true,
   file: true,
   tokens: true,
-  ...({ shard: false, strain: false, retention: false, expiry: false } as const),
+  shard: scenario.shard && !scenario.keep,
+  ...({ strain: false, retention: false, expiry: false } as const),
   // Threads and swaps take longer than all the rest of a run.
   threads: i % 3 === 0 ? scenario.threads : 0,
   swap: i % 3 === 1 && scenario.swap,

@@ -37,7 +37,6 @@ export async function compareSql(world: World): Promise<void> {
   const compare = Comparison.of(world, reader, number);
   try {
     const rows = await rowsOf(doors);
-    if (scenario.shard) model.disagree('a read', reader, 'no refusal with SHARD');
     compare.rows(rows);
     const [key] = rows.reduce((newest, row) => (row[1].n > newest[1].n ? row : newest));
     compare.equal(
@@ -49,6 +48,6 @@ export async function compareSql(world: World): Promise<void> {
       compare.rows(await rowsOf(cluster.doors(number, 'part')), { prefix: keys.prefix });
     }
   } catch (error) {
-    if (!scenario.shard || !/got 4.*SHARD/s.test(`${error}`)) model.disagree('a read', reader, `${error}`);
+    model.disagree('a read', reader, `${error}`);
   }
 }

@@ -114,6 +114,8 @@ export type ViewCase = Combination<typeof dimensions> & {
   readonly sql: boolean;
   /** If the run ends with writes through the view, this is the number of each table's nodes. */
   readonly writes: false | 1 | 3;
+  /** If three nodes divide the tables, this is their PARTITIONER. The rows lie in any partition. */
+  readonly shard?: 'auto' | 'murmur2';
 };
 
 /** Without a filter, each record is a row of the view, also a tombstone. */
@@ -128,10 +130,19 @@ const pairedCases: readonly ViewCase[] = pairwise(dimensions, [withoutOutside]).
   writes: [1, 6, 12].includes(i) ? 3 : [3, 5, 8, 9, 10].includes(i) && 1,
 }));
 
+const dividedCases = pairedCases
+  .filter(({ table }, i) => table !== 'records' && i < 18)
+  .map((each, i): ViewCase => {
+    // A new key is spelled like the node's newest one. These tables mix forms of keys, so that would differ by node.
+    const writes = !['json', 'msgpack'].includes(each.table) && each.writes;
+    return { ...each, writes, partitions: 3, sql: i % 4 === 0 || i === 2, shard: i % 3 === 2 ? 'auto' : 'murmur2' };
+  });
+
 /** The format `json-last` is read as other decoded formats are, so one case is enough. */
 export const viewCases: readonly ViewCase[] = [
   ...pairedCases,
   { ...pairedCases[3]!, table: 'jsonLast', path: 'indexes', restart: true },
+  ...dividedCases,
 ];
 
 /** The short form has neither SQL nor a crowd, and large fields only once. */

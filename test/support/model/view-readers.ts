@@ -18,8 +18,8 @@ const ownColors = ['green', 'blue'];
 /** All rows of the model fit into this, and `rowBytesMax` allows a row that does not. */
 export const viewBytesMax = 16_000;
 
-export function hasViews({ file, tokens, shard }: Scenario): boolean {
-  return file && tokens && !shard;
+export function hasViews({ file, tokens }: Scenario): boolean {
+  return file && tokens;
 }
 
 /** A view may only include a relation that lists its fields. */

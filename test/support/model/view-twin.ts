@@ -140,12 +140,13 @@ export class ViewTwin {
       BROKER_LIST: stage.broker.brokerList,
       ...(!(isRich && viewCase.restart) && { SNAPSHOT_INTERVAL_MS: '0' }),
       ...(this.#keys.subject && { SCHEMA_REGISTRY_URL: stage.registry.url }),
+      ...(viewCase.shard && { PARTITIONER: viewCase.shard }),
     };
     // The token `role` has every right to its view, so a door that refuses it does so because of the view.
     const rights = { app: ['admin'], role: [`admin:${roleView}`], claimless: [`read:${ownView}`] };
     const logins = { issuer: stage.issuer, users: loginsOf(condition, this.#keys) };
-    this.#nodes = viewCase.writes === 3 ? [0, 1, 2] : [0];
-    this.cluster = new Cluster({ size: this.#nodes.length, shard: false, environment, rights, logins });
+    this.#nodes = viewCase.writes === 3 || viewCase.shard ? [0, 1, 2] : [0];
+    this.cluster = new Cluster({ size: this.#nodes.length, shard: !!viewCase.shard, environment, rights, logins });
   }
 
   static async create(stage: Stage, name: string, random: Random, viewCase: ViewCase, isRich: boolean) {

@@ -58,11 +58,13 @@ function overHttp(world: World, number: number, watcher: Watcher, query: Record<
   return watcher;
 }
 
-function httpWatcher(world: World, number: number, selection: Selection): Watcher {
+function httpWatcher(world: World, number: number, selection: Selection, parts?: 'all'): Watcher {
   const { prefix, where } = selection;
-  const name = `${nameOf('watch', selection)} at ${number}`;
-  const watcher = new Watcher(name, (compare, kept) => compare.rows(kept, { ...selection, keptBy: number }));
-  return overHttp(world, number, watcher, { prefix, where: where && JSON.stringify(where) });
+  const name = `${nameOf(parts ? 'watch of all parts' : 'watch', selection)} at ${number}`;
+  const watcher = new Watcher(name, (compare, kept) =>
+    compare.rows(kept, { ...selection, ...(!parts && { keptBy: number }) }),
+  );
+  return overHttp(world, number, watcher, { prefix, parts, where: where && JSON.stringify(where) });
 }
 
 function keyWatcher(world: World, number: number, row: Row): Watcher {
@@ -71,7 +73,7 @@ function keyWatcher(world: World, number: number, row: Row): Watcher {
     const values = [...kept.values()];
     for (const value of values.length === 0 ? [undefined] : values) compare.byText(row, value);
   });
-  return overHttp(world, number, watcher, { key });
+  return overHttp(world, number, watcher, { key, parts: 'all' });
 }
 
 async function avroWatcher(world: World, number: number, selection: Selection): Promise<Watcher> {
@@ -105,8 +107,8 @@ function selectionsOf({ keys: { prefix }, scenario }: World, isHttp: boolean): S
 /** Starts the watches of a node. They end when it stops. */
 export async function watchNode(world: World, number: number): Promise<Watcher[]> {
   const all = selectionsOf(world, true).map((selection) => httpWatcher(world, number, selection));
-  // A node with SHARD cannot watch keys that it does not keep, and the client watches no prefix there.
-  if (world.scenario.shard) return all;
+  if (world.scenario.shard)
+    all.push(...selectionsOf(world, true).map((each) => httpWatcher(world, number, each, 'all')));
   const overAvro = selectionsOf(world, false).map((selection) => avroWatcher(world, number, selection));
   const row = world.random.pick(world.rows.filter((each) => !world.mayLackSchemaOf(each)));
   return [...all, keyWatcher(world, number, row), ...(await Promise.all(overAvro))];

@@ -424,10 +424,4 @@ describe('the copy of a table for SQL', () => {
     await rig.copies.shapes(['t'], rig.ask).finally(() => counter.stop());
     expect([counter.steps, counter.most < 3_000]).to.deep.equal([8_000, true]);
   });
-
-  it('is refused with SHARD', async () => {
-    const { feeds } = new TableApi(Object.create((await rig.add()).table, { placement: { value: {} } }));
-    const error = await failureOf((async () => feeds.reach(local))());
-    expect(error).to.have.property('detail').that.includes('has SHARD and keeps only a part');
-  });
 });

@@ -15,7 +15,7 @@ const modules: Readonly<Record<string, readonly string[]>> = {
   kafka: [],
   query: ['formats'],
   broker: ['kafka'],
-  client: ['query', 'formats', 'web'],
+  client: ['query', 'formats', 'web', 'kafka'],
   table: ['store', 'kafka', 'query', 'formats'],
   cluster: ['table', 'kafka'],
   sql: ['table', 'query', 'formats'],

@@ -33,6 +33,7 @@ interface WatchValues {
   readonly key: Buffer | undefined;
   readonly prefix: Buffer | undefined;
   readonly initial: boolean;
+  readonly parts: 'own' | 'all';
   readonly where: string | undefined;
   readonly fields: readonly string[] | undefined;
 }
@@ -110,7 +111,7 @@ export async function watchKeys(call: TableCall<WatchValues>): Promise<void> {
   const parsed = where === undefined && names === undefined ? undefined : parseQuery({ where, fields: names });
   if (parsed !== undefined) checkKeptQuery(table.format.keep, parsed);
   const open = () => {
-    openStream(call, format.contentType, shardOf(table) && { 'Bitacora-Shard': String(shardOf(table)) });
+    openStream(call, format.contentType, shardOf(call) && { 'Bitacora-Shard': String(shardOf(call)) });
     if (request.method !== 'HEAD') sendText(response, format.opening());
   };
   const watcher = new AbortController();
@@ -124,7 +125,7 @@ export async function watchKeys(call: TableCall<WatchValues>): Promise<void> {
     const changes = await watchOf(values, table);
     const next = (after: WatchRequest['after'], waitMs: number): Promise<ChangePage> => {
       if (typeof after === 'object') last = after;
-      return changes({ query, after, limit: changesPerPage, waitMs, signal });
+      return changes({ query, after, hasAllParts: values.parts === 'all', limit: changesPerPage, waitMs, signal });
     };
     api.watchers.add(watcher);
     let first = await next(start, 0).catch((error: unknown) => {
@@ -161,18 +162,19 @@ export async function watchKeys(call: TableCall<WatchValues>): Promise<void> {
  * one before.
  */
 async function sendChanges(
-  { api, table, tables, request, response }: TableCall,
+  call: TableCall<WatchValues>,
   format: EventFormat,
   fields: Projection | undefined,
   first: ChangePage,
   next: (after: WatchRequest['after'], waitMs: number) => Promise<ChangePage>,
   signal: AbortSignal,
 ): Promise<void> {
+  const { api, table, tables, request, response } = call;
   const output = outputOf(response);
   const drained = () => once(output, 'drain', { signal }).catch(() => {});
   let isSynced = false;
   // The `synced` event names the node's shard, because the client gets no changes to keys outside it.
-  const shard = shardOf(table);
+  const shard = shardOf(call);
   // This is a function so that `completeSince` is current when it is sent. Old records may leave the table while the
   // first events go out.
   const coverage = (): string =>
@@ -259,6 +261,7 @@ function codeOf(error: unknown) {
 }
 
 /** Returns the part of the table that a watch covers, or undefined if it covers all. */
-function shardOf({ facts: { placement } }: TableApi): Shard | undefined {
-  return placement.isWhole ? undefined : placement;
+function shardOf({ table, values }: TableCall<WatchValues>): Shard | undefined {
+  const { placement } = table.facts;
+  return placement.isWhole || values.parts === 'all' ? undefined : placement;
 }

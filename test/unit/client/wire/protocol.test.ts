@@ -39,6 +39,7 @@ describe('a protocol', () => {
       'queryIncluding',
       'count',
       'groups',
+      'placement',
     ]);
     for (const { text, hash } of [original, database]) expect(hash).to.deep.equal(md5(text));
     expect(JSON.parse(database.text)).to.deep.equal(ownJson('database.avpr'));

@@ -147,6 +147,7 @@ describe('access control', () => {
       queryIncluding: { include: '{"same":{"table":"test","key":"id"}}' },
       count: {},
       groups: { group: '{"by":["a"]}' },
+      placement: {},
       getValue: { key: 'k' },
       setValue: { key: 'k', value: 'v' },
       delete: { key: 'k' },

@@ -1,0 +1,192 @@
+import { type Partitioner, type PartitionerName, partitioners } from '../kafka/partitioner.ts';
+import { systemClock } from '../runtime/clock.ts';
+import { Call, CallList, type CallOptions } from './calls.ts';
+import { type ConnectionEvents, NodeConnection } from './connection.ts';
+import type { FailoverOptions } from './failover.ts';
+import type { PlacementData } from './wire/database-data.ts';
+
+/** A client that reads fewer keys opens no further connections. */
+const readsMin = 100;
+/** The nodes of a divided table are asked this often what they keep, and those that have failed are tried again. */
+const refreshMs = 5_000;
+const wholeRefreshMs = 60_000;
+
+interface Way {
+  readonly node: NodeConnection;
+  readonly calls: CallList;
+  placement: PlacementData | null;
+}
+
+export interface HolderOptions extends Omit<FailoverOptions, 'onAttempted'> {
+  readonly table: string | null;
+  /** Returns the connection that takes all other calls. */
+  current(): NodeConnection | undefined;
+}
+
+/**
+ * Sends the reads of single keys of a divided table to nodes that keep them. It connects only to the addresses that the
+ * client was given. Any node answers any read, so a wrong choice costs only time.
+ */
+export class HolderConnections {
+  readonly #options: HolderOptions;
+  readonly #closing = new AbortController();
+  /** The connection to each address, or the attempt to open it. */
+  readonly #ways: (Way | Promise<void> | undefined)[] = [];
+  /** All open connections, including those that were left and still have unanswered calls. */
+  readonly #all = new Set<NodeConnection>();
+  /** The way for each home, which stays the same while its node answers. */
+  #byHome: (Way | undefined)[] = [];
+  #partitioner: Partitioner | undefined;
+  /** Makes different clients choose different holders of a partition. */
+  readonly #salt = Math.floor(Math.random() * 1_000);
+  #reads = 0;
+  #askAtMs = 0;
+
+  constructor(options: HolderOptions) {
+    this.#options = options;
+  }
+
+  /** Counts a read of one key, and returns whether `send` may find a holder for it. */
+  mayTake(): boolean {
+    if (this.#options.nodes.length < 2 || ++this.#reads < readsMin) return false;
+    const nowMs = systemClock.monotonicMs();
+    if (nowMs >= this.#askAtMs) this.#refresh(nowMs);
+    return this.#partitioner !== undefined;
+  }
+
+  /** Sends reads of single keys, and returns those for which no holder is known or has room. */
+  send(calls: readonly Call[]): Call[] {
+    const left: Call[] = [];
+    const used = new Set<Way>();
+    for (const call of calls) {
+      const way = this.#partitioner && this.#byHome[this.#partitioner(call.options.key!, this.#byHome.length)];
+      if (way === undefined) left.push(call);
+      else call.waiting = way.calls.add(call);
+      if (way !== undefined) used.add(way);
+    }
+    return left.concat(...[...used].map((way) => sendAll(way.node, way.calls)));
+  }
+
+  /** Takes the answer to a call of `placement`, or null if it has failed. */
+  hear(node: NodeConnection, placement: PlacementData | null): void {
+    const way = this.#open.find((each) => each.node === node);
+    if (way !== undefined) {
+      way.placement = placement;
+      this.#choose();
+    } else if (placement !== null) this.#askAll();
+    else {
+      this.#askAtMs = systemClock.monotonicMs() + wholeRefreshMs;
+      for (const each of this.#open) this.leave(each.node);
+    }
+  }
+
+  has(node: NodeConnection): boolean {
+    return this.#all.has(node);
+  }
+
+  /** Sends no more reads on this connection. It closes when its last call is answered. */
+  leave(node: unknown): void {
+    const way = this.#open.find((each) => each.node === node);
+    if (way === undefined) return;
+    this.#ways[this.#ways.indexOf(way)] = undefined;
+    this.#choose();
+    for (const call of way.node.pending) if (call.options.message === 'placement') way.node.forget(call);
+    way.node.retire();
+  }
+
+  /** Resolves when every connection is closed. Call it when no call is in progress. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await Promise.all(this.#ways);
+    const nodes = [...this.#all];
+    for (const node of nodes) node.destroy();
+    await Promise.all(nodes.map(({ closed }) => closed));
+  }
+
+  get #open(): Way[] {
+    return this.#ways.filter((way): way is Way => way !== undefined && !(way instanceof Promise));
+  }
+
+  #refresh(nowMs: number): void {
+    const node = this.#options.current();
+    if (node === undefined) return;
+    this.#askAtMs = nowMs + refreshMs;
+    this.#ask(node);
+  }
+
+  #askAll(): void {
+    for (const index of this.#closing.signal.aborted ? [] : this.#options.nodes.keys()) {
+      const way = this.#ways[index];
+      if (way === undefined) this.#ways[index] = this.#connect(index);
+      else if (!(way instanceof Promise)) this.#ask(way.node);
+    }
+  }
+
+  #ask(node: NodeConnection): void {
+    const options: CallOptions = { message: 'placement', bytes: 0, parameters: () => ({ table: this.#options.table }) };
+    const call = new Call(options, undefined);
+    const list = new CallList();
+    call.waiting = list.add(call);
+    sendAll(node, list);
+  }
+
+  async #connect(index: number): Promise<void> {
+    const { nodes, token, tls, checkEveryMs, attemptTimeoutMs, events } = this.#options;
+    const attempt = new AbortController();
+    const abort = (): void => attempt.abort();
+    const cancel = systemClock.after(attemptTimeoutMs, abort);
+    this.#closing.signal.addEventListener('abort', abort);
+    const address = { ...nodes[index]!, token, tls, checkEveryMs };
+    const node = await NodeConnection.open(address, attempt.signal, events).catch(() => undefined);
+    cancel();
+    this.#closing.signal.removeEventListener('abort', abort);
+    this.#ways[index] = node?.isOpen ? { node, calls: new CallList(), placement: null } : undefined;
+    if (!node?.isOpen) return;
+    this.#all.add(node);
+    void node.closed.then(() => this.#all.delete(node));
+    this.#ask(node);
+  }
+
+  #choose(): void {
+    const ways = this.#open;
+    const first = ways.find(({ placement }) => placement !== null)?.placement;
+    const isKnown = first && Object.hasOwn(partitioners, first.partitioner) && first.kept.length > 0;
+    this.#partitioner = isKnown ? partitioners[first.partitioner as PartitionerName] : undefined;
+    this.#byHome = (first?.kept ?? []).map((_, home) => {
+      const holders = ways.filter(({ placement }) => placement?.kept[home]);
+      return holders[(home + this.#salt) % holders.length];
+    });
+  }
+}
+
+/** Makes the events of all connections pass the answers about placement to `holders`, and all others to `events`. */
+export function withPlacements(events: ConnectionEvents, holders: () => HolderConnections): ConnectionEvents {
+  const isOwn = ({ options }: Call): boolean => options.message === 'placement';
+  return {
+    succeeded: (node, call, value, topicId) =>
+      isOwn(call) ? holders().hear(node, value as PlacementData | null) : events.succeeded(node, call, value, topicId),
+    failed: (node, call, error, topicId) =>
+      isOwn(call) ? holders().hear(node, null) : events.failed(node, call, error, topicId),
+    lost: (node, calls, error) => {
+      holders().leave(node);
+      const others = calls.filter((call) => !isOwn(call));
+      events.lost(node, others, error);
+    },
+    silent: (node) => {
+      for (const call of node.pending) if (isOwn(call)) node.forget(call);
+      events.silent(node);
+    },
+    room: events.room,
+  };
+}
+
+/** Sends the calls for which the connection has room, and returns the others. The list is empty afterwards. */
+function sendAll(node: NodeConnection, calls: CallList): Call[] {
+  node.sendFrom(calls, () => false);
+  const left = [...calls];
+  for (const call of left) {
+    calls.delete(call.waiting!);
+    call.waiting = undefined;
+  }
+  return left;
+}

@@ -1,0 +1,122 @@
+import { awaitSchema } from '../../formats/documents/documents.ts';
+import { orThrow } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
+import type { ScanPage } from '../../store/store.ts';
+import { local, timed } from '../consistency.ts';
+import { keyBytesMax } from '../key-limits.ts';
+import { pageEntriesMax } from '../read/scan.ts';
+import type { Table } from '../table.ts';
+import type { View } from '../view.ts';
+import type { PartCall, PartReplies } from './held-feeds.ts';
+import { BatchWriter, type RowBatch } from './row-batch.ts';
+import { RowDecoder, shownKey } from './row-decoder.ts';
+import { type FeedPoint, keysMeantBy } from './row-feed.ts';
+
+type Entries = ScanPage['entries'];
+
+export interface ReadFeedOptions {
+  readonly table: Table;
+  readonly view: View;
+  /** The keys whose rows are sent. Without it, the feed scans the whole table. */
+  readonly keys: readonly Buffer[] | undefined;
+}
+
+/**
+ * Answers the calls of a feed by ordinary reads of a divided table, for rows that no single node can judge. It keeps no
+ * changes, so each pass sends all rows again. A row's id is its place in the pass.
+ */
+export class ReadFeed {
+  readonly #options: ReadFeedOptions;
+  /** The rows that the pass has sent, and the key after which it goes on. */
+  #pass: { count: number; after?: Buffer | undefined } = { count: 0 };
+  /** No pass has sent this id or a higher one. */
+  #idEnd = 0;
+
+  constructor(options: ReadFeedOptions) {
+    this.#options = options;
+  }
+
+  async answer(call: PartCall): Promise<PartReplies[PartCall['kind']]> {
+    if (call.kind === 'pull') return this.#pull(call.received, call.beginsPass);
+    if (call.kind === 'find') return { rows: await this.#rows(await this.#withKey(call.text)), moment: this.#now() };
+    if (call.kind === 'first') {
+      const { entries } = await this.#page(undefined);
+      return { rows: await this.#rows(entries.slice(0, call.count)), moment: this.#now() };
+    }
+    if (call.kind !== 'repeat') return { unchanged: undefined };
+    // A pass follows, which replaces each of these rows.
+    const writer = this.#writer();
+    for (const id of call.ids) writer.addBlank(id);
+    return { count: call.ids.length, rows: writer.batch, vectors: undefined };
+  }
+
+  async #pull(received: number, beginsPass: boolean): Promise<PartReplies['pull']> {
+    if (beginsPass) this.#pass = { count: 0 };
+    const { entries, after } = await this.#page(this.#pass.after);
+    const rows = await this.#rows(entries, this.#pass.count);
+    const count = this.#pass.count + rows.ids.length;
+    this.#pass = { count, after };
+    this.#idEnd = Math.max(this.#idEnd, count);
+    const removedIds = Array.from({ length: after === undefined ? this.#idEnd - count : 0 }, (_, i) => count + i);
+    return { serial: received + 1, rows, vectors: undefined, removedIds, moment: after ? undefined : this.#now() };
+  }
+
+  async #page(after: Buffer | undefined): Promise<ScanPage> {
+    const { table, keys } = this.#options;
+    if (keys !== undefined) return { entries: await this.#read(keys), after: undefined };
+    const scan = await table.scan(local, 'rows');
+    const range = { after, limit: pageEntriesMax };
+    await scan.fetch(range);
+    return scan.page(range);
+  }
+
+  /** Returns the rows whose key responses show as this text. Of a row's spellings, only the newest counts. */
+  async #withKey(text: string): Promise<Entries> {
+    const { table, keys: listed } = this.#options;
+    const consistency = timed(local, table);
+    let keys = (listed ?? keysMeantBy(table, text)).filter(({ length }) => length > 0 && length <= keyBytesMax);
+    const { finder } = table.keys;
+    if (listed === undefined && finder?.haveSpellings && Buffer.byteLength(text) <= keyBytesMax) {
+      const lookup = await finder.gather!([Buffer.from(text)], keys, consistency);
+      const { exact, short } = finder.values.meanings(Buffer.from(text));
+      const newest = keys.map((key) => lookup.spellings(finder.index.placeOf(key))[0]?.key ?? key);
+      keys = [...newest, ...[...exact, ...short].flatMap((value) => lookup.spellings(value)[0]?.key ?? [])];
+    }
+    const names = [...new Set(keys.map((key) => key.toString('latin1')))];
+    const meant = names.filter((name) => shownKey(table.format, name) === text);
+    return this.#read(meant.map((name) => Buffer.from(name, 'latin1')));
+  }
+
+  async #read(keys: readonly Buffer[]): Promise<Entries> {
+    const { table } = this.#options;
+    const readings = await table.readMany(keys, timed(local, table), Number.POSITIVE_INFINITY);
+    return readings.flatMap((reading, i) => {
+      const { found } = orThrow(reading);
+      return found === undefined ? [] : [[keys[i]!, found] as const];
+    });
+  }
+
+  async #rows(entries: Entries, firstId = 0): Promise<RowBatch> {
+    const writer = this.#writer();
+    const pace = paced();
+    for (const [key, found] of entries.filter(([each]) => this.#options.view.hasKey(each))) {
+      const { value: bytes, partition, offset, timestampMs, expiresAtMs = Number.POSITIVE_INFINITY } = found;
+      const place = { chunk: { bytes }, valueStart: 0, valueEnd: bytes.length, partition, offset, timestampMs };
+      const row = { ...place, keyText: key.toString('latin1'), droppableAtMs: expiresAtMs };
+      const add = (): ReturnType<BatchWriter['add']> => writer.add(firstId + writer.rowCount, row, found.contentType);
+      for (let added = add(); typeof added === 'object'; added = add()) await awaitSchema(...added);
+      await pace();
+    }
+    return writer.batch;
+  }
+
+  #writer(): BatchWriter {
+    return new BatchWriter(new RowDecoder(this.#options.table.format, this.#options.view));
+  }
+
+  #now(): FeedPoint {
+    const { table } = this.#options;
+    const positions = Array.from({ length: table.replica.partitions ?? 0 }, (_, at) => table.position(at));
+    return { positions, nowMs: table.clock.nowMs() };
+  }
+}

@@ -1,0 +1,71 @@
+import { Filter } from '../../query/filter.ts';
+import type { HeldChanges, HolderWatch } from '../peers.ts';
+import type { Change } from '../watch/change.ts';
+import { KeptFilters } from '../watch/kept-filters.ts';
+import { changesOfMatches, WatchFilter, type WatchRequest } from '../watch/watch-filter.ts';
+import { formatWatchPosition, inPartitions, parseWatchPosition, type WatchPosition } from '../watch/watch-position.ts';
+import { reachWatcher, type WatchedTable, watchStoredKeys } from './stored-keys.ts';
+
+/** An idle watcher asks again after a minute at most. */
+const filterKeptMs = 90_000;
+
+export interface ChangesForNode {
+  readonly changes: readonly Change[];
+  readonly facts: HeldChanges;
+}
+
+/** Gives another node the changes in some partitions, for a watch of a whole divided table. It never waits for one. */
+export class HeldWatches {
+  readonly #table: WatchedTable;
+  readonly #filters: KeptFilters;
+
+  constructor(table: WatchedTable) {
+    this.#table = table;
+    this.#filters = new KeptFilters(table.clock, filterKeptMs);
+    table.replica.stopping.addEventListener('abort', () => this.#filters.clear());
+  }
+
+  next(watch: HolderWatch, partitions: readonly number[]): Promise<ChangesForNode> {
+    const { format } = this.#table;
+    const { where } = watch;
+    if (where === undefined) return this.#next(watch, partitions, undefined);
+    const make = (signal: AbortSignal) =>
+      new WatchFilter(Filter.parse(where).typed(format.value.types), format, signal);
+    return this.#filters.use(where, make, (query) => this.#next(watch, partitions, query));
+  }
+
+  async #next(watch: HolderWatch, partitions: readonly number[], query: WatchFilter | undefined) {
+    const { keys, limit, isExact } = watch;
+    const { changes: source } = this.#table.replica;
+    const after = await this.#ownPosition(watch, partitions);
+    const page = await watchStoredKeys(this.#table, { keys, after, query, limit, waitMs: 0 });
+    const asked = new Set(partitions);
+    // If a key may lie in several partitions, a change in any of them may uncover its record in an asked one.
+    const isAsked = ({ record, position: { walk } }: Change): boolean =>
+      asked.has(record.partition) || !(isExact || (walk !== undefined && walk.since === undefined));
+    const own = page.changes.filter(isAsked);
+    const changes = query === undefined ? own : await changesOfMatches(query, own);
+    const topic = source.positions.wholeName;
+    const textOf = (position: WatchPosition) => formatWatchPosition({ ...inPartitions(position, partitions), topic });
+    const items = changes.map(({ gone, isUnmatched, position }) => ({ gone, isUnmatched, position: textOf(position) }));
+    return { changes, facts: { items, position: textOf(page.position), isCurrent: page.isCurrent } };
+  }
+
+  /**
+   * Returns the position in this node's terms. Without `isExact`, the first walk is followed by a second one, which has
+   * all that has changed meanwhile: the sender may show a key's value before this node's walk has come to that key.
+   */
+  async #ownPosition({ after, isExact }: HolderWatch, partitions: readonly number[]): Promise<WatchRequest['after']> {
+    const { changes } = this.#table.replica;
+    const { positions } = changes;
+    if (after === 'now' || (after === 'start' && isExact)) return after;
+    const given = after === 'start' ? undefined : parseWatchPosition(after);
+    const now = (): WatchPosition => positions.now(positions.caughtUp());
+    if (given === undefined) return { ...now(), walk: { after: undefined, since: undefined, reached: now().seen } };
+    await reachWatcher(this.#table, changes.ownPosition(given, partitions));
+    const own = changes.ownPosition(given, partitions);
+    const { walk } = own;
+    const isListing = walk !== undefined && walk.since === undefined;
+    return isListing && !isExact ? { ...own, walk: { ...walk, reached: walk.reached ?? own.seen } } : own;
+  }
+}

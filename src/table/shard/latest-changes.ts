@@ -1,0 +1,64 @@
+import { orThrow } from '../../runtime/errors.ts';
+import { bestOf } from '../../store/copies.ts';
+import type { KeyCopy, KeyState } from '../../store/store.ts';
+import type { Consistency } from '../consistency.ts';
+import type { KeyFinder } from '../keys/key-finder.ts';
+import { type Holders, withoutValue } from '../read/holders.ts';
+import type { Change } from '../watch/change.ts';
+import { firstSight } from '../watch/decoded.ts';
+import type { WatchPosition } from '../watch/watch-position.ts';
+
+/** A holder's change, with the watcher's position before and after it. */
+export interface HeardChange extends Change {
+  readonly before: WatchPosition;
+  /** Whether it belongs to the first list of all keys, so that the watcher has no earlier state of it. */
+  readonly isListed: boolean;
+}
+
+export interface LatestOptions {
+  readonly holders: Holders;
+  readonly consistency: Consistency;
+  /** This is set if the watcher gets rows, which may have several spellings. */
+  readonly finder: KeyFinder | undefined;
+  readonly showsBytes: boolean;
+  isWatched(key: Buffer): boolean;
+}
+
+/**
+ * Replaces each change by the latest state of its key or row in all partitions. A holder knows only its own records,
+ * which may lose to those of another node. Of several changes of one key, the first one is kept.
+ */
+export async function latestChanges(options: LatestOptions, heard: readonly HeardChange[]): Promise<Change[]> {
+  const { holders, consistency, finder, showsBytes, isWatched } = options;
+  const names = new Set<string>();
+  const isFirst = ({ key, isListed }: HeardChange): boolean =>
+    names.size < names.add(`${isListed} ${key.toString('latin1')}`).size;
+  const changes = heard.filter(isFirst);
+  const keys = changes.map(({ key }) => key);
+  const spellings = await finder?.spellingsEverywhere(keys, consistency);
+  const current = keys.map((key, i) => spellings?.[i]?.[0]?.key ?? key);
+  const how = { partitions: holders.all, consistency, valueBytesMax: Number.POSITIVE_INFINITY };
+  const { copies } = await holders.copies(current, how);
+  return changes.flatMap((change, i): Change[] => {
+    const { position, before, isListed } = change;
+    const state = stateOf(current[i]!, bestOf(orThrow(copies[i]!)), change);
+    const isShown = isWatched(state.key);
+    if (isListed) return isShown && state.gone === undefined ? [{ ...state, position, transition: firstSight }] : [];
+    // The watcher may have the row under another spelling, whose key is shown differently.
+    const textOf = (key: Buffer): string => (showsBytes ? key.toString('latin1') : finder!.values.textOf(key));
+    const others = (spellings?.[i] ?? []).filter(({ key, copy }) => !copy.isTombstone || key.equals(change.key));
+    const former = [...others.map(({ key }) => key), ...(others.length === 0 ? [change.key] : [])].filter(
+      (key) => !key.equals(state.key) && isWatched(key) && !(isShown && textOf(key) === textOf(state.key)),
+    );
+    const record = withoutValue(state.record);
+    const all = [...former.map((key): KeyState => ({ key, record, gone: 'deleted' })), ...(isShown ? [state] : [])];
+    return all.map((each, at) => ({ ...each, position: at === all.length - 1 ? position : before }));
+  });
+}
+
+function stateOf(key: Buffer, best: KeyCopy | undefined, { record, gone }: Change): KeyState {
+  if (best === undefined) return { key, record: withoutValue(record), gone: gone ?? 'deleted' };
+  if (best.isLive) return { key, record: best.found!, gone: undefined };
+  const isSame = best.partition === record.partition && best.offset === record.offset;
+  return { key, record: withoutValue(best), gone: (isSame && gone) || (best.isTombstone ? 'deleted' : 'expired') };
+}
