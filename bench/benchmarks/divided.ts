@@ -4,7 +4,7 @@ import type { NodeProcess } from '../../test/support/nodes/node-process.ts';
 import { buildOf } from '../../test/support/nodes/release.ts';
 import type { Figure, Rounds } from '../figures.ts';
 import type { Load, LoadReport, Stage } from '../stage.ts';
-import type { HttpRequest } from '../support/http-request.ts';
+import { type HttpRequest, send } from '../support/http-request.ts';
 import { nodeRequests } from '../support/http-stores.ts';
 import { keyAt, scattered } from '../support/keys.ts';
 import { connectClient, post, whenIndexed } from '../support/nodes.ts';
@@ -18,7 +18,7 @@ const batchRecords = 500;
 const ordersOfCustomer = 50;
 const requestCount = 20_000;
 const statuses = ['open', 'paid', 'shipped'];
-const timing = { warmUpMs: 4_000, roundMs: 1_500, rounds: 3 };
+const timing = { warmUpMs: 6_000, roundMs: 1_500, rounds: 3 };
 const json = { 'Content-Type': 'application/json' };
 const requests = nodeRequests({}, json['Content-Type']);
 
@@ -80,7 +80,7 @@ function orderAt(id: number, orders: number): string {
   });
 }
 
-/** Each set of nodes gets a topic of its own, so that it meets no other. */
+/** Each set of nodes gets a topic and a table name of its own, so that it meets no other. */
 async function startNodes(stage: Stage, orders: number, count: number, program?: readonly string[]): Promise<Nodes> {
   const topic = await newTopic(stage, { ...compacted, partitions });
   const ids = Array.from({ length: partitions }, (): number[] => []);
@@ -102,7 +102,7 @@ async function startNodes(stage: Stage, orders: number, count: number, program?:
     partitioner: 'murmur2',
     indexes: [['customer', 'at']],
   };
-  const CONFIG_FILE = stage.file(`${topic}.json`, JSON.stringify({ tables: { orders: table } }));
+  const CONFIG_FILE = stage.file(`${topic}.json`, JSON.stringify({ tables: { [topic]: table } }));
   const start = (_: unknown, index: number): Promise<NodeProcess> => {
     const part = count > 1 && { SHARD: `${index}/${count}`, BITACORA_PLACEMENT: 'stable' };
     const own = { DATA_DIR: stage.file(`${topic}-${index}`), SNAPSHOT_INTERVAL_MS: '0' };
@@ -134,6 +134,7 @@ function worksOf(stage: Stage, orders: number): Record<string, (nodes: Nodes) =>
 
 /** Divides the connections among the nodes, as a balancer would. */
 async function inTurn(stage: Stage, nodes: Nodes, all: readonly HttpRequest[]): Promise<Load> {
+  for (const { url } of nodes) await send({ url }, all[0]!);
   const open = Math.round(connections / nodes.length);
   const each = await Promise.all(nodes.map((node) => prepareWrk(stage, node.url, all, open)));
   const load: Load = async (durationMs, report = {}) => {
@@ -167,10 +168,11 @@ async function firstGroups(stage: Stage, setups: Record<string, Nodes>, orders: 
   const programs = Object.entries(setups).map(([name, nodes]) => {
     const firstGroup = async (): Promise<number> => {
       const [node] = nodes;
+      const { table } = (await node!.tables())[0]!;
       await post(node!, '/rpc/sql', { sql: 'SELECT 1 FROM generate_series(1, 2)' });
       const pids = [...pidsOf(nodes), ...childrenOf(node!.pid)];
       const beforeUs = processorUs(pids);
-      const sql = 'SELECT status, count(*), sum(total) FROM orders GROUP BY 1';
+      const sql = `SELECT status, count(*), sum(total) FROM "${table}" GROUP BY 1`;
       const { rows } = await post<{ rows: unknown[][] }>(node!, '/rpc/sql', { sql });
       const ms = (processorUs(pids) - beforeUs) / 1_000;
       deepStrictEqual(
