@@ -51,7 +51,7 @@ export async function manyNodes(stage: Stage): Promise<Figure[]> {
     const measure = async (what: string, work: () => Promise<number>): Promise<void> => {
       const before = await requestsBetween(nodes);
       const times = await work();
-      const bitacora = [Math.round((100 * ((await requestsBetween(nodes)) - before)) / times) / 100];
+      const bitacora = [Number((((await requestsBetween(nodes)) - before) / times).toPrecision(2))];
       figures.push({ what: `${count} nodes, ${what}`, unit: 'round trips', rounds: { bitacora } });
     };
     await measure('each second at rest', () => new Promise((resolve) => setTimeout(resolve, 10_000, 10)));

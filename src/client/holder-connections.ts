@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { type Partitioner, type PartitionerName, partitioners } from '../kafka/partitioner.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { Call, CallList, type CallOptions } from './calls.ts';
@@ -44,6 +45,7 @@ export class HolderConnections {
 
   constructor(options: HolderOptions) {
     this.#options = options;
+    setMaxListeners(0, this.#closing.signal);
   }
 
   /** Counts a read of one key, and returns whether `send` may find a holder for it. */
