@@ -8,9 +8,11 @@ import type { PlacementData } from './wire/database-data.ts';
 
 /** A client that reads fewer keys opens no further connections. */
 const readsMin = 100;
-/** The nodes of a divided table are asked this often what they keep, and those that have failed are tried again. */
+/** The nodes of a divided table are asked this often what they keep, and lost connections are opened again. */
 const refreshMs = 5_000;
 const wholeRefreshMs = 60_000;
+/** A node that has refused a read or was silent may still take itself for fit this long. */
+const avoidMs = 30_000;
 
 interface Way {
   readonly node: NodeConnection;
@@ -40,6 +42,9 @@ export class HolderConnections {
   #partitioner: Partitioner | undefined;
   /** Makes different clients choose different holders of a partition. */
   readonly #salt = Math.floor(Math.random() * 1_000);
+  /** For each address, the time until which it gets no reads. */
+  readonly #avoidedUntilMs: number[] = [];
+  #wasDivided = false;
   #reads = 0;
   #askAtMs = 0;
 
@@ -77,8 +82,8 @@ export class HolderConnections {
       this.#choose();
     } else if (placement !== null) this.#askAll();
     else {
-      this.#askAtMs = systemClock.monotonicMs() + wholeRefreshMs;
-      for (const each of this.#open) this.leave(each.node);
+      if (!this.#wasDivided) this.#askAtMs = systemClock.monotonicMs() + wholeRefreshMs;
+      for (const each of this.#open) this.leave(each.node, 0);
     }
   }
 
@@ -87,10 +92,12 @@ export class HolderConnections {
   }
 
   /** Sends no more reads on this connection. It closes when its last call is answered. */
-  leave(node: unknown): void {
+  leave(node: unknown, forMs = avoidMs): void {
     const way = this.#open.find((each) => each.node === node);
     if (way === undefined) return;
-    this.#ways[this.#ways.indexOf(way)] = undefined;
+    const index = this.#ways.indexOf(way);
+    this.#ways[index] = undefined;
+    this.#avoidedUntilMs[index] = systemClock.monotonicMs() + forMs;
     this.#choose();
     for (const call of way.node.pending) if (call.options.message === 'placement') way.node.forget(call);
     way.node.retire();
@@ -117,8 +124,10 @@ export class HolderConnections {
   }
 
   #askAll(): void {
+    this.#wasDivided = true;
     for (const index of this.#closing.signal.aborted ? [] : this.#options.nodes.keys()) {
       const way = this.#ways[index];
+      if (systemClock.monotonicMs() < (this.#avoidedUntilMs[index] ?? 0)) continue;
       if (way === undefined) this.#ways[index] = this.#connect(index);
       else if (!(way instanceof Promise)) this.#ask(way.node);
     }
@@ -170,7 +179,7 @@ export function withPlacements(events: ConnectionEvents, holders: () => HolderCo
     failed: (node, call, error, topicId) =>
       isOwn(call) ? holders().hear(node, null) : events.failed(node, call, error, topicId),
     lost: (node, calls, error) => {
-      holders().leave(node);
+      holders().leave(node, 0);
       const others = calls.filter((call) => !isOwn(call));
       events.lost(node, others, error);
     },

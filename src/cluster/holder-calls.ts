@@ -129,8 +129,9 @@ function withKeysAsTexts(rows: Pick<HolderQuery, 'prefixes' | 'except'>): object
 }
 
 function feedOf({ id, call, reading, prefixes, view, except }: Fields): HolderFeed | undefined {
-  if (!isText(id) || id.length > 100 || !isText(reading) || !isText((call as Fields | undefined)?.kind))
+  if (!isText(id) || id.length > 100 || !isText(reading) || !isText((call as Fields | undefined)?.kind)) {
     return undefined;
+  }
   if (!isNames(prefixes) || !isOptional(view, isView) || !isOptional(except, isNames)) return undefined;
   const rows = { prefixes: prefixes.map(bytesOf), view, except: except?.map(bytesOf) };
   return { id, call: call as HolderFeed['call'], reading, ...rows };
@@ -239,16 +240,18 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
   const usualMax = question.listsStrays ? strayKeysMax : ((question.range ?? question.query)?.limit ?? 0);
   const keysMax = question.watch === undefined ? usualMax : Number.POSITIVE_INFINITY;
   if (!isList(keys, isText) || (question.meant === undefined && keys.length > keysMax)) return undefined;
-  if (copies.length > ((question.query ?? question.watch) === undefined ? question.keys : keys).length)
+  if (copies.length > ((question.query ?? question.watch) === undefined ? question.keys : keys).length) {
     return undefined;
+  }
   if (changes !== undefined && !(areChanges(changes, keys.length) && copies.length === keys.length)) return undefined;
   if (!isOptional(after, isText) || (matches !== undefined && !areMatches(matches, keys.length))) return undefined;
   let at = 0;
   const parsed = copies.map((rows: readonly unknown[]) =>
     rows.map((row) => {
       const copy = copyOf(row, values, at);
-      if (copy === undefined || !(question.watch || question.partitions.includes(copy.partition)))
+      if (copy === undefined || !(question.watch || question.partitions.includes(copy.partition))) {
         throw new Error('no copy');
+      }
       at += copy.found?.latin1.length ?? 0;
       return copy;
     }),

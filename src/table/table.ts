@@ -401,12 +401,22 @@ export class Table implements Service {
     return this.replica.status().ready && isPrepared && (store.isOrdered || !store.keepsOrder);
   }
 
+  /** The positions that a local read includes if it begins now. */
+  get readPositions(): number[] {
+    const { replica, holders } = this.#parts;
+    return replica.positions.map((own, at) =>
+      holders === undefined || holders.holds(at) ? own : holders.required(at),
+    );
+  }
+
   /** Says for each home whether this node keeps it. It is undefined unless a key's home tells which node to ask. */
   get keptHomes(): { readonly partitioner: string; readonly kept: readonly boolean[] } | undefined {
     const { homes, holders, replica } = this.#parts;
     if (holders?.strayKeys === undefined || this.keys.haveSpellings || !replica.hasCaughtUp) return undefined;
     const { partitioner, partitions } = homes.agreed ?? homes.proposal(replica.partitions!);
-    return { partitioner, kept: Array.from({ length: partitions }, (_, home) => this.placement.holds(home)) };
+    // A node that a balancer would avoid asks for no reads.
+    const isFit = this.status().ready && replica.staleMsOf(replica.ageMs()) === undefined;
+    return { partitioner, kept: Array.from({ length: partitions }, (_, home) => isFit && this.placement.holds(home)) };
   }
 
   /** The nodes that keep the parts of a divided table. It is undefined for a whole one. */

@@ -427,11 +427,6 @@ describe('include', function () {
     expect(event.included.customer.name).to.equal('Ada');
   });
 
-  it('refuses a table with SHARD', async () => {
-    await start({ orders: await table({ o1: { id: 'o1' } }) }, { SHARD: '0/1', REPLICAS: '1' });
-    expect((await get('o1', { same: { table: 'orders', key: 'id' } })).detail).to.contain('with SHARD');
-  });
-
   it('follows the file, and never gives null for a table that is not there yet, or no longer', async () => {
     const { orders, customers, ...others } = await shop();
     const own = { topic: orders.topic };

@@ -97,17 +97,14 @@ describe('three nodes that keep two thirds of a table each', function () {
     for (const key of keys) expect(told.get(key), key).to.deep.equal(['put', 'unmatched', 'put', 'unmatched']);
   });
 
-  it('ignore a node with another total, and say so', async () => {
-    const stranger = await start('0/2');
+  it('serve a node with another total', async () => {
+    const stranger = await start('0/4');
     try {
-      await stranger.live();
-      const reasonAt = async (node: NodeProcess) => String((await node.status()).reason);
-      for (const node of [...nodes, stranger]) {
-        await node.until(async () => /SHARD=\d\/[23] .*SHARD=\d\/[23]/.test(await reasonAt(node)));
-      }
-      expect((await read(nodes[0]!, keys[0]!)).value).to.equal('0');
+      await stranger.ready();
+      const values = await Promise.all(keys.map(async (key) => (await read(stranger, key)).value));
+      expect(values).to.deep.equal(keys.map((_, i) => `${i}`));
     } finally {
-      await stranger.kill();
+      await stranger.stop();
     }
   });
 

@@ -46,6 +46,14 @@ export function judgeStep(
     return { isSafe: false, lines: [`No node ${id} responds. Give this command the node's NODENAME and API_PORT.`] };
   }
   const others = nodes.flatMap((node) => (node.id !== id && typeof node.health === 'object' ? node.health : []));
+  const isUseless = ({ shard, held }: Health): boolean =>
+    shard !== undefined &&
+    held === undefined &&
+    !(config?.shard?.rule === 'modulo' && config.shard.total === shard.total);
+  if (config !== undefined && isRunning && others.some(isUseless)) {
+    const why = 'A node before 0.6.0 is running. It asks only nodes with its own total, and knows no other placement.';
+    return { isSafe: false, lines: [why, 'First upgrade all nodes, without changing SHARD or BITACORA_PLACEMENT.'] };
+  }
   const problems = topics.flatMap((topic) => {
     const known = ends?.get(topic);
     if (typeof known !== 'object') return [`Topic "${topic}" was not checked: ${known ?? 'no running node reads it'}.`];

@@ -127,16 +127,15 @@ export class ReadApi extends ApiGroup {
   /** Reads a row by its key text, together with the related rows that `include` asks for. */
   async getIncluding(text: Buffer, include: string, asked: Consistency): Promise<FoundIncluding> {
     const includes = new Includes(include, this.rights, this.others);
-    const { replica } = this.table;
     const consistency = timed(asked, this.table);
-    const before = [...replica.positions];
+    const before = this.table.readPositions;
     const [found] = await Promise.all([(async () => this.get(text, consistency))(), includes.reach(consistency)]);
     // The response promises that the row includes all writes before the positions that it reports. So report the
     // current positions only if the row has not changed since it was read, and otherwise those from before the read.
     const read = found.reading.found;
     const latest = this.recall(text)?.reading.found;
     const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
-    const positions = isLatest ? [...replica.positions] : before;
+    const positions = isLatest ? this.table.readPositions : before;
     if (found.reading.source === 'peer' && !this.table.placement.isWhole) {
       positions[found.reading.partition] = found.reading.position;
     }
@@ -161,7 +160,7 @@ export class ReadApi extends ApiGroup {
     const found = reading && { key: key!, reading };
     if (found === undefined || include === undefined) return found;
     const includes = new Includes(include, this.rights, this.others, true);
-    return atOnce(including(found, new Inclusion(includes), [...table.replica.positions]));
+    return atOnce(including(found, new Inclusion(includes), table.readPositions));
   }
 
   /**

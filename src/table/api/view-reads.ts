@@ -156,11 +156,11 @@ export class ViewReadApi extends ReadApi {
 
   /** Returns the row with only the fields that the view shows, or undefined if the row is outside of the view. */
   *#shown(key: Buffer, reading: Reading, inclusion?: Inclusion): Steps<FoundIncluding | undefined> {
-    const { format, replica, kind } = this.table;
+    const { format, kind } = this.table;
     const view = this.rights.readable;
     const stored = reading.found!;
     const positions =
-      inclusion && replica.positions.map((own, at) => (at === stored.partition ? reading.position : own));
+      inclusion && this.table.readPositions.map((own, at) => (at === stored.partition ? reading.position : own));
     if (!view.seesRecord(stored)) return undefined;
     let isIn = view.hasValue(format, key, stored);
     for (; isIn === 'lacking'; isIn = view.hasValue(format, key, stored)) {

@@ -60,6 +60,12 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
     const detail = `This node has SHARD=${placement} and does not keep partition ${other}.`;
     throw new BitacoraError('partition_unavailable', detail);
   }
+  // A node that is still reading lists its stray keys too, because the others would otherwise take any key for one.
+  if (question.listsStrays) {
+    const { strayMark, strayKeys: listed } = table;
+    const nothing = { positions: [], owners: [], copies: [], after: undefined };
+    return { ...nothing, partitions: replica.partitions ?? 0, strayMark, keys: listed };
+  }
   if (!replica.hasCaughtUp || replica.isFromSnapshot) throw notCaughtUp('Another node has to answer.');
   const { finder } = table.keys;
   if (finder === undefined && range?.byValue) {
@@ -101,7 +107,7 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
     strayMark: table.strayMark,
     owners: partitions.map((partition) => table.writes.agreement.ownerOf(partition)?.node),
     copies,
-    keys: question.listsStrays ? table.strayKeys : (spellings ?? page?.entries.map(([key]) => key) ?? []),
+    keys: spellings ?? page?.entries.map(([key]) => key) ?? [],
     ...(range?.byValue && { orders: finder!.values.orders.all }),
     after: page?.after,
     ...found,

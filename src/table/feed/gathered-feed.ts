@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { BitacoraError, orError, orThrow } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import { local } from '../consistency.ts';
 import { narrowingOf } from '../execute/held-answers.ts';
 import type { Holder, HolderAnswer } from '../peers.ts';
@@ -25,6 +26,8 @@ interface Part {
 
 /** How many feeds in a row may lose a holder before their first whole pass, until a statement fails for that. */
 const lossesMax = 4;
+/** Each new stray key ends a feed. If that happens twice without a whole pass, the table is scanned for this long. */
+const scanningMs = 60_000;
 
 /**
  * Sends the rows of a divided table as a `RowFeed` does. A pass takes the feeds of the holders one after the other, so
@@ -43,6 +46,10 @@ export class GatheredFeed implements Feed {
   #partitionCount = 0;
   #isOpen = true;
   #losses: number;
+  #newStrays: number;
+  #scansUntilMs: number;
+  /** For a scan, how far the holders had read when the statement began. */
+  readonly #reached = new Map<number, number>();
   readonly #positions: number[] = [];
   #unchanged: ReturnType<Feed['unchanged']>;
   /** The last batch, and the part that it came from. `after` is the serial of the batch before it. */
@@ -54,14 +61,17 @@ export class GatheredFeed implements Feed {
     this.#table = table;
     this.#holders = holders;
     this.#view = view;
-    this.#losses = earlier instanceof GatheredFeed ? earlier.#losses : 0;
+    const isGathered = earlier instanceof GatheredFeed;
+    this.#losses = isGathered ? earlier.#losses : 0;
+    this.#newStrays = isGathered ? earlier.#newStrays : 0;
+    this.#scansUntilMs = isGathered ? earlier.#scansUntilMs : 0;
   }
 
   serves(table: Table, view: View): boolean {
     return this.#isOpen && table === this.#table && view.name === this.#view.name;
   }
 
-  /** Opens the holders' feeds, and has each reach what local reads must include. Returns false if the feed has ended. */
+  /** Opens the holders' feeds, and has each reach what local reads must include. Returns false if it has ended. */
   async prepare(): Promise<boolean> {
     const isFirst = this.#parts === undefined;
     this.#parts ??= this.#divide();
@@ -70,7 +80,10 @@ export class GatheredFeed implements Feed {
     if (!isFirst && this.#strays === undefined && this.#currentStrays !== undefined) this.close();
     const { serial } = this.#last;
     if (!isFirst) this.staleMs = undefined;
-    if (this.#strays === undefined) for (const { ageMs = 0 } of await this.#shares()) this.#noteAge(ageMs);
+    for (const { partitions, answer } of this.#strays === undefined ? await this.#shares() : []) {
+      this.#noteAge(answer.ageMs ?? 0);
+      for (const [i, partition] of partitions.entries()) raisePosition(this.#reached, partition, answer.positions[i]!);
+    }
     const replies = isFirst ? [] : await Promise.all(parts.map((part) => this.#call(part, { kind: 'unchanged' })));
     const moments = parts.map((part, i) => {
       const { unchanged } = replies[i] ?? {};
@@ -122,6 +135,7 @@ export class GatheredFeed implements Feed {
     if (moment !== undefined && ++pass.at === parts.length) {
       this.#pass = undefined;
       this.#losses = 0;
+      this.#newStrays = 0;
     }
     const removedIds = batch.removedIds.map(part.ids.joined);
     return {
@@ -182,7 +196,7 @@ export class GatheredFeed implements Feed {
     const holders = this.#holders;
     const how = { consistency: local, needsIndexes: true };
     const shares = await holders.ask<HolderAnswer>(holders.all, how, (send) => send({}));
-    return shares.map((share) => ({ ...share, ageMs: orThrow(share.answer).ageMs }));
+    return shares.map((share) => ({ ...share, answer: orThrow(share.answer) }));
   }
 
   /** Chooses a holder for each partition, and opens its feed. The feed has ended if this rejects. */
@@ -191,7 +205,7 @@ export class GatheredFeed implements Feed {
     const parts: Part[] = [];
     try {
       const shares = await this.#shares();
-      const strays = table.keys.haveSpellings ? undefined : await holders.listedStrayKeys();
+      const strays = this.#mustScan ? undefined : await holders.listedStrayKeys();
       this.#strays = strays;
       this.#partitionCount = shares.reduce((count, { partitions }) => count + partitions.length, 0);
       const except = [...(strays ?? [])].map((key) => Buffer.from(key, 'latin1')).filter((key) => view.hasKey(key));
@@ -202,7 +216,7 @@ export class GatheredFeed implements Feed {
       for (const { holder, partitions } of strays ? shares : []) {
         add(partitions, (call) => this.#send(holder!, partitions, call, except));
       }
-      const reads = new ReadFeed({ table, view, keys: strays && except });
+      const reads = new ReadFeed({ table, view, keys: strays && except, reached: this.#reached });
       if (!strays || except.length > 0) add(strays ? [] : holders.all, (call) => reads.answer(call));
       await Promise.all(parts.map((part) => this.#call(part, { kind: 'open' })));
       return parts;
@@ -220,7 +234,8 @@ export class GatheredFeed implements Feed {
     if (reply !== undefined && isAsBefore && this.#isOpen) return reply as PartReplies[C['kind']];
     if (!this.#isOpen) return undefined;
     this.close();
-    if (++this.#losses <= lossesMax) return undefined;
+    if (!isAsBefore && ++this.#newStrays > 1) this.#scansUntilMs = this.#table.clock.monotonicMs() + scanningMs;
+    if (!isAsBefore || ++this.#losses <= lossesMax) return undefined;
     this.#losses = 0;
     throw this.#holders.unavailable(part.partitions[0] ?? 0);
   }
@@ -231,7 +246,11 @@ export class GatheredFeed implements Feed {
   }
 
   get #currentStrays(): ReadonlySet<string> | undefined {
-    return this.#table.keys.haveSpellings ? undefined : this.#holders.strayKeys;
+    return this.#mustScan ? undefined : this.#holders.strayKeys;
+  }
+
+  get #mustScan(): boolean {
+    return this.#table.keys.haveSpellings || this.#table.clock.monotonicMs() < this.#scansUntilMs;
   }
 
   #noteAge(ageMs: number): void {
@@ -256,8 +275,9 @@ export class GatheredFeed implements Feed {
     if (answer === undefined || answer instanceof BitacoraError) return undefined;
     const staleMs = table.replica.staleMsOf(answer.ageMs ?? 0);
     // Begin again at a holder whose copy is current, if there is one.
-    if (staleMs !== undefined && call.kind === 'unchanged' && partitions.some((each) => holders.preferred(each)))
+    if (staleMs !== undefined && call.kind === 'unchanged' && partitions.some((each) => holders.preferred(each))) {
       return undefined;
+    }
     this.#noteAge(answer.ageMs ?? 0);
     if (isOwn) return HeldFeeds.of(table).answer(feed, partitions);
     if (answer.fed !== undefined) return answer.fed.reply;

@@ -19,16 +19,20 @@ export interface ReadFeedOptions {
   readonly view: View;
   /** The keys whose rows are sent. Without it, the feed scans the whole table. */
   readonly keys: readonly Buffer[] | undefined;
+  /** The positions that a scan must include. The caller raises them before each statement. */
+  readonly reached: ReadonlyMap<number, number>;
 }
 
 /**
  * Answers the calls of a feed by ordinary reads of a divided table, for rows that no single node can judge. It keeps no
- * changes, so each pass sends all rows again. A row's id is its place in the pass.
+ * changes, so after any write it sends all rows again. A row's id is its place in the pass.
  */
 export class ReadFeed {
   readonly #options: ReadFeedOptions;
   /** The rows that the pass has sent, and the key after which it goes on. */
   #pass: { count: number; after?: Buffer | undefined } = { count: 0 };
+  /** What the latest scan includes, and the serial of its last batch once it is whole. */
+  #scanned: { readonly positions: ReadonlyMap<number, number>; serial?: number | undefined } = { positions: new Map() };
   /** No pass has sent this id or a higher one. */
   #idEnd = 0;
 
@@ -43,7 +47,8 @@ export class ReadFeed {
       const { entries } = await this.#page(undefined);
       return { rows: await this.#rows(entries.slice(0, call.count)), moment: this.#now() };
     }
-    if (call.kind !== 'repeat') return { unchanged: undefined };
+    if (call.kind !== 'repeat') return { unchanged: this.#unchanged() };
+    this.#scanned.serial = undefined;
     // A pass follows, which replaces each of these rows.
     const writer = this.#writer();
     for (const id of call.ids) writer.addBlank(id);
@@ -51,20 +56,30 @@ export class ReadFeed {
   }
 
   async #pull(received: number, beginsPass: boolean): Promise<PartReplies['pull']> {
-    if (beginsPass) this.#pass = { count: 0 };
+    if (beginsPass) {
+      this.#pass = { count: 0 };
+      this.#scanned = { positions: new Map(this.#options.reached) };
+    }
     const { entries, after } = await this.#page(this.#pass.after);
     const rows = await this.#rows(entries, this.#pass.count);
     const count = this.#pass.count + rows.ids.length;
     this.#pass = { count, after };
     this.#idEnd = Math.max(this.#idEnd, count);
+    if (after === undefined && this.#options.keys === undefined) this.#scanned.serial = received + 1;
     const removedIds = Array.from({ length: after === undefined ? this.#idEnd - count : 0 }, (_, i) => count + i);
     return { serial: received + 1, rows, vectors: undefined, removedIds, moment: after ? undefined : this.#now() };
+  }
+
+  #unchanged(): PartReplies['unchanged']['unchanged'] {
+    const { positions, serial } = this.#scanned;
+    const isCurrent = [...this.#options.reached].every(([partition, to]) => to <= (positions.get(partition) ?? 0));
+    return serial !== undefined && isCurrent ? { serial, moment: this.#now() } : undefined;
   }
 
   async #page(after: Buffer | undefined): Promise<ScanPage> {
     const { table, keys } = this.#options;
     if (keys !== undefined) return { entries: await this.#read(keys), after: undefined };
-    const scan = await table.scan(local, 'rows');
+    const scan = await table.scan({ level: 'session', positions: this.#scanned.positions }, 'rows');
     const range = { after, limit: pageEntriesMax };
     await scan.fetch(range);
     return scan.page(range);

@@ -119,7 +119,7 @@ export class Inclusion {
     };
     this.#here = { level: 'local', deadline, age: { note } };
     this.#reserveMs = Math.max(0, deadline.leftMs - deadline.timeoutMs / 2);
-    this.#positions = includes.sources.map((source) => [...source.table.replica.positions]);
+    this.#positions = includes.sources.map((source) => source.table.readPositions);
   }
 
   /**

@@ -1,4 +1,5 @@
 import { Filter } from '../../query/filter.ts';
+import { nextTurn } from '../../runtime/turns.ts';
 import type { HeldChanges, HolderWatch } from '../peers.ts';
 import type { Change } from '../watch/change.ts';
 import { KeptFilters } from '../watch/kept-filters.ts';
@@ -37,12 +38,18 @@ export class HeldWatches {
   async #next(watch: HolderWatch, partitions: readonly number[], query: WatchFilter | undefined) {
     const { keys, limit, isExact } = watch;
     const { changes: source } = this.#table.replica;
-    const after = await this.#ownPosition(watch, partitions);
-    const page = await watchStoredKeys(this.#table, { keys, after, query, limit, waitMs: 0 });
     const asked = new Set(partitions);
     // If a key may lie in several partitions, a change in any of them may uncover its record in an asked one.
     const isAsked = ({ record, position: { walk } }: Change): boolean =>
       asked.has(record.partition) || !(isExact || (walk !== undefined && walk.since === undefined));
+    let after = await this.#ownPosition(watch, partitions);
+    let page = await watchStoredKeys(this.#table, { keys, after, query, limit, waitMs: 0 });
+    // The answer has only the asked partitions' offsets. Unless one has moved, the next question would be the same.
+    while (!page.isCurrent && !page.changes.some(isAsked) && standsStill(after, page.position, partitions)) {
+      after = page.position;
+      await nextTurn();
+      page = await watchStoredKeys(this.#table, { keys, after, query, limit, waitMs: 0 });
+    }
     const own = page.changes.filter(isAsked);
     const changes = query === undefined ? own : await changesOfMatches(query, own);
     const topic = source.positions.wholeName;
@@ -68,4 +75,9 @@ export class HeldWatches {
     const isListing = walk !== undefined && walk.since === undefined;
     return isListing && !isExact ? { ...own, walk: { ...walk, reached: walk.reached ?? own.seen } } : own;
   }
+}
+
+function standsStill(before: WatchRequest['after'], after: WatchPosition, partitions: readonly number[]): boolean {
+  if (typeof before === 'string' || before.walk !== undefined || after.walk !== undefined) return false;
+  return partitions.every((partition) => (before.seen[partition] ?? 0) === (after.seen[partition] ?? 0));
 }

@@ -152,6 +152,11 @@ export class Holders {
     return this.#known.heard.get(partition) ?? 0;
   }
 
+  /** Returns the position that all later reads of the partition at this node include. */
+  required(partition: number): number {
+    return this.#known.required.get(partition) ?? 0;
+  }
+
   get #known(): { readonly required: Map<number, number>; readonly heard: Map<number, number> } {
     const { topic } = this.#options.replica;
     if (this.#positions?.topic !== topic) this.#positions = undefined;

@@ -12,8 +12,9 @@ export function strayTroubles(parts: ReplicaParts & { readonly isPublic?: boolea
   if (example === undefined) return [];
   const { key, copy, home, isListed } = example;
   const isQuoted = isPublic && key.length <= quotedBytesMax;
-  const name = isQuoted
-    ? `the key ${JSON.stringify(JSON.parse(`{${format.key.members(key.toString('latin1'))}}`).key)}`
+  const shown = isQuoted ? JSON.parse(`{${format.key.members(key.toString('latin1'))}}`) : undefined;
+  const name = shown
+    ? `the key ${JSON.stringify(shown.key)}${shown.keyEncoding ? ` (in ${shown.keyEncoding})` : ''}`
     : 'a key';
   const place = `${name} has a value at offset ${copy.offset} of partition ${copy.partition}, but belongs to partition ${home}`;
   const others = homes.strays.keys.size - 1;

@@ -25,23 +25,28 @@ export interface LatestOptions {
 }
 
 /**
- * Replaces each change by the latest state of its key or row in all partitions. A holder knows only its own records,
- * which may lose to those of another node. Of several changes of one key, the first one is kept.
+ * Passes on the changes of rows that have records in only one place. A holder's record of any other row may lose to
+ * that of another node, so the first of its changes is replaced by its latest state, and the rest are left out.
  */
 export async function latestChanges(options: LatestOptions, heard: readonly HeardChange[]): Promise<Change[]> {
   const { holders, consistency, finder, showsBytes, isWatched } = options;
-  const names = new Set<string>();
-  const isFirst = ({ key, isListed }: HeardChange): boolean =>
-    names.size < names.add(`${isListed} ${key.toString('latin1')}`).size;
-  const changes = heard.filter(isFirst);
-  const keys = changes.map(({ key }) => key);
+  const distinct = new Map(heard.map(({ key }) => [key.toString('latin1'), key]));
+  const keys = [...distinct.values()];
+  const places = new Map([...distinct.keys()].map((name, i) => [name, i]));
+  const replaced = new Set<string>();
   const spellings = await finder?.spellingsEverywhere(keys, consistency);
   const current = keys.map((key, i) => spellings?.[i]?.[0]?.key ?? key);
   const how = { partitions: holders.all, consistency, valueBytesMax: Number.POSITIVE_INFINITY };
   const { copies } = await holders.copies(current, how);
-  return changes.flatMap((change, i): Change[] => {
+  return heard.flatMap((change): Change[] => {
     const { position, before, isListed } = change;
-    const state = stateOf(current[i]!, bestOf(orThrow(copies[i]!)), change);
+    const i = places.get(change.key.toString('latin1'))!;
+    const own = orThrow(copies[i]!);
+    const hasOneSpelling = (spellings?.[i]?.length ?? 0) <= 1 && current[i]!.equals(change.key);
+    const isAlone = hasOneSpelling && own.length === 1 && own[0]!.partition === change.record.partition;
+    if (!isAlone && replaced.size === replaced.add(`${isListed} ${i}`).size) return [];
+    const { key: changed, record: written, gone } = change;
+    const state = isAlone ? { key: changed, record: written, gone } : stateOf(current[i]!, bestOf(own), change);
     const isShown = isWatched(state.key);
     if (isListed) return isShown && state.gone === undefined ? [{ ...state, position, transition: firstSight }] : [];
     // The watcher may have the row under another spelling, whose key is shown differently.

@@ -1,4 +1,4 @@
-import { BitacoraError, knownError, orError, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, knownError, orError, orThrow } from '../../runtime/errors.ts';
 import { type KeyRun, keyStates } from '../../store/key-run.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
@@ -18,6 +18,7 @@ import { queryShards } from './sharded-query.ts';
 import { readShards, type ShardParts } from './sharded-reads.ts';
 import { ShardedScan } from './sharded-scan.ts';
 import { ShardedWatch } from './sharded-watch.ts';
+import { OlderNodeError } from './share-questions.ts';
 
 type Session = Extract<Consistency, { level: 'session' }>;
 
@@ -212,12 +213,17 @@ export class ShardedTable extends Table {
     const { keys, after } = request;
     const { placement, replica } = this.#own;
     const home = 'key' in keys ? this.#homesOf(keys.key).find((each) => !placement.holds(each)) : undefined;
-    // This node alone has all changes of the bytes of a key whose home it keeps. It need not poll for them.
+    // Earlier releases let the Avro port watch a key at a holder of its home. Such watches go on, and still begin where
+    // one of all parts cannot.
     const isOwnKey = 'key' in keys && rows === undefined && home === undefined && this.isPartitionerFollowed;
-    const isOwnWatch = isOwnKey && (typeof after === 'string' || replica.changes.positions.isOwnName(after.topic));
+    const isOwnWatch = isOwnKey && typeof after !== 'string' && replica.changes.positions.isOwnName(after.topic);
     if (request.hasAllParts && !isOwnWatch) {
       if ('key' in keys) this.check(keys.key);
-      return this.#allParts.next(request, rows);
+      return this.#allParts.next(request, rows).catch((error: unknown) => {
+        const isImpossible = hasCode(error, 'watch_partial') || error instanceof OlderNodeError;
+        if (!isImpossible || !isOwnKey || typeof after !== 'string') throw error;
+        return super.watch(request, rows);
+      });
     }
     if (home === undefined) return super.watch(request, rows);
     const detail = `This node does not keep partition ${home}, to which the key belongs. Add parts=all, or watch it at a node with SHARD=${placement.holdersOf(home).join(', ')}.`;

@@ -18,6 +18,7 @@ import {
 import { type HeardChange, latestChanges } from './latest-changes.ts';
 import { PositionPoll } from './position-poll.ts';
 import type { ShardParts } from './sharded-reads.ts';
+import { OlderNodeError } from './share-questions.ts';
 import { narrowedTo, partsOf, positionOf } from './watch-parts.ts';
 
 /** A new watcher has no position yet. */
@@ -56,6 +57,7 @@ export class ShardedWatch {
       if (replica.topic!.topicId === undefined) {
         throw new BitacoraError('watch_partial', 'A watch of all parts needs topic ids, which Kafka has from 2.8 on.');
       }
+      if ('prefix' in request.keys && rows?.view.hidesRows && this.#table.keys.haveSpellings) throw mayShowHiddenKeys();
       const page = await this.#page({ ...request, after }, rows);
       if (page === undefined) continue;
       const leftMs = untilMs - clock.monotonicMs();
@@ -83,8 +85,9 @@ export class ShardedWatch {
       const matched = (each: Change): Change => (each.gone ? each : { ...each, match: new Decoded(each.record) });
       return { ...heard, changes: query === undefined ? heard.changes : heard.changes.map(matched) };
     }
-    if (finder !== finderNow() || countOf(await this.#storedKeys(request, finder, rows)) > countOf(keys))
+    if (finder !== finderNow() || countOf(await this.#storedKeys(request, finder, rows)) > countOf(keys)) {
       return undefined;
+    }
     if (heard.changes.length === 0) return heard;
     const watched = request.keys;
     const isWatched = (key: Buffer): boolean =>
@@ -131,7 +134,7 @@ export class ShardedWatch {
         const before = { partitions, position: part.position && narrowedTo(part as WatchPart, partitions) };
         if (sound.changes !== undefined) return { before, answer: { ...sound, changes: sound.changes } };
         const detail = `The node with partition ${partitions[0]} is too old for a watch of all parts. Upgrade it.`;
-        throw new BitacoraError('partition_unavailable', detail);
+        throw new OlderNodeError('partition_unavailable', detail);
       });
     };
     return (await Promise.all(parts.map(askPart))).flat();
@@ -174,6 +177,13 @@ function beginningOf({ changes }: Share['answer']): WatchPosition {
 
 function isFirstWalk({ walk }: WatchPosition): boolean {
   return walk !== undefined && walk.since === undefined;
+}
+
+/** Such a watch has to walk through all keys, and its position names the last one. */
+function mayShowHiddenKeys(): BitacoraError {
+  const detail =
+    'Keys of this divided table have several spellings, so a watch of all parts needs the right to read all of them. Watch single keys, or use a live query.';
+  return new BitacoraError('watch_partial', detail);
 }
 
 function countOf(keys: HolderWatch['keys']): number {

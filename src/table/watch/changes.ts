@@ -267,8 +267,9 @@ export class Changes {
   ownPosition(given: WatchPosition, partitions: readonly number[]): WatchPosition {
     const { positions } = this;
     const now = positions.now(positions.caughtUp());
-    if (given.topic !== positions.wholeName)
+    if (given.topic !== positions.wholeName) {
       throw gone('the topic was recreated, or the watch did not cover all parts');
+    }
     const among = (others: readonly number[]) => (offsets: readonly number[]) => {
       const all = Array.from(now.seen, (_, partition) => others[partition] ?? 0);
       for (const [i, partition] of partitions.entries()) all[partition] = offsets[i] ?? 0;

@@ -201,7 +201,9 @@ class RightsRun {
       ...[...texts, keys.foreign(1)[0]!.text, ...keys.collisions.map(({ short }) => short)].map((key) => ({ key })),
       {},
     ];
-    for (const number of this.#twins[0]!.cluster.numbers) {
+    const { numbers } = this.#twins[0]!.cluster;
+    if (numbers.length > 1) queries.push(...queries.map((query) => ({ ...query, parts: 'all' })));
+    for (const number of numbers) {
       for (const query of queries) {
         const name = Object.entries(query).map(([name, value]) => `${name}=${shownKey(Buffer.from(value as string))}`);
         const events = this.#twins.map(({ cluster }) => {

@@ -107,8 +107,9 @@ function selectionsOf({ keys: { prefix }, scenario }: World, isHttp: boolean): S
 /** Starts the watches of a node. They end when it stops. */
 export async function watchNode(world: World, number: number): Promise<Watcher[]> {
   const all = selectionsOf(world, true).map((selection) => httpWatcher(world, number, selection));
-  if (world.scenario.shard)
+  if (world.scenario.shard) {
     all.push(...selectionsOf(world, true).map((each) => httpWatcher(world, number, each, 'all')));
+  }
   const overAvro = selectionsOf(world, false).map((selection) => avroWatcher(world, number, selection));
   const row = world.random.pick(world.rows.filter((each) => !world.mayLackSchemaOf(each)));
   return [...all, keyWatcher(world, number, row), ...(await Promise.all(overAvro))];

@@ -37,6 +37,7 @@ describe('/health, /cluster and /metrics', () => {
       splitKeys: 0,
       writeProtocol: 4,
       tables: { test: {} },
+      held: { test: { strays: '', whole: true } },
       logAnswers: true,
       partitions: [
         { partition: 0, ...at },

@@ -293,7 +293,7 @@ describe('CONFIG_FILE', () => {
     for (const setting of ['rows: records', 'keep: rows', 'valueFormat: debezium']) {
       expect(() => configOf(`tables: { t: { sizeMax: 2MiB, ${setting} } }`)).to.throw(/cannot have sizeMax, which/);
     }
-    expect(() => configOf('tables: { t: { sizeMax: 2MiB } }', { SHARD: '1/2' })).to.throw(/sizeMax with SHARD/);
+    expect(configOf('tables: { t: { sizeMax: 2MiB } }', { SHARD: '1/2' }).tables[0].sizeMax).to.equal(2_097_152);
   });
 
   describe('with a view that takes writes', () => {

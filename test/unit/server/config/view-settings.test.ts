@@ -185,7 +185,5 @@ describe('the setting "views"', () => {
     }
     const records = { KAFKA_TOPIC: 'events', ROWS: 'records' };
     expect(() => configOf('v: { table: events, fields: [id, $record] }', records, '')).to.throw('Name its parts');
-    const environment = { SHARD: '1/2', KAFKA_TOPIC: 'orders' };
-    expect(() => configOf('v: { table: orders, fields: [id] }', environment, '')).to.throw('without SHARD');
   });
 });

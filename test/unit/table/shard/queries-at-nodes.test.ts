@@ -58,7 +58,7 @@ describe('queries at nodes that keep a part of the table each', () => {
     const hold = table.hold.bind(table);
     table.hold = (question) =>
       question.query?.after === undefined ? hold(question) : Promise.reject(new BitacoraError('query_too_slow', ''));
-    const short = await table.query(View.all.ask(parseQuery({ sort: ['-price'], limit: 31 })), linearizable);
+    const short = await table.query(View.all.ask(parseQuery({ sort: ['-price'], limit: 30 })), linearizable);
     expect(short.entries.map(([key]) => `${key}`)).to.deep.equal(['k30']);
     expect(short.after).to.deep.equal(short.entries[0]![2]);
   });
