@@ -245,6 +245,8 @@ export interface HolderAnswer {
   readonly positions: readonly number[];
   /** The age of the data in this answer (see `AnswerAge`). Nodes before 0.6.0 do not send it. */
   readonly ageMs?: number | undefined;
+  /** Grows when Kafka has deleted records of the requested partitions. Nodes before 0.6.0 do not send it. */
+  readonly dropped?: number | undefined;
   /** The holder's present `Holder.strayMark`. Nodes before 0.6.0 do not send it. */
   readonly strayMark?: string | undefined;
   /**

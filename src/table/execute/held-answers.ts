@@ -104,6 +104,7 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
     partitions: replica.partitions!,
     positions: partitions.map((partition) => replica.position(partition)),
     ageMs: Math.ceil(Math.min(age.ms, nowMs)),
+    dropped: partitions.reduce((sum, partition) => sum + (replica.lineage?.logStarts[partition] ?? 0), 0),
     strayMark: table.strayMark,
     owners: partitions.map((partition) => table.writes.agreement.ownerOf(partition)?.node),
     copies,

@@ -1,6 +1,5 @@
 import { randomUUID } from 'node:crypto';
 import { BitacoraError, orError, orThrow } from '../../runtime/errors.ts';
-import { raisePosition } from '../../runtime/positions.ts';
 import { local } from '../consistency.ts';
 import { narrowingOf } from '../execute/held-answers.ts';
 import type { Holder, HolderAnswer } from '../peers.ts';
@@ -11,7 +10,7 @@ import { readingOf } from '../write/view-write.ts';
 import { HeldFeeds, type PartCall, type PartReplies } from './held-feeds.ts';
 import type { ListedBatch } from './listed-rows.ts';
 import { joinedRows, PartIds } from './part-ids.ts';
-import { ReadFeed } from './read-feed.ts';
+import { type Reached, ReadFeed } from './read-feed.ts';
 import { type Feed, type FeedBatch, type FeedPoint, type FoundRows, keysMeantBy } from './row-feed.ts';
 import type { FeedNeeds } from './vector-batch.ts';
 
@@ -48,8 +47,8 @@ export class GatheredFeed implements Feed {
   #losses: number;
   #newStrays: number;
   #scansUntilMs: number;
-  /** For a scan, how far the holders had read when the statement began. */
-  readonly #reached = new Map<number, number>();
+  readonly #topic: object | undefined;
+  #reached: Reached = { positions: new Map(), mark: undefined };
   readonly #positions: number[] = [];
   #unchanged: ReturnType<Feed['unchanged']>;
   /** The last batch, and the part that it came from. `after` is the serial of the batch before it. */
@@ -61,6 +60,7 @@ export class GatheredFeed implements Feed {
     this.#table = table;
     this.#holders = holders;
     this.#view = view;
+    this.#topic = table.replica.topic;
     const isGathered = earlier instanceof GatheredFeed;
     this.#losses = isGathered ? earlier.#losses : 0;
     this.#newStrays = isGathered ? earlier.#newStrays : 0;
@@ -68,7 +68,8 @@ export class GatheredFeed implements Feed {
   }
 
   serves(table: Table, view: View): boolean {
-    return this.#isOpen && table === this.#table && view.name === this.#view.name;
+    const isSame = table === this.#table && table.replica.topic === this.#topic;
+    return this.#isOpen && isSame && view.name === this.#view.name;
   }
 
   /** Opens the holders' feeds, and has each reach what local reads must include. Returns false if it has ended. */
@@ -80,10 +81,7 @@ export class GatheredFeed implements Feed {
     if (!isFirst && this.#strays === undefined && this.#currentStrays !== undefined) this.close();
     const { serial } = this.#last;
     if (!isFirst) this.staleMs = undefined;
-    for (const { partitions, answer } of this.#strays === undefined ? await this.#shares() : []) {
-      this.#noteAge(answer.ageMs ?? 0);
-      for (const [i, partition] of partitions.entries()) raisePosition(this.#reached, partition, answer.positions[i]!);
-    }
+    if (this.#strays === undefined) await this.#findReached();
     const replies = isFirst ? [] : await Promise.all(parts.map((part) => this.#call(part, { kind: 'unchanged' })));
     const moments = parts.map((part, i) => {
       const { unchanged } = replies[i] ?? {};
@@ -191,6 +189,19 @@ export class GatheredFeed implements Feed {
     return { positions: Array.from(positions, (position) => position ?? 0), nowMs: this.#table.clock.nowMs() };
   }
 
+  async #findReached(): Promise<void> {
+    const shares = await this.#shares();
+    for (const { answer } of shares) this.#noteAge(answer.ageMs ?? 0);
+    const pairs = shares.flatMap(({ partitions, answer }) =>
+      partitions.map((each, i) => [each, answer.positions[i]!] as const),
+    );
+    const dropped = shares.map(({ answer }) => answer.dropped);
+    this.#reached = {
+      positions: new Map(pairs),
+      mark: dropped.includes(undefined) ? undefined : `${pairs} ${dropped}`,
+    };
+  }
+
   /** Finds a holder for each partition. */
   async #shares() {
     const holders = this.#holders;
@@ -216,7 +227,7 @@ export class GatheredFeed implements Feed {
       for (const { holder, partitions } of strays ? shares : []) {
         add(partitions, (call) => this.#send(holder!, partitions, call, except));
       }
-      const reads = new ReadFeed({ table, view, keys: strays && except, reached: this.#reached });
+      const reads = new ReadFeed({ table, view, keys: strays && except, reached: () => this.#reached });
       if (!strays || except.length > 0) add(strays ? [] : holders.all, (call) => reads.answer(call));
       await Promise.all(parts.map((part) => this.#call(part, { kind: 'open' })));
       return parts;

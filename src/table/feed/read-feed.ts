@@ -14,13 +14,20 @@ import { type FeedPoint, keysMeantBy } from './row-feed.ts';
 
 type Entries = ScanPage['entries'];
 
+/** How far the holders had read when a statement began. */
+export interface Reached {
+  readonly positions: ReadonlyMap<number, number>;
+  /** Stays the same while no row changes. It is undefined if a holder cannot tell. */
+  readonly mark: string | undefined;
+}
+
 export interface ReadFeedOptions {
   readonly table: Table;
   readonly view: View;
   /** The keys whose rows are sent. Without it, the feed scans the whole table. */
   readonly keys: readonly Buffer[] | undefined;
-  /** The positions that a scan must include. The caller raises them before each statement. */
-  readonly reached: ReadonlyMap<number, number>;
+  /** Returns what a scan must include for the latest statement. */
+  reached(): Reached;
 }
 
 /**
@@ -32,7 +39,7 @@ export class ReadFeed {
   /** The rows that the pass has sent, and the key after which it goes on. */
   #pass: { count: number; after?: Buffer | undefined } = { count: 0 };
   /** What the latest scan includes, and the serial of its last batch once it is whole. */
-  #scanned: { readonly positions: ReadonlyMap<number, number>; serial?: number | undefined } = { positions: new Map() };
+  #scanned: Reached & { serial?: number | undefined } = { positions: new Map(), mark: undefined };
   /** No pass has sent this id or a higher one. */
   #idEnd = 0;
 
@@ -58,7 +65,7 @@ export class ReadFeed {
   async #pull(received: number, beginsPass: boolean): Promise<PartReplies['pull']> {
     if (beginsPass) {
       this.#pass = { count: 0 };
-      this.#scanned = { positions: new Map(this.#options.reached) };
+      this.#scanned = { ...this.#options.reached() };
     }
     const { entries, after } = await this.#page(this.#pass.after);
     const rows = await this.#rows(entries, this.#pass.count);
@@ -71,8 +78,8 @@ export class ReadFeed {
   }
 
   #unchanged(): PartReplies['unchanged']['unchanged'] {
-    const { positions, serial } = this.#scanned;
-    const isCurrent = [...this.#options.reached].every(([partition, to]) => to <= (positions.get(partition) ?? 0));
+    const { mark, serial } = this.#scanned;
+    const isCurrent = mark !== undefined && mark === this.#options.reached().mark;
     return serial !== undefined && isCurrent ? { serial, moment: this.#now() } : undefined;
   }
 

@@ -13,6 +13,11 @@ export interface HeardChange extends Change {
   readonly before: WatchPosition;
   /** Whether it belongs to the first list of all keys, so that the watcher has no earlier state of it. */
   readonly isListed: boolean;
+  /**
+   * Set if the record lies in a partition for which another holder was asked. `passed` means that the watcher's
+   * position is beyond it, and `ahead` that the other holder is going to send it.
+   */
+  readonly elsewhere: 'passed' | 'ahead' | undefined;
 }
 
 export interface LatestOptions {
@@ -34,6 +39,7 @@ export async function latestChanges(options: LatestOptions, heard: readonly Hear
   const keys = [...distinct.values()];
   const places = new Map([...distinct.keys()].map((name, i) => [name, i]));
   const replaced = new Set<string>();
+  const sent = new Set<number>();
   const spellings = await finder?.spellingsEverywhere(keys, consistency);
   const current = keys.map((key, i) => spellings?.[i]?.[0]?.key ?? key);
   const how = { partitions: holders.all, consistency, valueBytesMax: Number.POSITIVE_INFINITY };
@@ -44,6 +50,10 @@ export async function latestChanges(options: LatestOptions, heard: readonly Hear
     const own = orThrow(copies[i]!);
     const hasOneSpelling = (spellings?.[i]?.length ?? 0) <= 1 && current[i]!.equals(change.key);
     const isAlone = hasOneSpelling && own.length === 1 && own[0]!.partition === change.record.partition;
+    // A passed record is news only if retention has uncovered it, and it is then the latest one.
+    const mayBeUncovered = change.elsewhere === 'passed' && own[0]?.offset === change.record.offset;
+    if (isAlone && change.elsewhere !== undefined && (!mayBeUncovered || sent.has(i))) return [];
+    sent.add(i);
     if (!isAlone && replaced.size === replaced.add(`${isListed} ${i}`).size) return [];
     const { key: changed, record: written, gone } = change;
     const state = isAlone ? { key: changed, record: written, gone } : stateOf(current[i]!, bestOf(own), change);

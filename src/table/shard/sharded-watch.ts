@@ -160,7 +160,13 @@ function heardChanges(shares: readonly Share[], limit: number): ChangePage & { c
       moveTo(text);
       const state = { key: answer.keys[i]!, record: answer.copies[i]![0]!.found!, gone, isUnmatched };
       const isListed = isFirstWalk(parts[at]!.position);
-      changes.push({ ...state, position: positionOf(parts), before: former, isListed });
+      const isAsked = before.partitions.includes(state.record.partition);
+      const elsewhere = isAsked
+        ? undefined
+        : state.record.offset < seenIn(parts, state.record.partition)
+          ? 'passed'
+          : 'ahead';
+      changes.push({ ...state, position: positionOf(parts), before: former, isListed, elsewhere });
     }
     if (count === items.length) moveTo(position);
     isCurrent &&= count === items.length && isPartCurrent;
@@ -173,6 +179,11 @@ function beginningOf({ changes }: Share['answer']): WatchPosition {
   const first = parseWatchPosition(changes!.items[0]?.position ?? changes!.position);
   if (changes!.items.length === 0) return first;
   return { ...first, walk: { after: undefined, since: undefined, reached: first.walk?.reached } };
+}
+
+function seenIn(parts: readonly WatchPart[], partition: number): number {
+  const part = parts.find(({ partitions }) => partitions.includes(partition));
+  return part?.position.seen[part.partitions.indexOf(partition)] ?? 0;
 }
 
 function isFirstWalk({ walk }: WatchPosition): boolean {
