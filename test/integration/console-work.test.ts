@@ -208,7 +208,7 @@ describe('work in the console', function () {
         await open('keys/test?filter=$record.key^=eu');
         await logIn('part');
         await expectTexts(ownKeys, ['eu:1']);
-        await Promise.all([page.waitForResponse(/rpc\/watch\?table=test&prefix=$/), link('Changes').click()]);
+        await Promise.all([page.waitForResponse(/rpc\/watch\?table=test&prefix=&parts=all$/), link('Changes').click()]);
         produce('asia:1', '{"page":"/x"}', 8);
         produce('eu:2', '{"page":"/c","n":1.10}', 9);
         await expectTexts(page.locator('tbody td'), [

@@ -337,7 +337,7 @@ export async function watch(query: string, { signal, onEvents, onProblem, onOpen
     try {
       const headers = id === '' ? {} : { 'Last-Event-ID': id };
       const isLive = query.startsWith('{');
-      const response = await request(isLive ? '/rpc/live' : `/rpc/watch?parts=all&${query}`, {
+      const response = await request(isLive ? '/rpc/live' : `/rpc/watch?${query}&parts=all`, {
         ...(isLive ? { method: 'POST', body: query } : { headers }),
         signal: AbortSignal.any([signal, hidden.signal]),
       });

@@ -57,13 +57,13 @@ export class ShardedWatch {
       if (replica.topic!.topicId === undefined) {
         throw new BitacoraError('watch_partial', 'A watch of all parts needs topic ids, which Kafka has from 2.8 on.');
       }
-      if ('prefix' in request.keys && rows?.view.hidesRows && this.#table.keys.haveSpellings) throw mayShowHiddenKeys();
+      if (rows?.view.hidesRows && this.#table.keys.haveSpellings) throw mayShowHiddenKeys();
       const page = await this.#page({ ...request, after }, rows);
       if (page === undefined) continue;
       const leftMs = untilMs - clock.monotonicMs();
       if (page.changes.length > 0 || after === 'now' || leftMs <= 0 || signal?.aborted) return page;
       after = page.position;
-      if (page.isCurrent) await this.#poll.beyond(after.seen, leftMs, signal);
+      if (page.isCurrent) await this.#poll.beyond(after, leftMs, signal);
       if (signal?.aborted) return page;
     }
   }
@@ -110,7 +110,7 @@ export class ShardedWatch {
     const lookup = await finder.gather!([rows.text], [keys.key], this.#heard);
     const values = new Set([...finder.candidates(rows.text, rows.view, lookup), finder.index.placeOf(keys.key)]);
     const spellings = [...values].flatMap((value) => lookup.spellings(value).map(({ key }) => key));
-    return { key: keys.key, others: spellings.filter((key) => rows.view.hasKey(key)) };
+    return { key: keys.key, others: spellings };
   }
 
   async #ask(
@@ -190,10 +190,10 @@ function isFirstWalk({ walk }: WatchPosition): boolean {
   return walk !== undefined && walk.since === undefined;
 }
 
-/** Such a watch has to walk through all keys, and its position names the last one. */
+/** Such a watch has to follow spellings that its client may not see, and its position could name one. */
 function mayShowHiddenKeys(): BitacoraError {
   const detail =
-    'Keys of this divided table have several spellings, so a watch of all parts needs the right to read all of them. Watch single keys, or use a live query.';
+    'Keys of this divided table have several spellings, so a watch of all parts needs the right to read all of them. Use a live query.';
   return new BitacoraError('watch_partial', detail);
 }
 
