@@ -147,6 +147,8 @@ export class GatheredFeed implements Feed {
   /** Sends the first of the rows, as far as they are of one part. */
   async repeat(ids: Int32Array, needs: FeedNeeds): Promise<ListedBatch | undefined> {
     const parts = await this.#parts!;
+    // A `ReadFeed` does not know which row has an id, so the reader has to begin a new copy.
+    if (this.#strays === undefined || parts.at(-1)!.partitions.length === 0) return undefined;
     const at = (ids[0] ?? 0) % parts.length;
     const end = ids.findIndex((id) => id % parts.length !== at);
     const part = parts[at]!;

@@ -54,12 +54,7 @@ export class ReadFeed {
       const { entries } = await this.#page(undefined);
       return { rows: await this.#rows(entries.slice(0, call.count)), moment: this.#now() };
     }
-    if (call.kind !== 'repeat') return { unchanged: this.#unchanged() };
-    this.#scanned.serial = undefined;
-    // A pass follows, which replaces each of these rows.
-    const writer = this.#writer();
-    for (const id of call.ids) writer.addBlank(id);
-    return { count: call.ids.length, rows: writer.batch, vectors: undefined };
+    return call.kind === 'repeat' ? undefined : { unchanged: this.#unchanged() };
   }
 
   async #pull(received: number, beginsPass: boolean): Promise<PartReplies['pull']> {
@@ -119,7 +114,7 @@ export class ReadFeed {
   }
 
   async #rows(entries: Entries, firstId = 0): Promise<RowBatch> {
-    const writer = this.#writer();
+    const writer = new BatchWriter(new RowDecoder(this.#options.table.format, this.#options.view));
     const pace = paced();
     for (const [key, found] of entries.filter(([each]) => this.#options.view.hasKey(each))) {
       const { value: bytes, partition, offset, timestampMs, expiresAtMs = Number.POSITIVE_INFINITY } = found;
@@ -130,10 +125,6 @@ export class ReadFeed {
       await pace();
     }
     return writer.batch;
-  }
-
-  #writer(): BatchWriter {
-    return new BatchWriter(new RowDecoder(this.#options.table.format, this.#options.view));
   }
 
   #now(): FeedPoint {
