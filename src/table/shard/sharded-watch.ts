@@ -47,7 +47,27 @@ export class ShardedWatch {
     this.#poll = new PositionPoll(parts.holders, parts.clock);
   }
 
+  /** Rejects at once if the table leaves its topic, as in a swap, because no holder's position would show that. */
   async next(request: WatchRequest, rows: WatchedRows | undefined): Promise<ChangePage> {
+    const { store, replica } = this.#table;
+    const ended = new AbortController();
+    const end = (): void => ended.abort();
+    let stopListening = (): void => {};
+    const withdrawn = new Promise<never>((_, reject) => {
+      stopListening = store.listeners.add({ withdrawn: () => reject(replica.changes.positions.withdrawal) });
+    });
+    request.signal?.addEventListener('abort', end);
+    if (request.signal?.aborted) end();
+    try {
+      return await Promise.race([withdrawn, this.#next({ ...request, signal: ended.signal }, rows)]);
+    } finally {
+      stopListening();
+      request.signal?.removeEventListener('abort', end);
+      end();
+    }
+  }
+
+  async #next(request: WatchRequest, rows: WatchedRows | undefined): Promise<ChangePage> {
     const { clock, replica } = this.#parts;
     const { signal } = request;
     const untilMs = clock.monotonicMs() + request.waitMs;
