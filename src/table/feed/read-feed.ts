@@ -38,7 +38,7 @@ export class ReadFeed {
   readonly #options: ReadFeedOptions;
   /** The rows that the pass has sent, and the key after which it goes on. */
   #pass: { count: number; after?: Buffer | undefined } = { count: 0 };
-  /** What the latest scan includes, and the serial of its last batch once it is whole. */
+  /** The positions at which the latest scan began. `serial` is its last batch, and is set when the scan has ended. */
   #scanned: Reached & { serial?: number | undefined } = { positions: new Map(), mark: undefined };
   /** No pass has sent this id or a higher one. */
   #idEnd = 0;

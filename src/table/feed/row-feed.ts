@@ -58,7 +58,7 @@ type Saved = readonly [id: number, row?: StoredRow, contentType?: string | undef
 /** A view's filter has to read a row's value, so `first` tries only this many rows of a view. */
 const filteredIdsMax = 1_000;
 
-/** What the SQL process needs of a table's feed. `RowFeed` describes the members. */
+/** A source of rows for the SQL process, from a whole or a divided table. `RowFeed` describes the members. */
 export interface Feed extends Pick<RowFeed, 'serves' | 'unchanged' | 'close' | 'pull' | 'repeat' | 'find' | 'first'> {
   /** Must be awaited before each statement. Resolves with false if the feed has ended. */
   prepare?(): Promise<boolean>;
