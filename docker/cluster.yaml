@@ -146,7 +146,7 @@ services:
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka3:19092
     volumes: ["kafka3-data:/var/lib/kafka/data"]
 
-  # These two start only when you name them: docs/reference/COMPOSE-KAFKA.md says what for.
+  # These two start only when you name them: docker/README.md says what for.
   kafka4:
     <<: *broker
     profiles: [spare]

@@ -1,4 +1,4 @@
-# Gives the nodes of cluster.yaml the defaults for a new installation (docs/DEFAULTS.md).
+# Gives the nodes of cluster.yaml the defaults for a new installation (docs/UPGRADING.md).
 services:
   node1: &node
     environment:

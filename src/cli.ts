@@ -21,10 +21,10 @@ function interrupted(): AbortSignal {
   return controller.signal;
 }
 
-/** Prepares the process for a command that may read a whole topic or file. Its modules must have been loaded. */
+/** Tunes V8 for a command that may read a whole topic or file. Call it after the command's modules are loaded. */
 async function tuneFor(word: string): Promise<void> {
   const isReader = ['search', 'query', 'sql'].includes(word);
-  // Node.js has cached code for its own modules, which it no longer uses once a flag of V8 has changed.
+  // Imports node:http before V8's flags change, because Node.js then stops using the cached code of its own modules.
   if (word === 'load') await import('node:http');
   if (isReader || word === 'load') (await import('./runtime/garbage.ts')).collectSeldom();
   if (!isReader && word !== 'explore' && word !== 'load') return;

@@ -70,10 +70,26 @@ const clusters = named('integration', 'cluster/*');
 const programs = named('integration', 'avro/*', 'client/*', 'embed/*', 'cli/*');
 const among = (files: readonly string[], some: readonly string[]): string[] => without(files, without(files, some));
 
-const unitOfKafka = named('unit', 'broker/*', 'kafka/*');
-const unitOfTable = named('unit', 'table/*');
-const unitOfStore = named('unit', 'store/*');
-const unitOfServer = named('unit', 'doors/*', 'node/*', 'server/*');
+/**
+ * These are the unit files that cost the most, because they start processes, or try many or large inputs. They run
+ * in the group `full`, so that `npm test` stays under four minutes on two processors.
+ */
+const costlyUnit = [
+  ...named('unit', 'sql/copy-added-columns', 'sql/copy-changes', 'sql/copy-columns', 'sql/copy-vectors'),
+  ...named('unit', 'sql/dialect', 'sql/memory', 'sql/paths'),
+  ...named('unit', 'table/kept-results', 'table/columns/columns', 'table/columns/field-readers'),
+  ...named('unit', 'table/execute/query-walks', 'table/index/index-answers', 'table/replica/derived'),
+  ...named('unit', 'table/log/block-query', 'table/log/excerpt-law', 'table/log/law'),
+  ...named('unit', 'store/arena-store-property', 'store/shared-reader', 'store/store-dump'),
+  ...named('unit', 'store/packing/ahead', 'store/packing/packer', 'store/snapshot/crash', 'store/snapshot/key-order'),
+  ...named('unit', 'doors/http/transport/both-ways', 'doors/http/writes/read-then-write'),
+  ...named('unit', 'cli/data/row-files/bytes-fuzz', 'kafka/cache/chains', 'structure/long-run'),
+];
+const quickUnit = without(unit, costlyUnit);
+const unitOfKafka = among(quickUnit, named('unit', 'broker/*', 'kafka/*'));
+const unitOfTable = among(quickUnit, named('unit', 'store/*', 'table/*'));
+const unitOfHttp = among(quickUnit, named('unit', 'doors/http/*'));
+const unitOfServer = without(among(quickUnit, named('unit', 'doors/*', 'node/*', 'server/*')), unitOfHttp);
 
 const embedded = 'TEST_BROKER=embedded';
 /** Each store then packs every value, and keeps replacing its model. */
@@ -87,9 +103,9 @@ function withInputs(suite: Suite, ...paths: string[]): Suite {
   return { ...suite, inputs: ['package.json', 'package-lock.json', 'test/suites.ts', ...paths] };
 }
 
-/** Runs the short form of the files: small counts, and no test that has `[nightly]` or one of `marks` in its title. */
+/** Runs the short form of the files: small counts, and no test that has `[release]` or one of `marks` in its title. */
 function short(files: readonly string[], before = '', ...marks: string[]): Suite {
-  const leftOut = `--grep '\\[(${['nightly', ...marks].join('|')})\\]' --invert`;
+  const leftOut = `--grep '\\[(${['release', ...marks].join('|')})\\]' --invert`;
   return { command: `TEST_COUNTS=small ${before} mocha ${leftOut}`, files };
 }
 
@@ -131,11 +147,11 @@ const meetingFaults = [
 /** The processors stay busy until the end, because long suites come first, and `check`, which never waits, is last. */
 export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> = {
   quick: {
+    'unit-http': short(unitOfHttp, '', 'Java'),
+    'unit-rest': short(without(quickUnit, unitOfKafka, unitOfTable, unitOfHttp, unitOfServer), '', 'Java'),
     'unit-table': short(unitOfTable, '', 'Java'),
-    'unit-server': short(unitOfServer, '', 'Java'),
     'unit-kafka': short(unitOfKafka, '', 'Java'),
-    'unit-rest': short(without(unit, unitOfKafka, unitOfTable, unitOfStore, unitOfServer), '', 'Java'),
-    'unit-store': short(unitOfStore, '', 'Java'),
+    'unit-server': short(unitOfServer, '', 'Java'),
     'main-job': short(mainJob, embedded, 'Java'),
   },
   full: {
@@ -143,11 +159,12 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
     node: short(without(onEmbedded, brokers, pages, programs, clusters, sql), embedded),
     model: short(model, embedded),
     packed: short(onPackedValues, `${embedded} ${stressed}`),
+    sql: short(among(onEmbedded, sql), embedded),
+    upgrade: withInputs(short(named('upgrade', '*'), embedded), ...storedAndSent, 'test/support/'),
+    'unit-costly': short(costlyUnit, '', 'Java'),
     clusters: short(among(onEmbedded, clusters), embedded),
     kafka: short(onKafka),
     programs: short(among(onEmbedded, programs), embedded),
-    sql: short(among(onEmbedded, sql), embedded),
-    upgrade: withInputs(short(named('upgrade', '*'), embedded), ...storedAndSent, 'test/support/'),
     conformance: short(without(conformance, nightlyOnly), embedded),
     install: withInputs(
       short(named('install', '*')),

@@ -39,6 +39,9 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - run: npm ci && npm test
+      # These are the unit tests that `npm test` leaves out. The full suite runs them on Node.js 24.
+      - if: matrix.node != 24
+        run: npx tsx test/run.ts full unit-costly
 
   other-systems:
     # A release does not wait for these, because Linux is the only system for production.
@@ -59,6 +62,8 @@ jobs:
           node-version: 24
           cache: npm
       - run: npm ci && npm test
+        shell: bash
+      - run: npx tsx test/run.ts full unit-costly
         shell: bash
 
   audit:

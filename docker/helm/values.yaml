@@ -39,7 +39,7 @@ secret: ""
 tlsSecret: ""
 
 # Options of "bitacora start" by the names of their variables (docs/CONFIGURATION.md), for example:
-#   BITACORA_DEFAULTS: "0.5"   # for every new installation (docs/DEFAULTS.md)
+#   BITACORA_DEFAULTS: "0.5"   # for every new installation (docs/UPGRADING.md)
 #   KAFKA_TOPIC: profiles,prices
 #   KAFKA_SASL_PASSWORD_FILE: /secrets/kafka-password
 options: {}
@@ -115,11 +115,11 @@ podSecurityContext:
   runAsGroup: 1000
   fsGroup: 1000
 
-# Memory of each node. Keys and values may take three quarters of it.
+# Memory of each node. Keys and values may take up to three quarters of it, and less with BITACORA_DEFAULTS.
 memory: 2Gi
 # Memory for a SQL process, such as 1Gi, and at least 768Mi. The container gets it on top of `memory`. Clients with different rights
-# take turns in one process, unless options.BITACORA_SQL_PROCESSES_MAX asks for more: each then adds this much. With this value, the
-# chart sets MEMORY_MAX itself, whatever `envFrom` says. Without it, SQL gets only what `memory` leaves, which with 2Gi is too little
+# take turns in one process, unless options.BITACORA_SQL_PROCESSES_MAX asks for more: each then adds this much. With this value and
+# no BITACORA_DEFAULTS, the chart sets MEMORY_MAX itself, whatever `envFrom` says. Without it, SQL gets only what `memory` leaves, which with 2Gi is too little
 # (docs/PRODUCTION.md#memory-for-sql).
 sqlMemory: ""
 # Processors that each node is sure to get. It may use more.

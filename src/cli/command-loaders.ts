@@ -5,7 +5,10 @@ type Loader = (argv?: readonly string[]) => Promise<Command | readonly Command[]
 
 const keyCommands: Loader = async () => (await import('./data/key-commands.ts')).keyCommands;
 
-/** Returns the short form of `load` if that knows all the flags, and no configuration file has to be checked. */
+/**
+ * Returns `nodeLoadCommand`, which starts faster, if it knows all the given flags and CONFIG_FILE is not set. Otherwise
+ * returns the full `load` command.
+ */
 const loadFor: Loader = async (argv) => {
   const { nodeLoadCommand } = await import('./data/load/load.ts');
   const known = ['-', ...Object.entries(nodeLoadCommand.flags).map(([name, flag]) => flagOf(name, flag))];
@@ -14,7 +17,7 @@ const loadFor: Loader = async (argv) => {
   return (await import('./data/load/load-command.ts')).loadCommand;
 };
 
-/** Loads the commands that begin with a word, and no code that only others need. commands.ts lists them all. */
+/** Maps a command's first word to a function that imports only its commands. commands.ts lists all commands. */
 export const loaders: Readonly<Record<string, Loader>> = {
   demo: async () => (await import('./demo/demo-command.ts')).demoCommand,
   start: async () => (await import('./operate/start-command.ts')).startCommand,
@@ -58,7 +61,7 @@ export const loaders: Readonly<Record<string, Loader>> = {
   stream: async () => (await import('./kafka/stream-command.ts')).streamCommand,
 };
 
-/** Loads the commands among which the first word chooses. The overview and a wrong word need them all. */
+/** Loads the commands that begin with `word`. For the overview or an unknown word, it loads all commands. */
 export async function commandsFor(word: string, argv?: readonly string[]): Promise<readonly Command[]> {
   if (Object.hasOwn(loaders, word)) return [await loaders[word]!(argv)].flat();
   return (await import('./commands.ts')).commands;

@@ -60,7 +60,7 @@ export interface Command<O = Options, Input = CommandInput<O>> {
   /** Paragraphs of the help that a user should read before using the command. */
   readonly notes?: readonly string[];
   readonly examples?: readonly string[];
-  /** Reads the options, and the configuration file if there is one. Without it, only flags and variables are read. */
+  /** Reads the options, including a configuration file. A command without `read` gets only flags and variables. */
   readonly read?: typeof readWithFile;
   run(input: Input, context: CliContext): Promise<void>;
 }

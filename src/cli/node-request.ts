@@ -82,7 +82,7 @@ export class NodeError extends FatalError {
 export async function askNode(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest): Promise<string> {
   const timed = { signal: AbortSignal.timeout(timeoutMs), ...request };
   const failed = (error: Error): never => fail(flags.node, error, request);
-  // In some versions of Node.js, only `fetch` uses a proxy.
+  // Uses `fetch` if a proxy is wanted, because in some versions of Node.js only `fetch` supports one.
   if (process.env.NODE_USE_ENV_PROXY) return (await (await openResponse(flags, timed)).text().catch(failed)).trimEnd();
   const { status, headers, text } = await exchange(...httpOf(flags, timed)).catch(failed);
   if (status >= 300) throw errorOf(flags.node, status, text);

@@ -74,9 +74,11 @@ export function conditionOf(write: { readonly onlyIf?: OnlyIf }, isStrict: boole
     "'absent', 'present' or the result of a read or write",
     onlyIf,
   );
-  // A node cuts a timestamp that Avro's libraries could not read, so such a one is not the record's.
+  // The condition includes the timestamp only if it is exact. A node clamps a timestamp that is too large for Avro's
+  // libraries, and the clamped one would not match the record.
   const isExact = Number.isInteger(timestampMs) && Math.abs(timestampMs!) < 2 ** 52;
-  // A version without a topic id may be an old entry into which the program has put a new offset.
+  // The condition includes the timestamp only if the version has a topic id. A version without one may be an old entry
+  // into which the program has put a new offset.
   const isWhole = typeof topicId === 'string';
   return {
     exists: true,

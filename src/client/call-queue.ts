@@ -42,7 +42,7 @@ export class CallQueue {
   readonly #options: CallQueueOptions;
   readonly #failover: Failover;
   readonly #holders: HolderConnections;
-  /** The reads that the next send gives to the holders of their keys. */
+  /** Reads of single keys that are about to be sent straight to the nodes that keep those keys. */
   #forHolders: Call[] = [];
   readonly #order = new WriteOrder();
   /** Tracks every call in progress. */
@@ -89,7 +89,8 @@ export class CallQueue {
     if (refusal !== undefined) return Promise.reject(refusal);
     const call = new Call(options, options.writes && this.#order.begin(options.writes));
     this.#deadlines.start(call);
-    // A read must not overtake a write of its key, which goes to the current node.
+    // Send a read straight to a node that keeps its key, unless the key is being written. The write goes to the current
+    // node, and the read must not overtake it.
     if (options.key !== undefined && this.#holders.mayTake() && !this.#order.isWriting(options.key)) {
       call.topicChanges = this.#options.sessions.current.topicChanges;
       this.#forHolders.push(call);
@@ -220,12 +221,12 @@ export class CallQueue {
     };
   }
 
-  /** Continues the session from the ends that a node has reported with its refusal. */
+  /** Continues the session from the partition ends that a node has reported in the error `position_unknown`. */
   #restart({ ends }: PositionUnknownError, call: Call, topicId: string | undefined): void {
     const { sessions } = this.#options;
     const isOtherTopic = topicId !== undefined && topicId !== (call.topicId ?? topicId);
     const session = sessions.moveTo(topicId);
-    // In a new topic, the client keeps what it has seen there meanwhile.
+    // If the topic is a new one, only advance the positions, because other calls may have seen later ones there.
     if (isOtherTopic) for (const { partition, position, topic } of ends) session.saw(partition, position, topic);
     else session.restart(ends, call.topicChanges);
   }
@@ -235,7 +236,7 @@ export class CallQueue {
     if (call.ticket !== undefined && !this.#order.isLatest(call.ticket)) return false;
     // Always retry after `shutting_down`: the node will soon be gone, or will accept the call after its restart.
     if (code === 'shutting_down') return true;
-    // A holder that was asked directly does not use up one of the attempts.
+    // A refusal does not count as an attempt if the read went straight to a node that keeps its key.
     if (call.options.key !== undefined && this.#holders.has(node)) return true;
     call.refusals += 1;
     if (call.refusals >= this.#options.nodes.length) return false;

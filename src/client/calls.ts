@@ -27,7 +27,7 @@ export interface CallOptions {
   readonly cursorTopicId?: string | undefined;
   /** The total size of the call's keys and values. */
   readonly bytes: number;
-  /** The key of a read that any holder of that key may answer. */
+  /** The key, if the call reads one key and may be sent straight to any node that keeps that key. */
   readonly key?: Buffer | undefined;
   /** The keys that the call writes. Absent for a read, which may be sent any number of times. */
   readonly writes?: readonly Buffer[];

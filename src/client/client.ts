@@ -175,7 +175,7 @@ export class Client<Row = unknown, Related = unknown> {
     const parameters = () => ({ table, key: bytes, consistency, positions: this.#positionsFor(level), maxStaleMs });
     const reading = (await this.#calls.call({
       message: 'get',
-      // A local read sees this client's writes only at the node that took them.
+      // Once the client has written, local reads stay at the current node, because others may lack its writes.
       key: level === 'LOCAL' && this.#calls.hasWritten ? undefined : bytes,
       bytes: bytes.length,
       parameters,

@@ -6,7 +6,7 @@ import { CheckedType } from '../formats/avro/checked-type.ts';
 import { systemClock } from '../runtime/clock.ts';
 import { type Call, type CallList, PendingCalls, pendingCallsMax } from './calls.ts';
 import { DatabaseError, errorOf } from './errors.ts';
-import { FrameReader } from './wire/frames.ts';
+import { AvroFrameReader } from './wire/frames.ts';
 import { Outbox, Slab } from './wire/outbox.ts';
 import {
   callMetadata,
@@ -44,7 +44,7 @@ const closedHere = 'the client closed the connection';
 interface MessageCodec {
   /** The bytes in front of the parameters: empty metadata and the message's name. */
   readonly prefix: Buffer;
-  /** The prefix with the last topic id that was sent with this message. */
+  /** Caches a variant of `prefix` whose metadata has a topic id. The id is the last one sent with this message. */
   named?: { readonly topicId: string; readonly prefix: Buffer };
   readonly requestType: Type;
   readonly responses: CheckedType<unknown>;
@@ -99,7 +99,7 @@ export class NodeConnection {
   readonly #events: ConnectionEvents;
   readonly #checkEveryMs: number;
   readonly #token: string | undefined;
-  readonly #reader = new FrameReader(responseBytesMax);
+  readonly #reader = new AvroFrameReader(responseBytesMax);
   readonly #outbox: Outbox;
   readonly #types = new Map<string, MessageCodec>();
   readonly #metadata = new MetadataReader();
@@ -131,10 +131,16 @@ export class NodeConnection {
     socket.on('close', () => this.#lose('the connection ended'));
   }
 
-  /** Connects and exchanges protocols. Rejects when that fails or `signal` aborts. */
-  static async open(address: NodeAddress, signal: AbortSignal, events: ConnectionEvents): Promise<NodeConnection> {
+  /** Connects and exchanges protocols. Rejects when that fails, takes longer than `timeoutMs`, or `signal` aborts. */
+  static async open(
+    address: NodeAddress,
+    timeoutMs: number,
+    signal: AbortSignal,
+    events: ConnectionEvents,
+  ): Promise<NodeConnection> {
     const connection = new NodeConnection(address, events);
     const giveUp = () => connection.#lose('it took too long to connect');
+    const cancel = systemClock.after(timeoutMs, giveUp);
     signal.addEventListener('abort', giveUp);
     try {
       if (signal.aborted) giveUp();
@@ -144,6 +150,7 @@ export class NodeConnection {
       await connection.closed;
       throw error;
     } finally {
+      cancel();
       signal.removeEventListener('abort', giveUp);
     }
   }

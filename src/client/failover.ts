@@ -159,12 +159,9 @@ export class Failover {
     const index = this.#nextIndex;
     this.#nextIndex = (index + 1) % nodes.length;
     this.#httpPorts.delete(index);
-    const attempt = new AbortController();
-    const abort = () => attempt.abort();
-    const cancel = systemClock.after(attemptTimeoutMs, abort);
-    signal.addEventListener('abort', abort);
+    const address = { ...nodes[index]!, token, tls, checkEveryMs };
     try {
-      const node = await NodeConnection.open({ ...nodes[index]!, token, tls, checkEveryMs }, attempt.signal, events);
+      const node = await NodeConnection.open(address, attemptTimeoutMs, signal, events);
       this.#connections.add(node);
       void node.closed.then(() => this.#connections.delete(node));
       this.#current = { node, index };
@@ -177,9 +174,6 @@ export class Failover {
       const avroPort = nodes[index]!.port + avroPortOffset;
       this.#errors.set(index, isHttp ? `speaks HTTP; the Avro port is ${avroPort} by default` : `(${message})`);
       this.#countFailure();
-    } finally {
-      cancel();
-      signal.removeEventListener('abort', abort);
     }
   }
 }

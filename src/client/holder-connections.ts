@@ -6,12 +6,12 @@ import { type ConnectionEvents, NodeConnection } from './connection.ts';
 import type { FailoverOptions } from './failover.ts';
 import type { PlacementData } from './wire/database-data.ts';
 
-/** A client that reads fewer keys opens no further connections. */
+/** The client connects to further nodes only after this many reads of single keys. */
 const readsMin = 100;
-/** The nodes of a divided table are asked this often what they keep, and lost connections are opened again. */
+/** How often the client asks the nodes of a divided table which partitions they keep, and reopens lost connections. */
 const refreshMs = 5_000;
 const wholeRefreshMs = 60_000;
-/** A node that has refused a read or was silent may still take itself for fit this long. */
+/** How long a node gets no reads after it has refused one or was silent. It may report itself as fit for that long. */
 const avoidMs = 30_000;
 
 interface Way {
@@ -22,7 +22,7 @@ interface Way {
 
 export interface HolderOptions extends Omit<FailoverOptions, 'onAttempted'> {
   readonly table: string | null;
-  /** Returns the connection that takes all other calls. */
+  /** Returns the client's main connection, which takes every call that this class does not send. */
   current(): NodeConnection | undefined;
 }
 
@@ -35,12 +35,12 @@ export class HolderConnections {
   readonly #closing = new AbortController();
   /** The connection to each address, or the attempt to open it. */
   readonly #ways: (Way | Promise<void> | undefined)[] = [];
-  /** All open connections, including those that were left and still have unanswered calls. */
+  /** All open connections, including those that `leave` has retired and that still have unanswered calls. */
   readonly #all = new Set<NodeConnection>();
-  /** The way for each home, which stays the same while its node answers. */
+  /** For each partition, the connection that gets the reads of its keys. It stays the same while its node answers. */
   #byHome: (Way | undefined)[] = [];
   #partitioner: Partitioner | undefined;
-  /** Makes different clients choose different holders of a partition. */
+  /** A random offset, so that different clients choose different nodes among those that keep a partition. */
   readonly #salt = Math.floor(Math.random() * 1_000);
   /** For each address, the time until which it gets no reads. */
   readonly #avoidedUntilMs: number[] = [];
@@ -53,7 +53,7 @@ export class HolderConnections {
     setMaxListeners(0, this.#closing.signal);
   }
 
-  /** Counts a read of one key, and returns whether `send` may find a holder for it. */
+  /** Counts a read of one key. Returns whether `send` may know a node that keeps the key. */
   mayTake(): boolean {
     if (this.#options.nodes.length < 2 || ++this.#reads < readsMin) return false;
     const nowMs = systemClock.monotonicMs();
@@ -61,7 +61,7 @@ export class HolderConnections {
     return this.#partitioner !== undefined;
   }
 
-  /** Sends reads of single keys, and returns those for which no holder is known or has room. */
+  /** Sends each read to a node that keeps its key. Returns the reads for which no such node is known or has room. */
   send(calls: readonly Call[]): Call[] {
     const left: Call[] = [];
     const used = new Set<Way>();
@@ -74,7 +74,7 @@ export class HolderConnections {
     return left.concat(...[...used].map((way) => sendAll(way.node, way.calls)));
   }
 
-  /** Takes the answer to a call of `placement`, or null if it has failed. */
+  /** Handles a node's answer to `placement`, which says what partitions it keeps. A failed call gives null. */
   hear(node: NodeConnection, placement: PlacementData | null): void {
     const way = this.#open.find((each) => each.node === node);
     if (way !== undefined) {
@@ -143,14 +143,9 @@ export class HolderConnections {
 
   async #connect(index: number): Promise<void> {
     const { nodes, token, tls, checkEveryMs, attemptTimeoutMs, events } = this.#options;
-    const attempt = new AbortController();
-    const abort = (): void => attempt.abort();
-    const cancel = systemClock.after(attemptTimeoutMs, abort);
-    this.#closing.signal.addEventListener('abort', abort);
+    const { signal } = this.#closing;
     const address = { ...nodes[index]!, token, tls, checkEveryMs };
-    const node = await NodeConnection.open(address, attempt.signal, events).catch(() => undefined);
-    cancel();
-    this.#closing.signal.removeEventListener('abort', abort);
+    const node = await NodeConnection.open(address, attemptTimeoutMs, signal, events).catch(() => undefined);
     this.#ways[index] = node?.isOpen ? { node, calls: new CallList(), placement: null } : undefined;
     if (!node?.isOpen) return;
     this.#all.add(node);
@@ -170,7 +165,7 @@ export class HolderConnections {
   }
 }
 
-/** Makes the events of all connections pass the answers about placement to `holders`, and all others to `events`. */
+/** Wraps `events`, so that the answers to `placement` calls go to `holders`. All other events reach `events`. */
 export function withPlacements(events: ConnectionEvents, holders: () => HolderConnections): ConnectionEvents {
   const isOwn = ({ options }: Call): boolean => options.message === 'placement';
   return {

@@ -20,7 +20,7 @@ export interface ConnectOptions {
   readonly tls?: TlsOptions | boolean;
   /** Refuses `onlyIf: undefined`, so that a `get` that has found nothing cannot make a write unconditional. */
   readonly strictConditions?: boolean;
-  /** Chooses the safer defaults of this release. Set it in every new program. See docs/DEFAULTS.md. */
+  /** Chooses the safer defaults of this release. Set it in every new program. See docs/UPGRADING.md. */
   readonly defaults?: DefaultsName;
 }
 
@@ -33,7 +33,10 @@ export interface Version {
    * `partition` and `offset` identify a version only together with the topic.
    */
   readonly topic?: string;
-  /** Tells the topic from others of the same name. It is not enumerable, so copy it by name if you copy a version. */
+  /**
+   * The topic's id, which distinguishes it from other topics of the same name. The property is not enumerable, so copy
+   * it explicitly if you copy a version.
+   */
   readonly topicId?: string;
   readonly timestampMs: number;
   readonly expiresAtMs: number | undefined;
@@ -57,8 +60,8 @@ export type Consistency = 'session' | 'local' | 'linearizable';
 export interface ReadOptions {
   readonly consistency?: Consistency;
   /**
-   * The highest age of the data, in milliseconds. A node whose data is older asks Kafka. If it cannot, the client tries
-   * the other nodes, and then rejects with `too_stale`.
+   * The maximum age of the data, in milliseconds. A node whose data is older asks Kafka first. If the node cannot do
+   * so, the client tries the other nodes, and then rejects with `too_stale`.
    */
   readonly maxStaleMs?: number | undefined;
 }
@@ -157,7 +160,10 @@ export interface Written {
    * `partition` and `offset` identify a version only together with the topic.
    */
   readonly topic?: string;
-  /** Tells the topic from others of the same name. It is not enumerable, so copy it by name if you copy a version. */
+  /**
+   * The topic's id, which distinguishes it from other topics of the same name. The property is not enumerable, so copy
+   * it explicitly if you copy a version.
+   */
   readonly topicId?: string;
   readonly timestampMs: number;
   /** Whether reads at the node see the write already. */

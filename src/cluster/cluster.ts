@@ -5,6 +5,7 @@ import { type Clock, pause } from '../runtime/clock.ts';
 import { FatalError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
 import type { Logger } from '../runtime/logger.ts';
+import { getOrAdd } from '../runtime/maps.ts';
 import type { Metrics } from '../runtime/metrics.ts';
 import type { Holder, PeerCopy, Peers } from '../table/peers.ts';
 import type { Shard } from '../table/placement.ts';
@@ -117,6 +118,10 @@ export class Cluster implements Service, Peers {
   };
   /** Caches the holders of each topic until the next health report, because every read needs them. */
   readonly #holders = new Map<string, readonly Holder[]>();
+  /**
+   * Caches the weights that `ranked` computes until the next health report, because every forwarded write needs them.
+   */
+  readonly #weights = new Map<string, string>();
   #isRunning = false;
   /**
    * Whether `askAll` has already waited for the first list of members from the heartbeat topic or ZooKeeper. It waits
@@ -228,7 +233,10 @@ export class Cluster implements Service, Peers {
     const own = isKeptHere ? (['self'] as const) : [];
     if (able.length === 0) return own;
     // Rendezvous hashing: when a node comes or goes, only its own partitions change hands.
-    const weigh = (id: string) => createHash('md5').update(`${id} ${topic} ${partition}`).digest('hex');
+    const weigh = (id: string): string => {
+      const name = `${id} ${topic} ${partition}`;
+      return getOrAdd(this.#weights, name, () => createHash('md5').update(name).digest('hex'));
+    };
     const weighed = [
       ...own.map((node) => ({ node, weight: weigh(this.ownId) })),
       ...able.map((node) => ({ node, weight: weigh(node.id) })),
@@ -416,6 +424,7 @@ export class Cluster implements Service, Peers {
       },
       onHealth: () => {
         this.#holders.clear();
+        this.#weights.clear();
         if (peer.health?.isThrottled) membership.excuse?.(id);
       },
       onReachChange: (trouble) => {

@@ -39,7 +39,9 @@ export interface Health {
   /** The partitions that the node keeps of its divided tables, or undefined if it has no SHARD. */
   readonly shard: Shard | undefined;
   readonly areHomesKept: boolean;
-  /** Describes the node's copy of each topic. Nodes before 0.6.0 do not report it, and then answer only with SHARD. */
+  /**
+   * Describes the node's copy of each topic. Nodes before 0.6.0 omit it, and act as holders only if they have SHARD.
+   */
   readonly held?: ReadonlyMap<string, HeldTopic> | undefined;
   /** Whether the node runs release 0.1.0. */
   readonly isOld: boolean;
@@ -47,6 +49,8 @@ export interface Health {
   readonly judgesRows?: boolean;
   /** Whether the node compares the timestamp and the topic id of a version, as releases from 0.6.0 on do. */
   readonly judgesTopics?: boolean;
+  /** Whether the node takes the forwarded calls of several partitions in one request. */
+  readonly takesSharedWrites?: boolean;
 }
 
 interface HeldTopic {
@@ -114,6 +118,7 @@ export function parseHealth(text: string): Health | undefined {
       isOld: fields.writeProtocol === undefined,
       ...(Number(fields.writeProtocol) >= 3 && { judgesRows: true }),
       ...(Number(fields.writeProtocol) >= 4 && { judgesTopics: true }),
+      ...(Number(fields.writeProtocol) >= 5 && { takesSharedWrites: true }),
     };
   } catch {
     return undefined;

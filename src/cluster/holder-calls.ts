@@ -1,7 +1,15 @@
 import { deserialize, serialize } from 'node:v8';
 import { BitacoraError, type ErrorCode, errorTable } from '../runtime/errors.ts';
 import { bounded, type Consistency, sessionOf } from '../table/consistency.ts';
-import type { HolderAnswer, HolderFeed, HolderQuery, HolderQuestion, HolderWatch } from '../table/peers.ts';
+import {
+  type HolderAnswer,
+  type HolderFeed,
+  type HolderPage,
+  type HolderQuery,
+  type HolderQuestion,
+  type HolderWatch,
+  sharedPagesMax,
+} from '../table/peers.ts';
 import { strayKeysMax } from '../table/stray-keys.ts';
 import { isCount, isList, isMark, isOptional, isText } from './json-checks.ts';
 import { isFromOtherTopic, partitionsMax, type RawAnswer } from './peer-answer.ts';
@@ -24,14 +32,13 @@ const changesMax = 10_000;
 const answeredKeysMax = 5_000;
 
 export function encodeQuestion(question: HolderQuestion): Buffer {
-  const { topic, partitions, consistency, keys, withValues, range, meant, query, orders, example, timeoutMs } =
-    question;
+  const { topic, partitions, consistency, keys, withValues, timeoutMs } = question;
   const { level } = consistency;
   const bound = level === 'linearizable' ? consistency.bound : undefined;
   const seen = sessionOf(consistency);
-  const bounds = range && Object.fromEntries(rangeBounds.map((name) => [name, range[name]?.toString('base64')]));
   const text = JSON.stringify({
     topic,
+    maxAgeMs: question.maxAgeMs,
     partitions,
     level,
     positions: seen && [...seen],
@@ -39,17 +46,26 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
     withValues,
     timeoutMs: timeoutMs && Math.ceil(timeoutMs),
     keys: keys.map(base64Of),
-    range: range && { ...bounds, limit: range.limit, byValue: range.byValue || undefined },
-    meant: meant && { texts: meant.texts.map(base64Of), keys: meant.keys.map(base64Of) },
-    needsAllKeys: question.needsAllKeys,
-    listsStrays: question.listsStrays,
-    watch: question.watch && { ...question.watch, keys: watchedTexts(question.watch.keys) },
-    query: query && withKeysAsTexts(query),
-    feed: question.feed && withKeysAsTexts(question.feed),
-    orders,
-    example: example && base64Of(example),
+    ...subjectOf(question),
   });
   return Buffer.from(text);
+}
+
+/** Returns the members of a request's JSON that only this kind of question has. */
+function subjectOf(question: HolderQuestion): object {
+  if (question.kind === 'keys') return {};
+  if (question.kind === 'strays') return { listsStrays: true };
+  if (question.kind === 'watch') return { watch: { ...question.watch, keys: watchedTexts(question.watch.keys) } };
+  if (question.kind === 'query') return { query: withKeysAsTexts(question.query) };
+  if (question.kind === 'pages') return { pages: question.pages.map(withKeysAsTexts) };
+  if (question.kind === 'feed') return { feed: withKeysAsTexts(question.feed) };
+  if (question.kind === 'meant') {
+    const { meant, needsAllKeys } = question;
+    return { meant: { texts: meant.texts.map(base64Of), keys: meant.keys.map(base64Of) }, needsAllKeys };
+  }
+  const bounds = Object.fromEntries(rangeBounds.map((name) => [name, question.range[name]?.toString('base64')]));
+  const range = { ...bounds, limit: question.range.limit, byValue: question.range.byValue || undefined };
+  return { range, orders: question.orders, example: question.example && base64Of(question.example) };
 }
 
 /** Parses the body of a request to a holder. Returns undefined if it is invalid. */
@@ -58,62 +74,47 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
   if (typeof topic !== 'string' || !isList(partitions, isCount) || partitions.length > partitionsMax) return undefined;
   if (!isList(keys, isText) || typeof withValues !== 'boolean' || !isList(positions, isPair)) return undefined;
   if (level !== 'local' && level !== 'session' && level !== 'linearizable') return undefined;
-  const { timeoutMs, maxStaleMs } = body;
+  const { timeoutMs, maxStaleMs, maxAgeMs } = body;
   if (!isOptional(timeoutMs, isCount) || !isOptional(maxStaleMs, isCount)) return undefined;
+  if (!isOptional(maxAgeMs, isCount)) return undefined;
   const session = { level: 'session', positions: new Map(positions) } as const;
   const isBounded = level === 'linearizable' && maxStaleMs !== undefined;
   const consistency: Consistency = isBounded ? bounded(session, maxStaleMs) : level === 'session' ? session : { level };
   const first = keys.slice(0, answeredKeysMax);
-  const question = { topic, partitions, consistency, keys: first.map(bytesOf), withValues, timeoutMs };
+  const asked = { topic, partitions, consistency, keys: first.map(bytesOf), withValues, timeoutMs };
+  const question = maxAgeMs === undefined ? asked : { ...asked, maxAgeMs };
   if (query !== undefined) {
-    const { where, group, rangeGroup, nowMs, sort, limit, after, count, prefixes, types } = (query ?? {}) as Fields;
-    if (!isText(where) || !isList(prefixes, isText) || !isOptional(sort, isNames)) return undefined;
-    if (!isOptional(types, isText)) return undefined;
-    if (!isOptional(limit, isCount) || !isOptional(after, isText) || !isOptional(group, isText)) return undefined;
-    if (!isOptional(rangeGroup, isText) || !isOptional(nowMs, isCount)) return undefined;
-    const { view, except } = query as Fields;
-    if (!isOptional(view, isView) || !isOptional(except, isNames)) return undefined;
-    const ofTime = { ...(rangeGroup !== undefined && { rangeGroup }), ...(nowMs !== undefined && { nowMs }) };
-    return {
-      ...question,
-      query: {
-        ...ofTime,
-        ...((query as Fields).addsItems === true && { addsItems: true }),
-        ...(view !== undefined && { view }),
-        ...(except !== undefined && { except: except.map(bytesOf) }),
-        where,
-        group,
-        sort,
-        limit,
-        after,
-        types,
-        count: count === true,
-        prefixes: prefixes.map(bytesOf),
-      },
-    };
+    const parsed = queryOf(query);
+    return parsed && { ...question, kind: 'query', query: parsed };
+  }
+  if (body.pages !== undefined) {
+    const pages =
+      Array.isArray(body.pages) && body.pages.length <= sharedPagesMax ? body.pages.map(queryOf) : undefined;
+    return pages?.every((page) => page !== undefined) ? { ...question, kind: 'pages', pages } : undefined;
   }
   if (meant !== undefined) {
     const { texts, keys: others } = (meant ?? {}) as Fields;
     if (!isList(texts, isText) || !isList(others, isText)) return undefined;
-    const needsAllKeys = body.needsAllKeys === true;
-    return { ...question, needsAllKeys, meant: { texts: texts.map(bytesOf), keys: others.map(bytesOf) } };
+    const parsed = { texts: texts.map(bytesOf), keys: others.map(bytesOf) };
+    return { ...question, kind: 'meant', meant: parsed, needsAllKeys: body.needsAllKeys === true };
   }
   if (body.feed !== undefined) {
     const feed = feedOf((body.feed ?? {}) as Fields);
-    return feed && { ...question, feed };
+    return feed && { ...question, kind: 'feed', feed };
   }
   if (body.watch !== undefined) {
     const watch = watchOf((body.watch ?? {}) as Fields);
-    return watch && { ...question, watch };
+    return watch && { ...question, kind: 'watch', watch };
   }
-  if (body.listsStrays === true) return { ...question, listsStrays: true };
-  if (range === undefined) return question;
+  if (body.listsStrays === true) return { ...question, kind: 'strays' };
+  if (range === undefined) return { ...question, kind: 'keys' };
   const { limit, byValue, ...bounds } = (range ?? {}) as Fields;
   if (!isCount(limit) || limit < 1 || limit > pageEntriesMax) return undefined;
   const given = rangeBounds.filter((name) => bounds[name] !== undefined);
   if (!given.every((name) => isText(bounds[name]))) return undefined;
   return {
     ...question,
+    kind: 'range',
     ...(isList(orders, isNames) && { orders }),
     ...(isText(example) && { example: bytesOf(example) }),
     range: {
@@ -121,6 +122,32 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
       ...(byValue === true && { byValue }),
       ...Object.fromEntries(given.map((name) => [name, bytesOf(bounds[name] as string)])),
     },
+  };
+}
+
+function queryOf(query: unknown): HolderPage | undefined {
+  const fields = (query ?? {}) as Fields;
+  const { where, group, rangeGroup, nowMs, sort, limit, after, until, prefixes, types, view, except } = fields;
+  if (!isText(where) || !isList(prefixes, isText) || !isOptional(sort, isNames)) return undefined;
+  if (!isOptional(types, isText) || !isOptional(until, isText)) return undefined;
+  if (!isOptional(limit, isCount) || !isOptional(after, isText) || !isOptional(group, isText)) return undefined;
+  if (!isOptional(rangeGroup, isText) || !isOptional(nowMs, isCount)) return undefined;
+  if (!isOptional(view, isView) || !isOptional(except, isNames)) return undefined;
+  return {
+    where,
+    group,
+    sort,
+    limit,
+    after,
+    types,
+    count: fields.count === true,
+    prefixes: prefixes.map(bytesOf),
+    ...(rangeGroup !== undefined && { rangeGroup }),
+    ...(nowMs !== undefined && { nowMs }),
+    ...(until !== undefined && { until }),
+    ...(fields.addsItems === true && { addsItems: true }),
+    ...(view !== undefined && { view }),
+    ...(except !== undefined && { except: except.map(bytesOf) }),
   };
 }
 
@@ -141,35 +168,25 @@ function watchedTexts(keys: HolderWatch['keys']): object {
   return 'prefix' in keys ? { prefix: base64Of(keys.prefix) } : { all: [keys.key, ...keys.others].map(base64Of) };
 }
 
-function watchOf({ keys, after, where, limit, isExact }: Fields): HolderWatch | undefined {
+function watchOf({ keys, after, where, limit, isExact, reading }: Fields): HolderWatch | undefined {
   const { prefix, all } = (keys ?? {}) as Fields;
   if (!isText(after) || !isOptional(where, isText) || typeof isExact !== 'boolean') return undefined;
+  if (!isText(reading)) return undefined;
   if (!isCount(limit) || limit < 1 || limit > changesMax) return undefined;
-  const watch = { after, where, limit, isExact };
+  const watch = { after, where, limit, isExact, reading };
   if (isText(prefix)) return { ...watch, keys: { prefix: bytesOf(prefix) } };
   const [key, ...others] = isNames(all) && all.length <= answeredKeysMax ? all.map(bytesOf) : [];
   return key && { ...watch, keys: { key, others } };
 }
 
-export function encodeHeld({
-  partitions,
-  positions,
-  ageMs,
-  dropped,
-  strayMark,
-  owners,
-  copies,
-  keys,
-  after,
-  orders,
-  matches,
-  changes,
-  fed,
-}: HolderAnswer): Buffer {
+export function encodeHeld(answer: HolderAnswer): Buffer {
+  const { partitions, positions, ageMs, dropped, strayMark, owners } = answer;
+  const { copies, keys, after, orders, matches, pages, changes, fed } = answer;
   const values: Buffer[] = fed === undefined ? [] : [serialize(fed)];
   const rows = copies.map((each) =>
-    each.map(({ partition, offset, timestampMs, isTombstone, isLive, found }) => {
-      const row = [partition, offset, timestampMs, isTombstone, isLive];
+    each.map(({ partition, offset, timestampMs, isTombstone, isLeftOut, isLive, found }) => {
+      // A value that the table does not keep is sent as an expired value, because both compare alike with other copies.
+      const row = [partition, offset, timestampMs, isTombstone && !isLeftOut, isLive];
       if (found === undefined) return row;
       const { value, expiresAtMs = null, contentType = null, hasHeaders = true } = found;
       values.push(value);
@@ -188,6 +205,7 @@ export function encodeHeld({
     after: after && base64Of(after),
     orders,
     matches,
+    pages,
     changes,
   };
   return Buffer.concat([Buffer.from(`${JSON.stringify(head)}\n`), ...values]);
@@ -205,7 +223,7 @@ export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswe
     const head = (JSON.parse(body.toString('utf8', 0, end < 0 ? undefined : end)) ?? {}) as Fields;
     // This node has already validated the query. So if the holder finds it invalid, the holder is too old for one of
     // its features.
-    if (question.query !== undefined && status === 400 && head.code === 'parameter_invalid') {
+    if (question.kind === 'query' && status === 400 && head.code === 'parameter_invalid') {
       const detail = `A node with a part of the table is too old for this query. Upgrade it. It says: ${head.detail}`;
       return new BitacoraError('partition_unavailable', detail.slice(0, 1_000));
     }
@@ -232,33 +250,35 @@ function errorOf({ code, detail, buildingColumns }: Fields, { status, headers }:
 }
 
 function answerOf(head: Fields, values: Buffer, question: HolderQuestion): HolderAnswer | undefined {
-  const { partitions, positions, owners, copies, keys, after, orders, matches } = head;
+  const { partitions, positions, owners, copies, keys, after, orders, matches, changes, pages } = head;
   if (!isCount(partitions) || partitions > partitionsMax || !isList(positions, isCount)) return undefined;
   if (positions.length !== question.partitions.length || !isList(copies, Array.isArray)) return undefined;
   if (!isList(owners, isOwner) || owners.length !== positions.length) return undefined;
   // The response must cover at least the first key, or this node would repeat the request forever.
   if (copies.length === 0 && question.keys.length > 0) return undefined;
-  const { changes } = head;
-  const usualMax = question.listsStrays ? strayKeysMax : ((question.range ?? question.query)?.limit ?? 0);
-  const keysMax = question.watch === undefined ? usualMax : Number.POSITIVE_INFINITY;
-  if (!isList(keys, isText) || (question.meant === undefined && keys.length > keysMax)) return undefined;
-  if (copies.length > ((question.query ?? question.watch) === undefined ? question.keys : keys).length) {
+  const { kind } = question;
+  const { limit = 0 } = kind === 'range' ? question.range : kind === 'query' ? question.query : {};
+  const hasLimit = kind !== 'watch' && kind !== 'pages' && kind !== 'meant';
+  if (!isList(keys, isText) || (hasLimit && keys.length > (kind === 'strays' ? strayKeysMax : limit))) return undefined;
+  const listsRows = kind === 'query' || kind === 'watch' || kind === 'pages';
+  if (copies.length > (listsRows ? keys : question.keys).length) return undefined;
+  if (changes !== undefined && !(areChanges(changes, keys.length) && copies.length === keys.length)) return undefined;
+  if (pages !== undefined && !(arePages(pages, question, keys.length) && copies.length === keys.length)) {
     return undefined;
   }
-  if (changes !== undefined && !(areChanges(changes, keys.length) && copies.length === keys.length)) return undefined;
   if (!isOptional(after, isText) || (matches !== undefined && !areMatches(matches, keys.length))) return undefined;
   let at = 0;
   const parsed = copies.map((rows: readonly unknown[]) =>
     rows.map((row) => {
       const copy = copyOf(row, values, at);
-      if (copy === undefined || !(question.watch || question.partitions.includes(copy.partition))) {
+      if (copy === undefined || !(kind === 'watch' || question.partitions.includes(copy.partition))) {
         throw new Error('no copy');
       }
       at += copy.found?.latin1.length ?? 0;
       return copy;
     }),
   );
-  const hasFed = question.feed !== undefined && values.length > 0;
+  const hasFed = kind === 'feed' && values.length > 0;
   if (at !== values.length && !hasFed) return undefined;
   return {
     partitions,
@@ -272,6 +292,7 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
     after: after === undefined ? undefined : bytesOf(after),
     ...(isList(orders, isNames) && { orders }),
     ...(matches !== undefined && { matches: matches as HolderAnswer['matches'] }),
+    ...(pages !== undefined && { pages: pages as HolderAnswer['pages'] }),
     ...(hasFed && { fed: deserialize(values) }),
     ...(changes !== undefined && { changes: changes as HolderAnswer['changes'] }),
   } as HolderAnswer;
@@ -282,6 +303,13 @@ function areMatches(matches: unknown, keys: number): boolean {
   if (!isOptional(groups1, isNames) || (passedOver !== undefined && !isList(passedOver, isNames))) return false;
   const hasPlaces = isList(places, isText) && places.length === keys && isOptional(after, isText);
   return hasPlaces && isOptional(count, isCount) && isOptional(index, isText) && isCount(examined) && isCount(notJson);
+}
+
+function arePages(pages: unknown, question: HolderQuestion, keys: number): boolean {
+  if (question.kind !== 'pages' || !Array.isArray(pages) || pages.length !== question.pages.length) return false;
+  const counts = pages.map((page) => page?.places?.length ?? 0);
+  const areSound = pages.every((page, i) => page === null || areMatches(page, counts[i]));
+  return areSound && counts.reduce((sum, count) => sum + count, 0) === keys;
 }
 
 function areChanges(changes: unknown, keys: number): boolean {

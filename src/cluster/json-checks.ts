@@ -16,7 +16,7 @@ export function isList<T>(value: unknown, isItem: (item: unknown) => item is T):
   return Array.isArray(value) && value.every(isItem);
 }
 
-/** Whether the value can name a node's list of stray keys. */
+/** Whether the value is a valid mark: a short text that identifies a node's current list of stray keys. */
 export function isMark(value: unknown): value is string {
   return isText(value) && value.length <= 32;
 }

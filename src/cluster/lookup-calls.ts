@@ -16,7 +16,10 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** The most bytes of keys in one request. */
 const askedBytesMax = 256 * 1024;
-/** The size limit of a response. JSON may take six bytes for one of a content type, and 150 for a value's version. */
+/**
+ * The size limit of a response. In JSON, each byte of a content type may take six bytes, and the version of each value
+ * may take 150.
+ */
 export const answersBytesMax = 6 * peekedBytesMax + 150 * askedKeysMax;
 const lineEnd = 0x0a;
 

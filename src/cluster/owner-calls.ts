@@ -30,10 +30,11 @@ import { fromJson, toJson } from './plain-data.ts';
 // JSON objects.
 
 /**
- * The value of `writeProtocol` in `/health/ready`. Release 0.1.0 reports none, and owners take row terms from 3 on.
- * From 4 on, they compare the timestamp and the topic id of a version.
+ * The version of the protocol for forwarded writes, which `/health/ready` reports. Release 0.1.0 reports none. From
+ * version 3 on, owners take row terms. From 4 on, they compare the timestamp and the topic id of a value's version.
+ * From 5 on, they take shared requests, which carry the calls of several partitions.
  */
-export const writeProtocol = 4;
+export const writeProtocol = 5;
 
 /** The bytes that a response may use for each outcome. The longest error fits. */
 const outcomeBytesMax = 2_048;
@@ -42,6 +43,22 @@ const writesMax = 10_000;
 const callsMax = 2_000;
 
 type Fields = Readonly<Record<string, unknown>>;
+
+/**
+ * One line of the response to a shared request, which carries the calls of several partitions. The owner sends a line
+ * for each partition as soon as that partition's calls have ended.
+ */
+export interface SharedLine {
+  /** The place of the partition's calls in the request. */
+  readonly at: number;
+  /** Says that the owner has applied the records. */
+  readonly isApplied?: boolean;
+  /** Says that the owner has written nothing. */
+  readonly isRefused?: boolean;
+}
+
+/** The most partitions in a shared request. */
+export const sharedCallsMax = 64;
 
 /** Returns the SHA-256 of a request's body in hex, for the parameter `sha256` of its URL. */
 export function sha256(body: Buffer): string {
@@ -131,6 +148,19 @@ export function parseCalls(body: Fields): OwnerCall | undefined {
   }
 }
 
+/** Joins results of `encodeCalls` into the body of a shared request. */
+export function encodeShared(bodies: readonly Buffer[]): Buffer {
+  const items = bodies.flatMap((body, i) => [Buffer.from(i === 0 ? '{"several":[' : ','), body]);
+  return Buffer.concat([...items, Buffer.from(']}')]);
+}
+
+/** Parses the body of a shared request. Returns undefined if it is invalid. */
+export function parseShared({ several }: Fields): OwnerCall[] | undefined {
+  if (!Array.isArray(several) || several.length === 0 || several.length > sharedCallsMax) return undefined;
+  const all = several.map((each) => parseCalls(each ?? {}));
+  return all.every((each) => each !== undefined) ? all : undefined;
+}
+
 function isTicket(ticket: unknown): ticket is Ticket {
   const { producerId, producerEpoch, issuedAtMs } = (ticket ?? {}) as Fields;
   return isCount(producerId) && isCount(producerEpoch) && isCount(issuedAtMs);
@@ -199,7 +229,7 @@ function conditionOf(onlyIf: unknown): Condition | undefined {
   };
 }
 
-export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutcome[]): string {
+export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutcome[], line?: SharedLine): string {
   const shown = outcomes.map((outcome, i) => {
     if (outcome instanceof BitacoraError) {
       const { code, detail, current, facts } = outcome;
@@ -220,7 +250,7 @@ export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutc
     const rows = records.map((each) => [each.offset, each.timestampMs, each.key.toString('base64'), each.isDeletion]);
     return { result: toJson(result), records: rows };
   });
-  return `${JSON.stringify({ outcomes: shown })}\n`;
+  return `${JSON.stringify({ ...line, outcomes: shown })}\n`;
 }
 
 /**
@@ -243,17 +273,26 @@ export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, val
  * response is unusable, the outcome is unknown. Returns `unsent` if the node has refused the whole request.
  */
 export function parseOutcomes(raw: RawAnswer, request: OwnerCall): readonly CallOutcome[] | 'unsent' {
-  const { partition, calls } = request;
   const { status, headers, body } = raw;
   if (status !== 200) {
-    // A node's error response other than 500 and 504 means that it has written nothing: it has another secret, does not
-    // serve the table, or is shutting down. After any other failure, the outcome is unknown.
-    const isRefusal = headers['content-type'] === 'application/problem+json' && status !== 500 && status !== 504;
-    return isRefusal ? 'unsent' : noOutcomes(request);
+    return headers['content-type'] === 'application/problem+json' && isRefusal(status) ? 'unsent' : noOutcomes(request);
   }
+  return outcomesIn(() => JSON.parse(body.toString('utf8')).outcomes, request);
+}
+
+/**
+ * Whether a node's error with this status means that it has written nothing: it has another secret, does not serve the
+ * table, or is shutting down. After any other failure, the outcome is unknown.
+ */
+export function isRefusal(status: number): boolean {
+  return status !== 500 && status !== 504;
+}
+
+/** Parses the outcomes that `list` returns. If `list` throws, the outcome of every call is unknown. */
+export function outcomesIn(list: () => readonly unknown[], request: OwnerCall): readonly CallOutcome[] {
   try {
-    const { outcomes } = JSON.parse(body.toString('utf8')) as { outcomes: unknown[] };
-    return calls.map((call, i) => outcomeOf(outcomes[i], partition, call) ?? new NoOutcome());
+    const outcomes = list();
+    return request.calls.map((call, i) => outcomeOf(outcomes[i], request.partition, call) ?? new NoOutcome());
   } catch {
     return noOutcomes(request);
   }

@@ -27,7 +27,7 @@ export function readingFields({ partition, position, found }: Reading, positions
   return fields + contentTypeField(found.contentType);
 }
 
-/** Returns the header line with a value's content type, or nothing if clients see no type for the stored one. */
+/** Returns the header line with a value's content type, or an empty string if clients are shown no content type. */
 export function contentTypeField(stored: string | undefined): string {
   const contentType = shownType(stored);
   return contentType === undefined ? '' : `Bitacora-Content-Type: ${printable(contentType)}\r\n`;
@@ -113,7 +113,7 @@ export function parseAnswer(raw: RawAnswer, asked: Omit<PeerQuestion, 'keys'>): 
   return value !== undefined && hasRead(absence, value) ? { ...absence, value } : 'malformed';
 }
 
-/** Whether the peer has read the value's record. A node reports no other value. */
+/** Whether the peer's position is past the value's record. That is so in every valid answer. */
 export function hasRead({ positions }: PeerAnswer, { partition, offset }: StoredValue): boolean {
   return offset < (positions[partition] ?? 0);
 }
@@ -133,7 +133,10 @@ export function parseProgress(raw: RawAnswer, asked: Omit<PeerQuestion, 'keys'>)
   return { positions, caughtUp: caughtUp === 'true', value: undefined };
 }
 
-/** Whether a response is from another topic of the same name, because one node has yet to notice the new topic. */
+/**
+ * Whether a response is from another topic of the same name. That happens if a topic was recreated, and one of the two
+ * nodes has not noticed yet.
+ */
 export function isFromOtherTopic({ headers }: RawAnswer, topicId: string | undefined): boolean {
   return provesRecreation(topicId, field(headers, 'bitacora-topic-id') || undefined);
 }

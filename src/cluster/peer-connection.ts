@@ -6,26 +6,29 @@ import { ResponseReader } from './response-reader.ts';
 
 /** The user of a connection, for one request. It gets either `onResponse` or `onError`, once. */
 export interface ConnectionUser {
-  /** The connection stops reading a body that has more bytes. */
+  /** The size limit of the response's body. The connection stops reading a larger body. */
   readonly bodyBytesMax: number;
-  /** Returns the request at the moment when it can be sent, or undefined if it is no longer wanted. */
+  readonly onBytes?: ((bytes: Buffer) => void) | undefined;
+  /**
+   * Called when the connection is ready. Returns the request's bytes, or undefined if the request is no longer wanted.
+   */
   begin(): Buffer | undefined;
-  /** `response` is undefined if `begin` has returned no request. */
+  /** Called with the response, or with undefined if `begin` has returned no request. */
   onResponse(response: ResponseReader | undefined): void;
   onError(error: Error): void;
 }
 
-/** The connections to one peer share this. */
+/** The address and the settings that all connections to one peer share. */
 export interface Destination {
   readonly url: URL;
   readonly connectTimeoutMs: number;
-  /** The latest TLS session, with which the next connection saves a full handshake. */
+  /** The latest TLS session. The next connection resumes it to avoid a full handshake. */
   session?: Buffer | undefined;
 }
 
-/** A connection is closed after resting this long. A node's server keeps it longer. */
+/** A connection is closed after it has been idle for this long. A node's server keeps idle connections for longer. */
 const idleMsMax = 30_000;
-/** A connection's rest ends this long before the time that the server has announced. */
+/** An idle connection is no longer used from this long before the keep-alive timeout that the server has announced. */
 const idleMarginMs = 2_000;
 const probesAfterMs = 60_000;
 
@@ -58,7 +61,7 @@ export class PeerConnection {
     });
     socket.on('data', (bytes: Buffer) => this.#take(bytes));
     socket.on('session', (latest: Buffer) => {
-      // Node.js does not check the peer's name on a resumed session, so only a checked one may be kept.
+      // Keep a session only after the peer's name has been checked, because Node.js skips that check when it resumes.
       if (this.#isConnected) destination.session = latest;
     });
     socket.setTimeout(idleMsMax).on('timeout', () => this.#user ?? this.destroy());
@@ -77,7 +80,7 @@ export class PeerConnection {
     });
   }
 
-  /** Whether the connection, which has no user, can take a request. */
+  /** Whether this idle connection can take another request. */
   get isUsable(): boolean {
     return !this.#socket.destroyed && this.restMs < this.#restMsMax;
   }
@@ -104,7 +107,7 @@ export class PeerConnection {
       this.#release()?.onResponse(undefined);
       return;
     }
-    this.#reader = new ResponseReader();
+    this.#reader = new ResponseReader(this.#user!.onBytes);
     this.#socket.write(request);
   }
 
@@ -112,14 +115,15 @@ export class PeerConnection {
     const reader = this.#reader;
     let isComplete: boolean;
     try {
-      // Bytes that nobody has asked for could be taken for the next response.
+      // Bytes that arrive without a request are an error, because they could be mistaken for the next response.
       if (reader === undefined) throw new Error('the peer has sent bytes without a request');
       isComplete = reader.take(bytes);
     } catch (error) {
       this.destroy(error as Error);
       return;
     }
-    // If the response has come before the request was sent in full, the server may not read the rest.
+    // Reuse the connection only if the request was sent in full. After an early response, the server may not read the
+    // rest of the request.
     if (isComplete) this.#finish(reader.mayBeReused && this.#socket.writableLength === 0);
     else if (reader.bodyBytes > this.#user!.bodyBytesMax) this.#finish(false);
   }

@@ -45,11 +45,15 @@ export interface PeerRequest {
   /** The JSON to send by POST. A request without a body is a GET. */
   readonly body?: Buffer;
   readonly authorization?: string | undefined;
-  /** Set if the request changes something, so that `isSent` matters. */
+  /**
+   * Whether the request changes something. If it fails, the caller then needs to know whether it was sent (`isSent`).
+   */
   readonly isWrite?: boolean;
   /** The time limit for the whole request: queue, connection, headers and body. */
   readonly timeoutMs: number;
   readonly bodyBytesMax: number;
+  /** Gets the body of a response with the status 200 piece by piece, as it arrives. */
+  readonly onBytes?: ((bytes: Buffer) => void) | undefined;
   /**
    * Extra time for the response after `timeoutMs`. A request that is still in the queue at `timeoutMs` fails without
    * this extra time.
@@ -152,8 +156,9 @@ export class PeerHttp {
       if (exchange === undefined) return;
       this.#current += 1;
       const restMs = this.#idle.at(-1)?.restMs;
-      // Node.js reads its sockets between two immediates, which shows if the peer has closed an idle connection or has
-      // sent something on it. Only a read that closely follows the last response does without that.
+      // Wait for two immediates before sending. Node.js reads its sockets between them, and so notices if the peer has
+      // closed an idle connection or has sent something on it. Only a read request soon after a response skips the
+      // wait.
       if (exchange.request.isWrite || (restMs ?? 0) > uncheckedRestMsMax) {
         setImmediate(() => setImmediate(() => this.#start(exchange)));
       } else this.#start(exchange);
@@ -170,7 +175,7 @@ export class PeerHttp {
       const bytes = encodeRequest(this.#destination.url.host, request, rewritten ?? request);
       exchange.use(this.#connection(this.#destination), bytes);
     } catch (error) {
-      // The error is reported later, so that the queue is not worked off by recursion.
+      // Report the error in a microtask. It starts the next request in the queue, which would otherwise recurse.
       queueMicrotask(() => exchange.onError(error as Error));
     }
   }
@@ -211,12 +216,14 @@ function encodeRequest(
 const closedMessage = 'the connections to the peer are closed';
 
 /**
- * One request and its response. If it times out while its connection is made, it counts toward the limit of concurrent
- * requests until that has ended. The connection is kept, because the next request might have no more time for it.
+ * One request and its response. If the request times out while it is still connecting, it counts toward the limit of
+ * concurrent requests until the attempt to connect ends. The connection is kept, because the next request might not
+ * have enough time to connect either.
  */
 class Exchange implements ConnectionUser {
   readonly request: PeerRequest;
   readonly bodyBytesMax: number;
+  readonly onBytes: PeerRequest['onBytes'];
   /** The request's deadline on the monotonic clock. It is set only if the request had to wait for a free connection. */
   waitsUntilMs: number | undefined;
   /** Whether the peer may have received the request. */
@@ -232,6 +239,7 @@ class Exchange implements ConnectionUser {
   constructor(request: PeerRequest, resolve: (answer: RawAnswer) => void, reject: (error: PeerRequestError) => void) {
     this.request = request;
     this.bodyBytesMax = request.bodyBytesMax;
+    this.onBytes = request.onBytes;
     this.#resolve = resolve;
     this.#reject = reject;
   }
@@ -266,7 +274,7 @@ class Exchange implements ConnectionUser {
   }
 
   onError(error: Error): void {
-    // An error of Node.js has no message if it sums up the failures at several addresses.
+    // Fall back to the error's code, because Node.js gives no message if connecting has failed at several addresses.
     const message = error.message || ((error as NodeJS.ErrnoException).code ?? error.name);
     if (this.#settle()) this.#reject(new PeerRequestError('failed', message, { cause: error, isSent: this.isSent }));
     this.onEnd(undefined);

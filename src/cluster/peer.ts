@@ -1,7 +1,7 @@
 import type { TopicDescription } from '../kafka/log.ts';
 import { areDifferent, type Origin } from '../kafka/origin.ts';
 import type { Clock } from '../runtime/clock.ts';
-import { BitacoraError } from '../runtime/errors.ts';
+import { BitacoraError, hasCode } from '../runtime/errors.ts';
 import { canonicalHostPort } from '../runtime/host-port.ts';
 import type {
   Peer as AskedPeer,
@@ -20,7 +20,8 @@ import { Breaker } from './breaker.ts';
 import { type Health, type NamedTable, parseHealth, placementIn } from './health.ts';
 import { encodeQuestion, parseHeld } from './holder-calls.ts';
 import { answersBytesMax, encodeKeys, inRequests, parseAnswers } from './lookup-calls.ts';
-import { encodeCalls, noOutcomes, outcomesBytesMax, parseOutcomes, sha256 } from './owner-calls.ts';
+import { sha256 } from './owner-calls.ts';
+import { OwnerRequests } from './owner-requests.ts';
 import { isNotFound, parseAnswer, type RawAnswer, type Refusal } from './peer-answer.ts';
 import { PeerHttp, type PeerRequest, PeerRequestError, type RequestFault, urlOf } from './peer-http.ts';
 import { signatureOf, signatureScheme } from './signature.ts';
@@ -105,7 +106,9 @@ export class Peer implements AskedPeer {
   /** The peer's last health report. `seenAtMs` is the time of its arrival, in milliseconds since the epoch. */
   health: Health | undefined;
   seenAtMs: number | undefined;
-  /** When the last report was asked for, on the monotonic clock. The ages in it count from a later moment. */
+  /**
+   * When this node asked for the last health report, on the monotonic clock. The peer measured the report's ages later.
+   */
   askedAtMs = 0;
   /** How far this node's clock is ahead of the peer's; NaN if unknown. */
   clockAheadMs = Number.NaN;
@@ -113,11 +116,7 @@ export class Peer implements AskedPeer {
   readonly #lanes: Readonly<Record<Lane, PeerHttp>>;
   readonly #healthTimeoutMs: number;
   readonly #breaker = new Breaker();
-  /**
-   * The forwarded requests in progress. Each key of the map is a function that stops waiting for that request's
-   * response.
-   */
-  readonly #writes = new Map<() => void, Promise<unknown>>();
+  readonly #writes: OwnerRequests;
   #cancelCheck: () => void = () => {};
   /** When the last check ended; undefined while one is in progress, and before the first. */
   #checkedAtMs: number | undefined;
@@ -132,6 +131,15 @@ export class Peer implements AskedPeer {
     this.#healthTimeoutMs = Math.max(options.timeoutMs, healthTimeoutMsMin);
     const lane = (): PeerHttp => new PeerHttp(urlOf(id, options.tls), this.#healthTimeoutMs, options.clock);
     this.#lanes = { health: lane(), lookups: lane(), batches: lane(), writes: lane(), scans: lane(), queries: lane() };
+    this.#writes = new OwnerRequests({
+      clock: options.clock,
+      valueBytesMax: options.valueBytesMax,
+      takesShared: () => this.health?.takesSharedWrites ?? false,
+      post: (topic, { timeoutMs, bodyBytesMax, onBytes }, body) => {
+        const request = this.#post('/rpc/cluster', topic, body, bodyBytesMax);
+        return this.#lanes.writes.send({ ...request, timeoutMs: timeoutMs + answerGraceMs, isWrite: true, onBytes });
+      },
+    });
   }
 
   /**
@@ -167,7 +175,7 @@ export class Peer implements AskedPeer {
     );
   }
 
-  /** Whether the peer reads the same topic of this name as this node. */
+  /** Whether the peer reads this topic, and not merely another topic of the same name. */
   has(topic: string): boolean {
     const own = this.#options.tables?.().get(topic)?.replica.topic;
     return this.health?.tables.has(topic) === true && !areDifferent(this.#byTopic.get(topic), own);
@@ -178,7 +186,7 @@ export class Peer implements AskedPeer {
     const { id, health } = this;
     const held = health?.held?.get(topic);
     if (health === undefined || !this.has(topic) || (held ?? health.shard) === undefined) return undefined;
-    // A ready peer of an older release reports no age.
+    // Assume the age 0 for a ready peer that reports no age, as older releases do.
     const unknownMs = health.ready ? 0 : Number.POSITIVE_INFINITY;
     const ageMs = (health.byTopic?.get(topic) ?? []).reduce((most, { ageMs = unknownMs }) => Math.max(most, ageMs), 0);
     const isLeftAlone = (): boolean => this.isLeftAlone;
@@ -195,7 +203,10 @@ export class Peer implements AskedPeer {
     };
   }
 
-  /** Returns the peer's copies of the topic's partitions, if it is ready and reads that topic's Kafka. */
+  /**
+   * Returns the peer's position and age in each partition of the topic. The list is empty unless the peer is reachable,
+   * is ready, and reads from the same Kafka cluster.
+   */
   copiesOf({ topic, topicId, clusterId }: TopicDescription): PeerCopy[] {
     const { id: node, health, askedAtMs: reportedAtMs } = this;
     const table = this.#byTopic.get(topic);
@@ -221,8 +232,8 @@ export class Peer implements AskedPeer {
   }
 
   /**
-   * A single key, and each key for a peer of a release before 0.6.0, goes in a request of its own. `judgesTopics` marks
-   * the later releases.
+   * Asks the peer for the keys, and passes its answers to `report`. Keys share requests if the peer runs release 0.6.0
+   * or later, which `judgesTopics` shows. A single key, and each key for an older peer, gets a request of its own.
    */
   ask(question: PeerQuestion, report: ReportAnswer): void {
     for (const places of inRequests(question.keys)) {
@@ -246,7 +257,7 @@ export class Peer implements AskedPeer {
     const request = this.#post('/rpc/cluster/look-ups', question.topic, encodeKeys(question.keys), answersBytesMax);
     let lacksRoute = false;
     const answers = await this.#lookUp(request, question.topic, (raw) => {
-      // An older release may have replaced the peer since its last health report.
+      // The peer may lack the route, if it was restarted with an older release after its last health report.
       lacksRoute = isNotFound(raw, 'path_not_found');
       return lacksRoute ? 'unavailable' : parseAnswers(raw, question);
     });
@@ -307,37 +318,17 @@ export class Peer implements AskedPeer {
    * outcomes as unknown.
    */
   async write(call: OwnerCall): Promise<readonly CallOutcome[] | 'unsent'> {
-    const { topic, timeoutMs } = call;
-    const body = encodeCalls(call);
-    const bytesMax = outcomesBytesMax(call, body.length, this.#options.valueBytesMax);
-    const request = { ...this.#post('/rpc/cluster', topic, body, bytesMax), timeoutMs: timeoutMs + answerGraceMs };
-    let giveUp = (): void => {};
-    const answered = new Promise<RawAnswer | undefined>((resolve, reject) => {
-      giveUp = () => resolve(undefined);
-      this.#lanes.writes.send({ ...request, isWrite: true }).then(resolve, reject);
-    });
-    this.#writes.set(giveUp, answered);
-    try {
-      const answer = await answered;
-      const outcomes = answer === undefined ? noOutcomes(call) : parseOutcomes(answer, call);
-      const isLeaving =
-        outcomes !== 'unsent' &&
-        outcomes.some((each) => each instanceof BitacoraError && each.code === 'shutting_down');
-      // Mark the peer as draining now, because the next health check may be two seconds away.
-      if (isLeaving && this.health !== undefined) this.health = { ...this.health, state: 'draining', ready: false };
-      return outcomes;
-    } catch (error) {
-      if (!(error instanceof PeerRequestError)) throw error;
-      return error.isSent ? noOutcomes(call) : 'unsent';
-    } finally {
-      this.#writes.delete(giveUp);
-    }
+    const outcomes = await this.#writes.write(call);
+    const isLeaving = outcomes !== 'unsent' && outcomes.some((each) => hasCode(each, 'shutting_down'));
+    // Mark the peer as draining now, because the next health check may be two seconds away.
+    if (isLeaving && this.health !== undefined) this.health = { ...this.health, state: 'draining', ready: false };
+    return outcomes;
   }
 
   async hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined> {
     const { valueBytesMax, onOutcome } = this.#options;
-    const bytesMax =
-      (question.query?.group ?? question.feed) === undefined ? heldBytesMax + valueBytesMax : groupsBytesMax;
+    const isLarge = question.kind === 'feed' || (question.kind === 'query' && question.query.group !== undefined);
+    const bytesMax = isLarge ? groupsBytesMax : heldBytesMax + valueBytesMax;
     const post = (timeoutMs: number) =>
       this.#post('/rpc/cluster/keys', question.topic, encodeQuestion({ ...question, timeoutMs }), bytesMax);
     const { timeoutMs } = question;
@@ -351,7 +342,7 @@ export class Peer implements AskedPeer {
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
       onOutcome(error.fault);
-      return question.query === undefined ? undefined : this.#tooSlow(error, timeoutMs);
+      return question.kind === 'query' ? this.#tooSlow(error, timeoutMs) : undefined;
     }
   }
 
@@ -403,8 +394,8 @@ export class Peer implements AskedPeer {
   /**
    * Resolves when the forwarded requests in progress have ended. A peer that shuts down gracefully still answers them.
    */
-  async answered(): Promise<void> {
-    await Promise.allSettled(this.#writes.values());
+  answered(): Promise<void> {
+    return this.#writes.answered();
   }
 
   /** Stops the health checks, closes all connections, and fails the requests in progress. */
@@ -469,13 +460,16 @@ export class Peer implements AskedPeer {
     if (this.#isClosed) return;
     const before = this.reach;
     this.reach = reach;
-    if (reach !== 'reachable') for (const giveUp of this.#writes.keys()) giveUp();
+    if (reach !== 'reachable') this.#writes.giveUp();
     const isWellAtFirst = before === 'unknown' && reach === 'reachable';
     if (before !== reach && !isWellAtFirst) this.#options.onReachChange(trouble);
   }
 }
 
-/** Compares the ids of the Kafka clusters. Topic ids cannot decide, because a topic may just have been recreated. */
+/**
+ * Whether the peer uses another Kafka cluster than this node, judging by the cluster ids. Topic ids cannot show that,
+ * because a topic may just have been recreated.
+ */
 function usesOtherKafka({ named }: Health, tables: OwnTables = new Map()): boolean {
   const clusterOf = (topics: readonly (Origin | undefined)[]): Origin => ({
     clusterId: topics.find((topic) => topic?.clusterId !== undefined)?.clusterId,
@@ -484,18 +478,19 @@ function usesOtherKafka({ named }: Health, tables: OwnTables = new Map()): boole
   return areDifferent(clusterOf(own), clusterOf([...(named?.values() ?? [])]));
 }
 
-function laneOf({ query, range, watch, feed, keys, meant }: HolderQuestion): Lane {
-  if (query !== undefined) return 'queries';
-  if ((range ?? watch ?? feed) !== undefined) return 'scans';
-  const count = meant === undefined ? keys.length : meant.texts.length + meant.keys.length;
-  return count > lookupKeysMax ? 'batches' : 'lookups';
+function laneOf(question: HolderQuestion): Lane {
+  const { kind, keys } = question;
+  if (kind === 'query') return 'queries';
+  if (kind === 'range' || kind === 'watch' || kind === 'feed') return 'scans';
+  const count = kind === 'meant' ? question.meant.texts.length + question.meant.keys.length : keys.length;
+  return count > lookupKeysMax || kind === 'pages' ? 'batches' : 'lookups';
 }
 
 const empty = Buffer.alloc(0);
 
 /**
- * Encodes a text with one character for each byte for the query of a URL. Only unreserved characters (RFC 3986, 2.3)
- * stay as they are.
+ * Percent-encodes a text for the query of a URL. Each character of the text stands for one byte. Only unreserved
+ * characters (RFC 3986, 2.3) stay as they are.
  */
 export function percentEncode(text: string): string {
   if (/^[\w.~-]*$/.test(text)) return text;

@@ -8,7 +8,7 @@ const version = 'HTTP/1.';
 const wellFormedHead = /^HTTP\/1\.[01] \d{3}(?: .*)?(?:\r\n[!#-'*+.^`|~\w-]+:.*)*$/;
 const noBytes = Buffer.alloc(0);
 
-/** Reads one HTTP/1 response to a GET or a POST. It refuses every response whose end is in doubt. */
+/** Parses one HTTP/1 response to a GET or a POST. It refuses a response if it is ambiguous where the body ends. */
 export class ResponseReader {
   status = 0;
   headers: RawAnswer['headers'] = {};
@@ -17,11 +17,17 @@ export class ResponseReader {
   /** The number of the body's bytes that have arrived. */
   bodyBytes = 0;
   #expected: 'head' | 'body' | 'size' | 'chunk' | 'chunk end' | 'trailer' | 'rest' | 'nothing' = 'head';
-  /** The beginning of a head or of a line, with one character for each byte. */
+  /** The part of an incomplete head or line that has arrived so far, with one character for each byte. */
   #begun = '';
-  /** The bytes that the body or the chunk still lacks. */
+  /** How many bytes of the body, or of the current chunk, have yet to arrive. */
   #lackingBytes = 0;
   readonly #pieces: Buffer[] = [];
+  readonly #onBytes: ((bytes: Buffer) => void) | undefined;
+
+  /** `onBytes` gets each piece of the body, if the status is 200. */
+  constructor(onBytes?: (bytes: Buffer) => void) {
+    this.#onBytes = onBytes;
+  }
 
   get body(): Buffer {
     return this.#pieces.length > 1 ? Buffer.concat(this.#pieces) : (this.#pieces[0] ?? noBytes);
@@ -46,6 +52,7 @@ export class ResponseReader {
   #takeData(bytes: Buffer, at: number): number {
     const length = Math.min(this.#lackingBytes, bytes.length - at);
     this.#pieces.push(bytes.subarray(at, at + length));
+    if (this.status === 200) this.#onBytes?.(this.#pieces.at(-1)!);
     this.bodyBytes += length;
     this.#lackingBytes -= length;
     if (this.#lackingBytes === 0) this.#expected = this.#expected === 'chunk' ? 'chunk end' : 'nothing';
@@ -56,7 +63,8 @@ export class ResponseReader {
     const isHead = this.#expected === 'head';
     const ending = isHead ? '\r\n\r\n' : '\r\n';
     const before = this.#begun.length;
-    // The bytes behind the first ending are not needed, even if that of the text has begun in earlier bytes.
+    // Decode the new bytes only up to the first `ending` in them. That is enough even if the text has an earlier
+    // `ending`, which began in the previous bytes.
     const found = bytes.indexOf(ending, at, 'latin1');
     const text = this.#begun + bytes.toString('latin1', at, found < 0 ? bytes.length : found + ending.length);
     const end = text.indexOf(ending, Math.max(0, before - ending.length));

@@ -9,7 +9,7 @@ import { may, mayReadLog, maySql, readablePrefix, showsRecords } from './base/ri
 import { viewButtons, zoneStorageName } from './base/share.ts';
 import type { Login } from './base/stored-login.ts';
 import { login, setLogin } from './base/stored-login.ts';
-import { utc, Zone } from './base/time.ts';
+import { DisplayZone, utc } from './base/time.ts';
 import { ChangesPage, changesView } from './changes/changes.ts';
 import type { Tour } from './demo/tour.ts';
 import type { Explore } from './explore/explore.ts';
@@ -68,7 +68,7 @@ class Session {
 function createHost(): Host {
   const host: Host = {
     isLive: true,
-    zone: Zone.named(localStorage.getItem(zoneStorageName) ?? 'UTC') ?? utc,
+    zone: DisplayZone.named(localStorage.getItem(zoneStorageName) ?? 'UTC') ?? utc,
     soughtField: '',
     render: () => render(),
     table: shownTable,
@@ -145,7 +145,7 @@ function followZone() {
   const { host } = app;
   const { page, place } = readAddress(location.hash);
   const name = keyText(place.zone);
-  if (name !== '' && name !== host.zone.name) host.zone = Zone.named(name) ?? utc;
+  if (name !== '' && name !== host.zone.name) host.zone = DisplayZone.named(name) ?? utc;
   if (name === '' && host.zone.name !== 'UTC' && ['keys', 'changes', 'search'].includes(page)) {
     history.replaceState(null, '', changedAddress({ zone: encodeURIComponent(host.zone.name) }));
   }
@@ -153,7 +153,7 @@ function followZone() {
 
 function zoneNotice() {
   const name = keyText(readAddress(location.hash).place.zone);
-  if (name === '' || Zone.named(name)) return undefined;
+  if (name === '' || DisplayZone.named(name)) return undefined;
   return `The address names the time zone “${name}”, which does not exist. Times are in UTC.`;
 }
 

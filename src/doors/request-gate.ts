@@ -41,7 +41,7 @@ export class RequestGate {
     return this.#isClosed;
   }
 
-  /** Whether requests may start, and none has to be refused. */
+  /** Whether a request may start now: the gate is not closed, and no refusal is waiting to be sent. */
   get isOpen(): boolean {
     return !this.#isClosed && this.#refusal === undefined;
   }

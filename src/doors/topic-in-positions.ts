@@ -45,9 +45,10 @@ export const foreignPosition = Number.MAX_SAFE_INTEGER;
 export const foreignVersion: Condition = { partition: 0, offset: Number.MAX_SAFE_INTEGER };
 
 /**
- * Returns a write's condition, given the topic ids that its client has sent. A version carries the id to the owner,
- * which may know of a new topic before this node does. Throws `condition_failed` for a write to another topic that has
- * no condition which could fail.
+ * Returns the condition to use for a write, given the topic ids that its client has sent. A condition on a version gets
+ * the topic id, so that the partition's owner checks it too. The owner may learn of a new topic before this node does.
+ * If the client names another topic, the result is a condition that always fails, and an unconditional write throws
+ * `condition_failed`.
  */
 export function withinTopic(
   onlyIf: Condition | undefined,

@@ -23,8 +23,8 @@ export interface LogLines {
 
 export interface DefaultsOption {
   /**
-   * Gives `exactNumbers` and `keepPast` the safer defaults of this release. Set it in every new program. A `Kafka`
-   * passes it on to all that uses it. See docs/DEFAULTS.md.
+   * Gives `exactNumbers` and `keepPast` the safer defaults of this release. Set it in every new program. Everything
+   * that uses a `Kafka` inherits this option from it. See docs/UPGRADING.md.
    */
   readonly defaults?: DefaultsName | undefined;
 }

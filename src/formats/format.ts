@@ -54,7 +54,7 @@ export interface Format {
    * but may be able to later.
    */
   lacksSchema?(latin1: string, contentType?: string): boolean;
-  /** Returns the registry's URL path of the schema for which `lacksSchema` is true, or else undefined. */
+  /** Returns the registry's URL path of the schema that the bytes need, or undefined if `lacksSchema` is false. */
   lackedSchema?(latin1: string, contentType?: string): string | undefined;
   /** Says why a value that `lacksSchema` does so, if it only lacks what the setting `newestSchema` needs. */
   newestProblem?(latin1: string, contentType?: string): string | undefined;
@@ -88,7 +88,10 @@ export interface Format {
   keyHeaders?(likeness: () => Promise<Likeness>): Promise<IdHeaders> | undefined;
   /** Whether `bytesOf` needs examples of stored values (a `Likeness`) to choose the type and framing of a new value. */
   readonly followsStored?: boolean;
-  /** Whether a stored value with this first byte shows how to write new ones. Without this method, every value does. */
+  /**
+   * Whether a stored value with this first byte can serve as an example for writing new values. If this method is
+   * absent, every value can.
+   */
   isExample?(firstByte: number, contentType: string | undefined): boolean;
   /** Decodes values for queries. If it is absent, queries read each stored value as JSON. */
   readonly documents?: Documents | undefined;
@@ -258,6 +261,8 @@ export interface KeptRow {
    * record that cannot be decoded, it has the reason. It is undefined for plain JSON.
    */
   readonly note: string | undefined;
+  /** Whether the row does not match `keepWhere`. It then has no value. */
+  readonly isLeftOut?: true;
 }
 
 /**
@@ -267,6 +272,8 @@ export interface KeptRow {
 export interface Keep {
   /** The setting `keepFields`, or undefined if rows are kept whole. */
   readonly fields?: readonly string[] | undefined;
+  /** The setting `keepWhere` as JSON, or undefined if all rows are kept. The table applies it. */
+  readonly where?: string | undefined;
 }
 
 /** Turns records into rows, for a table with `keep: rows`. */
@@ -286,6 +293,8 @@ export interface Keeper extends Keep {
    * `source.prepare` first.
    */
   rowOf(value: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'>;
+  /** Returns a keeper like this one, but without `keepFields`. Returns this keeper if it has no `keepFields`. */
+  withAllFields(): Keeper;
 }
 
 /** The versions of a table's value schemas. See docs/adr/0054-the-newest-schema.md. */

@@ -16,12 +16,15 @@ export interface PackedRowsAnswer {
   readonly failed: readonly { readonly index: number; readonly code: string; readonly detail: string }[];
 }
 
-/** Returns the 32 bits that stand for a length. They are stored with the lowest byte first. */
+/** Encodes a length as four bytes of seven bits each. Store the result with the lowest byte first. */
 export function packedLength(length: number): number {
   return (length & 0x7f) | ((length & 0x3f80) << 1) | ((length & 0x1fc000) << 2) | ((length & 0xfe00000) << 3);
 }
 
-/** Returns the end of the text whose length is at `at`, or a position beyond the bytes if no valid length is there. */
+/**
+ * Reads the length at `at`, and returns the end of the text that follows it. Returns a position beyond `bytes` if the
+ * length is invalid.
+ */
 export function packedEnd(bytes: Buffer, at: number): number {
   if (at + lengthBytes > bytes.length) return bytes.length + 1;
   const a = bytes[at]!;

@@ -41,7 +41,7 @@ import { registerReaderMetrics } from './read/reader-metrics.ts';
 import { type ListedTopic, listTopics } from './topic-list.ts';
 import { Append, type OnAppended } from './write/appends.ts';
 import { GroupCommit } from './write/group-commit.ts';
-import { Lease, successorWaitMs } from './write/lease.ts';
+import { OwnerLease, successorWaitMs } from './write/lease.ts';
 import type { QueueBudget } from './write/pending-writes.ts';
 import { batchRoomBytes } from './write/produce-lanes.ts';
 import { checkEpoch, checkTakeOver, type TakeOverOptions, takeOver } from './write/take-over.ts';
@@ -303,7 +303,7 @@ class KafkaTopic implements Log {
     return ['PRODUCER', `send ${this.#topic}`, attributes];
   }
 
-  /** Starts the span of an append, which its first outcome ends. */
+  /** Starts a tracing span for an append, and returns a callback that ends the span and then calls `onSettled`. */
   #observed(onSettled: OnAppended): OnAppended {
     const span = startCall(...this.#sendSpan);
     return (outcome, from, count) => {
@@ -327,7 +327,7 @@ class KafkaTopic implements Log {
       );
       await pause(clock, successorWaitMs);
     }
-    const lease = new Lease({
+    const lease = new OwnerLease({
       sender: new PartitionWriter({ ...this.#writerOptions(partition), producer }),
       end: producer.end,
       highWatermark: () => this.#admin.leaderHighWatermark(partition),

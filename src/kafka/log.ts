@@ -92,8 +92,8 @@ export interface Log extends Service {
   append(record: AppendRecord, deadlineMs?: number): Promise<Appended>;
 
   /**
-   * Appends a record or a run of independent records, and passes the outcome to `onSettled`. `append` is this call with
-   * a promise.
+   * Appends one record, or several independent ones in a `RecordRun`, and passes the outcome to `onSettled`. It works
+   * like `append`, but with a callback instead of a promise.
    */
   beginAppend(records: AppendRecord | RecordRun, deadlineMs: number, onSettled: OnAppended): void;
 
@@ -432,8 +432,8 @@ export interface ReadHandler {
    */
   onUnreadable?(partition: number, reason: string): void;
   /**
-   * Called when records that were read are no longer in the topic, because it was truncated or recreated, or when an
-   * own batch could not be applied. The handler must then start over with a new reader.
+   * Called when records that were read are no longer in the topic, because it was truncated or recreated, or when a
+   * batch that this process wrote could not be applied. The handler must then start over with a new reader.
    */
   onLineageLost(reason: string): void;
 }

@@ -29,8 +29,8 @@ export interface KafkaConnection {
 }
 
 /**
- * The values of `unpackedBytesMax`. The default keeps a small batch that expands enormously from exhausting the memory.
- * The decoder of zstd has no room for much more than `max`.
+ * The range and the default of `unpackedBytesMax`. The default keeps a small batch that expands enormously from
+ * exhausting the memory. The zstd decoder has no room for much more than `max`.
  */
 export const unpackedBytesRange = { min: 1024 * 1024, default: 128 * 1024 * 1024, max: 1024 * 1024 * 1024 } as const;
 

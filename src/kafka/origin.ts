@@ -1,14 +1,17 @@
-// MirrorMaker and `bitacora import` copy records into other topics, where their offsets, producer ids and addresses
-// mean nothing. So a record that nodes write for each other names the topic that it was written to. See
-// docs/adr/0081-records-name-their-topic.md.
+// A record that nodes write for each other names its origin: the topic that it was written to. Nodes need that to
+// recognize records that MirrorMaker or `bitacora import` has copied into another topic, where their offsets, producer
+// ids and addresses mean nothing. See docs/adr/0081-records-name-their-topic.md.
 
-/** Tells a topic from its copies. An id is undefined if Kafka has none, or if an older release has not said it. */
+/**
+ * The ids that distinguish a topic from its copies. An id is undefined if Kafka has none, or if an older release did
+ * not write it.
+ */
 export interface Origin {
   readonly clusterId?: string | undefined;
   readonly topicId?: string | undefined;
 }
 
-/** A tombstone has no value, so it has its origin in this header, as JSON. */
+/** The header that holds a tombstone's origin as JSON, because a tombstone has no value that could hold it. */
 const originHeader = 'bitacora-origin';
 
 export function originOf({ clusterId, topicId }: Origin): Origin {

@@ -1,5 +1,5 @@
-// The evidence that a node gives at /health/copies, from which `bitacora status` counts the copies that can answer.
-// Anybody may ask for it, so it has only offsets, ages and the codes of errors, and nothing of a key or a value.
+// This file builds the response of /health/copies. `bitacora status` uses it to count the copies that can answer reads.
+// The page needs no login, so it has only offsets, ages and error codes, and nothing of a key or a value.
 
 import { withDeadline } from '../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../runtime/errors.ts';
@@ -22,7 +22,7 @@ export interface TopicCopy extends LookUps {
   readonly topic: string;
   readonly topicId?: string | undefined;
   readonly ready: boolean;
-  /** The age of the oldest partition. It is absent while the node does not know it. */
+  /** The age of the data in the least current partition. It is absent while the node does not know that age. */
   readonly ageMs?: number | undefined;
   readonly partitions: readonly {
     readonly partition: number;
@@ -39,12 +39,15 @@ interface LookUps {
   readonly lookUpInAllParts?: string | undefined;
 }
 
-/** A look-up gets less time than `bitacora status` waits for the node. */
+/** The time limit of a look-up. It is shorter than the time for which `bitacora status` waits for the node. */
 const lookUpTimeoutMs = 2_000;
-/** The number of keys to try for each part of a table. The chance that none of them lies in a part is negligible. */
+/**
+ * How many made-up keys are tried per part of a divided table, to find a key in each part. A part is the partitions
+ * that the same nodes keep. The chance of missing a part is negligible.
+ */
 const triesPerPart = 32;
 
-/** The look-ups that are under way. Concurrent requests share them, because they need no login. */
+/** The look-ups that are under way. Concurrent requests share them, to limit the work that anonymous clients cause. */
 const running = new WeakMap<Table, Promise<LookUps>>();
 
 export function topicCopies({ all, announced }: Tables): Promise<TopicCopy[]> {
@@ -89,22 +92,17 @@ async function lookUpHere(table: Table): Promise<void> {
   if (placement.isWhole) await new TableApi(table).reads.read(key);
   else {
     const partitions = replica.status().partitions.map(({ partition }) => partition);
-    await table.hold({
-      topic: replica.memoryName ?? '',
-      partitions,
-      consistency: local,
-      keys: [key],
-      withValues: false,
-      timeoutMs: lookUpTimeoutMs,
-    });
+    const where = { topic: replica.memoryName ?? '', maxAgeMs: store.maxAgeMs, partitions, consistency: local };
+    await table.hold({ ...where, kind: 'keys', keys: [key], withValues: false, timeoutMs: lookUpTimeoutMs });
   }
   for (const { latin1, contentType } of table.samples.values) {
     await format.value.prepare?.(latin1, contentType);
     const path = format.value.lackedSchema?.(latin1, contentType);
     const answer = path === undefined ? undefined : format.value.schemas?.peek(path);
-    // A registry may refuse the id of a record that is garbage. `RowSchemas` reports it if it refuses most rows.
+    // Ignore a schema that the registry refuses, because the record may be garbage. `RowSchemas` reports refusals if
+    // they concern most rows.
     if (answer !== undefined && 'problem' in answer && answer.isRefused) continue;
-    // A client would get this value as raw bytes.
+    // Fail if the schema is missing, because a client would get this value as raw bytes.
     if (format.value.lacksSchema?.(latin1, contentType)) throw new BitacoraError('schema_unavailable', '');
   }
 }

@@ -9,7 +9,7 @@ import type { Table } from '../table/table.ts';
 import type { Opener } from './opener.ts';
 import { Reading } from './reading.ts';
 import { type Occasion, Slot, type SlotHost } from './slot.ts';
-import { CatchUp } from './swaps/catch-up.ts';
+import { SwapCatchUp } from './swaps/catch-up.ts';
 import { Changeover } from './swaps/changeover.ts';
 import type { HandoverOptions } from './swaps/handover.ts';
 import type { Register } from './swaps/register.ts';
@@ -55,7 +55,7 @@ export class TableKeeper implements Service {
   #list: TableList;
   readonly #options: TableKeeperOptions;
   readonly #host: SlotHost;
-  readonly #catchUp: CatchUp | undefined;
+  readonly #catchUp: SwapCatchUp | undefined;
   readonly #changeover: Changeover;
   /**
    * The `Slot` of each table, which holds its loaded topics, by table name. The configured tables come first. Removed
@@ -92,7 +92,7 @@ export class TableKeeper implements Service {
     const { list, cluster, register, readTimeoutMs: graceMs, clock, logger } = options;
     this.#options = options;
     this.#list = list;
-    const catchUp = register && new CatchUp(() => this.#learn(register), clock);
+    const catchUp = register && new SwapCatchUp(() => this.#learn(register), clock);
     this.#catchUp = catchUp;
     this.#host = {
       handover: register && catchUp && { register, catchUp, cluster, clock },

@@ -3,11 +3,12 @@ import type { Logger } from '../runtime/logger.ts';
 import { type TableList, type TableSettings, takesWrites } from './table-settings.ts';
 
 /**
- * Returns a line of the access file that lets a client write to the table, but not read all of it. The packed size of
- * a value shows whether other rows have its texts, so that client could test guesses by watching the node's memory.
+ * Returns a line of the access file that lets a client write to the table, but not read all of it. Such a client could
+ * test guesses about other rows by watching the node's memory, because a value packs smaller if other rows contain the
+ * same text.
  */
 export function blindWriterOf(entries: Iterable<Entry>, table: TableSettings): Entry | undefined {
-  // A read-only node gets the writes that other nodes have taken.
+  // Ignore `readOnly`, because a read-only node still stores the writes that other nodes have accepted.
   if (!takesWrites({ ...table, readOnly: false })) return undefined;
   const views = (table.views ?? []).filter(({ insert, update }) => (insert ?? update) !== undefined);
   const written = [table, ...views].map(({ name }) => name);
@@ -23,7 +24,7 @@ export function whyUnpacked({ name }: Entry, table: string): string {
 }
 
 export interface PackGuardOptions {
-  /** Both functions return another object after each change. */
+  /** `entries` and `tables` must return a new object after each change, because changes are detected by identity. */
   entries(): ReadonlyMap<string, Entry> | undefined;
   tables(): TableList;
   readonly logger: Logger;
@@ -43,7 +44,7 @@ export function packGuardOf(opened: TableSettings, { entries, tables, logger }: 
       seenTables = tables();
       const table = seenTables.find((each) => each.name === name);
       const before = writer;
-      // During a swap, the list describes the next topic, and only its views apply to this one.
+      // Take only the views from the current settings. During a swap, the other settings describe the next topic.
       if (table !== undefined) writer = blindWriterOf(now.values(), { ...opened, views: table.views });
       if (writer !== undefined && before === undefined) logger.warn(whyUnpacked(writer, name));
     }

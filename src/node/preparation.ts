@@ -17,15 +17,18 @@ interface Attempt {
 }
 
 /**
- * Does the work that a ready table would put off until a request needs it, if that request could then fail or get raw
- * bytes. The strict check of readiness waits for this work. docs/reference/RUNTIME.md lists all work that is put off.
+ * Does in advance the work that a ready table would put off until a request needs it. It covers only work without which
+ * a request could fail or get raw bytes. The strict check of readiness waits for this work.
+ * docs/contributors/RUNTIME.md lists the deferred work.
  */
 export class Preparation {
   static readonly #all = new WeakMap<Table, Preparation>();
   readonly #table: Table;
   #attempt: Attempt | undefined;
 
-  /** Returns the table's preparation. After the first call, it fetches schemas as soon as the table has caught up. */
+  /**
+   * Returns the table's preparation. The first call creates it, and it fetches schemas once the table has caught up.
+   */
   static of(table: Table): Preparation {
     return getOrAdd(Preparation.#all, table, () => new Preparation(table));
   }
@@ -39,20 +42,21 @@ export class Preparation {
     table.store.listeners.add({ emptied: giveUp });
     table.replica.stopping.addEventListener('abort', giveUp);
     void table.replica.caughtUp.then(() => {
-      // An earlier attempt has seen only the rows of a snapshot.
+      // Start again, because an earlier attempt has seen only the rows of a snapshot.
       giveUp();
       this.#begin();
     });
   }
 
-  /** Returns what the table still lacks, or undefined. The table must be ready. Work that has not begun begins now. */
+  /** Returns what the table still lacks, or undefined, and starts any work that is missing. The table must be ready. */
   whyIncomplete(): string | undefined {
     const { keys, store, memory, orphan } = this.#table;
     if (orphan !== undefined) return `the node knows no other one that serves partition ${orphan}`;
     if (this.#isBuildingIndexes) return 'the node is building the indexes';
     const index = keys.finder?.index;
     if (index !== undefined && !index.isBuilt) {
-      // Keys that are numbers need this index only for scans in their order, so a ready table may not have begun it.
+      // Start the index of decoded keys if memory has room. A ready table may not have started it, because numeric keys
+      // need it only for scans in numeric order.
       const bytes = keyIndexBytesPerKey * (store.size.values + store.size.tombstones);
       if (store.keepsOrder && memory?.hasRoom(bytes) !== false) index.build();
       if (index.problem !== undefined) return `the node cannot read its keys yet: ${index.problem}`;
@@ -65,7 +69,7 @@ export class Preparation {
   get troubles(): Trouble[] {
     const problem = this.#problem;
     const { name, replica } = this.#table;
-    // A table that waits for a schema reports the registry's fault itself.
+    // Report nothing if the table is itself waiting for a schema, because it then reports the same trouble.
     if (problem === undefined || replica.troubles.some(({ code }) => code === 'schema_unavailable')) return [];
     return [{ ...trouble('schema_unavailable', problem), table: name }];
   }
@@ -95,12 +99,13 @@ export class Preparation {
   async #fetch(schemas: RowSchemas, signal: AbortSignal): Promise<void> {
     const { format, topic, keys, indexes, clock } = this.#table;
     if (format.value.lackedSchema !== undefined && format.value.schemas !== undefined) await schemas.fetchForValues();
-    // The index of decoded keys fetches the schemas of stored keys, and finds an example of them.
+    // Wait for the index of decoded keys. It fetches the schemas of the stored keys, and finds an example key.
     await keys.finder?.index.working;
-    // Without an example, a look-up of a missing key needs the latest schema for keys, or must know that there is none.
+    // Fetch the latest key schema if no stored key serves as an example. A look-up of a missing key then needs that
+    // schema, or must know that there is none.
     const encodesKeys = ['auto', 'registry'].includes(format.names.key) && format.key.schemas !== undefined;
     if (encodesKeys && keys.finder?.index.example === undefined) await schemas.fetch(latestOf(`${topic}-key`));
-    // A query must decode every row that was indexed without its schema, so such rows are indexed again.
+    // Index again the rows that were indexed without their schema, because queries must decode each of them.
     while (this.#isBuildingIndexes && !signal.aborted) await pause(clock, lookEveryMs, signal);
     await indexes?.withoutPlaceholders();
   }

@@ -8,18 +8,18 @@ type UsedSchemas = NonNullable<Format['schemas']>;
 
 const retryMs = 1_000;
 /**
- * Binary values may each look like another schema id. So each time that this many schemas have turned out not to exist,
- * a schema needs twice as many rows before the registry is asked for it.
+ * After every this many schemas that turn out not to exist, a schema id must occur in twice as many rows before the
+ * registry is asked for it. This limits the requests for binary values, each of which may look like a new schema id.
  */
 const missesPerDoubling = 100;
-/** The most schemas whose rows are counted at a time. */
+/** The most schemas whose rows are counted at a time. At this limit, all counts start again. */
 const countedMax = 20_000;
 
 export interface RowSchemasOptions {
   readonly store: Store;
   /** The format of the table's values. */
   readonly format: Format;
-  /** The registry's answers. Keys and values share them. */
+  /** The cache of the registry's answers, which keys and values share. */
   readonly schemas: UsedSchemas;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -86,7 +86,7 @@ export class RowSchemas {
         for (const { key } of store.keysWithHash(hash, 0)) {
           const path = lackedBy(key);
           if (path === undefined) continue;
-          // A refusal is cached for a while. After that time, `prepare` asks again in the background.
+          // Do not wait for a refused schema. Once the cached refusal expires, `prepare` asks again in the background.
           if (refusalIn(schemas, path) !== undefined) void prepare(key);
           else if (this.#isWorthAsking(path)) {
             await this.#await(
@@ -124,7 +124,7 @@ export class RowSchemas {
     }
   }
 
-  /** Returns why the node lacks the schema, unless it has the schema or waiting for it is pointless. */
+  /** Returns why the node lacks the schema. Returns undefined if it has the schema, or if waiting is pointless. */
   #awaited(path: string): NoSchema | undefined {
     const answer = this.#options.schemas.peek(path);
     return 'problem' in answer && !answer.isFinal && !answer.isRefused ? answer : undefined;

@@ -1,4 +1,5 @@
 import type { TypeList } from '../formats/documents/types/types.ts';
+import type { Keep } from '../formats/format.ts';
 import type { FormatName } from '../formats/formats.ts';
 import type { ViewSettings } from '../query/named-view.ts';
 import type { Clock } from '../runtime/clock.ts';
@@ -28,6 +29,9 @@ export interface TableSettings {
   readonly whole: boolean;
   readonly keep: 'all' | 'rows';
   readonly keepFields: readonly string[] | undefined;
+  readonly keepWhere: string | undefined;
+  readonly maxAge: number | undefined;
+  readonly keepAgedKeys: boolean;
   readonly readOnly: boolean;
   readonly createTopic: boolean;
   readonly allowRetention: boolean;
@@ -35,7 +39,7 @@ export interface TableSettings {
   readonly keepPast: number | undefined;
   readonly partitioner: 'auto' | 'murmur2' | 'crc32' | 'fnv1a' | 'murmur2-tag';
   readonly orderedIndex: 'on' | 'off';
-  /** If this is undefined, the table packs its values unless `blindWriterOf` finds a client. */
+  /** Whether the table packs its values. If undefined, it does unless a client may write but not read all of it. */
   readonly pack: boolean | undefined;
   readonly types: TypeList;
   /** The fields of `types` that were not declared for this table in particular. */
@@ -63,6 +67,11 @@ export interface TableSource extends Troubled {
 /** Returns the names of the tables and of their views. */
 export function namesIn(tables: TableList): string[] {
   return tables.flatMap((table) => [table, ...(table.views ?? [])]).map(({ name }) => name);
+}
+
+/** Returns what a table with `keep: rows` keeps, or undefined for any other table. */
+export function keepOf({ keep, keepFields, keepWhere }: TableSettings): Keep | undefined {
+  return keep === 'rows' ? { fields: keepFields, where: keepWhere } : undefined;
 }
 
 /** Whether the table's settings let clients write to it. */

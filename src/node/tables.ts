@@ -43,7 +43,7 @@ export interface Unopened extends ExploredTopics {
   doubtsOf(name: string): readonly string[];
 }
 
-/** The progress of a table's swap to another topic. docs/reference/API.md describes the members. */
+/** The progress of a table's swap to another topic. docs/contributors/HTTP.md describes the members. */
 export interface SwapStatus {
   readonly topic: string;
   readonly state: 'waiting' | 'reading' | 'failed' | 'switched';
@@ -110,7 +110,7 @@ export class Tables implements ClientTables {
     return first;
   }
 
-  /** The open tables by their topics, with those that are open only during a swap. */
+  /** The open tables by their topics, including the tables that are open only during a swap. */
   get byTopic(): ReadonlyMap<string, Table> {
     return this.#byTopic;
   }
@@ -118,8 +118,7 @@ export class Tables implements ClientTables {
   replace(tables: readonly Table[], beside: readonly Table[]): void {
     const former = this.all[0];
     const first = tables[0];
-    // Tell the listeners when the default table changes. Only Redis clients listen, and they always use the default
-    // table.
+    // Tell the listeners when the default table changes. Only Redis clients listen, and only to the default table.
     if (first !== undefined && first !== former) {
       for (const each of former?.store.listeners.all ?? []) {
         each.replaced?.(first.store.listeners, first.name === former!.name);
@@ -197,9 +196,9 @@ export class Tables implements ClientTables {
   }
 
   /**
-   * Returns why a ready node cannot serve every kind of request yet, or undefined if it can. Once all tables have been
-   * complete, only the sorting of their keys still counts. A topic that becomes unusable, a new table, a new index or
-   * a registry that fails concerns all nodes at once, and must not take them all out of service.
+   * Returns why a ready node cannot serve every kind of request yet, or undefined if it can. After the first undefined
+   * result, it reports only the sorting of keys. It ignores an unusable topic, a new table, a new index and a failing
+   * registry from then on, because these affect all nodes at once, and must not take them all out of service.
    */
   whyNotComplete(): string | undefined {
     const counted = this.all.filter((table) => this.#completed?.has(table) ?? !this.changes.isLate(table));
@@ -210,7 +209,7 @@ export class Tables implements ClientTables {
       if (!ready && this.#completed === undefined) return `${table.name}: ${reason}`;
     }
     if (this.#completed !== undefined) return undefined;
-    // Every table is asked, because a question may begin work, and the tables can do theirs at the same time.
+    // Ask every table, even after one is incomplete. Asking starts the missing work, which tables can do concurrently.
     const [why = this.whyNoLogins?.()] = counted.flatMap((table) => {
       const lack = Preparation.of(table).whyIncomplete();
       return lack === undefined ? [] : [`${table.name}: ${lack}`];

@@ -21,7 +21,10 @@ export class ClaimFilter {
   readonly tested: readonly string[];
   /** Lists the fields that the filter compares with a claim. */
   readonly claimed: readonly string[];
-  /** Lists the claimed fields that say whose a row is. A field that a claim only bounds or excludes is not listed. */
+  /**
+   * Lists the fields in `claimed` that identify a row's owner. A field that a claim only bounds or excludes is not
+   * listed.
+   */
   readonly owning: readonly string[];
   /** Lists the fields that equal a claim in every match. */
   readonly pinned: readonly string[];
@@ -87,8 +90,8 @@ export class ClaimFilter {
 }
 
 /**
- * Whether a condition ties a row to a claim. One that many values pass does not, such as all levels up to the user's
- * own, or all roles but one. `operator` is the name of the member whose value is `json`.
+ * Whether a condition uses a claim to identify a row's owner. A condition that many values pass does not, such as all
+ * levels up to the user's own, or all roles but one. `operator` is the name of the member whose value is `json`.
  */
 function isOwning(json: string, operator = '', isNegated = false): boolean {
   if (json === exampleClaim) return !/^\$[gl]te?$/.test(operator) && /^\$n(e|in)$/.test(operator) === isNegated;

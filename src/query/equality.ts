@@ -28,7 +28,8 @@ export function equalityOf(texts: QueryTexts): Equality | undefined {
   let like = parsed.get(name);
   if (like === undefined) {
     like = parseQuery({ where: `{"${name}":0}` });
-    // The field's own name is the key, because a part of the client's text would keep all of that text in memory.
+    // The cache key is the parsed field's name. `name` is a slice of the client's text, and would keep it all in
+    // memory.
     parsed.set(like.filter.fields[0]!.path.name, like, 1);
   }
   return { like, point: constant.text };

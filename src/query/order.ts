@@ -62,22 +62,22 @@ export interface Place {
   readonly first: string;
 }
 
-/** A place as a client has sent it back. */
+/** A position in the sort order, decoded from the `after` parameter that a client has sent back. */
 export interface Cursor extends Place {
   /** The id of the topic from which the previous page came. Cursors of releases before 0.6.0 have none. */
   readonly topicId?: string;
 }
 
 /**
- * A cursor has its topic id at the end of its place, after these bytes. Releases before 0.6.0 refuse any further field,
- * but take this for a place just behind the real one. Only a key that continues the real one with a zero byte can lie
- * between the two.
+ * Separates the position in a cursor from the topic id that follows it. The id has no field of its own, because
+ * releases before 0.6.0 refuse any further field. They read the longer text as a position just after the real one. That
+ * skips a key only if it continues the cursor's key with a zero byte.
  */
 const topicIdMark = '\0'.repeat(8);
 const topicIdLength = 22;
 /**
- * A cursor with a topic id has at least this many digits in its length field, so that a key cannot pass for the mark.
- * Releases before 0.6.0 refuse a cursor with more.
+ * A cursor with a topic id pads its length field to at least this many digits, so that zero bytes in a key are not
+ * mistaken for `topicIdMark`. Releases before 0.6.0 refuse a cursor with more digits.
  */
 const markedDigits = 4;
 
@@ -123,7 +123,8 @@ export class Order {
 
   /**
    * Encodes a position in the sort order as the cursor that clients pass in `after` to get the next page. Set `maySkip`
-   * if a key may continue the place's key with a zero byte. Older releases then refuse the cursor with its topic id.
+   * if another key may consist of this key, a zero byte and more. Releases before 0.6.0 would skip such a key, so
+   * `maySkip` makes them refuse a cursor that has a topic id.
    */
   format({ text, first }: Place, topicId?: string, maySkip = false): string {
     const length = String(first.length).padStart(topicId === undefined ? 0 : markedDigits + Number(maySkip), '0');

@@ -22,13 +22,13 @@ export function copyBytes(to: Memory, toStart: number, from: DataView, fromStart
     for (let i = 0; i < length; i += 1) view.setUint8(toStart + i, from.getUint8(fromStart + i));
     return;
   }
-  // A float is the widest word that V8 moves quickly. The last word may overlap the one before it.
+  // Copy 8 bytes at a time as floats, the widest type that V8 moves quickly. The last two copies may overlap.
   for (let next = 0; next < length; next += 8) {
     const i = Math.min(next, length - 8);
     const word = from.getFloat64(fromStart + i, true);
     if (!Number.isNaN(word)) view.setFloat64(toStart + i, word, true);
     else {
-      // JavaScript may change the bits of a NaN.
+      // Copy these bytes as integers, because JavaScript may change the bits of a NaN.
       view.setInt32(toStart + i, from.getInt32(fromStart + i, true), true);
       view.setInt32(toStart + i + 4, from.getInt32(fromStart + i + 4, true), true);
     }

@@ -75,7 +75,7 @@ export const errorTable = {
   topic_unreadable: {
     status: 403,
     title: 'The topic cannot be read',
-    cure: 'Under [`bitacora explore`](../EXPLORE.md), give the login the rights Read and Describe on the topic. A table with `keepFields` refuses [queries over its log](../LOG.md#on-a-node).',
+    cure: 'Under [`bitacora explore`](../EXPLORE.md), give the login the rights Read and Describe on the topic. A table with `keepFields` or `keepWhere` refuses [queries over its log](../LOG.md#on-a-node).',
   },
   key_not_found: {
     status: 404,

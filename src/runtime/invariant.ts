@@ -1,4 +1,4 @@
-/** A statement about the node's own state has turned out to be false, which is a bug. */
+/** The error that `invariant` throws. It means that the node's own state is inconsistent, which is a bug. */
 export class BrokenInvariant extends Error {}
 
 /** Throws unless the invariant holds, also in production. `what` says what must hold. */

@@ -19,9 +19,9 @@ export interface KernelMemory {
 const memory = onDemand(() => new WebAssembly.Memory({ initial: 1_152 }));
 
 /**
- * Starts the kernel that was built from kernels/NAME.ts. Returns undefined if it cannot run, as in a program that was
- * bundled into one file, or with too little address space. The caller must then use plain code. With `ownPages`, the
- * kernel gets a memory of its own.
+ * Starts a kernel, which is the WebAssembly module built from kernels/NAME.ts. Returns undefined if it cannot run, as
+ * in a program that was bundled into one file, or with too little address space. The caller must then use plain
+ * JavaScript. With `ownPages`, the kernel gets its own memory of that many pages instead of the shared one.
  */
 export function startKernel<Exports>(
   name: string,

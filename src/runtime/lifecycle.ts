@@ -18,8 +18,8 @@ export interface Service {
 }
 
 /**
- * The time limits of `Services.stop`, all counted from the end of its notice, or else from its call. When a limit has
- * passed, it stops waiting for that service, and moves on to the next.
+ * The time limits of `Services.stop`. All count from the call, or from when its `notice` resolves if it has one. When a
+ * limit has passed, `stop` no longer waits for that service, and moves on to the next.
  */
 export interface StopLimits {
   readonly clock: Clock;
@@ -56,7 +56,7 @@ export class Services {
 
   /**
    * Drains and stops the services. If one fails to stop, that is logged and the next one follows. With `notice`, the
-   * services retire at once, but go on working until that promise resolves.
+   * services announce at once that they will stop, but go on working until that promise resolves.
    */
   stop(notice?: Promise<void>): Promise<void> {
     this.#stopped ??= this.#end(notice);

@@ -1,4 +1,4 @@
-// This file writes the files that users name, so that a failure leaves the earlier file as it was.
+// These functions write output files for users in such a way that a failure leaves the earlier file as it was.
 import { randomUUID } from 'node:crypto';
 import { constants, createReadStream, type Stats } from 'node:fs';
 import { access, type FileHandle, open, readlink, realpath, rm, stat } from 'node:fs/promises';
@@ -8,20 +8,23 @@ import { hasCode, move, syncFolder } from './files.ts';
 /** A file that is being written. */
 export interface Replacement {
   readonly file: FileHandle;
-  /** Puts the content on the disk, and gives it the file's name. Call it when all is written. */
+  /** Flushes the content to disk, and puts it in place under the file's name. Call it after the last write. */
   commit(): Promise<void>;
   /** Closes the file, and removes content that was not committed. Call it in any case. */
   close(): Promise<void>;
 }
 
-/** These paths stand for descriptors of the process, whose owner would not see a new file of the same name. */
+/**
+ * Matches paths that stand for open file descriptors, such as /dev/stdout. These are written directly, because whoever
+ * holds the descriptor would not see a new file of the same name.
+ */
 const descriptors = /^\/(dev\/(fd\/|std(in|out|err)$)|proc\/)/;
 const linksMax = 40;
 
 /**
  * Begins to write the file `path`. The content goes to a new file in the same folder, which replaces the old one only
- * at `commit`. Links are followed, and the mode and the owner stay. A pipe or a device is written directly. So is a
- * file whose folder takes no new file, and `warn` then gets the reason.
+ * at `commit`. Links are followed, and the mode and the owner stay. A pipe or a device is written directly. If no file
+ * can be created in the folder, the old file is written directly too, and `warn` gets the reason.
  */
 export async function beginReplacement(path: string, warn: (problem: string) => void): Promise<Replacement> {
   const old = await stat(path).catch((error: unknown) =>
@@ -29,7 +32,7 @@ export async function beginReplacement(path: string, warn: (problem: string) => 
   );
   const target = old?.isFile() === false ? undefined : await linkTarget(path);
   if (target === undefined) return inPlace(path);
-  // A rename would also replace a file that is protected against writing.
+  // Fail if the old file is write-protected, because the rename would replace it regardless.
   if (old !== undefined) await access(target, constants.W_OK);
   const part = join(dirname(target), `.bitacora-${randomUUID()}.part`);
   const file = await open(part, 'wx', 0o600).catch((error: Error) => {
@@ -46,7 +49,7 @@ export async function beginReplacement(path: string, warn: (problem: string) => 
       await file.close();
       const whyNot = isLikeOld ? await renamed(part, target) : 'it has further names, or another owner';
       if (whyNot === undefined) {
-        // A folder that takes files but may not be listed cannot be flushed.
+        // Flush the folder. Ignore EACCES, because a folder that is writable but not readable cannot be flushed.
         return syncFolder(dirname(target)).catch((error: unknown) => {
           if (!hasCode(error, 'EACCES')) throw error;
         });
@@ -96,7 +99,10 @@ async function linkTarget(path: string): Promise<string | undefined> {
   return undefined;
 }
 
-/** Gives the new file the owner and the mode of the old one. Returns whether it can then stand for the old one. */
+/**
+ * Gives the new file the owner and the mode of the old one. Returns false if that fails, or if the old file has other
+ * hard links, which a rename would leave with the old content.
+ */
 async function takeOver(file: FileHandle, { nlink, uid, gid, mode }: Stats): Promise<boolean> {
   if (nlink > 1) return false;
   try {
@@ -109,7 +115,7 @@ async function takeOver(file: FileHandle, { nlink, uid, gid, mode }: Stats): Pro
   }
 }
 
-/** Returns why the file could not be renamed, as for a file that is mounted into a container, or else undefined. */
+/** Renames a file. Returns undefined on success, or else the reason, as for a file mounted into a container. */
 function renamed(from: string, to: string): Promise<string | undefined> {
   return move(from, to).then(
     () => undefined,

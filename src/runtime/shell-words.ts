@@ -15,16 +15,16 @@ export function typedFlag(flag: string, value: string): string {
 type FlagValue = string | number | boolean | undefined | readonly string[];
 
 /**
- * Returns a command of the program for a POSIX shell. Every command that a message advises is made here, because its
- * arguments may be texts of other people. `words` has the command's name and its arguments. A flag with a list is
- * repeated, and an unset one is left out.
+ * Returns a `bitacora` command line, quoted for a POSIX shell. Every command that a message advises is made here,
+ * because its arguments may contain text from other people. `words` has the command's name and its arguments. A flag
+ * whose value is a list is repeated for each item. A flag that is false or undefined is left out.
  */
 export function commandLine(words: readonly string[], flags: Readonly<Record<string, FlagValue>> = {}): string {
   const typed = Object.entries(flags).flatMap(([flag, value]) => {
     if (typeof value === 'boolean' || value === undefined) return value ? `--${flag}` : [];
     return [value].flat().map((each) => typedFlag(flag, String(each)));
   });
-  // An argument that begins with a dash counts as a flag, unless it follows `--`.
+  // Put `--` before the first argument that begins with a dash, which would otherwise count as a flag.
   const dashedAt = words.findIndex((word) => word.startsWith('-'));
   const plain = dashedAt < 0 ? words : words.slice(0, dashedAt);
   const rest = dashedAt < 0 ? [] : ['--', ...words.slice(dashedAt)];

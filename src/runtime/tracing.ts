@@ -115,13 +115,13 @@ export function describeRequest(attributes: Attributes): void {
 
 /** The span of a call to another server. */
 export interface CallSpan {
-  /** Runs `call` within the span. It gets the header fields by which the other server can continue the trace. */
+  /** Runs `call` within the span, and passes it the headers by which the other server can continue the trace. */
   run<T>(call: (headers: Readonly<Record<string, string>>) => T): T;
   /** Ends the span. Only the first call counts. */
   end(error?: unknown): void;
 }
 
-/** Starts the span of a call to another server, as a part of the current request. Outside of one, there is no span. */
+/** Starts the span of a call to another server. Returns undefined unless a traced request is in progress. */
 export function startCall(kind: 'CLIENT' | 'PRODUCER', name: string, attributes: Attributes): CallSpan | undefined {
   if (tracing?.api.trace.getActiveSpan() === undefined) return undefined;
   const { api, tracer, fields } = tracing;

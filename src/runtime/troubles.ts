@@ -82,7 +82,7 @@ export const troubleTable = {
     severity: 'error',
     title: 'A table does not fit into MEMORY_MAX, so the node does not serve it',
     advice:
-      'Raise MEMORY_MAX, make the topic smaller, or have each node keep a part of it with SHARD. Then restart the node.',
+      'Raise MEMORY_MAX, make the topic smaller, or have each node keep a smaller part of it with SHARD. Then restart the node.',
   },
   table_failed: {
     severity: 'error',

@@ -1,21 +1,22 @@
-// Long work shares the event loop with look-ups by one rule. In each turn of the loop, work that has just arrived may
-// take `turnMs` in all, and one waiting task gets a *slice*. So a look-up waits no longer for many tasks than for one.
+// This file shares the event loop between long work and look-ups. A *turn* is usually one round of the loop. In each
+// turn, newly arrived work may take `turnMs` in all, and one waiting task may run for a short time, called a *slice*.
+// So the time that a look-up waits does not grow with the number of waiting tasks.
 
 import { type Clock, systemClock, workMs } from './clock.ts';
 import { getOrAdd } from './maps.ts';
 
 /** The longest slice, and the time that newly arrived work may take in one turn. */
 export const turnMs = 5;
-/** The length of a slice beside light traffic. */
+/** The shortest slice. Slices have this length while other traffic is light. */
 export const sliceMsMin = 0.5;
 /** The length of the first slice of `SlicedWork`. Most work ends within it, and so never waits for a turn. */
 export const firstSliceMs = 2;
 /**
- * Node.js accepts only one connection in each round of its loop, so a slice in each round would hold up the last of
- * many new connections. A turn therefore goes on while connections arrive, for at most this long.
+ * The longest time for which a turn is extended while new connections arrive. Node.js accepts only one connection in
+ * each round of its loop, so a slice in each round would hold up the last of many new connections.
  */
 export const acceptingMsMax = 20;
-/** After this long without any I/O, nobody seems to wait. Slices then last `firstSliceMs`, which is cheaper. */
+/** After this long without I/O, probably no client is waiting. Slices then grow to `firstSliceMs`, which is cheaper. */
 export const quietMs = 20;
 
 /**
@@ -24,12 +25,12 @@ export const quietMs = 20;
  */
 export const stepUnits = 1_024;
 
-/** Resumes a task. It gets `leftMs` if it takes over the rest of another task's slice. */
+/** Resumes a waiting task. `leftMs` is set if the task takes over the rest of another task's slice. */
 type Resume = (leftMs?: number) => void;
 
 /** Queues of waiting tasks, which are served in rotation. */
 class Rotation<Key> {
-  /** The queue that comes next is the first. None is empty. */
+  /** The queues, in the order in which they will be served. An empty queue is removed. */
   readonly #queues = new Map<Key, Resume[]>();
 
   get isEmpty(): boolean {
@@ -52,12 +53,12 @@ class Rotation<Key> {
 }
 
 /**
- * Each kind of work has a queue of its own. So records are applied, and queries end, however many scans, watches and
- * builds are waiting.
+ * The kinds of waiting work. Each has its own queue, so that records are applied and queries finish however many scans,
+ * watches and builds are waiting.
  */
 type Kind = 'records' | 'queries' | 'others';
 const waiting = new Rotation<Kind>();
-/** Users get the turns of the kind `queries` in rotation. */
+/** The waiting queries, in one queue for each user. The users share the turns for queries in rotation. */
 const waitingQueries = new Rotation<string | undefined>();
 
 /** The current turn. It exists only while there is long work, or connections arrive. */
@@ -65,8 +66,9 @@ let turn: Turn | undefined;
 /** The length of the latest slice, and the time at which it was meant to end, by `performance.now()`. */
 let slice = { ms: sliceMsMin, endMs: 0 };
 /**
- * The end of the slice that followed the last turn with many connections. No turn waits for connections until then.
- * Otherwise, a steady stream of them would let only one task resume in `acceptingMsMax`, however short it is.
+ * Until this time, no turn is extended for new connections. It is the end of the slice after the last turn that had
+ * several connections. Without it, a steady stream of connections would let only one task resume in each
+ * `acceptingMsMax`, however short that task is.
  */
 let sharedEndMs = 0;
 /** The event loop's count of I/O events, and the time at which it was seen to change. */
@@ -74,7 +76,7 @@ let io = { events: 0, atMs: 0 };
 
 interface Turn {
   readonly beganMs: number;
-  /** The time that first slices have taken in this turn. Nodes in a test have different clocks. */
+  /** The time that the first slices of `SlicedWork` have taken in this turn, by clock. Each test node has its own. */
   readonly spentMs: Map<Clock, number>;
   connections: number;
   /** Whether a connection has arrived in this round of the event loop. */
@@ -106,10 +108,11 @@ function endTurn(ending: Turn): void {
 }
 
 function sliceMsAt(nowMs: number, { beganMs }: Turn): number {
-  // Node.js 21 and early versions of 22 have no such count. NaN equals nothing, so they are never quiet.
+  // Node.js 21 and early versions of 22 do not count I/O events. NaN equals nothing, so there I/O always seems recent.
   const events = performance.nodeTiming.uvMetricsInfo?.events ?? Number.NaN;
   if (events !== io.events) io = { events, atMs: nowMs };
-  // A slice lasts as long as the requests before it did. Otherwise heavy reads would leave too little time to catch up.
+  // Make the slice as long as the time that requests have just taken. Otherwise, heavy reads would leave the waiting
+  // tasks too little time to catch up.
   const othersMs = nowMs - Math.max(beganMs, slice.endMs);
   return Math.min(turnMs, Math.max(nowMs - io.atMs < quietMs ? sliceMsMin : firstSliceMs, othersMs));
 }
@@ -133,19 +136,19 @@ export function nextTurn(): Promise<void> {
 }
 
 /**
- * Lets a query yield, like `nextTurn`. Another kind of task waits no longer for many queries than for one, and the same
- * holds for another user's query.
+ * Lets a query yield, like `nextTurn`. Queries share their turns, so many of them delay other kinds of task no more
+ * than one does. Likewise, one user's many queries delay another user's query no more than one does.
  */
 export function nextQueryTurn(user?: string): Promise<void> {
   return new Promise((resolve) => wait('queries', user, () => resolve()));
 }
 
-/** Whether any task is waiting for a turn. If so, a callback of `setImmediate` will probably run after its slice. */
+/** Whether any task is waiting for a turn. If so, a new `setImmediate` callback probably runs after that task. */
 export function isTurnDue(): boolean {
   return !waiting.isEmpty;
 }
 
-/** Notes that a server has accepted a connection, behind which others may be waiting. */
+/** Notes that a server has accepted a connection. This may extend the turn, because more connections may be queued. */
 export function noteConnection(): void {
   const current = currentTurn();
   current.connections += 1;
@@ -153,8 +156,9 @@ export function noteConnection(): void {
 }
 
 /**
- * A time budget for one slice of work, which starts when the object is created. Take a step before asking it, so that
- * each slice makes progress. A test's clock gets slices of a fixed length, and may count units of work instead of time.
+ * A time budget for one slice of work, which starts when the object is created. Do a step of work before calling
+ * `spend`, so that each slice makes progress. With a test's clock, slices have a fixed length, and the clock may count
+ * units of work instead of time.
  */
 export class WorkBudget {
   readonly #clock: Clock;
@@ -178,22 +182,22 @@ export class WorkBudget {
     return this.#endMs - workMs(this.#clock);
   }
 
-  /** The time since the slice began. It is at least `sliceMsMin`, so that a sum of idle slices grows too. */
+  /** The time since the slice began. It is at least `sliceMsMin`, so that even idle slices add to a caller's total. */
   get spentMs(): number {
     return Math.max(sliceMsMin, workMs(this.#clock) - this.#beganMs);
   }
 }
 
 /**
- * The slices of a work that arrives from a socket and is usually short: a query, or fetched records. Call `begin`, and
- * await `next` whenever that or `spend` returns false. Call `end` in any case.
+ * Divides into slices a task that arrives from a socket and is usually short, such as a query or fetched records. Call
+ * `begin` first. Whenever `begin` or `spend` returns false, await `next`. Always call `end` afterwards.
  */
 export class SlicedWork {
   readonly #clock: Clock;
   readonly #kind: Kind;
   readonly #user: string | undefined;
   #budget: WorkBudget | undefined;
-  /** The turn to which the current slice is charged, if it is the first. */
+  /** The turn to which the first slice is charged. It is set only during that slice. */
   #firstTurn: Turn | undefined;
 
   constructor(clock: Clock, kind: 'records' | 'queries', user?: string) {
@@ -224,7 +228,7 @@ export class SlicedWork {
     this.#budget = new WorkBudget(this.#clock, leftMs);
   }
 
-  /** Gives the rest of the slice to the next work of this kind, so that short ones do not need a turn each. */
+  /** Ends the task. The next waiting task of its kind gets the rest of the slice, so short tasks can share a turn. */
   end(): void {
     const leftMs = this.#firstTurn === undefined ? (this.#budget?.leftMs ?? 0) : 0;
     this.#endSlice();
@@ -249,15 +253,15 @@ const resumedBudgets = new WeakMap<Clock, WorkBudget>();
 export type Pace = () => Promise<void> | undefined;
 
 /**
- * Paces a loop of a request, such as one over a client's input. Its first slice lasts `turnMs`. By default, it measures
- * real time. Pass the node's clock if a yield can change the outcome, for example by letting a write in, so that tests
- * can control when it happens. With a `user`, the loop waits among that user's queries.
+ * Paces a loop within a request, such as one over a client's input. The first slice lasts `turnMs`. By default, slices
+ * are measured in real time. Pass the node's clock if a yield can change the outcome, for example by letting a write
+ * in, so that tests can control when it yields. With a `user`, the loop waits among that user's queries.
  */
 export function paced(clock = systemClock, user?: string): Pace {
   return pacedAfter(turnMs, clock, user);
 }
 
-/** Paces a loop for which no request waits. It has no first slice, because many tables may begin one at once. */
+/** Paces a loop for which no request waits. It yields at once, because many tables may begin such a loop together. */
 export function pacedInBackground(): Pace {
   return pacedAfter(0, systemClock);
 }

@@ -56,6 +56,17 @@ export function memoryLimitsOf(config: MemorySettings, machineBytes: number = al
   };
 }
 
+/** Returns the line to log at startup if the tables get less memory because some is reserved for SQL. */
+export function sqlReserveNote(config: MemorySettings, machineBytes: number = allowedBytes()): string | undefined {
+  const { memoryMax, sqlMemoryMax, sqlProcessesMax } = memoryLimitsOf(config, machineBytes);
+  if (!config.fitMemory || config.memoryMax !== undefined || !sqlProcessesMax) return undefined;
+  const withoutSql = memoryLimitsOf({ ...config, sqlProcessesMax: 0 }, machineBytes).memoryMax!;
+  return (
+    `tables may take ${inMiB(memoryMax!)} of ${inMiB(machineBytes)} MiB, because ${inMiB(sqlProcessesMax * sqlMemoryMax!)} MiB are reserved for SQL; ` +
+    `if you use no SQL, BITACORA_SQL_PROCESSES_MAX=0 gives them ${inMiB(withoutSql)} MiB`
+  );
+}
+
 /** Returns the memory of the smallest container or machine that has room for this MEMORY_MAX, without SQL. */
 export function machineBytesFor(config: MemorySettings, memoryMax: number): number {
   return Math.max(fixedBytes(config) + memoryMax + workingBytes(memoryMax), memoryMax / tablesShareMax);

@@ -42,7 +42,7 @@ import { defaultMemoryMax, MemoryBudget } from '../table/memory/memory-budget.ts
 import { type Config, sharedSettings, topicsOf } from './config/config.ts';
 import { exploreHint } from './explore/hint.ts';
 import { membershipOf } from './membership.ts';
-import { MemoryPlan, memoryLimitsOf } from './memory-plan.ts';
+import { MemoryPlan, memoryLimitsOf, sqlReserveNote } from './memory-plan.ts';
 import { expectedSql, prepareSqlPort, sqlServiceOf } from './sql-service.ts';
 import { logLimitsOf } from './table-log.ts';
 import { type OpenerParts, tableOpener } from './table-opener.ts';
@@ -73,7 +73,8 @@ export interface Node {
   run(): Promise<void>;
   /**
    * Reports that the node is not ready, and goes on serving for `drainMs`, so that load balancers can notice. Then
-   * responds to the requests in progress, and stops all parts of the node. A call without `drainMs` ends that wait.
+   * responds to the requests in progress, and stops all parts of the node. A second call, without `drainMs`, cuts the
+   * serving short.
    */
   stop(drainMs?: number): Promise<void>;
 }
@@ -250,8 +251,8 @@ export function createNode(
   const shared = { tables, tls, access, host, http, clock, logger, metrics };
   const avro = new AvroServer({ ...shared, port: config.avroPort });
   const { redisPort: port, redisSplitTransactions: splitsTransactions, redisAllowFlush: allowsFlush } = config;
-  const { redisAtomicMset: isMsetAtomic, redisTransactionMaxMs: transactionMsMax } = config;
-  const ofRedis = { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax };
+  const { redisAtomicMset: isMsetAtomic, redisTransactionMaxMs: transactionMsMax, redisPrefixes: hasPrefixes } = config;
+  const ofRedis = { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax, hasPrefixes };
   const redis = port === undefined ? undefined : new RedisServer({ ...shared, ...ofRedis, hasThreads, port });
   const { sqlPort } = config;
   const postgres = sqlPort === undefined ? undefined : new PostgresServer({ ...shared, sql, port: sqlPort });
@@ -262,6 +263,7 @@ export function createNode(
         httpPort: apiPort,
         httpIdleTimeoutMs: config.apiIdleTimeoutMs,
         redisPort: config.redisPort,
+        hasPrefixes,
         tls: config.tls,
         accessFile: path,
         guard: { ...guard, nodeId: self.id },
@@ -339,7 +341,7 @@ export function createNode(
       hurry.abort();
       return services.stop();
     }
-    // A balancer of TCP connections, such as a Service of Kubernetes, can move a client only when it connects again.
+    // Makes clients reconnect. A TCP load balancer, such as a Kubernetes Service, can move a client only then.
     http.endKeepAlive();
     threads?.endKeepAlive();
     return services.stop(pause(clock, drainMs, hurry.signal));
@@ -424,6 +426,8 @@ export async function runNode(config: Config): Promise<void> {
   const sql = sqlPort === undefined ? '' : `, SQL at port ${sqlPort}`;
   const part = config.shard === undefined ? '' : `, with a part of each divided table (${config.shard.coverage})`;
   logger.info(`starting bitacora ${packageVersion()}: HTTP at ${url}, Avro at ${avroSocket}${redis}${sql}${part}`);
+  const reserve = sqlReserveNote(config);
+  if (reserve !== undefined) logger.info(reserve);
   const node = createNode(config, logger, fail, { isProgram: true });
 
   let stopping = false;

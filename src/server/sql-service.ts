@@ -7,11 +7,17 @@ import { usualSqlProcesses } from './config/sql-options.ts';
 interface SqlParts extends Pick<SqlServiceOptions, 'onGrowth' | 'clock' | 'logger' | 'metrics'> {
   readonly config: Config;
   readonly memory: MemoryBudget;
-  /** Whether the node runs as its own program, and not inside an application. Only then may it start a launcher. */
+  /**
+   * Whether the node runs as its own program, and not inside an application. Only then may it start the launcher, a
+   * small process that starts SQL processes for it.
+   */
   readonly isProgram?: boolean;
 }
 
-/** Below this size, starting a process stops the node for less than 20 ms. Only Linux needs a launcher. */
+/**
+ * A node with this much resident memory starts SQL processes through a small launcher process. A smaller node starts
+ * them itself, which blocks it for less than 20 ms. Only Linux needs the launcher.
+ */
 const launcherFromBytes = 384 * 1024 * 1024;
 
 export function sqlServiceOf({ config, memory, isProgram, onGrowth, clock, logger, metrics }: SqlParts): SqlService {

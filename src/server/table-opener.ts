@@ -8,7 +8,7 @@ import type { KafkaClient } from '../kafka/client.ts';
 import type { Opener } from '../node/opener.ts';
 import { type PackGuardOptions, packGuardOf } from '../node/pack-guard.ts';
 import type { TableSettings } from '../node/table-settings.ts';
-import { defaultTopic } from '../node/table-settings.ts';
+import { defaultTopic, keepOf } from '../node/table-settings.ts';
 import { type Clock, pause, unlessAborted } from '../runtime/clock.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { collectGarbageSoon } from '../runtime/garbage.ts';
@@ -51,7 +51,7 @@ export function tableOpener(parts: OpenerParts): Opener {
   const mayBeSeveral = config.tables.length > 1 || config.tableSource !== undefined;
   return ({ settings, ...request }) => {
     const { name, topic, keyFormat: key, valueFormat: value, types, newestSchema } = settings;
-    const keep = settings.keep === 'rows' ? { fields: settings.keepFields } : undefined;
+    const keep = keepOf(settings);
     const metrics = parts.metrics.labelled({ table: name });
     const log = kafka.topic(topic, { metrics });
     const logger = mayBeSeveral ? parts.logger.child({ table: name }) : parts.logger;
@@ -61,11 +61,10 @@ export function tableOpener(parts: OpenerParts): Opener {
       keptPath: snapshotPath(config.dataDir, { topic: name, nodename, apiPort }),
     };
     const openLog = onDemand((): TableLog => {
-      if (keep?.fields !== undefined) {
-        throw new BitacoraError(
-          'topic_unreadable',
-          'The table has "keepFields", and its log has the other fields too.',
-        );
+      if (keep?.fields !== undefined || keep?.where !== undefined) {
+        const [setting, parts] = keep.fields === undefined ? ['keepWhere', 'rows'] : ['keepFields', 'fields'];
+        const detail = `The table has "${setting}", and its log has the other ${parts} too.`;
+        throw new BitacoraError('topic_unreadable', detail);
       }
       const own = settings.rows === 'records' ? { ageMsMax: settings.since } : { isWrittenByNodes: true };
       return { ...topicLogOf({ kafka, registry, schemaFiles }, settings, table.format.versions?.seen), ...own };
@@ -83,6 +82,8 @@ export function tableOpener(parts: OpenerParts): Opener {
       retention,
       readOnly: settings.readOnly,
       sizeMax: settings.sizeMax,
+      maxAgeMs: settings.maxAge,
+      keepsAgedKeys: settings.keepAgedKeys,
       partitioner: settings.partitioner,
       ordered: settings.orderedIndex === 'on',
       packs: settings.pack ?? (rights && packGuardOf(settings, { ...rights, logger })),

@@ -19,9 +19,10 @@ import { Metrics } from '../runtime/metrics.ts';
 import { rankMs } from '../store/copies.ts';
 import type { TableApi, Write } from '../table/api/table-api.ts';
 import { maxMessageBytesFor } from '../table/key-limits.ts';
+import { headersOf } from '../table/protocol/records.ts';
 import type { Table } from '../table/table.ts';
 import { SideTopic } from '../table/write/side-topic.ts';
-import { checkValueSize } from '../table/write/write-checks.ts';
+import { checkTtl, checkValueSize } from '../table/write/write-checks.ts';
 import { checkWrittenKey } from '../table/write/written-key.ts';
 
 export interface TopicLoadOptions
@@ -35,6 +36,8 @@ export interface TopicLoadOptions
   readonly schemaRegistry: RegistryConnection | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
   readonly valueBytesMax: number;
+  /** Each row expires this long after it is written. */
+  readonly ttlMs?: number | undefined;
   /**
    * Set this if the caller will list the topic's existing keys with `TopicLoad.storedKeys`. The load then reads the
    * topic into memory and sorts its keys.
@@ -90,6 +93,7 @@ export class TopicLoad {
 
   /** Inspects the topic and prepares the load. It neither creates the topic nor writes to it. */
   static async open(options: TopicLoadOptions): Promise<TopicLoad> {
+    if (options.ttlMs !== undefined) checkTtl(options.ttlMs);
     const load = new TopicLoad(options);
     try {
       await load.#inspectTopic();
@@ -189,9 +193,13 @@ export class TopicLoad {
     return failures;
   }
 
-  /** Writes packed rows whose values are stored as they are. Returns undefined if they need a format or the table. */
+  /**
+   * Writes packed rows as they are. Returns undefined, and writes nothing, if the load uses a table, a key or value
+   * format, or an expiry.
+   */
   async writeBlock({ bytes }: { readonly bytes: Buffer }): Promise<readonly Failure[] | undefined> {
     if (this.#table !== undefined || this.hasKeyFormat || this.hasValueFormat) return undefined;
+    if (this.#options.ttlMs !== undefined) return undefined;
     const runs = new Map<number, { readonly run: RecordRun; readonly indexes: number[] }>();
     const hasOnePartition = this.#description!.partitions === 1;
     const timestampMs = clock.nowMs();
@@ -272,7 +280,7 @@ export class TopicLoad {
 
   async #readTopic(): Promise<void> {
     const { topic, kafkaPartitions: partitions, partitioner, allowRetention, listsKeys } = this.#options;
-    // Most loads need no table, whose code takes long to load.
+    // The table's code is imported only here, because it is slow to import and most loads need no table.
     const { openTable } = await import('../table/open-table.ts');
     const { TableApi } = await import('../table/api/table-api.ts');
     let fault: FatalError | undefined;
@@ -338,7 +346,9 @@ export class TopicLoad {
   }
 
   #appendBytes(key: Buffer, value: Buffer, timestampMs: number): Promise<unknown> {
-    return this.#log.append({ partition: this.#partitionOf(key), key, value, timestampMs });
+    const { ttlMs } = this.#options;
+    const headers = ttlMs === undefined ? undefined : headersOf({ expiresAtMs: timestampMs + ttlMs }, undefined);
+    return this.#log.append({ partition: this.#partitionOf(key), key, value, timestampMs, headers });
   }
 
   #partitionOf(key: Buffer): number {
@@ -357,7 +367,10 @@ export class TopicLoad {
   }
 
   #writeOf({ key, json }: Entry): Write {
-    if (json !== null) return { key: { text: Buffer.from(key) }, value: { text: this.#textOf(json), form: 'text' } };
+    const { ttlMs } = this.#options;
+    if (json !== null) {
+      return { key: { text: Buffer.from(key) }, value: { text: this.#textOf(json), form: 'text' }, ttlMs };
+    }
     const bytes = Buffer.from(key, 'latin1');
     const { keyValues } = this.#format;
     // This entry deletes a key. If the key was encoded with a schema, give it to the table as text, not as bytes. The

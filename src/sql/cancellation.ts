@@ -1,16 +1,18 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Cell } from './statement.ts';
 
-/** A job of the SQL process, as far as PGlite needs to know it. */
+/** The part of a job (one statement in the SQL process) that the code which calls PGlite needs. */
 export interface Cancelable {
   readonly id: number;
   /** Is set once the node has closed the job. That may happen in the middle of any synchronous work. */
   readonly isCanceled: boolean;
-  /** Is set while the job's statement is translated or planned. */
+  /**
+   * The constants that PGlite has computed for the job. It is set only while the statement is translated or planned.
+   */
   constants?: KeptConstants | undefined;
 }
 
-/** What `Constants` offers to the code that runs inside a try. */
+/** The part of `Constants` that the translator uses during one attempt to translate or plan a statement. */
 export interface KeptConstants {
   readonly now: Date;
   rowsOf(key: string, steps: Generator<void, Cell[][], void>): Cell[][];
@@ -20,8 +22,8 @@ export interface KeptConstants {
 export const runningJob = new AsyncLocalStorage<Cancelable | undefined>();
 
 /**
- * Ends the work of a job that was canceled, or one try of it. It is no `SqlError`, because the translator turns those
- * into a part of the statement, and keeps that for other clients.
+ * Thrown to end the work of a canceled job, or to end one attempt at translating its statement (see `Constants`). It is
+ * not a `SqlError`, because the translator embeds those in the translated statement, which is cached for other clients.
  */
 export class Canceled extends Error {}
 

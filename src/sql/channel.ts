@@ -2,7 +2,7 @@ import type { Duplex } from 'node:stream';
 import { deserialize, serialize } from 'node:v8';
 
 const lengthBytes = 4;
-/** The file descriptor of the SQL process on which it has its channel to the node. */
+/** The file descriptor on which the SQL process exchanges messages with the node. */
 export const channelFd = 3;
 
 /**
@@ -16,7 +16,7 @@ export function openChannel<Sent, Received>(
   let pieces: Buffer[] = [];
   let bytes = 0;
   let needed = lengthBytes;
-  // A socket fails only if the other process has ended, which is reported with its reason in another way.
+  // Ignore errors. The socket fails only if the other process has ended, and that is reported elsewhere.
   socket.on('error', () => {});
   socket.on('data', (piece: Buffer) => {
     pieces.push(piece);

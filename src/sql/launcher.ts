@@ -1,5 +1,5 @@
-// The entry point of the launcher, a small process that starts SQL processes for a large node. The node talks to each
-// of them directly, over a socket that the launcher hands to it.
+// The entry point of the launcher, a small process that starts SQL processes for a node that uses much memory. The node
+// talks to each SQL process directly, over a socket that the launcher passes to the node.
 import type { FromLauncher, ToLauncher } from './parent/launcher-link.ts';
 import { type ChildOrder, spawnChild } from './parent/spawn.ts';
 
@@ -7,7 +7,7 @@ const children = new Map<number, (order: ChildOrder) => void>();
 
 // Ctrl-C reaches all processes of a terminal. This process ignores the signal, and leaves the shutdown to the node.
 process.on('SIGINT', () => {});
-// The children end by themselves when their parent is gone.
+// Exit when the node is gone. The SQL processes then notice that they have lost their parent, and end too.
 process.on('disconnect', () => process.exit());
 process.on('message', (message: ToLauncher) => {
   const { id } = message;

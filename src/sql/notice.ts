@@ -1,6 +1,6 @@
 import type { TypeRemedy } from '../query/hints/type-remedy.ts';
 
-/** The codes are stable, and docs/reference/SQL.md explains them. */
+/** Identifies the kind of a notice. The codes are stable, and docs/SQL.md explains them. */
 export type NoticeCode =
   | 'older_records_missing'
   | 'log_not_read'

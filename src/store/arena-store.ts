@@ -1,11 +1,12 @@
 import { type ArenaSizes, nodeSizes } from './arena-sizes.ts';
 import { granuleBytes } from './chunk-arena.ts';
 import { Compactor, type Room } from './compactor.ts';
-import { bestOf, valuesAmong } from './copies.ts';
+import { bestOf, rankMs, valuesAmong } from './copies.ts';
 import { copyOfDrops, type Drops, type Forgetting } from './drops.ts';
 import { Entries, EntryWalk } from './entries.ts';
 import { type EntryCursor, entryBytes, markDead, toggleBeaten, writeEntry, writeId } from './entry-layout.ts';
-import { copyOf, pairOf, stateOf } from './entry-results.ts';
+import { copyOf, leftOutOf, pairOf, stateOf } from './entry-results.ts';
+import { endMsOf } from './expiry.ts';
 import { ExpiryTimes } from './expiry-times.ts';
 import { buildIndex } from './index-build.ts';
 import type { KeyHash } from './key-hash.ts';
@@ -24,6 +25,7 @@ import type { ComingValues } from './record-types.ts';
 import { Rows } from './rows.ts';
 import type { NewsPort, Share, SharedStore } from './share.ts';
 import type {
+  AgedValues,
   ChangedKeys,
   CopyTest,
   DropGuard,
@@ -44,17 +46,18 @@ import type {
 } from './store.ts';
 import { StoreDump } from './store-dump.ts';
 import { type DumpTotals, StoreRestore } from './store-restore.ts';
-import { Sweeper } from './sweeper.ts';
+import { StoreSweeper } from './sweeper.ts';
 
 export { type ArenaSizes, sizesFor } from './arena-sizes.ts';
 
-/** `sample` starts no further segment of the hash table once it has refused this many entries. */
+/** Once `sample` has refused this many entries, it stops at the end of the current segment of the hash table. */
 const sampleRefusalsMax = 4_096;
 
 export interface ArenaStoreOptions {
-  /** Whether the store has `partitionSizes`. */
+  /** Whether the store counts the records and bytes of each partition, in `partitionSizes`. */
   readonly countsPartitions?: boolean | undefined;
   readonly tombstoneRetentionMs: number;
+  readonly maxAgeMs?: number | undefined;
   readonly hash: KeyHash;
   /** Whether to keep keys in order, for scans. */
   readonly ordered: boolean;
@@ -63,8 +66,9 @@ export interface ArenaStoreOptions {
   readonly sizes?: ArenaSizes | undefined;
   readonly room?: Room | undefined;
   /**
-   * Whether a large store packs its values. The default is true. While a function returns false, no value that is
-   * written gets packed or learned from, but packed ones stay so, because the store might not fit otherwise.
+   * Whether a large store packs its values. The default is true. A function can pause packing by returning false: new
+   * values are then neither packed nor used for training. Packed values stay packed, because the store might not fit in
+   * memory otherwise.
    */
   readonly packs?: boolean | (() => boolean) | undefined;
   readonly packRules?: PackRules | undefined;
@@ -87,6 +91,14 @@ const passedPerPageMax = 10_000;
 const unchangedPerPageMax = 2_000;
 
 /**
+ * Whether a record replaces the entry of its key and partition. It must have a later offset, except that a record
+ * marked `isLeftOut` also replaces the value at the same offset.
+ */
+function replaces({ offset, isLeftOut }: RecordView, entry: EntryCursor): boolean {
+  return offset > entry.offset || (offset === entry.offset && isLeftOut === true && !entry.isTombstone);
+}
+
+/**
  * Holds a table outside of V8's heap. The entries lie in an arena of large chunks, a hash table finds them, and an
  * optional index keeps them in order. There is no object for each key, so the garbage collector has nothing to visit.
  * Unlike a Map, the store is not limited to 2^24 keys.
@@ -97,6 +109,7 @@ const unchangedPerPageMax = 2_000;
  */
 export class ArenaStore implements Store {
   tombstoneRetentionMs: number;
+  readonly maxAgeMs: number | undefined;
   readonly listeners = new Listeners();
   guard: DropGuard | undefined;
   drops: Drops = { to: [] };
@@ -114,7 +127,7 @@ export class ArenaStore implements Store {
   #runs: KeyRuns;
   #isIndexed = false;
   #building: Generator<void, void> | undefined;
-  readonly #sweeper: Sweeper;
+  readonly #sweeper: StoreSweeper;
   /** Caches a view of the last record's buffer, since many records share one buffer. */
   #source: DataView = emptyView;
   #sourceBuffer: Buffer = empty;
@@ -139,7 +152,8 @@ export class ArenaStore implements Store {
     this.tombstoneRetentionMs = tombstoneRetentionMs;
     this.#sizes = sizes;
     this.#hash = hash;
-    this.#entries = new Entries(sizes.chunkBytes, ordered, share);
+    this.maxAgeMs = options.maxAgeMs;
+    this.#entries = new Entries(sizes.chunkBytes, ordered, share, this.maxAgeMs);
     this.expiries = new ExpiryTimes(this.#entries);
     this.#table = new KeyTable(this.#entries, sizes.segmentSlots, share);
     this.#table.show();
@@ -157,13 +171,14 @@ export class ArenaStore implements Store {
     };
     this.#packer = new Packer(packed, packRules, options.packs ?? true);
     this.#grainBytes = packRules.grainBytes;
-    this.#sweeper = new Sweeper(this.#entries, {
+    this.#sweeper = new StoreSweeper(this.#entries, {
       listeners: this.listeners,
       guard: () => this.guard,
       extraRetentionMs: () => this.tombstoneRetentionMs - this.#storedRetentionMs,
       hasSplitKeys: () => this.#beatenCount > 0,
       copiesOf: (bytes, start, end) => this.#copiesOf(this.#hash(bytes, start, end), bytes, start, end),
       drop: (reference) => this.#changing(() => this.#drop(reference)),
+      leaveOut: (reference) => this.#changing(() => this.#write(leftOutOf(this.#entries.read(reference)), true, 0)),
     });
   }
 
@@ -201,7 +216,7 @@ export class ArenaStore implements Store {
     return this.#packer.threatenedBytes;
   }
 
-  /** The models that entries may have, and a number that changes whenever they do. */
+  /** The models that entries may be packed with, and a revision number that changes whenever those models change. */
   get packing(): Pick<Packer, 'models' | 'revision'> {
     return this.#packer;
   }
@@ -285,7 +300,7 @@ export class ArenaStore implements Store {
   }
 
   touch(hashes: Int32Array, count: number): void {
-    // A table that is being filled gets mostly new keys, which have no entries to load.
+    // Prefetch entries only if keys are being overwritten. While a table is being filled, most keys have no entry yet.
     if (this.#hasRewritten) prefetch(this.#table, this.#entries.arena, hashes, count);
     else prefetchSlots(this.#table, hashes, count);
     this.#hasRewritten = false;
@@ -296,8 +311,17 @@ export class ArenaStore implements Store {
   }
 
   put(record: RecordView): boolean {
-    if (this.#share !== undefined) return this.#changing(() => this.#write(record, false, record.expiresAtMs));
-    return this.#write(record, false, record.expiresAtMs);
+    const expiresAtMs = this.#entries.expiryToStore(record.expiresAtMs);
+    if (this.#share !== undefined) return this.#changing(() => this.#write(record, false, expiresAtMs));
+    return this.#write(record, false, expiresAtMs);
+  }
+
+  omit({ buffer, keyStart, keyEnd, hash, partition, offset, timestampMs }: RecordView): boolean {
+    if (this.#table.find(hash ?? this.#hash(buffer, keyStart, keyEnd), buffer, keyStart, keyEnd) !== 0) return false;
+    const { drops } = this;
+    drops.to[partition] = Math.max(offset + 1, drops.to[partition] ?? 0);
+    drops.forgottenMs = Math.max(drops.forgottenMs ?? 0, rankMs(timestampMs));
+    return true;
   }
 
   delete(record: RecordView, nowMs: number): boolean {
@@ -313,6 +337,13 @@ export class ArenaStore implements Store {
     const hasEnded = this.#building === undefined && this.#sweeper.forgetSome(forgetting, this.drops);
     this.listeners.endBatch();
     return hasEnded;
+  }
+
+  dropAged(keys: readonly Buffer[], aged: AgedValues): void {
+    if (this.#building !== undefined) return;
+    for (const key of keys) this.#sweeper.dropAged(key, aged);
+    this.#changing(() => this.#compactor.work(keys.length));
+    this.listeners.endBatch();
   }
 
   hasKeyThat(test: (bytes: Buffer, start: number, end: number) => boolean): boolean {
@@ -385,7 +416,8 @@ export class ArenaStore implements Store {
     this.#entries.arena.tell(news);
     this.#table.show(news);
     const { control, positions, staleAtMs } = share;
-    return { control, positions, staleAtMs, chunkBytes: this.#sizes.chunkBytes, hasIds: this.#entries.hasIds };
+    const { hasIds, maxAgeMs } = this.#entries;
+    return { control, positions, staleAtMs, chunkBytes: this.#sizes.chunkBytes, hasIds, maxAgeMs };
   }
 
   clear(): void {
@@ -547,14 +579,14 @@ export class ArenaStore implements Store {
       const winner = entries.cursor;
       this.#hasRewritten = true;
       isBeaten = winner.partition !== partition;
-      if (!isBeaten && winner.offset >= record.offset) return false;
+      if (!isBeaten && !replaces(record, winner)) return false;
       id = winner.id;
       if (isBeaten) {
         // The key's winning copy is in another partition. So store the new record as a beaten copy for now. `#elect`
         // below makes it the winner if it is better.
         const others = table.findAll(hash ^ 1, buffer, keyStart, keyEnd);
         oldReference = others.find((reference) => entries.read(reference).partition === partition) ?? 0;
-        if (oldReference !== 0 && entries.cursor.offset >= record.offset) return false;
+        if (oldReference !== 0 && !replaces(record, entries.cursor)) return false;
         id = entries.cursor.id;
         if (others.length === 0) this.#splitKeys += 1;
       }
@@ -582,10 +614,10 @@ export class ArenaStore implements Store {
     }
     const chunk = entries.arena.chunkOf(reference);
     const position = entries.arena.positionOf(reference);
-    // The entry's padding would otherwise keep the end of the old value, and take it into snapshots.
+    // Zero the entry's last bytes. Its padding would otherwise keep the end of the old value, even in snapshots.
     if (isInPlace) chunk.view.setFloat64(position + bytes - granuleBytes, 0);
     writeEntry(chunk, position, record, source, isTombstone, droppableAtMs, id, packed);
-    if (!isTombstone && droppableAtMs !== undefined) this.expiries.add(reference, droppableAtMs);
+    if (!isTombstone && droppableAtMs !== undefined) this.expiries.add(reference, endMsOf(record, this.maxAgeMs));
     if (isBeaten) toggleBeaten(chunk, position);
     else if (oldReference === 0 && this.#isIndexed) this.#index?.add(id, buffer, keyStart, keyEnd);
     this.#keyBytes += keyEnd - keyStart;
@@ -618,8 +650,8 @@ export class ArenaStore implements Store {
   #elect(hash: number, bytes: Buffer, start: number, end: number, isLeaving = false): void {
     const entries = this.#entries;
     const [winner, ...others] = this.#copiesOf(hash, bytes, start, end).map((reference) => {
-      const { partition, offset, timestampMs, isTombstone, id } = entries.read(reference);
-      return { reference, partition, offset, timestampMs, isTombstone, id };
+      const { partition, offset, timestampMs, isTombstone, isLeftOut, id } = entries.read(reference);
+      return { reference, partition, offset, timestampMs, isTombstone, isLeftOut, id };
     });
     const best = bestOf(isLeaving || winner === undefined ? others : [winner, ...others]);
     if (winner === undefined || best === undefined || best === winner) return;

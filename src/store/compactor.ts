@@ -27,7 +27,7 @@ const reclaimedPerWritten = 1.6;
 const entriesPerCall = 128;
 const writtenBytesPerEntry = 256;
 const movedBytesPerCall = 2 * 1024 * 1024;
-/** These limit a step of `moveSome` to about a millisecond, although it packs each value again. */
+/** These two limits keep a step of `moveSome` to about a millisecond, even though it packs each value again. */
 const entriesPerStep = 512;
 const movedBytesPerStep = 64 * 1024;
 
@@ -55,7 +55,7 @@ export class Compactor {
   #chunkNumber = 0;
   #position = 0;
   #owedBytes = 0;
-  /** The chunks that have to be emptied however few of their bytes are dead, the next one last. */
+  /** The chunks that `moveAll` still has to empty, even if few of their bytes are dead. The last one comes next. */
   #due: [number: number, chunk: Chunk][] = [];
   /**
    * After a search finds no chunk worth compacting, the compactor does not search again until this many bytes are dead.
@@ -137,7 +137,7 @@ export class Compactor {
     return due.length > 0;
   }
 
-  /** Does a step of `moveAll` that no write has paid for. */
+  /** Does a step of the work that `moveAll` began. Writes usually do that work, but an idle store has none. */
   moveSome(): void {
     if (!this.isMovingAll) return;
     this.#owedBytes = Math.max(this.#owedBytes, movedBytesPerStep);

@@ -4,6 +4,8 @@ export interface Copy {
   readonly offset: number;
   readonly timestampMs: number;
   readonly isTombstone: boolean;
+  /** Whether the tombstone stands for a value that the table does not keep. It wins and loses as that value does. */
+  readonly isLeftOut?: boolean | undefined;
 }
 
 /** The fields that decide which copy of a key wins. */
@@ -29,8 +31,8 @@ export function beats(a: Contender, b: Contender): boolean {
   const aMs = rankMs(a.timestampMs);
   const bMs = rankMs(b.timestampMs);
   if (aMs !== bMs) return aMs > bMs;
-  const aIsTombstone = a.isTombstone ?? false;
-  const bIsTombstone = b.isTombstone ?? false;
+  const aIsTombstone = a.isTombstone === true && a.isLeftOut !== true;
+  const bIsTombstone = b.isTombstone === true && b.isLeftOut !== true;
   return aIsTombstone === bIsTombstone ? a.partition > b.partition : bIsTombstone;
 }
 

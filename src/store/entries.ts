@@ -6,7 +6,7 @@ import { PagedUint32 } from './paged-uint32.ts';
 import type { Share } from './share.ts';
 
 const firstBit = 1 << 31;
-/** Entries count as neighbors if they are less than this far apart on average. */
+/** `touchValues` does not prefetch entries that are less than this far apart on average. */
 const neighborBytesMax = 1_024;
 
 /**
@@ -95,7 +95,7 @@ export class Entries implements KeysByReference, KeysById {
    * means one key throughout a dump.
    */
   idHolders = 0;
-  /** The number of running dumps. No model is added meanwhile. */
+  /** The number of running dumps. While it is above 0, the store adds no model for packing values. */
   dumpCount = 0;
   /** The reference of each id's entry, or 0 if no key has the id. */
   readonly #references = new PagedUint32();
@@ -108,14 +108,25 @@ export class Entries implements KeysByReference, KeysById {
   /** The most recently read entry. Every method that reads an entry overwrites it. */
   readonly cursor: EntryCursor;
 
-  constructor(chunkBytes: number, hasIds: boolean, share?: Share) {
+  readonly maxAgeMs: number | undefined;
+
+  constructor(chunkBytes: number, hasIds: boolean, share?: Share, maxAgeMs?: number) {
+    this.maxAgeMs = maxAgeMs;
     this.arena = new ChunkArena(chunkBytes, share);
     this.hasIds = hasIds;
     this.cursor = this.newCursor();
   }
 
   newCursor(): EntryCursor {
-    return new EntryCursor(this.hasIds, this.headersKnownFrom, this.models);
+    return new EntryCursor(this.hasIds, this.headersKnownFrom, this.models, this.maxAgeMs);
+  }
+
+  /**
+   * Returns the expiry to store with a value. With `maxAge`, every value stores one, even if it is infinite. The fast
+   * paths then leave the entry to a cursor, which applies `maxAge`.
+   */
+  expiryToStore(expiresAtMs: number | undefined): number | undefined {
+    return this.maxAgeMs === undefined ? expiresAtMs : (expiresAtMs ?? Number.POSITIVE_INFINITY);
   }
 
   /** All ids are below this. */
@@ -229,12 +240,12 @@ export class Entries implements KeysByReference, KeysById {
     this.#touched[0] = sum;
   }
 
-  /** Prefetches the entries of `ids[start, end)`, as far as short ones reach. Unused ids are left out. */
+  /** Prefetches the first three cache lines of each entry of `ids[start, end)`. It skips unused ids. */
   touchValues(ids: Int32Array, start: number, end: number): void {
     const { arena, idEnd } = this;
     const referenceAt = (i: number): number => (ids[i]! >>> 0 < idEnd ? this.#references.get(ids[i]!) : 0);
     const span = referenceAt(end - 1) - referenceAt(start);
-    // The processor loads entries ahead by itself if they follow each other, as after a start from Kafka.
+    // Skip entries that follow each other in memory, as after a start from Kafka. The processor prefetches those.
     if (span > 0 && span * granuleBytes < (end - start) * neighborBytesMax) return;
     let sum = 0;
     for (let i = start; i < end; i += 1) {

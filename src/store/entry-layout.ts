@@ -1,6 +1,6 @@
 import { copyBytes, type Memory } from '../runtime/copy-bytes.ts';
 import { type Chunk, wholeGranules } from './chunk-arena.ts';
-import { hasExpired } from './expiry.ts';
+import { endMsOf, hasExpired } from './expiry.ts';
 import { type Models, places } from './packing/models.ts';
 import type { RecordView, StoredValue } from './record-types.ts';
 
@@ -34,7 +34,7 @@ export function isKnownLayout(version: number): boolean {
   return version === entryLayouts.plain || version === entryLayouts.packed;
 }
 
-/** A value that lies packed in `source`, from `start` on. */
+/** A packed value. It takes `size` bytes of `source` from `start` on, and `model` is the number of its model. */
 export interface PackedValue {
   source: DataView;
   start: number;
@@ -59,6 +59,9 @@ const typed = 4;
 const wideTimestamp = 8;
 const withHeaders = 16;
 const modelShift = 5;
+
+/** This content type marks a tombstone as `isLeftOut`: its record has a value, but the table does not keep it. */
+const leftOutType = '-';
 
 const idBytes = 4;
 const timestampBytes = 6;
@@ -213,8 +216,8 @@ export function findPlainValue(bytes: Buffer, position: number, starts: Int32Arr
 }
 
 /**
- * Works like `findPlainValue` for an entry whose only trait is its model, and unpacks the value to the place `to`.
- * Returns -1 for any other entry.
+ * A fast path that unpacks an entry's value to the address `to` in `models.memory`, and returns its length. Returns -1
+ * if the value is not packed or only a cursor can read the entry, for example because it has an expiry.
  */
 export function unpackUsualValue(chunk: Chunk, position: number, models: Models, to: number): number {
   const { bytes } = chunk;
@@ -252,7 +255,8 @@ function traitsOf(record: RecordView, isTombstone: boolean, droppableAtMs: numbe
   );
 }
 
-function contentTypeOf({ contentType, expiresAtMs }: RecordView, isTombstone: boolean): string | undefined {
+function contentTypeOf({ contentType, expiresAtMs, isLeftOut }: RecordView, isTombstone: boolean): string | undefined {
+  if (isTombstone && isLeftOut) return leftOutType;
   if (isTombstone) return expiresAtMs === undefined ? undefined : '';
   return contentType;
 }
@@ -306,7 +310,7 @@ class CopiedValue implements StoredValue {
   }
 }
 
-/** An entry whose value may be packed, so that only its methods can read that. */
+/** A cursor without the positions of its value. The value may be packed, so read it through the cursor's methods. */
 export type ClosedEntry = Omit<EntryCursor, 'valueStart' | 'valueEnd'>;
 
 /** Decodes entries. One cursor is reused for many entries, and each `read` overwrites its fields. */
@@ -320,7 +324,7 @@ export class EntryCursor {
   /** Whether a record of the key in another partition wins over this one (see `beats`). */
   isBeaten = false;
   isTombstone = false;
-  /** The time at which the entry may be dropped. It is infinite for a value that never expires. */
+  /** The time at which the entry may be dropped. It is infinite for a value that neither expires nor ages. */
   droppableAtMs = Number.POSITIVE_INFINITY;
   /** Where the content type starts, or -1 if the entry has none. */
   contentTypeStart = -1;
@@ -330,9 +334,12 @@ export class EntryCursor {
   valueEnd = 0;
   /** The size of the entry, rounded up to a multiple of 8 bytes. */
   bytes = 0;
-  /** The number of the model that has packed the value, or 0 if `chunk` has the value as it is. */
+  /** The number of the model that the value is packed with, or 0 if the value is not packed. */
   model = 0;
   readonly #models: Models | undefined;
+  readonly #maxAgeMs: number | undefined;
+  /** The expiry that is stored in the entry, before `maxAge` is applied. It is set only if there is a `#maxAgeMs`. */
+  #storedEndMs = Number.POSITIVE_INFINITY;
   #plainLength = 0;
   #position = 0;
   readonly #hasId: boolean;
@@ -346,8 +353,9 @@ export class EntryCursor {
    * trusted. Entries restored from an old snapshot lack that flag. Without this parameter, no flag is trusted, and
    * `hasHeaders` reports that every record may have headers. Without `models`, the cursor cannot read packed values.
    */
-  constructor(hasId: boolean, headersKnownFrom?: readonly number[], models?: Models) {
+  constructor(hasId: boolean, headersKnownFrom?: readonly number[], models?: Models, maxAgeMs?: number) {
     this.#models = models;
+    this.#maxAgeMs = maxAgeMs;
     this.#hasId = hasId;
     this.#headersKnownFrom = headersKnownFrom;
   }
@@ -366,7 +374,7 @@ export class EntryCursor {
     return (this.#traits & withHeaders) !== 0;
   }
 
-  /** The content type. Entries with the same one as the last share its string. */
+  /** The content type. Consecutive entries with the same type share one string. */
   get contentType(): string | undefined {
     if (!this.hasContentType) return undefined;
     if (!this.isOfType(this.#lastType)) {
@@ -375,9 +383,19 @@ export class EntryCursor {
     return this.#lastType;
   }
 
-  /** The time at which the value expires, or undefined if it never does. */
+  /** The record's own time of expiry, or undefined if it has none. `maxAge` has no part in it. */
   get expiresAtMs(): number | undefined {
-    return this.droppableAtMs === Number.POSITIVE_INFINITY ? undefined : this.droppableAtMs;
+    const endMs = this.#maxAgeMs === undefined ? this.droppableAtMs : this.#storedEndMs;
+    return endMs === Number.POSITIVE_INFINITY ? undefined : endMs;
+  }
+
+  /** Whether the value ends by `maxAge`, and not by an expiry of its own. */
+  get endsByAge(): boolean {
+    return this.#maxAgeMs !== undefined && this.droppableAtMs < this.#storedEndMs;
+  }
+
+  get isLeftOut(): boolean {
+    return this.isTombstone && this.isOfType(leftOutType);
   }
 
   get hasContentType(): boolean {
@@ -422,7 +440,7 @@ export class EntryCursor {
     return this.unpackTo(places.passing).bytes.toString('latin1', places.passing, places.passing + this.#plainLength);
   }
 
-  /** Whether `chunk` has only a copy of this entry, which the next packed entry will overwrite. */
+  /** Whether `chunk` holds only a temporary copy made by `open`, which the next packed entry will overwrite. */
   get isCopy(): boolean {
     return this.chunk === this.#models?.memory;
   }
@@ -432,14 +450,14 @@ export class EntryCursor {
     else copyBytes(to, at, this.unpackTo(places.passing).view, places.passing, this.#plainLength);
   }
 
-  /** Unpacks a packed value to a place in the memory of the models, and returns that memory. */
+  /** Unpacks a packed value to the address `place` in `Models.memory`, and returns that memory. */
   unpackTo(place: number): Chunk {
     const models = this.#models!;
     models.unpack(this.model, this.chunk, this.keyEnd, this.valueEnd - this.keyEnd, place, this.#plainLength);
     return models.memory;
   }
 
-  /** Makes the cursor show its entry as if that had never been packed. `place` is one of `places`. */
+  /** Unpacks a packed entry into a temporary copy at `place`, one of `places`, and points the cursor at the copy. */
   open(place: number = places.run): EntryCursor {
     if (this.model === 0) return this;
     const start = this.contentTypeStart < 0 ? this.keyStart : this.contentTypeStart;
@@ -481,7 +499,7 @@ export class EntryCursor {
 
   /** Returns why the key has no value, or undefined if it has one. */
   goneBy(nowMs: number): 'deleted' | 'expired' | undefined {
-    if (this.isTombstone) return this.contentTypeStart < 0 ? 'deleted' : 'expired';
+    if (this.isTombstone) return this.contentTypeStart < 0 || this.isLeftOut ? 'deleted' : 'expired';
     return hasExpired(this.droppableAtMs, nowMs) ? 'expired' : undefined;
   }
 
@@ -514,6 +532,10 @@ export class EntryCursor {
       this.#at += timestampBytes;
     } else {
       this.#readTraits(bytes, view);
+    }
+    if (this.#maxAgeMs !== undefined) {
+      this.#storedEndMs = this.droppableAtMs;
+      if (!this.isTombstone) this.droppableAtMs = endMsOf(this, this.#maxAgeMs);
     }
     this.keyStart = this.#at;
     this.keyEnd = this.keyStart + keyLength;

@@ -13,6 +13,17 @@ export function hasExpired(expiresAtMs: number | undefined, nowMs: number): bool
   return expiresAtMs !== undefined && expiresAtMs <= nowMs;
 }
 
+/**
+ * Returns the time at which a value expires, by its own expiry or by the table's `maxAge`, or infinity if it never
+ * does. `maxAge` does not apply to a record without a timestamp.
+ */
+export function endMsOf(
+  { timestampMs, expiresAtMs = Number.POSITIVE_INFINITY }: { timestampMs: number; expiresAtMs: number | undefined },
+  maxAgeMs: number | undefined,
+): number {
+  return maxAgeMs === undefined || timestampMs <= 0 ? expiresAtMs : Math.min(expiresAtMs, timestampMs + maxAgeMs);
+}
+
 /** Returns the time in a header, or undefined if the header is missing or is not a time. */
 export function readTime(headers: ReadonlyMap<string, Buffer>, name: TimeHeader): number | undefined {
   const text = headers.get(timeHeaders[name])?.toString('latin1');

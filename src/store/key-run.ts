@@ -3,15 +3,17 @@ import type { Chunk } from './chunk-arena.ts';
 import type { ClosedEntry, EntryCursor } from './entry-layout.ts';
 import type { KeyHash } from './key-hash.ts';
 
-/** The states of a key in a run. */
+/** The possible results of looking up one key of a `KeyRun`. */
 export const keyStates = {
   /** Memory has no record of the key. Other nodes may have one, so the caller must read it with `readMany`. */
   unknown: 0,
-  /** The key has a value, which `entry` shows. */
+  /** The key has a value. `KeyRun.entry` returns its record. */
   found: 1,
   /** The key has no value. */
   absent: 2,
-  /** The run cannot tell, for example because the client may not read the key. A read that can wait or fail decides. */
+  /**
+   * The key needs the slower read that can wait or fail, for example because the client may not be allowed to read it.
+   */
   unusual: 3,
 } as const;
 
@@ -29,19 +31,20 @@ export interface HashSlots {
 }
 
 const firstCapacity = 256;
-/** The keys of one step of a look-up. Their slots and entries stay in the processor's first cache. */
+/** A look-up handles this many keys per step, so that their slots and entries stay in the processor's L1 cache. */
 const stepKeys = 64;
 const cacheLineBytes = 64;
-/** Takes a sum of the prefetched bytes, so that the compiler cannot remove their reads. */
+/** Prefetching stores a dummy result here, so that the compiler cannot remove its reads. */
 const touched = new Int32Array(1);
-/** Has the references that `prefetch` has found by their hashes alone. */
+/** Scratch space for `prefetch`: the references whose hashes match. Their keys have not been compared. */
 const likely = new Int32Array(256);
 const probesMax = 32;
 const nothing = Buffer.alloc(0);
 
 /**
- * Keys that lie in one buffer, and what a store has for each. A door fills the run with the keys that one read of its
- * socket has brought, and reuses it, so a key allocates nothing. The results hold until the store changes.
+ * A *run* is a batch of keys in one buffer, with the result of looking up each in a store. A protocol's server fills
+ * the run with the keys from one read of its socket, and reuses it, so nothing is allocated per key. The results are
+ * valid until the store changes.
  */
 export class KeyRun {
   /** Key i is `bytes[starts[i], ends[i])`. */
@@ -63,7 +66,7 @@ export class KeyRun {
   #places: EntryPlaces | undefined;
   #cursor: EntryCursor | undefined;
 
-  /** Begins a run of the keys, which it copies into one buffer. */
+  /** Begins a new run with these keys. If there are several, it copies them into one buffer. */
   beginWith(keys: readonly Buffer[]): void {
     this.begin(keys.length === 1 ? keys[0]! : Buffer.concat(keys));
     for (let i = 0, at = 0; i < keys.length; at += keys[i++]!.length) this.add(at, at + keys[i]!.length);
@@ -120,12 +123,12 @@ export class KeyRun {
     copyBytes(to, at, this.#places!.chunkOf(reference).view, start, this.valueLengths[i]!);
   }
 
-  /** Leaves all keys to a read that can wait or fail. */
+  /** Marks all keys as `unusual`, which leaves them to the slower read that can wait or fail. */
   giveUp(): void {
     this.states.fill(unusual, 0, this.count);
   }
 
-  /** Gives up the keys that begin with none of the prefixes. Call it before the look-up. */
+  /** Marks the keys that begin with none of the prefixes as `unusual`. Call it before `lookUp`. */
   keepWithin(prefixes: readonly Buffer[]): void {
     const { bytes, starts, ends } = this;
     for (let i = 0; i < this.count; i += 1) {
@@ -133,15 +136,16 @@ export class KeyRun {
     }
   }
 
-  /** Says where the entries lie to which `references` point. */
+  /** Sets the memory that `references` point into, and the cursor that reads the entries there. */
   pointInto(places: EntryPlaces, cursor: EntryCursor): void {
     this.#places = places;
     this.#cursor = cursor;
   }
 
   /**
-   * Finds the records of all keys that were not given up. It ends even if another thread changes the store meanwhile,
-   * but may then throw or find nonsense. It calls `nowMs` at most once, and only if a value may expire.
+   * Finds the records of all keys that are not marked `unusual`. If another thread changes the store meanwhile, the
+   * call still ends, but may throw or give wrong results. It calls `nowMs` at most once, and only if a value may
+   * expire.
    */
   lookUp(hash: KeyHash, table: HashSlots, places: EntryPlaces, cursor: EntryCursor, nowMs: () => number): void {
     const { bytes, starts, ends, states, references, count } = this;
@@ -212,7 +216,7 @@ export function prefetchSlots(table: HashSlots, hashes: Int32Array, count: numbe
   for (let i = 0; i < count; i += 1) {
     const slots = table.slotsOf(hashes[i]!);
     const mask = slots.length - 1;
-    // The search may go on into the next cache line.
+    // Also load the third slot after it, because the search may go on into the next cache line.
     sum |= slots[(hashes[i]! << 1) & mask]! | slots[((hashes[i]! << 1) + 6) & mask]!;
   }
   touched[0] = sum;
@@ -231,7 +235,7 @@ export function prefetch(table: HashSlots, places: EntryPlaces, hashes: Int32Arr
     for (let left = probesMax; left > 0 && slots[at] !== hash && slots[at + 1] !== 0; left -= 1) at = (at + 2) & mask;
     if (slots[at] === hash && slots[at + 1] !== 0) likely[found++] = slots[at + 1]!;
   }
-  // This loop has no branch that depends on the data, because a wrong guess of the processor would end the overlap.
+  // Load the entries. This loop avoids unpredictable branches, which would keep the loads from overlapping.
   for (let i = 0; i < found; i += 1) {
     const { bytes } = places.chunkOf(likely[i]!);
     const position = places.positionOf(likely[i]!);

@@ -8,7 +8,7 @@ const workPerYield = 4_096;
 const workOfRead = 8;
 const wordBytes = 3;
 const keysPerTouch = 128;
-/** There is a bucket for the keys that have ended, and then one for each byte. */
+/** Bucket 0 is for keys that have no more bytes. The others are for the 256 values of the next byte. */
 const bucketCount = 257;
 
 /**
@@ -25,7 +25,7 @@ export function* sortByKey(ids: PagedUint32, keys: KeysById): Generator<void, vo
     words.extend(length);
   }
   const ends = new Int32Array(bucketCount);
-  /** The first place of each bucket that does not have one of its own ids yet. */
+  /** For each bucket, the place in `ids` where its next id goes. */
   const nexts = new Int32Array(bucketCount);
   // Each range that is left to sort takes three numbers: its start, its end, and how many bytes its keys share.
   const ranges: number[] = [0, ids.length, 0];
@@ -98,8 +98,8 @@ function count(words: PagedUint32, start: number, end: number, byte: number, cou
 }
 
 /**
- * Swaps each id into its bucket. The id that comes back waits for the next round, so that no swap depends on the one
- * before it, and the processor can overlap them.
+ * Swaps each id of the range into its bucket. The id that it displaces is left for the next round, so that no swap
+ * depends on the one before it, and the processor can overlap them.
  */
 function scatter(
   ids: PagedUint32,

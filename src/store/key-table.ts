@@ -232,8 +232,8 @@ export class KeyTable {
 
   #split(segment: Segment, hash: number): void {
     if (segment.depth === this.#depth) {
-      // Double the directory, by repeating each of its pointers to a segment.
-      // An array that was made with a length has another kind in V8, and all look-ups would be compiled again.
+      // Double the directory, by repeating each of its pointers to a segment. Use `push`, because V8 represents an
+      // array that was created with a length differently, and would then compile all look-ups again.
       const doubled: Segment[] = [];
       for (const each of this.#directory) doubled.push(each, each);
       this.#directory = doubled;

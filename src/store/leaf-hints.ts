@@ -3,8 +3,8 @@ import type { KeysById } from './entries.ts';
 const prefixBytesMax = 256;
 
 /**
- * Holds four bytes of each key in a leaf of the ordered index: those behind the prefix that all of them share. A search
- * among these reads few keys, each of which would cost two cache misses.
+ * Speeds up searches in a leaf of the ordered index. For each key it holds a *word*: the four bytes after the prefix
+ * that all keys of the leaf share. A search compares words first, because reading a key costs two cache misses.
  */
 export class LeafHints {
   /** The common prefix, as latin1. */
@@ -23,7 +23,7 @@ export class LeafHints {
     let length = 0;
     while (length < first.length && length < prefixBytesMax && first[length] === last[length]) length += 1;
     if (old !== undefined && old.prefix.length >= length) return old;
-    // A slice of a text would keep the whole key in memory.
+    // Copy the prefix through a buffer, because a slice of the string would keep the whole key in memory.
     const hints = new LeafHints(Buffer.from(first, 'latin1').toString('latin1', 0, length), ids.length);
     for (let at = 0; at < count; at += 1) hints.words[at] = hints.wordOf(keys.textOf(ids[at]!));
     return hints;
@@ -38,7 +38,7 @@ export class LeafHints {
     return word ^ (1 << 31);
   }
 
-  /** Shortens the prefix until `key` has it too. The first `count` words then begin with the bytes that it has lost. */
+  /** Shortens the prefix until `key` begins with it too, and shifts the removed bytes into the first `count` words. */
   widenFor(key: string, count: number): void {
     const { prefix, words } = this;
     let length = 0;

@@ -5,7 +5,10 @@ import { copyText, sharedLength, TextList } from './texts/text-list.ts';
 
 /** The index remembers its last added key only up to this length. Copying a longer one costs more than a search. */
 const lastBytesMax = 256;
-/** Hints exist only while this share of the memory is free, and `hintedKeysMin` keys use them in each `hintsLastMs`. */
+/**
+ * The index keeps its `LeafHints` only while at least this share of the memory is free, and while they are used to add
+ * at least `hintedKeysMin` keys in each `hintsLastMs`.
+ */
 const hintsFreeShareMin = 0.25;
 const hintedKeysMin = 1_000;
 const hintsLastMs = 10_000;
@@ -45,11 +48,14 @@ export class OrderedIndex {
   #leaf = 0;
   #at = 0;
   /**
-   * Holds the last added key for as long as `#leaf` and `#at` are the place behind it. Keys often arrive in ascending
-   * runs, so `add` tries that place before it searches.
+   * Holds the last added key, as long as `#leaf` and `#at` still point just after it. Keys often arrive in ascending
+   * order, so `add` tries that place before it searches.
    */
   readonly #last = new TextList();
-  /** Whether the last key has followed the one before it. Only then is it worth reading the key behind them. */
+  /**
+   * Whether the last key was added right after the one before it. If so, `add` first tries the slot after that key.
+   * Otherwise it skips the try, which costs reading a key.
+   */
   #isInRun = false;
   readonly #room: Room;
   #hintedLeaves = 0;
@@ -250,8 +256,8 @@ export class OrderedIndex {
   }
 
   /**
-   * Inserts the word of a new key at `#at`. The hints stay even if the key lacks their prefix, because a drop in the
-   * index's memory would tell its writer how the other keys begin.
+   * Inserts a new key into the leaf's hints at `#at`. The hints are kept even if the key lacks their prefix. Dropping
+   * them would shrink the index's memory, which would tell the key's writer how the other keys begin.
    */
   #addHint(leaf: Leaf, text: string): void {
     const hints = leaf.hints!;

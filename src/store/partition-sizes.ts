@@ -1,6 +1,6 @@
 import type { PartitionSize } from './store.ts';
 
-/** The parts of a stored record that count. A tombstone has no bytes of a value. */
+/** The fields of a stored record that `PartitionSizes` needs. For a tombstone, `valueBytes` is 0. */
 interface Counted {
   readonly partition: number;
   readonly isTombstone: boolean;
@@ -19,7 +19,7 @@ export class PartitionSizes {
     return this.#sizes[partition] ?? empty;
   }
 
-  /** Pass a `sign` of 1 for a record that is added, and -1 for one that is removed. */
+  /** Updates the sizes of a record's partition. `sign` is 1 if the record is added, and -1 if it is removed. */
   count({ partition, isTombstone, keyStart, keyEnd, valueBytes }: Counted, sign: 1 | -1): void {
     this.#sizes[partition] ??= { ...empty };
     const size = this.#sizes[partition];

@@ -41,11 +41,16 @@ export interface RecordView {
    * schema, count only in a table of records.
    */
   hasHeaders?: boolean | undefined;
+  /** For a tombstone, whether its record has a value that the table does not keep. */
+  isLeftOut?: boolean | undefined;
   /** The hash of the key, if the caller already has it from `hashOf`. */
   hash?: number | undefined;
 }
 
-/** The places of the values of some records in one buffer, in ascending order. A tombstone has a negative length. */
+/**
+ * Says where in one buffer the values lie that are about to be written, in ascending order. A tombstone has a negative
+ * length.
+ */
 export interface ComingValues {
   readonly buffer: Buffer;
   readonly count: number;

@@ -7,7 +7,7 @@ import { batchBytesMax, places } from './packing/models.ts';
 import type { ValueSpans } from './value-spans.ts';
 
 const drawsMax = 1_000;
-/** The entries of this many rows are prefetched together. After a restore, they lie all over the store. */
+/** The entries of this many rows are prefetched together, because after a restore they lie all over the store. */
 const touchedRows = 64;
 
 /**
@@ -19,7 +19,7 @@ export class Rows {
   readonly #entries: Entries;
   readonly #index: OrderedIndex;
   #cursor: EntryCursor;
-  /** `locate` has a cursor of its own, because its caller may still be holding a row. */
+  /** The cursor for `locate`. It is separate, because the caller may still be using a row that `#cursor` points at. */
   #locating: EntryCursor;
   /** The ids whose values do not count, because another spelling of their key has a later record. */
   #superseded = new IdSet(Buffer.alloc(0));
@@ -56,8 +56,9 @@ export class Rows {
   }
 
   /**
-   * Finds the values that `currentOf` gives for the first `spans.count` ids, unless they have expired. It lowers that
-   * count to end after the value with which they reach `bytesMax`. Packed values stay unpacked until the next call.
+   * Fills `spans` with the values that `currentOf` gives for its first `spans.count` ids, except expired ones. It stops
+   * once the values reach `bytesMax` in total, and lowers `spans.count` to match. Packed values are unpacked into
+   * copies that are valid until the next call.
    */
   locate(spans: ValueSpans, nowMs: number, bytesMax: number): void {
     const entries = this.#entries;

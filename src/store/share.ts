@@ -9,9 +9,11 @@ import type { Model } from './packing/model.ts';
  */
 
 /**
- * The next four constants are indexes into `Share.control`, an array that all threads share. They locate the store's
- * change counter, the number of messages sent to readers, the number of the present opening (0 forbids reads), and
- * the number of sleeping readers. Readers write only the last, so it has its own cache line.
+ * The next four constants are indexes into `Share.control`, an array that all threads share.
+ * - `versionAt` has the store's change counter.
+ * - `newsAt` has the number of messages sent to readers.
+ * - `openAt` has the number of calls of `Share.open`, or 0 while reads are forbidden.
+ * - `waitingAt` has the number of sleeping readers. Readers write only this one, so it has its own cache line.
  */
 export const versionAt = 0;
 export const newsAt = 1;
@@ -45,7 +47,7 @@ export type News =
    * index `from`.
    */
   | { readonly from: number; readonly segments: readonly Int32Array[] }
-  /** A model has got this number, or has gone if `model` is undefined. */
+  /** A model for packed values was added under this number, or was dropped if `model` is undefined. */
   | { readonly number: number; readonly model: Model | undefined }
   | { readonly seed: HashSeed };
 
@@ -57,6 +59,7 @@ export interface SharedStore {
   readonly staleAtMs: Float64Array;
   readonly chunkBytes: number;
   readonly hasIds: boolean;
+  readonly maxAgeMs?: number | undefined;
   readonly news: NewsPort;
 }
 
@@ -77,7 +80,10 @@ const positionsMax = 4_096;
 export class Share {
   readonly control = new Int32Array(new SharedArrayBuffer(controlWords * 4));
   readonly positions = new Float64Array(new SharedArrayBuffer(positionsMax * 8));
-  /** The one element is the time from which an answer has to state its age, in milliseconds since the epoch. */
+  /**
+   * Holds one number: the time from which the store counts as stale, in milliseconds since the epoch. Answers from a
+   * stale store must state their age.
+   */
   readonly staleAtMs = new Float64Array(new SharedArrayBuffer(8));
   readonly #readers = new Set<NewsPort>();
   #changes = 0;
@@ -104,7 +110,7 @@ export class Share {
   /** Lets readers start to answer from the store. `positions` has the next offset to apply in each partition. */
   open(positions: readonly number[], topicId = ''): void {
     this.positions.fill(0).set(positions.slice(0, positionsMax));
-    // An open store keeps its id, so readers never see these bytes change.
+    // The topic's id never changes while the store is open, so readers never see these bytes change.
     topicIdBytesOf(this.control).write(topicId.padEnd(topicIdBytesMax, '\0'), 'latin1');
     this.#openings += 1;
     Atomics.store(this.control, openAt, this.#openings);

@@ -22,7 +22,7 @@ const nothing = new Chunk(new ArrayBuffer(0));
 
 const copiesBytes = 256 * 1024;
 
-/** Holds copies of the entries of this thread's latest run. A reference is 1 more than the copy's position. */
+/** Holds copies of the entries that this thread's latest `find` has found. A copy's reference is its position + 1. */
 class EntryCopies implements EntryPlaces {
   readonly positions: number[] = [];
   readonly #usual = new Chunk(new ArrayBuffer(copiesBytes));
@@ -36,7 +36,7 @@ class EntryCopies implements EntryPlaces {
     return reference - 1;
   }
 
-  /** Copies the entries that fit, and the first in any case. Returns the number of keys that it has dealt with. */
+  /** Copies as many of the found entries as fit, but at least one. Returns the number of keys that it has handled. */
   take(run: KeyRun, places: EntryPlaces, positions: SharedStore['positions']): number {
     const { references, states } = run;
     this.#chunk = this.#usual;
@@ -62,7 +62,7 @@ const copies = new EntryCopies();
 export class SharedReader implements EntryPlaces, HashSlots {
   /** The id of the topic from which the last `find` has read. */
   topicId = '';
-  /** The opening of the store from which `topicId` was read. */
+  /** The value of `control[openAt]` when `topicId` was read. It changes each time that the store is opened. */
   #opening = 0;
   readonly #store: SharedStore;
   readonly #chunks: (Chunk | undefined)[] = [];
@@ -85,7 +85,7 @@ export class SharedReader implements EntryPlaces, HashSlots {
 
   constructor(store: SharedStore) {
     this.#store = store;
-    this.#entry = new EntryCursor(store.hasIds, undefined, this.#models);
+    this.#entry = new EntryCursor(store.hasIds, undefined, this.#models, store.maxAgeMs);
     this.#chunkBits = Math.log2(store.chunkBytes / granuleBytes);
     // Also handle messages between reads. Otherwise an idle reader would keep freed chunks in memory.
     store.news.on('message', (news: News) => this.#applyNews(news));
@@ -93,8 +93,8 @@ export class SharedReader implements EntryPlaces, HashSlots {
   }
 
   /**
-   * Finds the records of a run at one moment, and copies them, so that the store may change afterwards. It gives up the
-   * keys that only the thread that owns the store can answer.
+   * Looks up all keys of `run` at one moment, and copies their records, so that the store may change afterwards. A key
+   * is marked `unusual` if only the thread that owns the store can answer it.
    */
   find(run: KeyRun, nowMs: () => number): void {
     const { control } = this.#store;
@@ -143,7 +143,7 @@ export class SharedReader implements EntryPlaces, HashSlots {
     return (reference & ((1 << this.#chunkBits) - 1)) * granuleBytes;
   }
 
-  /** Whether the store is so old that an answer has to state its age, which only the store's own thread knows. */
+  /** Whether the store lags so much that an answer must state its age. Only the store's own thread knows that age. */
   isStale(nowMs: number): boolean {
     return nowMs >= this.#store.staleAtMs[0]!;
   }

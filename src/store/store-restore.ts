@@ -120,7 +120,9 @@ export class StoreRestore {
       last = granule;
       if (!this.#isNextHash(view.getUint32(at, true))) return false;
       this.#table.add(view.getInt32(at, true), reference + granule);
-      this.#expiries.add(reference + granule, readExpiry(bytes, granule * granuleBytes, this.#entries.hasIds));
+      const aging = this.#entries.maxAgeMs === undefined ? undefined : this.#entries.read(reference + granule);
+      const endMs = aging?.droppableAtMs ?? readExpiry(bytes, granule * granuleBytes, this.#entries.hasIds);
+      if (!aging?.isTombstone) this.#expiries.add(reference + granule, endMs);
       this.#sizes?.count(this.#entries.read(reference + granule), 1);
       // The dump has numbered its entries from 0, in order. `addId` counts in the same way, so it gives each entry the
       // id that it has in the dump.

@@ -37,7 +37,7 @@ export interface Store {
    */
   view(key: Buffer, nowMs: () => number): ValueView | undefined;
 
-  /** Finds the records of all keys of a run, at one moment. */
+  /** Looks up all keys of a `KeyRun` at one moment, and leaves the results in it. */
   find(run: KeyRun, nowMs: () => number): void;
 
   /** Returns the last record of the key in each partition, the winning copy first. */
@@ -87,10 +87,19 @@ export interface Store {
   touch(hashes: Int32Array, count: number): void;
 
   /**
-   * Tells of the values that the next calls of `put` will bring, so that another thread can pack them. Call it with
+   * Announces the values that the next calls of `put` will write, so that another thread can pack them. Call it with
    * undefined before their buffer changes.
    */
   foresee(values: ComingValues | undefined): void;
+
+  /** The age at which a value counts as expired, by the timestamp of its record. */
+  readonly maxAgeMs: number | undefined;
+
+  /**
+   * Notes a deletion as `forget` would, without storing its tombstone first. Returns false, and does nothing, if the
+   * store has a record of the key.
+   */
+  omit(record: RecordView): boolean;
 
   /** Stores a record's value, copying the key and the value out of its buffer. Returns whether anything changed. */
   put(record: RecordView): boolean;
@@ -116,6 +125,9 @@ export interface Store {
    */
   forget(forgetting: Forgetting): boolean;
 
+  /** Drops the values of these keys that are older than `maxAge`, without waiting for `sweep` to reach them. */
+  dropAged(keys: readonly Buffer[], aged: AgedValues): void;
+
   /**
    * Returns whether the key `bytes[start, end)` of any entry passes the test. It may walk the whole store in one step.
    */
@@ -135,7 +147,7 @@ export interface Store {
   entries(nowMs: number): IterableIterator<[key: Buffer, value: StoredValue]>;
 
   readonly size: StoreSize;
-  /** Only a store with a part of a table has these. */
+  /** The size of each partition. Only a store that holds a part of a table counts these. */
   readonly partitionSizes?: { of(partition: number): PartitionSize } | undefined;
 
   /** The topic's `delete.retention.ms`. A change also applies to the tombstones that the store has already. */
@@ -184,10 +196,10 @@ export interface Store {
 
   readonly memory: StoreMemory;
 
-  /** The bytes that `memory.liveBytes` would be if no value were packed. Unlike that, it is the same on all nodes. */
+  /** The value that `memory.liveBytes` would have if no value were packed. This size is the same on all nodes. */
   readonly unpackedBytes: number;
 
-  /** By how many bytes the store would grow if all its values shrank as little as those that it gets now. */
+  /** The bytes by which the store would grow if all its values shrank as little as the latest written ones. */
   readonly threatenedBytes: number;
 
   /**
@@ -246,7 +258,7 @@ export interface DropGuard {
 }
 
 /** Receives the expired values that sweeps find. Each sweep reports a value again until a tombstone has replaced it. */
-export interface ExpiredValues {
+export interface ExpiredValues extends Partial<AgedValues> {
   readonly nowMs: number;
   /**
    * An expired value normally stays in the store until a node has written a tombstone for it. A value that expired
@@ -265,6 +277,14 @@ export interface ExpiredValues {
     value: { readonly partition: number; readonly offset: number; readonly expiresAtMs: number },
     id: number,
   ): void;
+}
+
+/** Says what becomes of the values that are older than `maxAge`. */
+export interface AgedValues {
+  /** A value that passed `maxAge` before this time is dropped at once, because no tombstone is written for it. */
+  readonly agedMs: number;
+  /** Returns whether the key of a dropped value stays in the store, as a tombstone that is marked `isLeftOut`. */
+  readonly keepsKey: ((key: Buffer, partition: number) => boolean) | undefined;
 }
 
 /** Selects one page of keys. A key must be within all the given bounds. */
@@ -336,7 +356,7 @@ export interface SampleSearch {
   from: number;
 }
 
-/** An entry that `Store.sample` has met. It is only valid during the call. */
+/** An entry that `Store.sample` passes to `SampleSearch.accepts`. It is valid only during that call. */
 export interface SampledEntry {
   readonly valueBytes: number;
   /** The first byte of the value, or -1 if the value is empty. */

@@ -3,7 +3,7 @@ import type { Drops, Forgetting } from './drops.ts';
 import { type Entries, EntryWalk } from './entries.ts';
 import type { EntryCursor } from './entry-layout.ts';
 import type { Listeners } from './listeners.ts';
-import type { DropGuard, ExpiredValues } from './store.ts';
+import type { AgedValues, DropGuard, ExpiredValues } from './store.ts';
 
 /** The parts of a store that its sweeper uses. */
 interface Swept {
@@ -16,6 +16,8 @@ interface Swept {
   /** Returns references to all copies of a key. */
   copiesOf(bytes: Buffer, start: number, end: number): number[];
   drop(reference: number): void;
+  /** Replaces a value by a tombstone that is marked `isLeftOut`. */
+  leaveOut(reference: number): void;
 }
 
 const empty = Buffer.alloc(0);
@@ -24,7 +26,7 @@ const empty = Buffer.alloc(0);
  * Walks through a store in steps, reports expired values, and drops the tombstones and expired values that are no
  * longer needed.
  */
-export class Sweeper {
+export class StoreSweeper {
   readonly #entries: Entries;
   readonly #store: Swept;
   readonly #walk: EntryWalk;
@@ -49,16 +51,23 @@ export class Sweeper {
       const copies = this.#store.copiesOf(key, 0, key.length);
       const reference = copies.find((each) => this.#entries.read(each).partition === partition);
       if (reference === undefined || this.#entries.cursor.offset !== offset) continue;
-      if (!this.#isNeeded(this.#entries.cursor, nowMs)) this.#store.drop(reference);
+      const { cursor } = this.#entries;
+      if (!this.#isNeeded(cursor, cursor.endsByAge ? (expired?.agedMs ?? nowMs) : nowMs)) this.#store.drop(reference);
     }
     const { entry } = this.#walk;
     for (let looked = 0; looked < entriesMax; looked += 1) {
       if (!this.#walk.step()) return true;
-      const { partition, offset, isTombstone, isBeaten, droppableAtMs: expiresAtMs } = entry;
-      if (isTombstone && !isBeaten && entry.hasContentType) {
+      const { partition, offset, isTombstone, isBeaten, endsByAge, droppableAtMs: expiresAtMs } = entry;
+      if (isTombstone && !isBeaten && entry.hasContentType && !entry.isLeftOut) {
         expired?.ended?.(entry.chunk.bytes.subarray(entry.keyStart, entry.keyEnd));
       }
-      if (expired !== undefined && !isTombstone && !isBeaten && expiresAtMs !== Number.POSITIVE_INFINITY) {
+      if (
+        expired !== undefined &&
+        !isTombstone &&
+        !isBeaten &&
+        !endsByAge &&
+        expiresAtMs !== Number.POSITIVE_INFINITY
+      ) {
         const { chunk, keyStart, keyEnd } = entry;
         const isDue = expiresAtMs <= expired.nowMs;
         const key = isDue ? Buffer.from(chunk.bytes.subarray(keyStart, keyEnd)) : empty;
@@ -67,11 +76,33 @@ export class Sweeper {
         if (expiresAtMs > expired.givenUpMs) continue;
       }
       const dueMs = entry.droppableAtMs + (isTombstone ? this.#store.extraRetentionMs() : 0);
-      if (dueMs > nowMs || this.#isNeeded(entry, nowMs)) continue;
+      const byMs = endsByAge ? (expired?.agedMs ?? nowMs) : nowMs;
+      if (dueMs > byMs || this.#keepsKey(this.#walk.reference, entry, expired) || this.#isNeeded(entry, byMs)) continue;
       if (guard === undefined) this.#store.drop(this.#walk.reference);
       else guard.offer(entry);
     }
     return false;
+  }
+
+  dropAged(key: Buffer, aged: AgedValues): void {
+    const { agedMs } = aged;
+    const [reference] = this.#store.copiesOf(key, 0, key.length);
+    if (reference === undefined) return;
+    const entry = this.#entries.read(reference);
+    if (!entry.endsByAge || entry.droppableAtMs > agedMs) return;
+    if (this.#keepsKey(reference, entry, aged) || this.#isNeeded(this.#entries.read(reference), agedMs)) return;
+    const guard = this.#store.guard();
+    if (guard === undefined) this.#store.drop(reference);
+    else guard.offer(this.#entries.read(reference));
+  }
+
+  /** Returns whether the row is older than `maxAge` but its key has to stay. If so, it frees only the value. */
+  #keepsKey(reference: number, entry: EntryCursor, aged: Partial<AgedValues> | undefined): boolean {
+    const { chunk, keyStart, keyEnd, partition, isTombstone } = entry;
+    const hasAged = isTombstone ? entry.isLeftOut : entry.endsByAge;
+    if (!hasAged || !aged?.keepsKey?.(chunk.bytes.subarray(keyStart, keyEnd), partition)) return false;
+    if (!isTombstone) this.#store.leaveOut(reference);
+    return true;
   }
 
   /**

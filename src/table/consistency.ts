@@ -36,12 +36,15 @@ export function waitMsOf(deadline: Deadline | undefined, readTimeoutMs: number):
   return Math.max(0, deadline?.leftMs ?? readTimeoutMs);
 }
 
-/** Takes the age of each copy that a read uses. */
+/** Collects the age of each node's data that a read uses. */
 export interface AgeNotes {
   note(ageMs: number): void;
 }
 
-/** Lets a read do without Kafka if memory is young enough, and has reached the positions of the client's session. */
+/**
+ * A limit on the age of a read's data. The read need not ask Kafka if memory is at most `maxStaleMs` old, and has
+ * reached the `positions` of the client's session.
+ */
 export interface AgeBound {
   readonly maxStaleMs: number;
   readonly positions?: ReadonlyMap<number, number> | undefined;
@@ -90,7 +93,7 @@ export function bounded(asked: Consistency, maxStaleMs: number | undefined): Con
   };
 }
 
-/** Returns the positions of the client's session, which a read with a bound may have too. */
+/** Returns the positions of the client's session. They come from a session read, or from a linearizable `bound`. */
 export function sessionOf(consistency: Consistency): ReadonlyMap<number, number> | undefined {
   if (consistency.level === 'session') return consistency.positions;
   return consistency.level === 'linearizable' ? consistency.bound?.positions : undefined;

@@ -130,7 +130,10 @@ export class Homes {
     return !this.#hasSeenStray && this.strayMark(partitions) !== strayMarks.any;
   }
 
-  /** Returns the mark of `strays`, or `strayMarks.any` if other keys may lie outside their homes too. */
+  /**
+   * Returns the name of the current list of stray keys, which are the keys with a record outside their home. Returns
+   * `strayMarks.any` if keys that are not listed may lie outside their homes too.
+   */
   strayMark(partitions: number): string {
     // Nodes write a new row to the home of its agreed spelling, which need not be the home of its bytes.
     const isListed = this.#listsStrays(partitions) && !(partitions > 1 && this.isSpellingAgreed());
@@ -191,7 +194,7 @@ export class Homes {
     return this.#chosen !== undefined && this.areKept(partitions) ? this.#chosen : 'auto';
   }
 
-  /** Returns the stray keys for a snapshot, if there have been any and the list has all. */
+  /** Returns the stray keys to save in a snapshot, or undefined if there has been none or the list is incomplete. */
   savedStrays(partitions: number): SavedStrays | undefined {
     if (!this.#hasSeenStray || this.strayMark(partitions) === strayMarks.any) return undefined;
     return { partitioner: this.#chosen!, keys: [...this.strays.keys] };

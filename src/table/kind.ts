@@ -1,9 +1,11 @@
 import { mayHavePlaceholder, unavailableColumns } from '../formats/documents/placeholders.ts';
+import { typeListOf } from '../formats/documents/types/types.ts';
 import type { Deletions, Format, Keeper, KeptRow, RecordKind, TableFormat } from '../formats/format.ts';
 import { embedsSchemas } from '../formats/formats.ts';
 import { snapshotSettings } from '../formats/kept/kept-fields.ts';
 import { isFailure } from '../formats/kept/row-note.ts';
 import { checkKeptQuery } from '../query/kept-query.ts';
+import { matchingRows } from '../query/kept-where.ts';
 import { BitacoraError } from '../runtime/errors.ts';
 import { View } from './view.ts';
 
@@ -129,7 +131,12 @@ function ofChangeEvents(deletions: Deletions): TableKind {
 }
 
 /** Wraps `kind` so that it stores only the decoded rows (`keep: rows`). */
-function keepingRows(keep: Keeper, kind: TableKind, valueFormat: string): TableKind {
+function keepingRows(format: TableFormat, keep: Keeper, kind: TableKind): TableKind {
+  const valueFormat = format.names.value;
+  const { where } = keep;
+  // The declared types are part of the `keep` settings, because they decide what the filter matches.
+  const typeList = where === undefined ? undefined : typeListOf(format.value.types);
+  const types = typeList === undefined ? '' : `, types=${JSON.stringify(Object.entries(typeList).sort())}`;
   // Older releases decoded these formats differently: they stored Debezium's placeholders for unavailable columns as
   // values, and some of Connect's Avro decimals as base64. Their snapshots must be rejected. So the version marker
   // "(columns 2)" is added below to the settings that a snapshot must match. The marker is not added to `kept`, the
@@ -140,24 +147,32 @@ function keepingRows(keep: Keeper, kind: TableKind, valueFormat: string): TableK
     whyReadOnly: `This table keeps only rows (keep: rows), and so takes no writes. ${producersOnly}`,
     ...(kind.whyReadOnly === undefined && { refusesRequests: true }),
     ...kind,
-    kept: keep.settings,
-    settings: [...kind.settings, snapshotSettings(keep) + marker],
+    kept: keep.settings + types,
+    settings: [...kind.settings, snapshotSettings(keep) + types + marker],
     decoding: {
       ...kind.decoding,
       format: keep.source,
       dependents: 'records, which may be other rows',
-      rowOf: (value, contentType) => keep.rowOf(value, contentType),
+      rowOf: where === undefined ? keep.rowOf.bind(keep) : matchingRows(format, keep, where),
     },
+    ...(where !== undefined && { refuse: refuseHistory }),
     checkQuery: (query) => checkKeptQuery(keep, query),
   };
 }
 
-export function kindOf({ names, hasRecords, deletions, keep, versions }: TableFormat): TableKind {
+function refuseHistory(what: string, table: string): void {
+  if (what !== 'history') return;
+  const detail = `"${table}" has "keepWhere", and its past has the other rows too. Ask a node without that setting.`;
+  throw new BitacoraError('parameter_invalid', detail);
+}
+
+export function kindOf(format: TableFormat): TableKind {
+  const { names, hasRecords, deletions, keep, versions } = format;
   const own = hasRecords ? ofRecords : deletions ? ofChangeEvents(deletions) : ofValues;
   // The newest embedded schema is found among all records, and other snapshots may not have noted all their schemas.
   const needsAllSchemas = versions?.fills && embedsSchemas(names.value);
   const kind = needsAllSchemas ? { ...own, settings: [...own.settings, 'BITACORA_NEWEST_SCHEMA=true'] } : own;
-  return keep === undefined ? kind : keepingRows(keep, kind, names.value);
+  return keep === undefined ? kind : keepingRows(format, keep, kind);
 }
 
 /** Throws `read_only` if the kind takes no writes. */

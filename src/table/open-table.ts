@@ -16,16 +16,16 @@ import { ShardedTable } from './shard/sharded-table.ts';
 import { Table, type TableParts } from './table.ts';
 
 /** The parts that `openTable` makes itself. */
-type Made = 'store' | 'replica' | 'homes' | 'holders' | 'window' | 'settings' | 'snapshots' | 'placement';
+type Made = 'store' | 'replica' | 'homes' | 'holders' | 'window' | 'settings' | 'snapshots' | 'placement' | 'table';
 
 /**
  * The options of `openTable`. The table starts and stops `log` itself. `indexes` and `columns` require `ordered`, and
  * a divided table requires `peers`.
  */
 export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>, Omit<ReplicaOptions, Made> {
-  /** By default, the node keeps the whole table. */
+  /** The partitions that the node keeps. By default, it keeps the whole table. */
   readonly placement?: Placement | undefined;
-  /** The limits of a table of records. Such a table has no snapshots or peers, and is whole. */
+  /** The limits of a table of records. Such a table has no snapshots or peers, and is never divided. */
   readonly records?: WindowLimits | undefined;
   /** The number of partitions with which a missing topic is created. */
   readonly partitions: number;
@@ -36,6 +36,8 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
   readonly partitioner: PartitionerChoice;
   /** Whether the table keeps its keys in order. Scans need that, and it takes memory. */
   readonly ordered: boolean;
+  /** The setting `maxAge`. A row that is older than this counts as absent. */
+  readonly maxAgeMs?: number | undefined;
   readonly packs?: ArenaStoreOptions['packs'];
   /** Where and how often to write snapshots. Without them, every start reads the whole topic. */
   readonly snapshots?: (SnapshotPaths & { readonly intervalMs: number }) | undefined;
@@ -51,6 +53,7 @@ export function openTable(options: OpenTableOptions): Table {
   const sizes = memory && sizesFor(memory.bytesMax, valueBytesMax);
   const store = new ArenaStore({
     tombstoneRetentionMs: 0,
+    maxAgeMs: options.maxAgeMs,
     hash: keyHash(seed),
     ordered,
     share,
@@ -73,6 +76,7 @@ export function openTable(options: OpenTableOptions): Table {
     homes,
     window,
     snapshots: kept,
+    table: (): Table => table,
     settings: {
       partitions,
       keepPastMs: options.keepPastMs,
@@ -85,7 +89,7 @@ export function openTable(options: OpenTableOptions): Table {
   const sharded = placement.isWhole ? undefined : { ...parts, placement, peers: options.peers! };
   const holders = sharded && new Holders(sharded);
   const table = sharded === undefined ? new Table(parts) : new ShardedTable({ ...sharded, holders: holders! });
-  store.guard = holders && new ShardGuard({ ...parts, holders, finder: table.keys.finder });
+  store.guard = holders && new ShardGuard({ ...parts, holders, keys: table.keys });
   if (kept !== undefined && table.indexes !== undefined) {
     kept.file.keeper = new IndexKeeper(table.indexes, table.format);
   }

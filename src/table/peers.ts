@@ -48,7 +48,7 @@ export interface Peers {
    * Tells users why this node cannot find other nodes. It is undefined if the node can, even if there are no others.
    */
   readonly whyIsolated?: string | undefined;
-  /** Returns the partitions of the topic as the ready peers last reported them. Peers without ages are left out. */
+  /** Returns the ready peers' copies of the topic's partitions, as last reported. It skips peers that send no age. */
   copies?(topic: TopicDescription): readonly PeerCopy[];
   /** Asks the nodes that were not ready for their status again, since one may have become ready meanwhile. */
   recheck?(): void;
@@ -59,19 +59,19 @@ export interface PeerCopy {
   /** The peer's `host:port`. */
   readonly node: string;
   readonly partition: number;
-  /** The next offset that the peer applies. It is infinite if the peer reads another topic of the same name. */
+  /** The next offset that the peer will apply. It is infinite if the peer reads another topic of the same name. */
   readonly position: number;
   readonly reportedAtMs: number;
   /** When the copy was last known to be current. */
   readonly currentAtMs: number;
 }
 
-/** A node that keeps a table or a part of it, as the node last reported that. */
+/** A node that keeps a table or a part of it. The members describe the node as of its last report. */
 export interface Holder {
   /** The node's `host:port`. */
   readonly id: string;
   readonly placement: Placement;
-  /** Names the node's list of stray keys, or is one of `strayMarks`. */
+  /** The name of the node's current list of stray keys (see `StrayKeys`), or one of `strayMarks`. */
   readonly strayMark: string;
   /** The age of the node's copy. It is infinite while the node shuts down. */
   readonly ageMs: number;
@@ -87,77 +87,90 @@ export interface Holder {
 }
 
 /** A request to a holder for keys or values from partitions that the holder keeps. */
-export interface HolderQuestion {
+export type HolderQuestion<Kind = HolderSubject['kind']> = QuestionBasics & Extract<HolderSubject, { kind: Kind }>;
+
+interface QuestionBasics {
   /**
    * Identifies the topic by its Kafka cluster id and its name. If the table has `keep` settings, a hash of them comes
    * first (see `Replica.memoryName`).
    */
   readonly topic: string;
-  /** The asking node's id of the topic. It is not sent: the node ignores an answer that names another. */
+  /** The topic's id at the asking node. That node does not send it, but ignores an answer with another id. */
   readonly topicId?: string | undefined;
+  /** The asking node's `maxAge`. A holder with another `maxAge` refuses, because it would leave out other rows. */
+  readonly maxAgeMs?: number | undefined;
   readonly partitions: readonly number[];
   readonly consistency: Consistency;
   readonly keys: readonly Buffer[];
   /** Whether the copies of `keys`, or the matches of `query`, are to come with their values. */
   readonly withValues: boolean;
-  /** Asks for the next changes. The holder returns their keys, and each one's record as its only copy. */
-  readonly watch?: HolderWatch | undefined;
-  /** Calls a feed of the requested partitions' rows, for SQL. */
-  readonly feed?: HolderFeed | undefined;
-  /** Asks for the holder's list of stray keys. */
-  readonly listsStrays?: boolean | undefined;
-  /** Asks for the keys in this range that have a value. */
-  readonly range?: KeyRange | undefined;
-  /**
-   * Asks the holder under which spellings it stores certain keys. `texts` has keys in the text form that a client sent,
-   * and the holder returns each stored key that such a text may refer to. `keys` has keys as bytes, and the holder
-   * returns all their stored spellings.
-   */
-  readonly meant?: { readonly texts: readonly Buffer[]; readonly keys: readonly Buffer[] } | undefined;
-  /**
-   * A query that the holder is to run on the requested partitions. The holder returns the keys of the matching rows.
-   */
-  readonly query?: HolderQuery | undefined;
-  /**
-   * Says what the holder does if it is asked for the spellings of keys (`meant`), but is still fetching the schemas of
-   * some stored keys at the timeout. If this flag is set, the request fails. Otherwise the holder leaves those keys
-   * out. Writes and local reads do not set the flag.
-   */
-  readonly needsAllKeys?: boolean | undefined;
-  /**
-   * Sent with a key scan that is sorted by decoded keys. Keys that are objects are compared field by field, and each
-   * list here is an order of field names that the sender has seen in keys. The holder needs these lists to sort keys as
-   * the sender does.
-   */
-  readonly orders?: FieldNames | undefined;
-  /**
-   * An example of a key that is encoded with a schema. It is sent with a key scan that is sorted by decoded keys. A
-   * node decodes keys for sorting only after it has seen such a key. Without the example, a holder that has none in its
-   * partitions would sort by plain bytes.
-   */
-  readonly example?: Buffer | undefined;
   /** How much longer the sender waits for the answer. It is undefined if the sender runs a release before 0.3.0. */
   readonly timeoutMs: number | undefined;
 }
 
-/** The members of `HolderQuery` choose the rows. Only the call that opens a feed needs them. */
+/** The things that a question can ask for. `kind` is not sent: the holder tells it from the other members. */
+export type HolderSubject =
+  /** Asks only for the copies of `keys`, and for the holder's positions. */
+  | { readonly kind: 'keys' }
+  /** Asks for the next changes. The holder returns their keys, and each one's record as its only copy. */
+  | { readonly kind: 'watch'; readonly watch: HolderWatch }
+  /** Calls a feed of the requested partitions' rows, for SQL. */
+  | { readonly kind: 'feed'; readonly feed: HolderFeed }
+  /** Asks for the holder's list of stray keys. */
+  | { readonly kind: 'strays' }
+  /** Runs a query on the requested partitions. The holder returns the keys of the matching rows. */
+  | { readonly kind: 'query'; readonly query: HolderQuery }
+  /** Several queries for pages that take little work. The holder returns the matches of one after the other. */
+  | { readonly kind: 'pages'; readonly pages: readonly HolderPage[] }
+  /**
+   * Asks the holder under which spellings it stores certain keys. `texts` has keys in the text form that a client sent,
+   * and the holder returns each stored key that such a text may refer to. `keys` has keys as bytes, and the holder
+   * returns all their stored spellings.
+   *
+   * The holder may still be fetching the schemas of some stored keys at the timeout. If `needsAllKeys` is set, the
+   * request then fails. Otherwise the holder leaves those keys out. Writes and local reads do not set the flag.
+   */
+  | { readonly kind: 'meant'; readonly meant: Record<'texts' | 'keys', readonly Buffer[]>; needsAllKeys: boolean }
+  /** Asks for the keys in this range that have a value. */
+  | ({ readonly kind: 'range'; readonly range: KeyRange } & KeySorting);
+
+/** The members that are sent with a key scan that is sorted by decoded keys. */
+interface KeySorting {
+  /**
+   * Keys that are objects are compared field by field, and each list here is an order of field names that the sender
+   * has seen in keys. The holder needs these lists to sort keys as the sender does.
+   */
+  readonly orders?: FieldNames | undefined;
+  /**
+   * An example of a key that is encoded with a schema. A node decodes keys for sorting only after it has seen such a
+   * key. Without the example, a holder that has none in its partitions would sort by plain bytes.
+   */
+  readonly example?: Buffer | undefined;
+}
+
+/**
+ * A call to a feed of rows at a holder. The members from `HolderQuery` choose the rows, and only the call that opens
+ * the feed needs them.
+ */
 export interface HolderFeed extends Pick<HolderQuery, 'prefixes' | 'view' | 'except'> {
   /** The sender's random name for the feed. */
   readonly id: string;
-  /** A `PartCall`. */
+  /** The call to make. Its full type is `PartCall`. */
   readonly call: { readonly kind: string };
-  /** The sender's formats and types, which the holder's must equal. */
+  /** The sender's formats and types, as text. The holder's own must be the same. */
   readonly reading: string;
 }
 
 export interface HolderWatch {
   readonly keys: { readonly prefix: Buffer } | { readonly key: Buffer; readonly others: readonly Buffer[] };
-  /** `start`, `now`, or the text of a position whose offsets are those of the requested partitions. */
+  /** Where the watch continues: `start`, `now`, or a position as text, with offsets for the requested partitions. */
   readonly after: string;
   readonly where: string | undefined;
   readonly limit: number;
   /** Whether each key lies in one partition, so that the holder's changes are final. */
   readonly isExact: boolean;
+  /** The sender's formats and types, as text. The holder's own must be the same if it applies `where`. */
+  readonly reading: string;
 }
 
 /** A page of changes, without their keys and records. Its positions have the form of `HolderWatch.after`. */
@@ -198,6 +211,11 @@ export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after'
   readonly except?: readonly Buffer[] | undefined;
 }
 
+export interface HolderPage extends HolderQuery {
+  /** The place in the sort order at which the holder may stop, because the sender has enough matches up to there. */
+  readonly until?: string | undefined;
+}
+
 /**
  * The part of a holder's query result that has the sort places, counts and groups. The matching keys themselves are in
  * `HolderAnswer.keys`.
@@ -209,11 +227,11 @@ export interface HeldMatches {
   readonly count: number | undefined;
   /**
    * The intermediate state of each group, for the sender to merge. The states are in version 1 of the format of
-   * `Groups.stateOf`.
+   * `QueryGroups.stateOf`.
    */
   readonly groups1?: readonly string[] | undefined;
   /**
-   * The kinds of values that the holder's grouping skipped (`Groups.passedOver`). The sender makes hints from them.
+   * The kinds of values that the holder's grouping skipped (`QueryGroups.passedOver`). The sender makes hints of them.
    * Older nodes do not send this member.
    */
   readonly passedOver?: readonly (readonly string[])[] | undefined;
@@ -229,7 +247,7 @@ export interface HeldMatches {
   readonly types?: string | undefined;
   /** Echoes `HolderQuery.addsItems`. */
   readonly addsItems?: true | undefined;
-  /** Confirms that the holder knows `HolderQuery.view` and `except`, which nodes before 0.6.0 ignore. */
+  /** Confirms that the holder understands `HolderQuery.view` and `except`. Nodes before 0.6.0 ignore both. */
   readonly narrows?: true | undefined;
   readonly index: string | undefined;
   readonly examined: number;
@@ -245,9 +263,12 @@ export interface HolderAnswer {
   readonly positions: readonly number[];
   /** The age of the data in this answer (see `AnswerAge`). Nodes before 0.6.0 do not send it. */
   readonly ageMs?: number | undefined;
-  /** Grows when Kafka has deleted records of the requested partitions. Nodes before 0.6.0 do not send it. */
+  /**
+   * The sum of the first offsets of the requested partitions, which grows when Kafka deletes their old records. Nodes
+   * before 0.6.0 do not send it.
+   */
   readonly dropped?: number | undefined;
-  /** The holder's present `Holder.strayMark`. Nodes before 0.6.0 do not send it. */
+  /** The name of the holder's current list of stray keys (`Holder.strayMark`). Nodes before 0.6.0 do not send it. */
   readonly strayMark?: string | undefined;
   /**
    * The `host:port` of the owner of each requested partition, in the order of the request. An item is undefined if
@@ -269,9 +290,14 @@ export interface HolderAnswer {
    * The result of the requested query. If the request had a query and this is missing, the node is too old to run it.
    */
   readonly matches?: HeldMatches | undefined;
-  /** Has the reply to `feed`, which is undefined if the feed has ended. Nodes before 0.6.0 send none. */
+  /**
+   * The result of each query in `HolderQuestion.pages`, or null for a page that needs a request of its own. Older nodes
+   * do not send this member.
+   */
+  readonly pages?: readonly (HeldMatches | null)[] | undefined;
+  /** The answer to `feed`. Its `reply` is undefined if the feed has ended. Nodes before 0.6.0 do not send it. */
   readonly fed?: { readonly reply: unknown } | undefined;
-  /** Nodes before 0.6.0 ignore `watch`, and send none. */
+  /** The changes that `watch` has asked for. Nodes before 0.6.0 ignore `watch`, and do not send this member. */
   readonly changes?: HeldChanges | undefined;
   readonly orders?: FieldNames | undefined;
   /** The key after which the range continues, or undefined if the range is complete. */
@@ -282,7 +308,7 @@ export interface Peer {
   /** The peer's `host:port`. */
   readonly id: string;
   /**
-   * Asks what the peer has in memory under some keys. Each key is reported once, and never during this call.
+   * Asks what the peer has in memory for some keys. `report` gets each key once, and never before this call returns.
    */
   ask(question: PeerQuestion, report: ReportAnswer): void;
   /**
@@ -301,6 +327,12 @@ export interface Peer {
 
 export type CallOutcome = Outcome | BitacoraError;
 
+/** Returns the offset after the last record that these calls have written, or 0 if there is none. */
+export function endOf(outcomes: readonly CallOutcome[]): number {
+  const lastOf = (outcome: CallOutcome) => (outcome instanceof Error ? undefined : outcome.records.at(-1));
+  return outcomes.reduce((end, outcome) => Math.max(end, (lastOf(outcome)?.offset ?? -1) + 1), 0);
+}
+
 /** Operations that a node forwards to the owner of a partition. */
 export interface OwnerCall {
   /** Identifies the topic by its Kafka cluster id and its name (see `topicName`). */
@@ -314,17 +346,27 @@ export interface OwnerCall {
   readonly ticket?: ShownTicket | null | undefined;
   /** How long the sender waits. */
   readonly timeoutMs: number;
+  /**
+   * The sender's callback for the case that the owner has already applied the calls' records. It runs before the
+   * outcomes are returned, and is not sent to the owner.
+   */
+  readonly onApplied?: (() => void) | undefined;
 }
 
+/** The most query pages that one request to a holder may ask for. */
+export const sharedPagesMax = 64;
 /** The most keys that one request asks a peer for. */
 export const askedKeysMax = 1_000;
-/** The most bytes of values and content types in the response to such a request. */
+/** The most bytes of values and content types in a peer's response to a look-up of many keys. */
 export const peekedBytesMax = 2 * 1024 * 1024;
-/** A larger value gets a request of its own, so that it cannot make the answers for other keys late. */
+/**
+ * The largest value in a peer's response to a look-up of many keys. A larger value gets a request of its own, so that
+ * it cannot delay the answers for the other keys.
+ */
 export const peekedValueBytesMax = 16 * 1024;
 
 /**
- * Takes a peer's answer that holds for several keys of a question, which `places` gives by their indexes. The answer is
+ * Receives a peer's answer for one or more keys. `places` has the indexes of those keys in the question. The answer is
  * undefined if the peer does not know, or has sent no valid answer in time.
  */
 export type ReportAnswer = (answer: PeerAnswer | undefined, places: readonly number[]) => void;
@@ -337,7 +379,7 @@ export interface PeerQuestion {
    * `Replica.memoryName`). An answer about another topic is ignored.
    */
   readonly topic: string;
-  /** The asking node's id of the topic. It ignores an answer that names another. */
+  /** The topic's id at the asking node. That node ignores an answer with another id. */
   readonly topicId?: string | undefined;
 }
 
@@ -374,11 +416,14 @@ export interface Progress extends Omit<PeerAnswer, 'value'> {
 /** The result of reading one key from this node's memory for a peer. */
 export interface Peeked extends Reading, Progress {}
 
-/** The result of reading many keys from this node's memory for a peer. A key that it does not list has no value. */
+/**
+ * The result of reading many keys from this node's memory for a peer. A key that is in neither `values` nor `skipped`
+ * has no value.
+ */
 export interface PeekedMany extends Progress {
   /** The values, by the indexes of their keys. */
   readonly values: ReadonlyMap<number, StoredValue>;
-  /** The indexes of the keys that the peer must ask for one by one, because they are refused or their values large. */
+  /** The indexes of the keys that were refused or have large values. The peer must ask for these one by one. */
   readonly skipped: readonly number[];
 }
 

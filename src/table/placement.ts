@@ -5,7 +5,7 @@ export { stableTotalMax };
 /** Says which partitions of a table a node keeps in memory. */
 export type Placement = typeof wholeTable | Shard;
 
-/** Names the arithmetic that gives partitions to nodes, as BITACORA_PLACEMENT does. */
+/** The rule that assigns partitions to nodes. It is the value of BITACORA_PLACEMENT. */
 export type PlacementRule = 'modulo' | 'stable';
 
 /** The placement of a table that is not divided. */
@@ -33,7 +33,7 @@ export class Shard {
     this.rule = rule;
   }
 
-  /** Returns the shard with these settings, which come from a file or another node, or undefined if there is none. */
+  /** Returns the shard with these settings from a file or another node, or undefined if they are invalid. */
   static checked(index: number, total: number, replicas: number, rule: PlacementRule): Shard | undefined {
     const suitsRule = rule === 'modulo' || (total <= stableTotalMax && replicas >= 1 && replicas <= total);
     return index < total && suitsRule ? new Shard(index, total, replicas, rule) : undefined;
@@ -50,7 +50,10 @@ export class Shard {
     return false;
   }
 
-  /** By the rule `modulo`, partition p belongs to node p mod `total` and the nodes after it, `replicas` in all. */
+  /**
+   * Whether this node keeps the partition. By the rule `modulo`, partition p belongs to node p mod `total` and the
+   * nodes after it, `replicas` in all.
+   */
   holds(partition: number): boolean {
     const { index, total, replicas } = this;
     if (this.rule === 'stable') return stableHoldersOf(partition, total, replicas).includes(index);
@@ -80,7 +83,7 @@ export class Shard {
     return `${this.index}/${this.total}`;
   }
 
-  /** The settings as text. Snapshots and the positions of watches name the partitions that they cover by it. */
+  /** The shard's settings as text. Snapshots and watch positions use this text to say which partitions they cover. */
   get coverage(): string {
     return `SHARD=${this}, REPLICAS=${this.replicas}${this.rule === 'stable' ? ', BITACORA_PLACEMENT=stable' : ''}`;
   }

@@ -171,9 +171,9 @@ export function* cutPage(
 }
 
 /**
- * Returns the cursor for a place, whose row has `key` if that is known. A node before 0.6.0 would skip a key that
- * continues this one with a zero byte. If there may be such a key, the cursor has a form that such a node refuses, or
- * lacks the topic id while the cluster has such a node.
+ * Returns the cursor for the place `after`. `key` is the key of the row at that place, if it is known. A node before
+ * 0.6.0 would wrongly skip a key that begins with `key` and a zero byte. If such a key may exist, the cursor gets a
+ * form that those nodes refuse. While the cluster has such a node, the cursor omits the topic id instead.
  */
 function cursorOf(table: Table, query: ViewedQuery, after: Place, topicId?: string, key?: Buffer): string {
   const maySkip = query.grouping === undefined && mayHaveZeroAfter(table, query.view, key);
@@ -181,7 +181,8 @@ function cursorOf(table: Table, query: ViewedQuery, after: Place, topicId?: stri
 }
 
 function mayHaveZeroAfter({ store, clock, placement }: Table, view: View, key: Buffer | undefined): boolean {
-  // The client of a named view may not learn of such a key. A prefix that covers `key` covers it too.
+  // Assume that such a key exists if this node cannot check, or if the client of a named view must not learn of it. A
+  // client with prefixes may learn of it, because a prefix that covers `key` covers the longer key too.
   if (key === undefined || view.hidesFields || !placement.isWhole || !store.isOrdered) return true;
   const page = store.scan({ prefix: Buffer.concat([key, Buffer.of(0)]), limit: 1, keysOnly: true }, clock.nowMs());
   return page.entries.length > 0 || page.after !== undefined;

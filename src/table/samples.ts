@@ -11,7 +11,7 @@ const sharedKeysMin = 1_000;
 const sharedMs = 100;
 const sampledValues = 16;
 const sampledBytesMax = 64 * 1024;
-/** A search's result is reused for this multiple of the search's duration. */
+/** The result of a search through the whole table is reused for this many times as long as the search took. */
 const searchServesTimes = 20;
 
 interface Shared {
@@ -20,7 +20,7 @@ interface Shared {
   /** The table's number of values, and the revision of its schemas, when the sample was taken. */
   readonly valueCount: number;
   readonly revision: number | undefined;
-  /** The sample, plus values that name a schema from about 4,000 further keys. */
+  /** The sample, plus the values that name a schema among about 4,000 further keys. */
   widened?: readonly Bytes[];
 }
 
@@ -37,7 +37,7 @@ export class Samples {
 
   /**
    * Returns a sample of the values. A large table reuses its sample for `sharedMs`, because a few writes hardly change
-   * what it looks like. A new schema does, and so does one more value among few.
+   * what the table looks like. It takes a new sample at once after a new schema, or a new value among only a few.
    */
   get values(): readonly Bytes[] {
     const { store, format, clock } = this.#options;

@@ -1,23 +1,26 @@
-// The arithmetic of BITACORA_PLACEMENT=stable. Nodes of all releases must compute the same, so it must never change.
-// docs/contributors/STORED-FORMATS.md has the recipe.
+// Assigns partitions to nodes for BITACORA_PLACEMENT=stable. Nodes of all releases must get the same result, so the
+// algorithm must never change. docs/contributors/STORED-FORMATS.md describes it.
 
 export const stableTotalMax = 1_000;
-/** The holders repeat after this many partitions, which bounds the work for a partition with a high number. */
+/** The assignment repeats after this many partitions, which bounds the work for a partition with a high number. */
 const period = 5_040;
-/** A cluster has few settings at a time. The limit matters only if peers report ever new ones. */
+/**
+ * The most `HolderTable`s to cache. A cluster has few settings, so this matters only if peers keep sending new ones.
+ */
 const tablesMax = 16;
 
 interface HolderTable {
   readonly holders: (readonly number[])[];
-  /** Has, for each total from `replicas` + 1 on, the number of partitions so far of each node. */
+  /** For each cluster size from `replicas` + 1 on, how many partitions each node has been given so far. */
   readonly loads: readonly Uint16Array[];
 }
 
 const tables = new Map<number, HolderTable>();
 
 /**
- * Returns the indexes of the nodes that keep the partition. They depend only on partitions with lower numbers, so added
- * partitions move no old ones. With one more node, at most one of them is replaced, and only by that node.
+ * Returns the indexes of the nodes that keep the partition. The result depends only on partitions with lower numbers,
+ * so adding partitions moves no old ones. If a node is added, it replaces at most one of these nodes, and the rest
+ * stay.
  */
 export function stableHoldersOf(partition: number, total: number, replicas: number): readonly number[] {
   const name = total * (stableTotalMax + 1) + replicas;
@@ -32,7 +35,10 @@ export function stableHoldersOf(partition: number, total: number, replicas: numb
   return table.holders[partition % period]!;
 }
 
-/** Begins with the first nodes. Each further node then replaces the fullest holder, if it has fewer partitions. */
+/**
+ * Chooses the holders of the next partition. It begins with the first `replicas` nodes. Each further node then replaces
+ * the holder with the most partitions, if the further node has fewer.
+ */
 function nextHolders({ loads }: HolderTable, replicas: number): number[] {
   const holders = Array.from({ length: replicas }, (_, index) => index);
   for (const load of loads) {

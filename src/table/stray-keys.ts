@@ -1,7 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import type { KeyCopy, Store } from '../store/store.ts';
 
-/** The marks that name no list: a node has found no stray key, or any key may lie outside its home. */
+/**
+ * A mark is the name of a node's list of stray keys. These two marks stand for no list: `none` says that the node has
+ * found no stray key, and `any` says that any key may lie outside its home.
+ */
 export const strayMarks = { none: '', any: '*' } as const;
 
 export const strayKeysMax = 1_000;
@@ -25,13 +28,16 @@ export class StrayKeys {
     return this.#keys;
   }
 
-  /** Names the present list. It is random, because other nodes learn it from a page that needs no login. */
+  /**
+   * A name for the list, which changes whenever the list does. It is random so that it reveals no keys, because other
+   * nodes read it from a page that needs no login.
+   */
   get mark(): string {
     this.#mark ??= this.#keys.size === 0 ? strayMarks.none : randomBytes(9).toString('base64url');
     return this.#mark;
   }
 
-  /** Returns false if the list has no room for the key. */
+  /** Adds the key to the list. Returns false if the list has no room for it. */
   add(key: string): boolean {
     if (this.#keys.has(key)) return true;
     if (this.#keys.size >= strayKeysMax || this.#bytes + key.length > strayBytesMax) return false;
@@ -41,7 +47,7 @@ export class StrayKeys {
     return true;
   }
 
-  /** Forgets the keys whose records outside their homes have left memory. */
+  /** Forgets each key that no longer has a record outside its home in memory. */
   prune(homeOf: (key: Buffer) => number): void {
     for (const key of this.#keys) {
       if (this.#copiesOf(key, homeOf, 0).length > 0) continue;

@@ -56,7 +56,7 @@ import { watchStoredKeys } from './read/stored-keys.ts';
 import { strayTroubles } from './read/stray-troubles.ts';
 import { ValueRoom } from './read/value-room.ts';
 import type { RecordWindow } from './records/record-window.ts';
-import type { Replica, ReplicaStatus } from './replica/replica.ts';
+import type { Replica, ReplicaStatus, TableHooks } from './replica/replica.ts';
 import { emptiness } from './replica/skipped.ts';
 import { Samples } from './samples.ts';
 import { errorAsAnswer } from './slices.ts';
@@ -103,7 +103,7 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   /** The format in which doors show keys and values. The table itself treats them as bytes. */
   readonly format?: TableFormat;
   readonly missLookup: MissLookupPolicy;
-  /** Whether troubles may quote a key, because whoever can read them may read the table too. */
+  /** Whether everyone who can read the node's troubles may also read the table. If so, a trouble may quote a key. */
   readonly isPublic?: boolean | undefined;
   readonly window?: RecordWindow | undefined;
   /** Returns the topic for queries over the log. Throws if they may not read it. */
@@ -113,16 +113,19 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
 /** The results of reading many keys. Each item is a reading, or the error with which that key's read failed. */
 export type Readings = readonly (Reading | BitacoraError)[];
 
-/** The run of the methods that are given keys as Buffers. None of them calls other code while it uses the run. */
+/**
+ * One `KeyRun` for all methods that are given keys as Buffers. They can share it, because none of them calls other code
+ * while it uses the run.
+ */
 const ownRun = new KeyRun();
-/** A read of more keys lets other requests run first. */
+/** The most keys that a read looks up at once. A read of more keys lets other requests run first. */
 const keysAtOnceMax = 1_024;
 
 /**
  * One topic as a map: keys and values in bytes, with versions. Every method throws or rejects with a `BitacoraError`.
  * Clients use it through `TableApi`, which knows of rights, rows and formats.
  */
-export class Table implements Service {
+export class Table implements Service, TableHooks {
   /** The name that clients use for the table. */
   readonly name: string;
   readonly topic: string;
@@ -209,7 +212,6 @@ export class Table implements Service {
       ? new KeysByValue({ ...keyParts, values, read: this.read.bind(this) })
       : new (kind.hasRecords ? RecordKeys : Keys)(keyParts);
     const keys = this.keys.finder;
-    replica.changes.spellingsOf = keys?.index.fewSpellings.bind(keys.index);
     this.indexes = store.rows && new FieldIndexes({ ...parts, rows: store.rows, format: format.value });
     this.indexes?.set(parts.indexes ?? []);
     const { indexes } = this;
@@ -238,20 +240,26 @@ export class Table implements Service {
     this.recordsAuthors = parts.recordsAuthors ?? false;
     this.queryLog = new QueryLog({ ...parts, table: this.name, indexes, rowCount: () => this.rowCount });
     this.viewChecks = new ViewChecks({ ...parts, format });
-    replica.onComplete = () => {
-      keys?.begin();
-      this.indexes?.begin();
-      this.columns?.begin();
-      this.samples.noteSchemas();
-      // Log a warning if other format settings would suit the topic better. Skip it in the library and in
-      // `bitacora load` (where `isOwner` is false), because the warning names settings of a node.
-      if (parts.isOwner !== false) void this.samples.advise(this.topic, parts.logger);
-    };
     metrics.counter(
       'bitacora_undecodable_total',
       'Keys and values that were shown as bytes because they do not fit the format of the table.',
       () => format.counts?.undecodable ?? 0,
     );
+  }
+
+  onComplete(): void {
+    this.keys.finder?.begin();
+    this.indexes?.begin();
+    this.columns?.begin();
+    this.samples.noteSchemas();
+    // Log a warning if other format settings would suit the topic better. Skip it in the library and in
+    // `bitacora load` (where `isOwner` is false), because the warning names settings of a node.
+    if (this.#parts.isOwner !== false) void this.samples.advise(this.topic, this.#parts.logger);
+  }
+
+  spellingsToWake(key: Buffer) {
+    const { finder } = this.keys;
+    return finder === undefined ? [] : finder.index.fewSpellings(key);
   }
 
   /**
@@ -308,12 +316,16 @@ export class Table implements Service {
     return { areHomesKept: this.areHomesKept, hasSplitKeys: this.store.size.splitKeys > 0 };
   }
 
-  /** Names the list `strayKeys`, or is one of `strayMarks`. */
+  get hasMaxAge(): boolean {
+    return this.store.maxAgeMs !== undefined;
+  }
+
+  /** The name of the current list `strayKeys`, which changes with the list, or one of `strayMarks`. */
   get strayMark(): string {
     return this.#parts.homes.strayMark(this.replica.partitions ?? 0);
   }
 
-  /** The keys of which this node has a record outside their homes. */
+  /** The keys for which this node has a record outside the key's home. */
   get strayKeys(): Buffer[] {
     return [...this.#parts.homes.strays.keys].map((key) => Buffer.from(key, 'latin1'));
   }
@@ -409,12 +421,15 @@ export class Table implements Service {
     );
   }
 
-  /** Says for each home whether this node keeps it. It is undefined unless a key's home tells which node to ask. */
+  /**
+   * The partitioner, and for each partition whether this node keeps it. A client uses this to choose the node to ask.
+   * It is undefined unless a key's home alone decides that.
+   */
   get keptHomes(): { readonly partitioner: string; readonly kept: readonly boolean[] } | undefined {
     const { homes, holders, replica } = this.#parts;
     if (holders?.strayKeys === undefined || this.keys.haveSpellings || !replica.hasCaughtUp) return undefined;
     const { partitioner, partitions } = homes.agreed ?? homes.proposal(replica.partitions!);
-    // A node that a balancer would avoid asks for no reads.
+    // If a load balancer would avoid this node, report no partition as kept, so that clients send it no reads.
     const isFit = this.status().ready && replica.staleMsOf(replica.ageMs()) === undefined;
     return { partitioner, kept: Array.from({ length: partitions }, (_, home) => isFit && this.placement.holds(home)) };
   }
@@ -430,8 +445,8 @@ export class Table implements Service {
   }
 
   /**
-   * Returns the age of the data while the node serves a snapshot because Kafka has not answered since the start.
-   * Otherwise it returns undefined.
+   * Returns the age of the data if it is only a snapshot, or older than `readyLagMaxMs`. Otherwise it returns
+   * undefined.
    */
   get staleMs(): number | undefined {
     return this.replica.staleMs;
@@ -521,7 +536,7 @@ export class Table implements Service {
     return this.reads.reach(consistency);
   }
 
-  /** Returns a position of the partition that is at least that of each read so far. */
+  /** Returns this node's position in the partition. No read so far has seen a later one. */
   position(partition: number): number {
     return this.replica.position(partition);
   }
@@ -545,14 +560,16 @@ export class Table implements Service {
     return this.replica.partitions === undefined ? undefined : this.#parts.store.view(key, this.#nowMs);
   }
 
-  /** Returns a copy of the key's value in the table. Unlike `read`, it asks no peer whether that has read further. */
+  /**
+   * Returns a copy of the key's value in the table. Unlike `read`, it does not ask peers that may have read further.
+   */
   async stored(key: Buffer): Promise<StoredValue | undefined> {
     return this.placement.isWhole ? this.view(key)?.copy() : (await this.read(key)).found;
   }
 
   /**
-   * Finds the keys of a run in memory, for a local read. A key stays unknown if its absence is uncertain, but
-   * never if a peer asks.
+   * Looks up the keys of `run` in memory, for a local read. A key without a record stays `unknown` if its absence is
+   * uncertain. With `isForPeer`, such a key counts as `absent`.
    */
   find(run: KeyRun, isForPeer = false): void {
     const { store, replica } = this.#parts;
@@ -572,7 +589,7 @@ export class Table implements Service {
     }
   }
 
-  /** Returns the partition to report for a key of a run that is found or absent. */
+  /** Returns the partition to report for key `i` of `run`. The key's state must be `found` or `absent`. */
   partitionAt(run: KeyRun, i: number): number {
     return run.references[i] === 0 ? this.#partitionOf(run.keyAt(i)) : run.entry(i).partition;
   }
@@ -697,7 +714,7 @@ export class Table implements Service {
     return asked;
   }
 
-  /** Asks peers for the unknown keys of a run that `find` has just looked up. See `Misses.ask`. */
+  /** Asks peers for the keys of `run` that `find` has just left `unknown`. See `Misses.ask`. */
   askPeers(run: KeyRun, from: number, asked: Asked, valueBytesMax: number): Promise<void> | undefined {
     return this.#misses?.ask(run, from, asked, valueBytesMax);
   }
@@ -755,18 +772,23 @@ export class Table implements Service {
    * Runs a local query if an index can answer it without any wait. Otherwise it returns undefined; call `query` then.
    */
   queryAtOnce(query: ViewedQuery): QueryResult | undefined {
+    return this.placement.isWhole ? this.queryHereAtOnce(query) : undefined;
+  }
+
+  /** Works like `queryAtOnce`, but for the partitions that this node keeps. */
+  queryHereAtOnce(query: ViewedQuery): QueryResult | undefined {
     const result = this.#answersAtOnce ? runAtOnce(this.#queryParts, query) : undefined;
     if (result !== undefined) this.indexes?.replacePlaceholders();
     return result;
   }
 
-  /** Finds the only row of an equality as `queryAtOnce` does, and leaves it in the store. */
+  /** Finds the only row that matches an equality query, as `queryAtOnce` does, but does not copy it from the store. */
   probe(query: ViewedQuery, point: string): Probed | undefined {
-    return this.#answersAtOnce ? probeAtOnce(this.#queryParts, query, point) : undefined;
+    return this.placement.isWhole && this.#answersAtOnce ? probeAtOnce(this.#queryParts, query, point) : undefined;
   }
 
   get #answersAtOnce(): boolean {
-    return this.placement.isWhole && this.replica.hasCaughtUp && this.store.isOrdered;
+    return this.replica.hasCaughtUp && this.store.isOrdered;
   }
 
   /**
@@ -789,7 +811,7 @@ export class Table implements Service {
     return listenToKeys(this.store.listeners, prefix, listener);
   }
 
-  /** Answers the question of a node that divides the table, without asking any further node. */
+  /** Answers another node's request for partitions that this node keeps of a divided table. It asks no other node. */
   hold(question: HolderQuestion): Promise<HolderAnswer> {
     return answerFromMemory(this, question);
   }

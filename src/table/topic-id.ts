@@ -5,7 +5,7 @@ import { getOrAdd } from '../runtime/maps.ts';
 // A topic id tells a topic from others of the same name, in which the same offsets stand for other records. It is 22
 // ASCII characters long, and equal at all nodes. See docs/adr/0080-an-offset-is-no-identity.md.
 
-/** The id of a topic on a Kafka without topic ids begins with this text. Kafka's own ids have no dot. */
+/** The prefix of the stand-in id that a topic gets if Kafka has no topic ids. Kafka's own ids have no dot. */
 const standIn = 'c.';
 const ids = new WeakMap<TopicDescription, string>();
 
@@ -35,7 +35,7 @@ export function provesRecreation(a: string | undefined, b: string | undefined): 
   return a !== b && [a, b].every((id) => id !== undefined && !id.startsWith(standIn));
 }
 
-/** An id for several topics begins with a dot and a hash of their tables' names, which have this length together. */
+/** The length of the first part of a `jointTopicId`. That part is a dot and a hash of the tables' names. */
 const namesLength = 8;
 
 /** Returns one id for the topics of all these tables, or undefined if the id of one is unknown. */

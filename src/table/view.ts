@@ -44,7 +44,10 @@ export interface PinnedMatches {
 
 type Prefixes = readonly Buffer[];
 
-/** The rows for which a node of a divided table asks a holder. A key has one character for each byte. */
+/**
+ * The part of a divided table for which a node asks a holder: the rows in `partitions`, without the keys in `except`.
+ * Those keys have one character for each byte.
+ */
 interface Part {
   readonly partitions: readonly number[] | undefined;
   readonly except: ReadonlySet<string> | undefined;

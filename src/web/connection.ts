@@ -1,7 +1,7 @@
 import type { ErrorFacts } from '../runtime/errors.ts';
 import { DatabaseError, type Problem } from './error.ts';
 import { parse } from './json.ts';
-import { type Login, Logins, type TokenOptions } from './logins.ts';
+import { type Login, LoginTokens, type TokenOptions } from './logins.ts';
 
 export interface ConnectOptions extends TokenOptions {
   /**
@@ -46,8 +46,11 @@ const retryAfterMsMax = 2 ** 30;
  * happened.
  */
 export class Connection {
-  readonly logins: Logins;
-  /** Whether the browser sends only those headers that the node allows. Nodes before 0.6.0 allow no topic id. */
+  readonly logins: LoginTokens;
+  /**
+   * Whether the node has another origin than the page. The browser then sends only the headers that the node allows,
+   * and nodes before 0.6.0 do not allow the header with the topic id.
+   */
   readonly isCrossOrigin: boolean;
   readonly #url: string;
   /** Whether the last response had `Cache-Control: no-store`. Older nodes do not send that header with rows. */
@@ -60,7 +63,7 @@ export class Connection {
     this.isCrossOrigin = (location?.origin ?? origin) !== origin;
     if (!url || !/^https?:\/\/[^@?#]+$/.test(href)) throw new TypeError('url must be like http://localhost:8082.');
     this.#url = href.replace(/\/$/, '');
-    this.logins = new Logins(options);
+    this.logins = new LoginTokens(options);
   }
 
   /** Returns the login for a request that is made now. */

@@ -31,7 +31,7 @@ export interface Login {
 const newTokenPatienceMs = 5_000;
 
 /** Gets tokens from the option `token` or `currentToken`. */
-export class Logins {
+export class LoginTokens {
   /** Whether the token comes from `currentToken`, and so is never cached. */
   readonly followsUser: boolean;
   /** The answer to the latest request for a token that has been answered. */

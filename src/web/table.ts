@@ -32,7 +32,10 @@ export interface ReadOptions {
    * everybody's.
    */
   readonly consistency?: 'local' | 'linearizable' | undefined;
-  /** The highest age of the data, in milliseconds. A refused read is repeated, so a proxy may choose another node. */
+  /**
+   * The highest age of the data that a read accepts, in milliseconds. If a node refuses the read, the client repeats
+   * it, so that a proxy can choose another node.
+   */
   readonly maxStaleMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -105,7 +108,7 @@ export class Table<T, R = AnyRelated> {
   readonly #sessions = new TopicSessions(() => new Map<number, string>());
   /** The topic that the last response has named, as that of a view always does. */
   #topic: string | undefined;
-  /** The writes to `#topic` that the session has taken over, each with its position at that time. */
+  /** The client's own writes to `#topic` that were added to the session, each with the position that was added. */
   readonly #taken = new WeakMap<OwnWrite, number>();
   readonly #check = new WriteCheck();
   /** The queue of writes: for each percent-encoded key, a promise that settles when all writes to the key are done. */
@@ -274,9 +277,11 @@ export class Table<T, R = AnyRelated> {
     else if (onlyIf === 'present') headers['If-Match'] = '*';
     else if (onlyIf !== undefined) {
       const { partition, offset, timestamp, topicId } = onlyIf as Partial<Written>;
-      // A header that an older node does not allow would make the browser fail the write, so the ETag has the id then.
+      // Across origins, the topic id goes into the ETag. The browser would fail the write if the id were in a header
+      // that an older node does not allow.
       const isInTag = topicId && this.#parts.connection.isCrossOrigin;
-      // A version without a topic id may be an old entry into which the program has put a new offset.
+      // The timestamp is sent only with a topic id. A version without one may be an old entry into which the program
+      // has put a new offset.
       const suffix = `${topicId && Number.isSafeInteger(timestamp) ? `-${timestamp}` : ''}${isInTag ? `-~${topicId}` : ''}`;
       headers['If-Match'] = `"${partition}-${offset}${suffix}${topicSuffix(onlyIf)}"`;
       if (topicId && !isInTag) headers[topicIdHeader] = topicId;
@@ -321,7 +326,8 @@ export class Table<T, R = AnyRelated> {
     let doubt: DatabaseError | undefined;
     const { connection } = this.#parts;
     const sessions = this.#sessions;
-    // A browser fails a request whose header an older node does not allow, so each second attempt leaves the id out.
+    // Whether this attempt leaves out the topic id. Across origins, every second attempt does, because a browser fails
+    // a request with a header that an older node does not allow.
     let omitsId = false;
     for (let failures = 0; ; failures += 1) {
       const attempt = request(omitsId);
@@ -344,7 +350,7 @@ export class Table<T, R = AnyRelated> {
           doubt = error;
         } else if (error.code === 'position_unknown' && isSession) {
           const refusal = error.cause as Response;
-          // The refusal of a cursor has no positions, and says nothing against the session.
+          // A refusal without positions concerns the query's cursor and not the session, so the session is not reset.
           if (attempt.hasCursor && !refusal.headers.has('Bitacora-Position')) throw error;
           this.#resetPositions(refusal);
         } else if (!isTransient(error)) throw doubt ?? error;
@@ -359,7 +365,8 @@ export class Table<T, R = AnyRelated> {
     const ends = headers.get('Bitacora-Position');
     const { topicId } = this.#sessions;
     const session = this.#sessions.moveTo(headers.get(topicIdHeader) ?? undefined);
-    // The client may have written to a new topic since the node has asked for its ends.
+    // After a move to another topic, the session's positions only advance. The client may have written to that topic
+    // since the node asked Kafka for its ends.
     const hasMoved = topicId && topicId !== this.#sessions.topicId;
     if (!ends && !hasMoved) session.clear();
     for (const end of ends?.split(',') ?? []) {

@@ -1,7 +1,7 @@
 // Keeps each version and position together with the id of its topic, for the web client and the TypeScript client.
 // After a topic was recreated or mirrored, an old offset names a different record.
 
-/** A client keeps the sessions of this many topics that it has left. */
+/** A client keeps the sessions of at most this many former topics. */
 const leftMax = 4;
 
 /**
@@ -9,7 +9,7 @@ const leftMax = 4;
  * one from the new topic, so their positions must neither join the new session nor replace it.
  */
 export class TopicSessions<Session> {
-  /** The id of the topic of `current`. It is undefined until a node names one, which those before 0.6.0 never do. */
+  /** The id of the topic of `current`. It is undefined until a node sends one. Nodes before 0.6.0 never do. */
   topicId: string | undefined;
   current: Session;
   readonly #left = new Map<string, Session>();
@@ -20,7 +20,7 @@ export class TopicSessions<Session> {
     this.current = make();
   }
 
-  /** Returns the session for the positions of a response. A topic that the client has never seen becomes current. */
+  /** Returns the session of the topic that a response names. A topic that is new to the client becomes current. */
   of(topicId: string | undefined): Session {
     return topicId === this.topicId ? this.current : (this.#left.get(topicId!) ?? this.moveTo(topicId));
   }
@@ -39,7 +39,10 @@ export class TopicSessions<Session> {
   }
 }
 
-/** Gives a version its `topicId`. The member is not enumerable, so that entries print and compare as before. */
+/**
+ * Adds `topicId` to a row's version. The member is not enumerable, so it does not show when a program prints or
+ * compares rows.
+ */
 export function withTopicId<T extends object>(version: T, topicId: string | null | undefined): T {
   return topicId ? Object.defineProperty(version, 'topicId', { value: topicId }) : version;
 }

@@ -13,7 +13,10 @@ export interface Version {
   readonly offset: number;
   /** The topic is present only if its name differs from the table's. */
   readonly topic?: string;
-  /** Tells the topic from others of the same name. It is not enumerable, so copy it by name if you copy a version. */
+  /**
+   * The id that distinguishes the topic from others of the same name. It is not enumerable, so copy it by name if you
+   * copy a version.
+   */
   readonly topicId?: string | undefined;
 }
 

@@ -25,7 +25,7 @@ const javaGenerator = {
 };
 const compileTimeoutMs = 300_000;
 
-describe('[nightly] a client that is generated from /openapi.json', function () {
+describe('[release] a client that is generated from /openapi.json', function () {
   this.timeout(900_000);
   let node: NodeProcess;
   /** The programs of the manual need a table in the format json. */

@@ -366,19 +366,19 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     });
   }
 
-  it('[nightly] psycopg, SQLAlchemy and pandas', async function () {
+  it('[release] psycopg, SQLAlchemy and pandas', async function () {
     const python = await orSkip(this, pythonWith('psycopg[binary]==3.3.9', 'sqlalchemy==2.1.9', 'pandas==3.1.1'));
     const { stdout } = await alike((to) => runWell(python, [pathOf('use.py'), urlOf(to)]));
     expect(stdout).to.include("Decimal('38.01')").and.include('chunks [200, 200, 100]');
   });
 
-  it('[nightly] pgx', async function () {
+  it('[release] pgx', async function () {
     const program = await orSkip(this, goProgram(new URL('pgx/', folderOfClients)));
     const { stdout } = await alike((to) => runWell(program, [urlOf(to)]));
     expect(stdout).to.include('"amount":38.01').and.include('error 42703 8 E');
   });
 
-  it('[nightly] JDBC, with its metadata and a fetch size', async function () {
+  it('[release] JDBC, with its metadata and a fetch size', async function () {
     const { java, classPath } = await orSkip(this, javaProgram(pgjdbc));
     const args = [...briefJvmFlags, '-cp', classPath, pathOf('jdbc/JdbcClient.java')];
     const { stdout } = await alike((to) =>
@@ -424,7 +424,7 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     expect(await client.query(text)).to.include('D 500 0 500');
   });
 
-  it('[nightly] lose no SQL process, whenever a statement is canceled', async () => {
+  it('[release] lose no SQL process, whenever a statement is canceled', async () => {
     const client = await connected();
     for (let round = 0; round < 100; round += 1) {
       const answer = await client.query(`set statement_timeout = ${1 + (round % 25)}; ${endless}`);
@@ -536,7 +536,7 @@ describe('clients of PostgreSQL, beside a real one with the same rows', function
     expect(await client.query(copy)).to.include('C COPY 1');
   });
 
-  it('[nightly] psql reads a topic through explore, with the address that it prints', async () => {
+  it('[release] psql reads a topic through explore, with the address that it prints', async () => {
     const sqlPort = await freePort();
     const explored = await Explored.start([kafka.brokerList, '--port', '0', '--sql-port', String(sqlPort)]);
     const url = `postgresql://explore:${explored.token}@127.0.0.1:${sqlPort}/bitacora`;

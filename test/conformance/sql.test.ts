@@ -52,7 +52,7 @@ describe('SQL, compared with PostgreSQL', function () {
     atMost(0.01, having('only PostgreSQL fails'));
   });
 
-  it(`gives its results for the 22 queries of TPC-H at scale ${scale} [nightly]`, async function () {
+  it(`gives its results for the 22 queries of TPC-H at scale ${scale} [release]`, async function () {
     const tpch = new Tpch();
     judge = tpch.judge;
     await orSkip(this, tpch.produce(await sharedKafka(this), scale));

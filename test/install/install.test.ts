@@ -24,7 +24,7 @@ describe('the installed command starts a node, and sets and gets a key', functio
   });
   afterEach(() => place.remove());
 
-  it('globally, from a git URL [nightly]', async () => {
+  it('globally, from a git URL [release]', async () => {
     await place.expectToWork(await place.installGlobally(await place.gitUrl()));
   });
 

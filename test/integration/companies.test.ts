@@ -227,7 +227,7 @@ describe('examples/companies in Chromium, with its back/forward cache', function
 
   // The browser keeps the connections of left pages open, unless the client closes them.
   for (const [way, preparation] of Object.entries({ streams: 'delete window.WebSocket', sockets: '' })) {
-    it(`shows ten pages in one tab, and goes on in a page that the user returns to, with ${way} [nightly]`, async () => {
+    it(`shows ten pages in one tab, and goes on in a page that the user returns to, with ${way} [release]`, async () => {
       const tab = await openTab(ana.context());
       await shows(tab, '.id', ordersOf.acme);
       await tab.addInitScript(`${preparation}; localStorage.clear(); ${reportsAfterReturn}`);
@@ -244,7 +244,7 @@ describe('examples/companies in Chromium, with its back/forward cache', function
     });
   }
 
-  it('keeps ten tabs live, nine of them hidden [nightly]', async () => {
+  it('keeps ten tabs live, nine of them hidden [release]', async () => {
     // A browser without a screen takes all tabs for visible.
     const hide = `Object.defineProperties(document, { hidden: { value: true }, visibilityState: { value: 'hidden' } });
       document.dispatchEvent(new Event('visibilitychange'))`;
@@ -259,7 +259,7 @@ describe('examples/companies in Chromium, with its back/forward cache', function
     for (const tab of tabs.slice(1)) await tab.close();
   });
 
-  it('goes on with a new token when the old one expires, and shows no error [nightly]', async () => {
+  it('goes on with a new token when the old one expires, and shows no error [release]', async () => {
     await ana.evaluate(`statuses = new Set();
       const line = document.querySelector('#status');
       new MutationObserver(() => statuses.add(line.textContent)).observe(line, { childList: true })`);
@@ -270,7 +270,7 @@ describe('examples/companies in Chromium, with its back/forward cache', function
     expect(await ana.evaluate('[...statuses]')).to.deep.equal(['Live']);
   });
 
-  it('filters, is accessible, and lets another user log in [nightly]', async () => {
+  it('filters, is accessible, and lets another user log in [release]', async () => {
     const page = await logIn('Ana');
     await page.getByRole('link', { name: 'Shipped' }).click();
     await shows(page, '.id', ['1003']);
@@ -282,7 +282,7 @@ describe('examples/companies in Chromium, with its back/forward cache', function
     await shows(page, '.id', ordersOf.globex);
   });
 
-  it('loads a page again if its user has logged out since the page was left [nightly]', async () => {
+  it('loads a page again if its user has logged out since the page was left [release]', async () => {
     const tab = await openTab(bo.context());
     await shows(tab, '.id', ordersOf.globex);
     await tab.addInitScript("localStorage[performance.getEntriesByType('navigation')[0].type] = location.search");
@@ -295,7 +295,7 @@ describe('examples/companies in Chromium, with its back/forward cache', function
     await tab.close();
   });
 
-  it('says why it reconnects [nightly]', async () => {
+  it('says why it reconnects [release]', async () => {
     const tab = await openTab(ana.context());
     await shows(tab, '.id', ordersOf.acme);
     await tab.addInitScript('delete window.WebSocket');
@@ -305,7 +305,7 @@ describe('examples/companies in Chromium, with its back/forward cache', function
     await tab.close();
   });
 
-  it('shows the same rows in the console [nightly]', async () => {
+  it('shows the same rows in the console [release]', async () => {
     const tab = await openTab(ana.context(), `http://localhost:${ports.API_PORT}/`);
     await tab.getByRole('button', { name: 'Log in with shop' }).click();
     await tab.getByText('238.80').first().waitFor();

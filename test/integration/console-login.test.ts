@@ -149,7 +149,7 @@ describe('a login of the console at an identity provider', function () {
     await page.getByRole('heading', { name: 'Nodes' }).waitFor();
   });
 
-  it('[nightly] renews its token once when it is due, and goes on with a stream when the token expires', async () => {
+  it('[release] renews its token once when it is due, and goes on with a stream when the token expires', async () => {
     await page.goto(`${url}#/changes/test`);
     await logIn('ana');
     await shows('Waiting for changes.');
@@ -172,7 +172,7 @@ describe('a login of the console at an identity provider', function () {
     expect(acme.grants).to.deep.equal(['authorization_code', 'refresh_token', 'refresh_token']);
   });
 
-  it('[nightly] keeps its token while the provider is down, and renews it afterwards', async () => {
+  it('[release] keeps its token while the provider is down, and renews it afterwards', async () => {
     await page.goto(`${url}#/keys/test?key=secret`);
     await logIn('ana');
     await showsValue('treasure');
@@ -190,7 +190,7 @@ describe('a login of the console at an identity provider', function () {
     expect(acme.grants).to.deep.equal(['authorization_code', 'refresh_token']);
   });
 
-  it('[nightly] asks who logs in after a logout that cannot end the session at the provider', async () => {
+  it('[release] asks who logs in after a logout that cannot end the session at the provider', async () => {
     await page.route(/openid-configuration/, async (route) => {
       const response = await route.fetch();
       await route.fulfill({ response, json: { ...(await response.json()), end_session_endpoint: undefined } });
@@ -208,7 +208,7 @@ describe('a login of the console at an identity provider', function () {
     expect(await page.evaluate('localStorage.length')).to.equal(0);
   });
 
-  it('[nightly] offers a login again if the user comes back from the logout page of the provider', async () => {
+  it('[release] offers a login again if the user comes back from the logout page of the provider', async () => {
     await page.goto(url);
     await logIn('ana');
     // After status 204 the page stays as it is, like one that the browser keeps for the back button.
@@ -221,7 +221,7 @@ describe('a login of the console at an identity provider', function () {
     await has('Log in with acme');
   });
 
-  it('[nightly] asks again for keys and for changes after status 429', async () => {
+  it('[release] asks again for keys and for changes after status 429', async () => {
     const refuseOnce = (path: RegExp) =>
       page.route(path, (route) => route.fulfill({ status: 429, json: { title: 'Too many requests' } }), { times: 1 });
     await page.goto(`${url}#/keys/test`);
@@ -236,7 +236,7 @@ describe('a login of the console at an identity provider', function () {
     expect(Math.min(timesAsked('/rpc/scan'), timesAsked('/rpc/watch'))).to.be.above(1);
   });
 
-  it('[nightly] opens no stream in a tab that was hidden while its page was loading', async () => {
+  it('[release] opens no stream in a tab that was hidden while its page was loading', async () => {
     await page.goto(`${url}#/changes/test`);
     await page.addInitScript(`{
       let isHidden = false;
@@ -254,7 +254,7 @@ describe('a login of the console at an identity provider', function () {
     expect(await page.evaluate('streams')).to.equal(0);
   });
 
-  it('[nightly] asks for a new login when a token without a refresh token expires, and keeps the page', async () => {
+  it('[release] asks for a new login when a token without a refresh token expires, and keeps the page', async () => {
     acme.hasRefreshTokens = false;
     await page.goto(`${url}#/keys/test?key=secret`);
     await logIn('ana');
@@ -267,7 +267,7 @@ describe('a login of the console at an identity provider', function () {
     await showsValue('treasure');
   });
 
-  it('[nightly] takes no code with another state or issuer, and shows the refusal of a provider as text', async () => {
+  it('[release] takes no code with another state or issuer, and shows the refusal of a provider as text', async () => {
     await page.goto(`${url}#/changes/test`);
     const begin = async () => {
       await click('Log in with acme');
@@ -286,7 +286,7 @@ describe('a login of the console at an identity provider', function () {
     expect(requests.filter((each) => each.endsWith('/token'))).to.deep.equal([]);
   });
 
-  it('[nightly] says why a provider cannot be reached, a token is refused, or a user sees nothing', async () => {
+  it('[release] says why a provider cannot be reached, a token is refused, or a user sees nothing', async () => {
     await page.goto(url);
     await page.route(/openid-configuration/, (route) => route.abort());
     await click('Log in with acme');
@@ -301,7 +301,7 @@ describe('a login of the console at an identity provider', function () {
     await shows('The node does not accept the token from other. It is neither in the access file');
   });
 
-  it('[nightly] says what to do on a page without TLS, where a token still logs in', async () => {
+  it('[release] says what to do on a page without TLS, where a token still logs in', async () => {
     await page.goto(`http://plain.test:${node.port}/#/keys/test?key=secret`);
     await shows('Open the console with https, or at localhost.');
     expect(await page.getByRole('button', { name: 'Log in with acme' }).isDisabled()).to.equal(true);

@@ -192,7 +192,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await explored.read('orders', { rows: 'keys' });
   });
 
-  it('[nightly] keeps the preview until the first result, and takes no choice in an outdated histogram', async () => {
+  it('[release] keeps the preview until the first result, and takes no choice in an outdated histogram', async () => {
     await visit(view('/'), {});
     let gate = deferred<void>();
     await page.route('**/rpc/query*', (route) => gate.promise.then(() => route.continue()));
@@ -209,7 +209,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await hasRows('3 rows');
   });
 
-  it('[nightly] shows hints beside rows, and offers every record to a search that misses headers', async () => {
+  it('[release] shows hints beside rows, and offers every record to a search that misses headers', async () => {
     await visit(view('/keys/logs?rows=records&types={}&q=ts>"2025-10-26T02:00:00%2B01:00"'), {});
     await page.locator('#troubles').getByText('"ts"').waitFor();
     await page.locator('#rows').waitFor();
@@ -222,7 +222,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await hasRows('1 record in 1 topic');
   });
 
-  it('[nightly] draws a date in the bar of its month, also in a zone west of UTC', async () => {
+  it('[release] draws a date in the bar of its month, also in a zone west of UTC', async () => {
     const days = Array.from({ length: 30 }, (_, month) => new Date(Date.UTC(2021, month)).toISOString().slice(0, 10));
     await produce(
       'days',
@@ -240,7 +240,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await hasRows('1 row');
   });
 
-  it('[nightly] closes a dialog when the Back button leaves its page', async () => {
+  it('[release] closes a dialog when the Back button leaves its page', async () => {
     await visit(view('/'), {});
     await page.getByRole('link', { name: 'logs' }).click();
     await button(/^Types: /).click();
@@ -249,7 +249,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     expect(await page.getByRole('dialog').count()).to.equal(0);
   });
 
-  it('[nightly] reads a copied time as it was shown, and narrows and widens the time by keyboard', async () => {
+  it('[release] reads a copied time as it was shown, and narrows and widens the time by keyboard', async () => {
     await visit(view(`/keys/logs?zone=Europe/Madrid&q=line=[150,210]`), {});
     await hasRows('2 rows');
     const copied = await page.locator('#rows th time').allTextContents();
@@ -270,7 +270,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await hasRows('5 rows');
   });
 
-  it('[nightly] stays live in a relative range, which follows the clock and can be fixed for a link', async () => {
+  it('[release] stays live in a relative range, which follows the clock and can be fixed for a link', async () => {
     const at = (agoMs: number) => ({ at: Date.now() - agoMs });
     await produce('fresh', [at(2 * hourMs), at(60_000)]);
     await visit(view('/keys/fresh?rows=records&types={}'), {});
@@ -299,7 +299,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     expect(await link()).to.include('from=now-1h&to=now&');
   });
 
-  it('[nightly] takes a typed zone and a typed range, and the Back button undoes a change of the rows', async () => {
+  it('[release] takes a typed zone and a typed range, and the Back button undoes a change of the rows', async () => {
     await visit(view('/keys/logs'), {});
     await button('Time zone: UTC').click();
     await page.getByLabel('Another zone').fill('tokyo');
@@ -317,7 +317,7 @@ describe(`a night on call in the console, on ${kafkaName}`, function () {
     await hasRows('10 rows');
   });
 
-  it('[nightly] says what is wrong with a zone or a range in a link', async () => {
+  it('[release] says what is wrong with a zone or a range in a link', async () => {
     await visit(view('/keys/logs?zone=Mars&from=noon'), {});
     await shows('the time zone “Mars”, which does not exist');
     await shows('“noon” is not a time.');

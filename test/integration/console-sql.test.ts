@@ -33,14 +33,14 @@ const orders = Array.from({ length: 40 }, (_, i) => ({
 const translator = `
   import { readAddress } from './base/address.ts';
   import { json } from './base/api.ts';
-  import { Zone } from './base/time.ts';
+  import { DisplayZone } from './base/time.ts';
   import { readPage } from './rows/query.ts';
   import { readColumns } from './sql/requests.ts';
   import { translations } from './sql/translate.ts';
 
   const { place } = readAddress(location.hash);
   const table = (await json('/tables')).tables.find((each) => each.table === place.table);
-  const context = { table, zone: new Zone(decodeURIComponent(place.zone) || 'UTC') };
+  const context = { table, zone: new DisplayZone(decodeURIComponent(place.zone) || 'UTC') };
   const offers = translations(place, await readColumns(place.table), context);
   output = { keys: (await readPage(place, 100, context)).rows.map(({ key }) => key), offers };
 `;
@@ -218,7 +218,7 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
     beforeEach(openTab);
     afterEach(() => page.close());
 
-    it("opens the histogram's groups in SQL, and offers the rows too [nightly]", async () => {
+    it("opens the histogram's groups in SQL, and offers the rows too [release]", async () => {
       await enter('keys/orders?q=price%3E0&split=status&every=6h&zone=Europe%2FMadrid');
       await page.locator('#plot').waitFor();
       await button('Open in SQL').click();
@@ -240,7 +240,7 @@ describe(`the console's SQL page, on ${kafkaName}`, function () {
       await hasRows(`${orders.filter(({ value }) => JSON.parse(value).price > 0).length} rows`);
     });
 
-    it('opens the topics that a statement names under explore [nightly]', async () => {
+    it('opens the topics that a statement names under explore [release]', async () => {
       const view = `#/sql/?sql=${encodeURIComponent('select count(*) from orders join "shop.events" using (at)')}`;
       const explored = await exploreInProcess([kafka.brokerList, '--port', '0', '--open', view]);
       try {

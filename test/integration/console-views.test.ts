@@ -123,12 +123,12 @@ describe(`views in the console, on ${kafkaName}`, function () {
       await page.goto(`${node.url}/${hash}`);
     }
 
-    it('[nightly] opens on a view if the first table has no row for the user', async () => {
+    it('[release] opens on a view if the first table has no row for the user', async () => {
       await open('', { sub: 'nils', company: 'a' });
       await shows('120 rows');
     });
 
-    it('[nightly] pages, searches, sorts and groups a view, and counts a change on another page', async () => {
+    it('[release] pages, searches, sorts and groups a view, and counts a change on another page', async () => {
       await open('', { company: 'a' });
       await shows('120 rows');
       await page.locator('#timeline rect[fill]').first().waitFor();
@@ -150,7 +150,7 @@ describe(`views in the console, on ${kafkaName}`, function () {
       expect(await page.locator('.problem').allTextContents()).to.deep.equal([]);
     });
 
-    it('[nightly] lists views for an admin, offers SQL only without claims, and shows records whose times are hidden', async () => {
+    it('[release] lists views for an admin, offers SQL only without claims, and shows records whose times are hidden', async () => {
       await open('', { sub: 'olga', company: 'b' });
       const link = (name: string) => page.getByRole('region', { name: 'Views' }).getByRole('link', { name });
       await link('statuses').click();

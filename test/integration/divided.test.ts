@@ -3,12 +3,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { connect } from '../../src/client/client.ts';
+import { healthEveryMs } from '../../src/cluster/peer.ts';
 import { partitioners } from '../../src/kafka/partitioner.ts';
+import { goTo, startBrowser } from '../support/clients/browser.ts';
 import { EventStream } from '../support/clients/event-stream.ts';
-import { type Kafka, sharedKafka } from '../support/kafka/kafka.ts';
+import { type Kafka, orSkip, sharedKafka } from '../support/kafka/kafka.ts';
 import { createTopic, freshTopicName, produceRaw } from '../support/kafka/topics.ts';
 import { runCli } from '../support/nodes/cli-process.ts';
-import { NodeProcess } from '../support/nodes/node-process.ts';
+import { InProcessNode } from '../support/nodes/in-process-node.ts';
 import { patientWithPeers } from '../support/nodes/running-node.ts';
 
 const partitions = 12;
@@ -16,12 +18,23 @@ const ids = Array.from({ length: 600 }, (_, id) => id);
 const homeOf = (key: string) => partitioners.murmur2(Buffer.from(key), partitions);
 const orderOf = (id: number) => ({ id, customer: id % 20, total: id, secret: 'hidden' });
 
+/**
+ * Stops the node in good order, but sooner. A node that owns partitions waits for its peers' next health check and a
+ * margin, to protect forwarded writes. None is under way here, so it waits only for the margin.
+ */
+async function stopSoon(node: InProcessNode): Promise<void> {
+  const { after } = node.clock;
+  const marginMs = 500;
+  node.clock.after = (ms, callback) => after(ms === healthEveryMs + marginMs ? marginMs : ms, callback);
+  await node.stop();
+}
+
 describe('a divided table with the placement stable', function () {
   this.timeout(90_000);
   let kafka: Kafka;
   let folder: string;
   let topic: string;
-  const nodes: NodeProcess[] = [];
+  const nodes: InProcessNode[] = [];
 
   const settingsOf = (index: number, total: number): Record<string, string> => ({
     ...patientWithPeers,
@@ -43,20 +56,20 @@ describe('a divided table with the placement stable', function () {
     }
   };
   const restart = async (index: number, total: number) => {
-    await nodes[index]?.stop();
-    nodes[index] = await NodeProcess.start(settingsOf(index, total));
+    if (nodes[index]) await stopSoon(nodes[index]);
+    nodes[index] = await InProcessNode.start(settingsOf(index, total));
     await nodes[index].ready();
     await allMet();
   };
-  const post = async (node: NodeProcess, path: string, body: object) => {
+  const post = async (node: InProcessNode, path: string, body: object) => {
     const headers = { 'Content-Type': 'application/json' };
     return (await node.fetch(path, { method: 'POST', headers, body: JSON.stringify(body) })).json();
   };
-  const sql = async (node: NodeProcess, text: string) => {
+  const sql = async (node: InProcessNode, text: string) => {
     const answer = (await post(node, '/rpc/sql?consistency=linearizable', { sql: text })) as { rows?: unknown[][] };
     return answer.rows?.map((row) => row.map(Number)) ?? answer;
   };
-  const put = (node: NodeProcess, key: string, value: object, table = 'orders') =>
+  const put = (node: InProcessNode, key: string, value: object, table = 'orders') =>
     node.fetch(`/rpc?table=${table}&key=${key}`, { method: 'PUT', body: JSON.stringify(value) });
   const questions = async () => {
     const pages = await Promise.all(nodes.map(async (node) => (await node.fetch('/metrics')).text()));
@@ -83,13 +96,13 @@ describe('a divided table with the placement stable', function () {
     };
     const views = { of_one: { table: 'orders', where: { customer: 1 }, fields: ['id', 'total'] } };
     writeFileSync(join(folder, 'config.json'), JSON.stringify({ clusterName: topic, tables, views }));
-    nodes.push(...(await Promise.all([0, 1, 2].map((index) => NodeProcess.start(settingsOf(index, 3))))));
+    nodes.push(...(await Promise.all([0, 1, 2].map((index) => InProcessNode.start(settingsOf(index, 3))))));
     await Promise.all(nodes.map((node) => node.ready()));
     await allMet();
   });
 
   after(async () => {
-    await Promise.all(nodes.map((node) => node.kill()));
+    await Promise.all(nodes.map(stopSoon));
     if (folder !== undefined) rmSync(folder, { recursive: true });
   });
 
@@ -109,6 +122,21 @@ describe('a divided table with the placement stable', function () {
     expect(await sql(nodes[0]!, 'SELECT count(*) FROM of_one')).to.deep.equal([[30]]);
   });
 
+  it('answers a look-up in SQL through the indexes of the holders, with the types of all rows', async () => {
+    const text = 'SELECT id, total FROM orders WHERE customer = 3 ORDER BY total DESC LIMIT 3';
+    for (const node of nodes) {
+      expect(await sql(node, text)).to.deep.equal([583, 563, 543].map((id) => [id, id]));
+      expect(JSON.stringify(await post(node, '/rpc/sql', { sql: `EXPLAIN ${text}` }))).to.include('index on customer');
+    }
+    const typeOf = async (node: InProcessNode) => {
+      const answer = await post(node, '/rpc/sql?consistency=linearizable', { sql: text });
+      return (answer as { columns: { type: string }[] }).columns[1]!.type;
+    };
+    await put(nodes[0]!, '0', { ...orderOf(0), total: 0.5 });
+    for (const node of nodes) expect(await typeOf(node)).to.equal('numeric(4,1)');
+    await put(nodes[0]!, '0', orderOf(0));
+  });
+
   it('lets a row at another node decide the type of a column', async () => {
     const kept = new Set((await nodes[0]!.status()).partitions.map(({ partition }) => partition).slice(0, 8));
     const id = ids.find((each) => !kept.has(homeOf(`${each}`)))!;
@@ -121,7 +149,7 @@ describe('a divided table with the placement stable', function () {
   it('continues a watch of all parts at another node, also in the middle of its first list', async () => {
     const seen: string[] = [];
     let after = '';
-    const follow = async (node: NodeProcess, query: string, count: number) => {
+    const follow = async (node: InProcessNode, query: string, count: number) => {
       const stream = await EventStream.open(node, `parts=all&${query}`, after ? { 'Last-Event-ID': after } : {});
       while (seen.length < count) {
         const { key, id } = await stream.next();
@@ -159,6 +187,19 @@ describe('a divided table with the placement stable', function () {
     }
   });
 
+  it('has all its rows counted in the console', async function () {
+    const browser = await orSkip(this, startBrowser({ hosts: [] }));
+    try {
+      const page = await browser.newPage();
+      await page.goto(`http://127.0.0.1:${nodes[0]!.port}/#/keys/orders`);
+      await page.getByText(`${ids.length} rows`, { exact: true }).waitFor();
+      await goTo(page, '#/');
+      await page.getByText('on this node', { exact: true }).first().waitFor();
+    } finally {
+      await browser.close();
+    }
+  });
+
   it('gives each partition a share of sizeMax', async () => {
     const keys = ids.map(String);
     const [first, second] = keys.filter((key) => homeOf(key) === 0);
@@ -176,6 +217,13 @@ describe('a divided table with the placement stable', function () {
     for (const node of nodes) {
       await node.until(async () => (await (await node.fetch(`/rpc?key=${key}`)).text()).includes('1000007'));
     }
+    // A node hears of another's list of stray keys in a health check, and fetches it once. SQL waits for that.
+    const writtenMs = Date.now();
+    await nodes[0]!.until(async () => {
+      const { members } = (await (await nodes[0]!.fetch('/cluster')).json()) as { members: { lastSeen?: number }[] };
+      return members.filter(({ lastSeen = 0 }) => lastSeen > writtenMs).length === nodes.length;
+    });
+    await sql(nodes[0]!, 'SELECT count(*) FROM orders');
     const kept = (await nodes[0]!.status()).partitions.map(({ partition }) => partition).slice(0, 8);
     const before = await questions();
     for (const id of ids.slice(8, 60).filter((each) => kept.includes(homeOf(`${each}`)))) {
@@ -200,14 +248,14 @@ describe('a divided table with the placement stable', function () {
     expect(kept.reduce((a, b) => a + b)).to.be.within(2 * ids.length, 2 * ids.length + 2);
     expect(await sql(nodes[0]!, 'SELECT count(*) FROM orders')).to.deep.equal([[600]]);
 
-    await nodes[2]!.stop();
+    await stopSoon(nodes[2]!);
     const unsafe = await step('stop', 3, 4);
     expect(unsafe.code).to.equal(1);
     expect(unsafe.stdout + unsafe.stderr).to.include('no ready node would keep');
     // The chart gives the pod that is about to go the smaller total too.
     for (const index of [2, 3, 1, 0]) await restart(index, 3);
     expect((await step('stop', 3, 3)).code).to.equal(0);
-    await nodes.pop()!.stop();
+    await stopSoon(nodes.pop()!);
     await expectAll();
   });
 });

@@ -75,7 +75,7 @@ describe('the issuers of CONFIG_FILE', () => {
     expect(await redis.ask('GET', 'ana:1')).to.match(/^-NOAUTH/);
   });
 
-  it('count for "bitacora broker", until they leave the file [nightly]', async () => {
+  it('count for "bitacora broker", until they leave the file [release]', async () => {
     const broker = new CliProcess({ brokerList: '' }, ['broker'], { CONFIG_FILE: configFile });
     cleanUps.push(() => broker.child.kill() && broker.result());
     await broker.shows('listens at');
@@ -106,7 +106,7 @@ describe('the issuers of CONFIG_FILE', () => {
       expect((await node.fetch('/tables')).status).to.equal(200);
     });
 
-    it('give tokens whose running SQL statements end at their expiry [nightly]', async () => {
+    it('give tokens whose running SQL statements end at their expiry [release]', async () => {
       for (const key of ['a', 'b']) await node.fetch(`/rpc?key=${key}`, { method: 'PUT', body: '{"n":1}' });
       const body = `select count(*) from ${Array.from({ length: 40 }, (_, i) => `carts t${i}`)}`;
       const headers = bearer(issuer.token({ exp: Date.now() / 1_000 + 600 }));
@@ -118,7 +118,7 @@ describe('the issuers of CONFIG_FILE', () => {
     });
   });
 
-  it('may have https:, with a certificate that the node trusts [nightly]', async function () {
+  it('may have https:, with a certificate that the node trusts [release]', async function () {
     const certificates = new Certificates();
     cleanUps.push(() => certificates.remove());
     const secureIssuer = async (name: string): Promise<TestIssuer> => {

@@ -197,7 +197,7 @@ describe(`MCP, on ${kafkaName}`, function () {
     }
   });
 
-  it('[nightly] runs SQL on a view without claims only, and ends it with 401 when the JWT expires', async () => {
+  it('[release] runs SQL on a view without claims only, and ends it with 401 when the JWT expires', async () => {
     const analyst = new McpClient(node, issuer.token({ role: 'analyst', company: 'acme' }));
     const { text } = await analyst.call('sql', { sql: 'select * from ids' });
     expect(text)
@@ -391,7 +391,7 @@ describe(`MCP, on ${kafkaName}`, function () {
     expect((await ask(node, 'GET', '/mcp', { headers })).status).to.equal(405);
   });
 
-  it('[nightly] bounds SQL, keeps the rows in its errors apart, and cancels it when the client leaves', async () => {
+  it('[release] bounds SQL, keeps the rows in its errors apart, and cancels it when the client leaves', async () => {
     const sql = (text: string) => as('admin').call('sql', { sql: text });
     const many = await sql('select * from generate_series(1, 100000)');
     expect([many.data.rows.length, many.words.includes('cut after 200 rows')]).to.deep.equal([200, true]);
@@ -463,7 +463,7 @@ describe(`MCP, on ${kafkaName}`, function () {
     expect((await runCli(kafka, ['mcp', '--rows', 'line:keys'])).stderr).to.include('did you mean lines?');
   });
 
-  it('[nightly] works in explore, with READ_THREADS and with SHARD', async () => {
+  it('[release] works in explore, with READ_THREADS and with SHARD', async () => {
     const ends: (() => Promise<unknown>)[] = [];
     const start = async (environment: Record<string, string>) => {
       const started = await NodeProcess.start({ BROKER_LIST: kafka.brokerList, KAFKA_TOPIC: 'spread', ...environment });
@@ -506,7 +506,7 @@ describe(`MCP, on ${kafkaName}`, function () {
   });
 
   for (const door of ['HTTP', 'standard input and output']) {
-    it(`[nightly] lets Python's client call every tool over ${door}, in both versions of the protocol`, async function () {
+    it(`[release] lets Python's client call every tool over ${door}, in both versions of the protocol`, async function () {
       this.timeout(600_000);
       const python = await orSkip(this, pythonWith('mcp==2.4.1'));
       const server =

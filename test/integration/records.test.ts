@@ -73,7 +73,7 @@ describe(`a table of records, on ${kafkaName}`, function () {
     const again = await serve();
     expect(await allRows(again)).to.deep.equal(left);
     expect((await ask(again, {})).completeSince).to.equal('beginning');
-    expect(again.output).not.to.match(/vanish|only one copy/);
+    expect(again.output).not.to.match(/Kafka may delete|only one copy/);
     expect(again.output).to.match(/ready: .* \(49 records\)/);
   });
 

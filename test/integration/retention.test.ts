@@ -38,7 +38,7 @@ describe(`a topic that is not only compacted, on ${kafkaName}`, () => {
     const started = await InProcessNode.start({ ...environment, ALLOW_RETENTION: 'true' });
     node = started;
     await started.ready();
-    const effect = 'a value vanishes once nobody has written it for 1 day';
+    const effect = 'Kafka may delete a value, though often much later, once nobody has written it for 1 day';
     expect((await started.tables())[0]).to.deep.include({ keys: 2, retention: { ms: 86_400_000, effect } });
     const create = () => started.fetch('/rpc?key=a&value=2', { method: 'PUT', headers: { 'If-None-Match': '*' } });
     await started.until(async () => (await create()).status === 412);

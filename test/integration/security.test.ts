@@ -133,7 +133,7 @@ describe('a Kafka that asks for TLS and a login', () => {
     expect(await problemsAbout(kafka, topic, node)).to.deep.equal([]);
   });
 
-  it("has two topics joined by README.md's command, for a user who may only read them [nightly]", async function () {
+  it("has two topics joined by README.md's command, for a user who may only read them [release]", async function () {
     this.timeout(120_000);
     const topics = {
       customers: ['{"id":1,"name":"Anna"}', '{"id":1,"name":"Ana"}'].map((value) => ({ key: '1', value })),
@@ -173,7 +173,8 @@ describe('a Kafka that asks for TLS and a login', () => {
       'transactional id': AclResourceTypes.TRANSACTIONAL_ID,
     };
     const page = await readFile(new URL('../../docs/YOUR-KAFKA.md', import.meta.url), 'utf8');
-    const rows = [...page.matchAll(/^\| ([a-z ]+) \| (begins with )?`([^`]+)` \| ([A-Za-z, ]+) \|$/gm)];
+    const section = page.split(/^## /m).find((each) => each.startsWith('Rights\n'))!;
+    const rows = [...section.matchAll(/^\| ([a-z ]+) \| (begins with )?`([^`]+)` \| ([A-Za-z, ]+) \|$/gm)];
     expect(rows).to.have.length(4);
     const acl = rows.flatMap(([, type, isPrefix, name, operations]) =>
       operations!.split(', ').map((operation) => ({
@@ -198,7 +199,7 @@ describe('a Kafka that asks for TLS and a login', () => {
     expect(await oldKeysOf(kafka, topic)).to.deep.equal([]);
   });
 
-  it('is exported and imported with the rights that docs/YOUR-KAFKA.md lists [nightly]', async function () {
+  it('is exported and imported with the rights that docs/YOUR-KAFKA.md lists [release]', async function () {
     this.timeout(120_000);
     const topics = { export: freshTopicName('export'), import: freshTopicName('import') };
     await createTopic(kafka, topics.export);

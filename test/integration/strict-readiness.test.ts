@@ -201,7 +201,7 @@ describe(`a node on ${kafkaName} is strictly ready only when a first request wor
     expect(await json(node, '/rpc?key=a')).to.include({ code: 'key_not_found' });
   });
 
-  it('with SHARD, waits until each partition has a node [nightly]', async () => {
+  it('with SHARD, waits until each partition has a node [release]', async () => {
     const file = { tables: { users: await table([], {}, 2) } };
     const shared = { CLUSTER_NAME: freshTopicName('cluster'), REPLICAS: '1' };
     const first = await start(file, { ...shared, SHARD: '0/2' });

@@ -22,7 +22,7 @@ describe('diff and undo', function () {
 
   // On the embedded broker, test/model/past.test.ts runs the last three scenarios on every change.
   for (const seed of [2, 4, 5, 6]) {
-    it(`${seed === 2 ? '' : '[nightly] '}agree with the model for ${JSON.stringify(pastScenarios[seed])}`, async () => {
+    it(`${seed === 2 ? '' : '[release] '}agree with the model for ${JSON.stringify(pastScenarios[seed])}`, async () => {
       expect(await runPast({ broker }, pastScenarios[seed]!, seed + pastScenarios.length)).to.deep.equal([]);
     });
   }

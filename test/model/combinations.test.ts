@@ -28,6 +28,6 @@ describe('every reader agrees with the acknowledged writes', () => {
 });
 
 // The runs above read views too. These are shorter, so that many seeds take little time.
-describe('[nightly] each view agrees with the acknowledged writes', () => {
+describe('[release] each view agrees with the acknowledged writes', () => {
   forEachSeed({ scenarios: viewScenarios, run: runViewScenario });
 });

@@ -132,6 +132,15 @@ describe('a rule holds at every door', () => {
     expect(keys).to.deep.equal(Array(2).fill(String(connectKey(42))));
   });
 
+  it('refuses a hash under the text of a binary key, which would hide its row', async () => {
+    const id = '12345678';
+    const key = Buffer.from('0000000000bc614e', 'hex');
+    const { redis } = await start([{ key, value: '{"price":5}' }], { KEY_FORMAT: 'long' });
+    const hiding = [redis.hset(id, 'price', 6), redis.hsetnx(id, 'a', 1), redis.hincrby(id, 'price', 1)];
+    for (const error of await Promise.all(hiding.map(failureOf))) expect(String(error)).to.include('WRONGTYPE');
+    expect([await redis.hgetall(id), await redis.hset('other', 'a', 1)]).to.deep.equal([{ price: '5' }, 1]);
+  });
+
   it('keeps a hash a JSON object', async () => {
     const doors = await start([]);
     await doors.redis.hset('h', 'a', 'b');

@@ -7,7 +7,7 @@ import { KafkaCluster } from '../support/kafka/cluster.ts';
 import { ComposeShell } from '../support/kafka/compose-shell.ts';
 import { patiently, until } from '../support/until.ts';
 
-describe(`the commands of docs/reference/COMPOSE-KAFKA.md, TEST_SEED=${seed}`, function () {
+describe(`the commands of docker/README.md, TEST_SEED=${seed}`, function () {
   this.timeout(1_800_000);
   let cluster: KafkaCluster;
   let stage: Stage | undefined;
@@ -27,7 +27,7 @@ describe(`the commands of docs/reference/COMPOSE-KAFKA.md, TEST_SEED=${seed}`, f
     stage = await Stage.set({ cluster, seed });
     const workload = stage.startWorkload();
     await workload.isServed();
-    for (const { language, text } of shellBlocks('docs/reference/COMPOSE-KAFKA.md')) {
+    for (const { language, text } of shellBlocks('docker/README.md')) {
       const commands = text.replaceAll(/\bbitacora(?=-0\/|\n)/g, stage.topic).trimEnd();
       // Our own are in test/integration/compose.test.ts and test/nightly/shards.test.ts.
       if (/bitacora |^curl|npm start|exec kafka2 bash$/.test(commands)) continue;

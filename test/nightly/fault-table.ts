@@ -1,5 +1,5 @@
 export interface FaultRow {
-  /** As in docs/reference/RELIABILITY.md. */
+  /** As in docs/CONCEPTS.md. */
   readonly fault: string;
   /** Titles of tests, or parts of them, by file. */
   readonly shownBy: Readonly<Record<string, readonly string[]>>;

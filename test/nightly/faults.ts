@@ -8,7 +8,7 @@ import type { TestOutcome } from '../support/faults/fault-run.ts';
 import { faultTable } from './fault-table.ts';
 
 /**
- * Runs the tests of every fault in docs/reference/RELIABILITY.md with as many seeds as `--seeds` says, and prints a
+ * Runs the tests of every fault in docs/CONCEPTS.md with as many seeds as `--seeds` says, and prints a
  * table of the outcomes. `--first` is the first seed; words select the faults that contain one of them. Tests whose
  * title names no seed run once.
  *

@@ -357,6 +357,7 @@ describe('the Helm chart', function () {
     expect(await upgrade({ copies: 2 }, stable)).to.include('from the placement modulo to stable');
     expect(await upgrade({ copies: 2 }, four)).to.include('First change only placement');
     expect(await upgrade(stable, four)).to.equal('none');
+    expect(await upgrade(stable, { options: { BITACORA_PLACEMENT: 'modulo' } })).to.include('set placement instead');
     expect(await upgrade(four, stable)).to.include('First upgrade with replicas=4 and parts=3');
     expect(await upgrade(four, leaving)).to.equal('none');
     expect(await upgrade(leaving, stable)).to.equal('none');

@@ -58,7 +58,10 @@ describe('a table with two Kafkas and MirrorMaker 2, as the manual has it', func
 
   /** Starts the region's two nodes with the manual's variables, or restarts them one by one. */
   async function runNodes(region: Region, changed: Record<string, string> = {}): Promise<void> {
-    const variables = [...withBrokers(startLine, region, region).matchAll(/(\w+)=(\S+)/g)];
+    // All nodes run on this machine, so they need neither a public address nor the files with tokens and the secret.
+    const variables = [...withBrokers(startLine, region, region).matchAll(/(\w+)=(\S+)/g)].filter(
+      ([, name]) => !/^API_HOST$|_FILE$/.test(name!),
+    );
     const settings = {
       ...Object.fromEntries(variables.map(([, name, value]) => [name, value])),
       CREATE_TOPIC: 'false',

@@ -21,7 +21,7 @@ describe('conditional writes at nodes of release 0.3.0', function () {
   });
 
   for (const partitions of [1, 4]) {
-    it(`fail the check of mixed spellings with ${partitions} partition(s) [nightly]`, async function () {
+    it(`fail the check of mixed spellings with ${partitions} partition(s) [release]`, async function () {
       const load = { kafka: await sharedKafka(this), partitions, rows: 20, seed: testSeed };
       const { history } = await runSpelledLoad({ ...load, builds: [old, old, old] });
       expect((await notLinearizable(history)).join('\n')).to.include('is not linearizable');

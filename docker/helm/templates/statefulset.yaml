@@ -32,6 +32,9 @@
 {{- if and .Values.parts (not (and .Values.copies (eq (toString .Values.placement) "stable"))) }}
 {{- fail "parts needs copies and placement=stable" }}
 {{- end }}
+{{- if hasKey (.Values.options | default dict) "BITACORA_PLACEMENT" }}
+{{- fail "remove BITACORA_PLACEMENT from options, and set placement instead" }}
+{{- end }}
 {{- if gt (int .Values.copies) (int (.Values.parts | default .Values.replicas)) }}
 {{- fail "copies is more than replicas: a key cannot be kept by more nodes than there are" }}
 {{- end }}

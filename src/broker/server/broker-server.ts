@@ -3,7 +3,7 @@ import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { certificateKey } from '../../runtime/access.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { Login } from '../security/broker-access.ts';
-import { Connection, type ServerParts, type ServerStats } from './connection.ts';
+import { ClientConnection, type ServerParts, type ServerStats } from './connection.ts';
 import type { Listener } from './handler.ts';
 import { RequestMemory } from './request-memory.ts';
 
@@ -43,7 +43,7 @@ const handshakeTimeoutMs = 10_000;
 const idleTimeoutMs = 10 * 60_000;
 const complaintEveryMs = 60_000;
 
-/** Accepts clients and creates a `Connection` for each. */
+/** Accepts clients and creates a `ClientConnection` for each. */
 export class BrokerServer {
   readonly stats: ServerStats = { requests: 0, refused: 0 };
   readonly #options: BrokerServerOptions;
@@ -155,7 +155,7 @@ export class BrokerServer {
   #connect(socket: Socket, listener: Listener, login?: Login): void {
     const timeouts = { loginMs: handshakeTimeoutMs, idleMs: idleTimeoutMs };
     const { stats } = this;
-    new Connection({ ...this.#options, socket, listener, login, stats, memory: this.#memory, timeouts });
+    new ClientConnection({ ...this.#options, socket, listener, login, stats, memory: this.#memory, timeouts });
   }
 
   #complain(line: string): void {

@@ -87,7 +87,7 @@ const openToAll: readonly number[] = [apiVersionsKey, saslHandshakeKey, saslAuth
  * that waits, such as a fetch or a group join, delays the following ones. Clients use a separate connection for such
  * requests.
  */
-export class Connection implements RequestHolder {
+export class ClientConnection implements RequestHolder {
   readonly #options: ConnectionOptions;
   readonly #state: ConnectionState;
   readonly #ended = new AbortController();

@@ -48,7 +48,7 @@ export interface Handler extends Api {
   failure(errorCode: number, errorMessage: string, body: unknown): unknown;
 }
 
-/** Extra fields of a response that tell the `Connection` how to manage its memory. They are not sent to the client. */
+/** Extra fields of a response that tell the connection how to manage its memory. They are not sent to the client. */
 export interface ResponseHints {
   /** The estimated size of the response without its records, used to size the buffer for encoding it. */
   readonly expectedBytes?: number;

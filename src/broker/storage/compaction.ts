@@ -14,7 +14,7 @@ import { readHandles } from './read-handles.ts';
 import { emptied, rewritten } from './record-rewrite.ts';
 import { lateness } from './retention.ts';
 import type { Segment } from './segment.ts';
-import { TransactionFilter } from './transaction-filter.ts';
+import { CompactionFilter } from './transaction-filter.ts';
 
 /** The parts of a log that compaction reads, and the callbacks by which it changes the log. */
 export interface CompactionJob {
@@ -167,7 +167,7 @@ async function mapOf(
   fromOffset: number,
 ): Promise<{ map: OffsetMap; endOffset: number }> {
   const map = new OffsetMap(mapBytesMax);
-  const filter = new TransactionFilter(job.aborted().filter(({ lastOffset }) => lastOffset >= fromOffset));
+  const filter = new CompactionFilter(job.aborted().filter(({ lastOffset }) => lastOffset >= fromOffset));
   let endOffset = fromOffset;
   for (const segment of dirty) {
     await scanSegment(segment, async (batch) => {
@@ -221,7 +221,7 @@ function tryRewrite(...batch: Parameters<typeof rewritten>): Buffer | undefined 
   }
 }
 
-function noteMarker(filter: TransactionFilter, { header, buffer, at }: ScannedBatch): void {
+function noteMarker(filter: CompactionFilter, { header, buffer, at }: ScannedBatch): void {
   const marker = readMarker(buffer, at, header);
   if (marker !== undefined) filter.marker(header, marker.commit);
 }
@@ -245,13 +245,13 @@ class CleaningPass {
   readonly #job: CompactionJob;
   readonly #map: OffsetMap;
   readonly #endOffset: number;
-  readonly #filter: TransactionFilter;
+  readonly #filter: CompactionFilter;
 
   constructor(job: CompactionJob, map: OffsetMap, endOffset: number) {
     this.#job = job;
     this.#map = map;
     this.#endOffset = endOffset;
-    this.#filter = new TransactionFilter(job.aborted());
+    this.#filter = new CompactionFilter(job.aborted());
   }
 
   /** Compacts neighboring segments into one. Returns undefined, and changes nothing, if the log is closing. */

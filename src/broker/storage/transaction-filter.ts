@@ -21,7 +21,7 @@ export interface MarkerFate {
  * Tells compaction which batches belong to aborted transactions, and which markers are no longer needed. The caller
  * must pass all batches to the filter, in the order of the log.
  */
-export class TransactionFilter {
+export class CompactionFilter {
   /**
    * The aborted transactions whose first batch the filter has not reached yet. They are sorted by descending first
    * offset, so the next one is last.

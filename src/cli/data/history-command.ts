@@ -7,6 +7,7 @@ import { plainCommand } from '../plain-command.ts';
 import { memberOf, valueBytes } from '../print/entry-text.ts';
 import { type Destination, escaped, printableJson } from '../print/escapes.ts';
 import { progressTo } from '../print/output.ts';
+import { keyEncoding } from './key-flags.ts';
 
 interface PageJson {
   readonly after?: string;
@@ -35,7 +36,11 @@ export const historyCommand = plainCommand({
   path: ['history'],
   summary: 'print the versions of a key that Kafka still has, the newest first',
   takes: 'KEY',
-  flags: { limit: { type: integer(1, 1_000_000_000), help: 'Stop after this many versions.' }, ...nodeFlags },
+  flags: {
+    limit: { type: integer(1, 1_000_000_000), help: 'Stop after this many versions.' },
+    keyEncoding,
+    ...nodeFlags,
+  },
   notes: [
     'A line has the version, the time, the author, the state and the value, with tabs between them. The state is current, lost or old, and ends in ",deleted" for a deletion. Standard error has the headers of each record, shortened if they are long, and tells why a record has lost. --json prints all of this in full on standard output.',
     'The node searches the whole topic, which takes time if that is large. A token needs the right history or admin.',
@@ -47,7 +52,12 @@ export const historyCommand = plainCommand({
     let page: PageJson | undefined;
     let count = 0;
     do {
-      const query = { key, limit: String(Math.min(pageVersions, wanted - count)), after: page?.after };
+      const query = {
+        key,
+        keyEncoding: flags.keyEncoding,
+        limit: String(Math.min(pageVersions, wanted - count)),
+        after: page?.after,
+      };
       const json = await askNode(flags, { path: '/history', query }).catch((error: unknown) => {
         throw error instanceof NodeError && error.code === 'path_not_found'
           ? olderNode(flags, 'history', error)

@@ -44,7 +44,7 @@ export function includeOf(values: readonly string[]): Include | undefined {
 
 /**
  * Converts the error of a node that is too old for --include into one that advises an upgrade. Returns any other error
- * unchanged.
+ * unchanged. It matches the error's sentence, because those earlier releases name the unknown parameter only there.
  */
 export function explainInclude<E>(flags: { readonly node: string }, error: E): E | NodeError {
   const isOlder =

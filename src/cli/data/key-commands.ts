@@ -3,6 +3,7 @@ import type { ReadStream } from 'node:tty';
 import { itemsOf } from '../../formats/json/text.ts';
 import { oneOf, text } from '../../runtime/options/option-types.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
+import { printable } from '../../runtime/terminal-text.ts';
 import type { Command } from '../command.ts';
 import { fixedTime } from '../moments.ts';
 import { askNode, NodeError, nodeFlags } from '../node-request.ts';
@@ -11,12 +12,14 @@ import { destinationOf, entryLine, memberOf, rawFlag, valueBytes } from '../prin
 import { escaped, printableJson } from '../print/escapes.ts';
 import { duration } from '../value-types.ts';
 import { cutLists, cutNotes, explainInclude, includeFlag, includeOf } from './includes.ts';
+import { keyEncoding } from './key-flags.ts';
 import { readAsOf } from './past/as-of.ts';
 import { moment, momentForms, momentZone } from './past/request.ts';
 
 interface ScanPageJson {
   readonly after?: string;
   readonly afterEncoding?: 'base64';
+  readonly hints?: readonly { readonly message: string }[];
 }
 
 const pageEntries = '1000';
@@ -39,6 +42,7 @@ const getCommand = plainCommand({
     include: includeFlag,
     asOf: { type: moment, help: `Print the value that the key had at this moment: ${momentForms}.` },
     zone: momentZone,
+    keyEncoding,
     ...nodeFlags,
   },
   notes: [
@@ -59,10 +63,11 @@ const getCommand = plainCommand({
       throw new UsageError('--include and --as-of exclude each other');
     }
     if (flags.zone !== undefined && flags.asOf === undefined) throw new UsageError('--zone goes with --as-of');
+    const named = { key, keyEncoding: flags.keyEncoding };
     const read =
       flags.asOf === undefined
-        ? askNode(flags, { query: { key, include } })
-        : readAsOf(flags, { key, asOf: fixedTime(flags.asOf, flags.zone, note) }, note);
+        ? askNode(flags, { query: { ...named, include } })
+        : readAsOf(flags, { ...named, asOf: fixedTime(flags.asOf, flags.zone, note) }, note);
     const json = await read.catch((error) => {
       throw explainInclude(flags, error);
     });
@@ -84,6 +89,7 @@ const setCommand = plainCommand({
     ttl: { type: duration, help: 'Time after which the value expires, such as 30s, 5m, 12h or 7d.' },
     ifAbsent: { help: 'Write only if the key has no value.' },
     ifVersion,
+    keyEncoding,
     ...nodeFlags,
   },
   notes: ['Reads the value from standard input if VALUE is missing or -.', exitNote],
@@ -99,7 +105,7 @@ const setCommand = plainCommand({
     if (value === '-' && (stdin as Partial<ReadStream>).isTTY) note('Type the value, then press Ctrl-D.');
     const body = value === '-' ? await buffer(stdin) : Buffer.from(value);
     const headers = ifAbsent ? { 'if-none-match': '*' } : conditionOf(version);
-    const query = { key, ttlMs: ttl?.toString() };
+    const query = { key, keyEncoding: flags.keyEncoding, ttlMs: ttl?.toString() };
     const json = await askNode(flags, { method: 'PUT', query, headers, body });
     if (flags.json) await output.line(json);
   },
@@ -109,11 +115,11 @@ const deleteCommand = plainCommand({
   path: ['delete'],
   summary: 'delete a key',
   takes: 'KEY',
-  flags: { ifVersion, ...nodeFlags },
+  flags: { ifVersion, keyEncoding, ...nodeFlags },
   notes: ['The key need not exist.', exitNote],
   async run({ flags, positionals: [key] }, { output }) {
     const headers = conditionOf(flags.ifVersion);
-    const json = await askNode(flags, { method: 'DELETE', query: { key }, headers });
+    const json = await askNode(flags, { method: 'DELETE', query: { key, keyEncoding: flags.keyEncoding }, headers });
     if (flags.json) await output.line(json);
   },
 });
@@ -131,18 +137,29 @@ const scanCommand = plainCommand({
     },
     values: { help: 'Print a tab and the value after each key.' },
     raw: rawFlag,
+    keyEncoding,
     ...nodeFlags,
   },
   examples: ['bitacora scan user: --values', 'bitacora scan --from 60 --to 70', 'bitacora scan | head'],
-  async run({ flags, positionals: [prefix] }, { output }) {
+  async run({ flags, positionals: [prefix] }, { output, note }) {
     const { from, to, order } = flags;
-    const query = { prefix, from, to, order, limit: pageEntries, keysOnly: String(!flags.values) };
+    const query = {
+      prefix,
+      from,
+      to,
+      keyEncoding: flags.keyEncoding,
+      order,
+      limit: pageEntries,
+      keysOnly: String(!flags.values),
+    };
     const destination = destinationOf(flags.raw, output.isTerminal);
     const sameTopic = {};
     let after: Buffer | undefined;
     do {
-      const json = await askNode(flags, { path: '/scan', query: { ...query, after }, sameTopic });
+      const cursor = flags.keyEncoding === 'base64' ? after?.toString('base64') : after;
+      const json = await askNode(flags, { path: '/scan', query: { ...query, after: cursor }, sameTopic });
       const page = JSON.parse(json) as ScanPageJson;
+      if (after === undefined) for (const { message } of page.hints ?? []) note(printable(message));
       const entries = itemsOf(memberOf(json, 'entries'));
       await output.write(
         flags.json

@@ -6,6 +6,7 @@ import { NodeStream } from '../node-stream.ts';
 import { plainCommand } from '../plain-command.ts';
 import { destinationOf, entryLine, rawFlag } from '../print/entry-text.ts';
 import { printableJson } from '../print/escapes.ts';
+import { keyEncoding } from './key-flags.ts';
 import { queryFlags } from './query/flags.ts';
 import { nodeFilterOf } from './query/zoned.ts';
 import { filterFlags, nowNotes } from './where.ts';
@@ -21,7 +22,7 @@ export const watchCommand = plainCommand({
   path: ['watch'],
   summary: 'print changes to keys as they happen',
   takes: '[PREFIX]',
-  flags: { ...filterFlags, zone: zoneFlag, fields: queryFlags.fields, raw: rawFlag, ...nodeFlags },
+  flags: { ...filterFlags, zone: zoneFlag, fields: queryFlags.fields, raw: rawFlag, keyEncoding, ...nodeFlags },
   notes: [
     'Each line is "put", the key and the value, or "delete" and the key, with tabs between them. Press Ctrl-C to stop.',
     'With --where, a key whose value stops matching is printed as "delete".',
@@ -42,7 +43,7 @@ export const watchCommand = plainCommand({
     const fields = flags.fields.length > 0 ? flags.fields.flat().join() : undefined;
     const stop = AbortSignal.any([interrupted(), output.closed]);
     const destination = destinationOf(flags.raw, output.isTerminal);
-    for await (const line of followKeys(flags, { prefix, where, fields }, note, stop)) {
+    for await (const line of followKeys(flags, { prefix, keyEncoding: flags.keyEncoding, where, fields }, note, stop)) {
       const { event } = JSON.parse(line) as WatchEvent;
       if (event === 'bookmark') continue;
       if (flags.json) await output.line(printableJson(line));
@@ -62,7 +63,7 @@ export const watchCommand = plainCommand({
  */
 async function* followKeys(
   flags: ValuesOf<typeof nodeFlags>,
-  watched: Readonly<Record<'prefix' | 'where' | 'fields', string | undefined>>,
+  watched: Readonly<Record<'prefix' | 'keyEncoding' | 'where' | 'fields', string | undefined>>,
   note: (line: string) => void,
   stop: AbortSignal,
 ): AsyncGenerator<string, void> {
@@ -92,7 +93,7 @@ async function* followKeys(
         position = id;
       }
     } catch (error) {
-      // A node before 0.6.0 knows no `parts`, and a Kafka before 2.8 cannot serve it.
+      // Retries without `parts` if it is refused. Nodes before 0.6.0 lack it, and it needs Kafka 2.8 or later.
       const lacksParts = error instanceof NodeError && /^(parameter_\w+|watch_partial)$/.test(error.code ?? '');
       if (lacksParts && parts !== undefined) {
         parts = undefined;

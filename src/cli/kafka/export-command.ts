@@ -35,7 +35,7 @@ export const exportCommand = kafkaCommand({
     const { note } = context;
     const header = await exportedTopic(connection, topic);
     const write = (output: Output) => writeExport({ ...flags, topic, header, connection }, { ...context, output });
-    // Another program may read a new or empty file while it grows, as it would read a pipe.
+    // With --follow, a new or empty file is written in place, so that another program can read it while it grows.
     const isGrowing = flags.follow && path !== undefined && !(await stat(path).catch(() => undefined))?.size;
     const count = await (path === undefined ? write(context.output) : writeToFile(path, { isGrowing, note }, write));
     note(`${count} records exported from ${topic}`);

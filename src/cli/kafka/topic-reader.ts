@@ -90,7 +90,7 @@ export function readTopics(
   return withAdmin(connection, doing, async (_admin, brokers) => {
     const ended = new AbortController();
     try {
-      await keepingAlive(new Reading(brokers, request, sink, AbortSignal.any([signal, ended.signal])).run());
+      await keepingAlive(new TopicsReading(brokers, request, sink, AbortSignal.any([signal, ended.signal])).run());
     } finally {
       // Pieces that were fetched ahead may still wait for a broker.
       ended.abort();
@@ -99,7 +99,7 @@ export function readTopics(
 }
 
 /** One run of `readTopics`, on the connections and the clock of `brokers`. */
-export class Reading {
+export class TopicsReading {
   readonly #brokers: Brokers;
   readonly #request: ReadRequest;
   readonly #sink: RecordSink;

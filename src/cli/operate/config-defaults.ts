@@ -56,7 +56,7 @@ export function defaultsReport(
 export function defaultsText({ isSet, changes }: DefaultsReport): string {
   const title = isSet
     ? 'The setting "defaults" gives these values:'
-    : `With defaults: "${newestDefaults}" (BITACORA_DEFAULTS, see docs/DEFAULTS.md), these settings would change:`;
+    : `With defaults: "${newestDefaults}" (BITACORA_DEFAULTS, see docs/UPGRADING.md), these settings would change:`;
   const rows = changes.map(({ name, value, scope }) => [name, value, scope]);
   return `${title}\n${textTable(['SETTING', 'VALUE', 'FOR'], rows)}`;
 }

@@ -1,5 +1,5 @@
-// Tells whether starting a node with some settings, in place of the one at its address, leaves a partition without a
-// copy. It judges only that one step, by what the running nodes report.
+// Checks whether stopping one node, or restarting it with new settings, would leave a partition without a copy. It
+// judges only that one step, by what the running nodes report.
 
 import { type Health, placementIn } from '../../cluster/health.ts';
 import { FatalError } from '../../runtime/errors.ts';
@@ -9,9 +9,9 @@ import { count, ranges } from './status-words.ts';
 import { survey } from './survey.ts';
 
 interface Step {
-  /** The id of the node that stops. It need not run. */
+  /** The id of the node that stops or restarts. That node need not be running now. */
   readonly id: string;
-  /** The settings with which it starts again. They are undefined if it stays away. */
+  /** The settings with which the node starts again, or undefined if it stays stopped. */
   readonly config: Pick<Config, 'shard' | 'tables'> | undefined;
   readonly topics: readonly string[];
 }
@@ -21,14 +21,17 @@ interface StepVerdict {
   readonly lines: readonly string[];
 }
 
-/** Asks Kafka and the running nodes. Throws a `FatalError` if they cannot tell. */
+/**
+ * Judges whether it is safe to start or stop the node with this configuration, by asking Kafka and the running nodes.
+ * Throws a `FatalError` if their answers are not enough to decide.
+ */
 export async function checkStep(kind: 'start' | 'stop', config: Config): Promise<StepVerdict> {
   const { kafka, nodeId: id, clusterName, peers, zookeeperHost } = config;
   const findings = await survey(kafka, [], { clusterName, peers, zookeeperHost });
   if (typeof findings.kafka === 'string') throw new FatalError(`the step was not checked: ${findings.kafka}`);
   const topics = config.tables.map(({ topic }) => topic);
   const serving = findings.nodes.filter(({ served }) => served?.some(({ topic }) => topics.includes(topic)));
-  // Nodes of different clusters do not answer each other.
+  // Only the nodes of this node's cluster count, because nodes of different clusters do not answer each other.
   const cluster = clusterName ?? serving.find((node) => node.id === id)?.firstTopic;
   const nodes = serving.filter(({ firstTopic = cluster }) => cluster === undefined || firstTopic === cluster);
   if (new Set(nodes.map(({ firstTopic }) => firstTopic ?? cluster)).size > 1) {
@@ -75,7 +78,7 @@ export function judgeStep(
   return { isSafe: false, lines: [...problems, 'First start a node that keeps them, and wait until it is ready.'] };
 }
 
-/** A whole node before 0.6.0 keeps the topic, but answers no other node for it. */
+/** Whether the node answers other nodes for the topic. A node before 0.6.0 that keeps whole tables does not. */
 function answersFor(health: Health, topic: string): boolean {
   return health.ready && health.tables.has(topic) && (health.held ?? health.shard) !== undefined;
 }

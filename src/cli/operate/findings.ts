@@ -27,7 +27,7 @@ export interface NodeState {
 }
 
 export interface NodeCopies extends Copies {
-  /** How long after Kafka had told the ends the node was asked. */
+  /** The time between Kafka's answer with the partitions' end offsets and the request to this node. */
   readonly afterEndsMs: number;
 }
 
@@ -59,7 +59,7 @@ export interface Findings {
   /** Why ZooKeeper has not listed the nodes, if it was asked. */
   readonly registryFault?: string;
   readonly nodes: readonly NodeState[];
-  /** The ends of each topic that a node reads, or the reason why Kafka has not told them. */
+  /** The end offsets of each topic that a node reads, or the reason why Kafka has not reported them. */
   readonly ends?: ReadonlyMap<string, TopicEnds | string>;
 }
 
@@ -68,7 +68,7 @@ export interface Problem {
   readonly advice: string;
   /** The code of the trouble, if a node has reported the problem. */
   readonly code?: string;
-  /** The node that has the problem, if it is that of one node. */
+  /** The node that has the problem, if the problem concerns a single node. */
   readonly node?: string;
   readonly table?: string;
 }

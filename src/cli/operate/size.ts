@@ -123,10 +123,11 @@ function reportOf(settings: TableSettings, table: Measured, plan: NodePlan): str
     sampledShare === 1 ? withCommas(figure) : `about ${withCommas(Number(figure.toPrecision(3)))}`;
   const measured = sampledShare === 1 ? 'all keys' : `${Number((100 * sampledShare).toPrecision(2))}% of the keys`;
   const formats = `KEY_FORMAT=${settings.keyFormat} VALUE_FORMAT=${settings.valueFormat}`;
+  const indexes = table.indexes.length === 0 ? '' : ` INDEXES=${table.indexes.map(({ fields }) => fields.join('+'))}`;
   const shards = `${nodes}, with SHARD=0/${nodes} to ${nodes - 1}/${nodes} and REPLICAS=${plan.replicas}`;
   const lines: (readonly [string, string])[] = [
     ['read', `all ${withCommas(table.recordsRead)} records with keys, and measured ${measured}`],
-    ['settings', `${formats} KEEP=${settings.keep}, with ${settings.pack ? 'packed' : 'unpacked'} values`],
+    ['settings', `${formats} KEEP=${settings.keep}${indexes}, with ${settings.pack ? 'packed' : 'unpacked'} values`],
     ['rows', `${count(table.rows)}, and ${count(table.tombstones)} deleted keys`],
     ['table', `${sizeText(table.bytes)}, probably between ${sizeText(table.bytesMin)} and ${sizeText(table.bytesMax)}`],
     ...table.indexes.map(

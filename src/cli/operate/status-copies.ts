@@ -19,8 +19,8 @@ export async function askEnds(brokers: Brokers, topic: string, timeoutMs: number
 }
 
 /**
- * Asks a node for its copies. `copies` is absent for a node of 0.5.0 or older, which has no such page. `endsAtMs` is
- * the `performance.now()` at which Kafka had told the ends. Rejects with a `PeerRequestError`.
+ * Asks a node for the state of its copies. `copies` is absent for a node of 0.5.0 or older, which has no such page.
+ * `endsAtMs` is the `performance.now()` at which Kafka reported the end offsets. Rejects with a `PeerRequestError`.
  */
 export async function askCopies(http: PeerHttp, timeoutMs: number, endsAtMs: number): Promise<{ copies?: NodeCopies }> {
   const afterEndsMs = Math.floor(performance.now() - endsAtMs);
@@ -67,7 +67,7 @@ function amount(value: unknown): number {
   return value;
 }
 
-/** Words are printed on a terminal, so only harmless characters are allowed. */
+/** Returns the value if it is a word of harmless characters, and throws otherwise. It will be printed on a terminal. */
 function word(value: unknown): string {
   if (typeof value !== 'string' || !/^[\w.+/=-]{1,249}$/.test(value)) throw new Error('expected a word');
   return value;

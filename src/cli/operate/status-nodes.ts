@@ -59,7 +59,7 @@ function problemsOf(node: NodeState, nodes: readonly NodeState[], ends: Findings
     return [{ problem: `At the address of node ${id}, node ${health.node} responds.`, advice }];
   }
   const own = typeof troubles === 'object' ? problemsWith('error', node) : problemsByHealth(node, health);
-  // A trouble names the cause, and so says more than the evidence of its effect.
+  // A problem with a copy is left out if the node itself reports a trouble that names its cause.
   const isExplained = ({ table }: Problem): boolean =>
     own.some((each) => each.table === table || each.code === 'kafka_unreachable');
   const all = [...own, ...copyProblems(node, ends).filter((each) => !isExplained(each))];

@@ -23,7 +23,7 @@ interface CountedPartition {
   readonly end: number;
   /** The nodes that have shown that their copy answers, and is current. */
   readonly answering: readonly string[];
-  /** The ready nodes that keep the partition, but are too old to show that. */
+  /** The ready nodes that keep the partition, but whose release is too old to report on their copies. */
   readonly unchecked: readonly string[];
   /** The values of SHARD that should have a copy, and for which no node answers. */
   readonly missingShards: readonly string[];
@@ -33,7 +33,7 @@ interface CountedPartition {
 
 type Responding = NodeState & { readonly health: Health };
 
-/** A reason why a node's copy of a topic does not count. Without `partitions`, it concerns all that the node keeps. */
+/** A reason why a node's copy of a topic does not count. Without `partitions`, it applies to the whole copy. */
 interface Fault extends Problem {
   readonly partitions?: readonly number[];
   /** Whether the node may only need a moment to read what was just written. */
@@ -41,14 +41,14 @@ interface Fault extends Problem {
 }
 
 /**
- * No older copy counts, whatever READY_LAG_MAX_MS allows. A healthy node asks Kafka every two seconds, and writes and
- * consistent reads fail at one that is so far behind.
+ * The highest age at which a copy counts, whatever READY_LAG_MAX_MS allows. A healthy node asks Kafka every two
+ * seconds. Writes and consistent reads fail at a node that is this far behind.
  */
 const ageMsMax = 10_000;
 
 const seeLog = 'The node’s log may say more.';
 
-/** Returns whether a copy of the node lacks records or is too old, which a healthy node makes up for in a moment. */
+/** Returns whether one of the node's copies lacks records or is too old. A healthy node catches up in a moment. */
 export function isBehind(node: NodeState, ends: Findings['ends']): boolean {
   if (!isResponding(node) || typeof node.copies !== 'object') return false;
   const { copies, health } = node;
@@ -79,7 +79,10 @@ function otherPartsFault(outcome: string): Fault {
   };
 }
 
-/** Judges the copy of a node that has reported its copies. Returns undefined if all its partitions count. */
+/**
+ * Returns why the node's copy of the topic does not count, or undefined if all its partitions count. The node must have
+ * reported its copies.
+ */
 function faultOf(node: Responding, topic: string, known: TopicEnds | string | undefined): Fault | undefined {
   const copies = node.copies as NodeCopies;
   const copy = copyOf(copies, topic);
@@ -105,7 +108,8 @@ function faultOf(node: Responding, topic: string, known: TopicEnds | string | un
       mayPass: true,
     };
   }
-  // A copy that is younger than Kafka's answer to this command must have reached the ends in that answer.
+  // Finds the partitions that claim to be current as of a time after Kafka reported the end offsets to this command,
+  // but have not reached those offsets.
   const misdated = partitions.filter(({ position, end, ageMs }) => position < end && ageMs + 1 < copies.afterEndsMs);
   if (misdated.length === 0) return undefined;
   const describe = (names: string) => `Its copy of ${names} passes for current, but lacks records that Kafka has.`;
@@ -117,7 +121,7 @@ function about(some: readonly { readonly partition: number }[], describe: (names
   return { partitions, problem: describe(`${plural(partitions.length, 'partition')} ${ranges(partitions)}`) };
 }
 
-/** Lists the partitions that the node should keep, also those that it has not noticed. An unknown end is 0. */
+/** Lists the partitions that the node should keep, even those it has not noticed. `end` is 0 if it is unknown. */
 function held(copy: TopicCopy, health: Health, known: TopicEnds | string | undefined) {
   const ends = typeof known === 'object' ? known.ends : [];
   const reported = new Map(copy.partitions.map((each) => [each.partition, each]));
@@ -129,7 +133,7 @@ function held(copy: TopicCopy, health: Health, known: TopicEnds | string | undef
   });
 }
 
-/** Counts the copies of each partition of each table whose ends Kafka has told. */
+/** Counts the copies of each partition. It skips the tables whose end offsets Kafka has not reported. */
 export function countCopies({ nodes, ends }: Findings): CountedTable[] {
   return [...groupBy(nodes.filter(isResponding), ({ firstTopic }) => firstTopic).values()].flatMap((members) => {
     const cluster = members[0]!.firstTopic;
@@ -145,7 +149,10 @@ export function countCopies({ nodes, ends }: Findings): CountedTable[] {
   });
 }
 
-/** `isWhole` says whether `members` are all nodes of the cluster that respond. Otherwise no copy is known to lack. */
+/**
+ * Lists the nodes that answer for each partition of the topic. `isWhole` says that `members` includes every responding
+ * node of the cluster. Only then can a copy be reported as missing.
+ */
 function countPartitions(
   members: readonly Responding[],
   topic: string,
@@ -158,7 +165,8 @@ function countPartitions(
     ({ copies, health }) => copies === undefined && health.ready && health.tables.has(topic),
   );
   const shards = members.map(({ health }) => placementIn(health, topic)).filter((each) => !each.isWhole);
-  // While the total changes, nodes have different ones. The least then tells what is wanted, because it has all nodes.
+  // While the total of SHARD is being changed, nodes disagree on it. The smallest total decides which copies are
+  // expected, because all of its nodes exist.
   const [shard] = shards.sort((a, b) => a.total - b.total);
   return known.ends.map((end, partition) => {
     const keeps = ({ health }: Responding): boolean => placementIn(health, topic).holds(partition);
@@ -244,7 +252,10 @@ export function hasAllHeartbeats({ kafka }: Findings): boolean {
   return typeof kafka === 'object' && kafka.brokers.every(({ state }) => state === 'responding');
 }
 
-/** Returns how many more nodes respond to this node than the command has found. Heartbeats name all nodes. */
+/**
+ * Returns how many nodes respond to this node but were not found by the command. It is 0 if the node writes heartbeats,
+ * because those name all nodes.
+ */
 function unaskedPeers({ copies, firstTopic }: NodeState, nodes: readonly NodeState[]): number {
   if (firstTopic !== undefined || typeof copies !== 'object') return 0;
   return Math.max(0, copies.peers + 1 - nodes.filter((other) => other.firstTopic === undefined).length);

@@ -278,7 +278,7 @@ function nodeTable(nodes: readonly NodeState[]): string {
   return textTable(['NODE', 'STATE', 'BEHIND', 'AGE'], rows);
 }
 
-/** Returns undefined for a node without Kafka, which does not know where the partitions end. */
+/** Sums the lag of the node's partitions. Returns undefined if the node cannot reach Kafka to learn their ends. */
 function recordsBehind({ partitions, logAnswers }: Health): number | undefined {
   return logAnswers ? partitions.reduce((sum, { lag }) => sum + lag, 0) : undefined;
 }

@@ -4,8 +4,8 @@ import { beginReplacement, inPlace } from '../../runtime/replace-file.ts';
 import { Output } from './output.ts';
 
 /**
- * Lets `write` fill the file `path`, and returns its result. An earlier file stays unless `write` succeeds. With
- * `isGrowing`, the file is written directly.
+ * Lets `write` fill the file `path`, and returns its result. An existing file is replaced only if `write` succeeds.
+ * With `isGrowing`, the file is written in place instead.
  */
 export async function writeToFile<T>(
   path: string,

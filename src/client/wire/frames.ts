@@ -53,7 +53,7 @@ export function writeFrameHead(buffer: Buffer, at: number, serial: number, bodyB
  * time, so that reading can pause between them. Its memory grows with the bytes that have arrived, and not with the
  * length that a frame claims to have.
  */
-export class FrameReader {
+export class AvroFrameReader {
   readonly #bodyBytesMax: number;
   readonly #buffersMax: number;
   #input = nothing;
@@ -138,7 +138,7 @@ export class FrameReader {
     return isBefore && body.length <= this.#at ? input.subarray(this.#at - body.length) : body;
   }
 
-  /** Leaves out whole frames, which the caller has read in the result of `withRest`. */
+  /** Skips `bytes` of input. They must be whole frames that the caller has already read through `withRest`. */
   skip(bytes: number): void {
     this.#at += bytes;
   }

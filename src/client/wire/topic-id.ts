@@ -9,12 +9,12 @@ type Metadata = { readonly token?: Buffer | undefined; readonly topicId?: string
 const none: Metadata = {};
 const cachedBytesMax = 64;
 
-/** Returns encoded metadata with a topic id, or without any member. */
+/** Returns encoded metadata that has the topic id, or empty metadata if the id is undefined. */
 export function metadataWith(topicId: string | undefined): Buffer {
   return callMetadata().bytesOf(topicId === undefined ? {} : { topicId: Buffer.from(topicId, 'latin1') });
 }
 
-/** Reads the metadata of one connection's messages. It decodes only those that differ from the last. */
+/** Reads the metadata of one connection's messages. It caches the last result, to avoid decoding equal bytes again. */
 export class MetadataReader {
   #bytes: Buffer = Buffer.alloc(0);
   #last = none;
@@ -34,7 +34,7 @@ export class MetadataReader {
     }
     const { token, topicId } = callMetadata().read(walk);
     const metadata = { token, topicId: topicId?.toString('latin1') };
-    // A token is not kept, because it may be long, and its bytes may belong to the message.
+    // Cache only short metadata without a token. A token may be long, and may share its memory with the message.
     if (token === undefined && walk.at - at <= cachedBytesMax) {
       this.#bytes = Buffer.from(bytes.subarray(at, walk.at));
       this.#last = metadata;

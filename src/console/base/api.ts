@@ -51,6 +51,8 @@ export interface Table {
   retention?: { ms?: number; bytes?: number; effect: string };
   betterFormats?: string;
   readOnly?: boolean;
+  /** Whether the node keeps only a part of the table, so that `keys` counts only that part. */
+  divided?: boolean;
   rights?: { name: string } & Partial<Record<Right, string[]>>;
   rows?: 'records';
   completeSince?: string;
@@ -64,6 +66,8 @@ export interface Table {
   dateFields?: string[];
   keep?: 'rows';
   keepFields?: string[];
+  keepWhere?: string;
+  maxAgeMs?: number;
   relations?: Record<string, Relation>;
   view?: true;
   /** This is set for a view that allows queries over the log. */
@@ -203,12 +207,12 @@ export function topicIdOf({ headers }: Response) {
   return headers.get('Bitacora-Topic-Id') ?? undefined;
 }
 
-/** Returns the header with which the node refuses a request if the table has another topic by now. */
+/** Returns the header that makes the node refuse a request if the table's topic no longer has this id. */
 export function sameTopic(topicId: string | undefined): Record<string, string> {
   return topicId ? { 'Bitacora-Topic-Id': topicId } : {};
 }
 
-/** Returns the headers of a write that needs the key to have this version still. */
+/** Returns the headers that make a write succeed only if the key still has this version. */
 export function ifVersion(version: Version & { timestamp: number }) {
   const tag = versionOf(version).replace(/(?=@)|$/, `-${version.timestamp}`);
   return { 'If-Match': `"${tag}"`, ...sameTopic(version.topicId) };

@@ -2,7 +2,7 @@
 
 import { edgesOf, stepsOf } from '../rows/timeline/time-counts.ts';
 import { h } from './dom.ts';
-import { dayMs, type Zone } from './time.ts';
+import { type DisplayZone, dayMs } from './time.ts';
 
 const tickSteps = stepsOf(
   '1s 2s 5s 10s 15s 30s 1m 2m 5m 10m 15m 30m 1h 2h 3h 6h 12h 1d 2d 4d 1w 2w 1mo 2mo 3mo 6mo 1y 2y 5y 10y 25y 50y 100y 250y 1000y',
@@ -51,7 +51,7 @@ export function valueAxis(ticks: number[], text: (value: number) => string = num
  * Returns as many round times of the zone as have room for their labels. `share` is a percentage of the width.
  * @param moments the sorted times of the points, or the edges of the bars
  */
-export function timeTicks(moments: number[], zone: Zone, widthPx: number) {
+export function timeTicks(moments: number[], zone: DisplayZone, widthPx: number) {
   const span = { from: Number(moments[0]), to: Number(moments.at(-1)) };
   const px = (ms: number) => (widthPx * ms) / (span.to - span.from);
   const isMidnight = (ms: number) => zone.wall(ms) % dayMs === 0;
@@ -75,7 +75,7 @@ export function timeTicks(moments: number[], zone: Zone, widthPx: number) {
 }
 
 /** Draws the times with their lines. The browser picks the labels by the chart's width, so nothing is measured. */
-export function timeAxis(moments: number[], zone: Zone) {
+export function timeAxis(moments: number[], zone: DisplayZone) {
   const sets = widthsPx.map((widthPx) =>
     h(
       'div',

@@ -2,13 +2,13 @@ import type { TypeRemedy } from '../../query/hints/type-remedy.ts';
 import type { Place } from './address.ts';
 import type { Table } from './api.ts';
 import type { Child } from './dom.ts';
-import type { Context, Zone } from './time.ts';
+import type { Context, DisplayZone } from './time.ts';
 
 /** The app's interface for its pages. It keeps the user's choices until the login changes. */
 export interface Host {
   isLive: boolean;
   /** The time zone of the page. A link without a zone does not change it. */
-  zone: Zone;
+  zone: DisplayZone;
   soughtField: string;
   /** The token that the user has asked to see. Others may look at the screen, so it is hidden at first. */
   revealed?: string | undefined;

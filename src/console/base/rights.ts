@@ -32,11 +32,14 @@ export function maySql(table: Table) {
   return prefixesOf(table, 'sql').includes('') && may(table, 'read') && !table.hasClaims;
 }
 
-/** Whether the node lets the token query the table's log. The log of a table with `keepFields` has other fields too. */
+/**
+ * Whether the node lets the token query the table's log. The log includes the data that `keepFields` and `keepWhere`
+ * leave out.
+ */
 export function mayReadLog(table: Table | undefined) {
   // A view has no history of keys, even if it allows the log.
   if (table?.view) return table.log === true && grantedPrefixes(table, 'history').length > 0;
-  return may(table, 'history') && !table?.keepFields;
+  return may(table, 'history') && !table?.keepFields && !table?.keepWhere;
 }
 
 /** Whether a query may name the field. A view allows only its fields and their members. */

@@ -6,7 +6,7 @@ import { keyText } from './api.ts';
 import { button, copyButton, h, openDialog, show, verbatim } from './dom.ts';
 import type { ExploreExtras, Host } from './host.ts';
 import { nodeUrl } from './node-url.ts';
-import { isoText, Zone } from './time.ts';
+import { DisplayZone, isoText } from './time.ts';
 
 /** The storage key of the last chosen time zone, for URLs that name none. */
 export const zoneStorageName = 'bitacora-zone';
@@ -19,7 +19,7 @@ export function viewButtons({ zone }: Host, explore: ExploreExtras | undefined) 
   ];
 }
 
-function chooseZone(zone: Zone) {
+function chooseZone(zone: DisplayZone) {
   const own = Intl.DateTimeFormat().resolvedOptions().timeZone;
   const all = Intl.supportedValuesOf('timeZone');
   const input = h('input', { ...verbatim, list: 'zones', placeholder: 'Asia/Tokyo' });
@@ -32,7 +32,7 @@ function chooseZone(zone: Zone) {
     event.preventDefault();
     const typed = input.value.trim().replaceAll(' ', '_');
     const name = all.find((each) => `/${each}`.toLowerCase().endsWith(`/${typed.toLowerCase()}`)) ?? typed;
-    if (Zone.named(name)) return choose(name);
+    if (DisplayZone.named(name)) return choose(name);
     input.setCustomValidity('No zone has this name. Write one such as Europe/Madrid.');
     input.reportValidity();
   };
@@ -59,7 +59,7 @@ function chooseZone(zone: Zone) {
   input.focus();
 }
 
-async function share(zone: Zone, explore: ExploreExtras | undefined) {
+async function share(zone: DisplayZone, explore: ExploreExtras | undefined) {
   const { page, place } = readAddress(location.hash);
   place.zone = encodeURIComponent(zone.name);
   const nowMs = Date.now();

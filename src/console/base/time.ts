@@ -24,7 +24,7 @@ export const unitMs: Record<string, number> = {
 const epochDigits: Record<string, number> = { epoch_s: 0, epoch_ms: 3, epoch_us: 6, epoch_ns: 9 };
 const timePattern = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d)(?::(\d\d)(?::(\d\d)(\.\d+)?)?)? ?(Z|[-+]\d\d(?::?\d\d)?)?)?$/i;
 
-export class Zone {
+export class DisplayZone {
   readonly name: string;
   readonly #offsets: ZoneOffsets;
 
@@ -39,7 +39,7 @@ export class Zone {
   /** Returns undefined if the browser knows no such zone. */
   static named(name: string) {
     try {
-      return new Zone(name);
+      return new DisplayZone(name);
     } catch {
       return undefined;
     }
@@ -102,7 +102,7 @@ export class Zone {
   }
 }
 
-export const utc = new Zone('UTC');
+export const utc = new DisplayZone('UTC');
 
 /** @param text such as +01:00 */
 function offsetOf(text: string) {
@@ -155,7 +155,7 @@ export function timeOf(json: string, type = '') {
 
 export interface Context {
   table: Table | undefined;
-  zone: Zone;
+  zone: DisplayZone;
 }
 
 export function isDate(json: string) {
@@ -177,7 +177,7 @@ export function cellView(json: string | undefined, field: string, { table, zone 
 }
 
 /** Shows only the time of day if `ms` is today, and otherwise only the date. */
-export function shortTime(ms: number, zone: Zone) {
+export function shortTime(ms: number, zone: DisplayZone) {
   const [date, time] = zone.parts(ms);
   return h('time', { title: zone.text(ms) }, zone.parts(Date.now())[0] === date ? time : date);
 }

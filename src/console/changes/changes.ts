@@ -73,7 +73,7 @@ async function openPast(page: ChangesPage) {
 /** Returns the links between the live changes and the past. */
 function pastLinks({ host, place }: ChangesPage) {
   const table = host.table();
-  if (!may(table, 'history') || table?.rows === 'records') return undefined;
+  if (!may(table, 'history') || table?.rows === 'records' || table?.keepWhere) return undefined;
   const links = Object.entries(pastRanges).map(([from, text]) => {
     const range = from === '' ? {} : { time: encodeURIComponent(recordTime), from, to: 'now' };
     const href = addressOf('changes', { table: place.table, prefix: place.prefix, zone: place.zone, ...range });

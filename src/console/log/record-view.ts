@@ -3,7 +3,7 @@
 import type { Table } from '../base/api.ts';
 import { cellsOf, hasNullValue, recordKey, recordTime } from '../base/cells.ts';
 import { h } from '../base/dom.ts';
-import { cellView, isoText, type Zone } from '../base/time.ts';
+import { cellView, type DisplayZone, isoText } from '../base/time.ts';
 import { fieldView, valueView } from '../base/value.ts';
 import { prominence } from '../rows/chooser.ts';
 import { marked, markedField, markedValue } from '../rows/filter/highlight.ts';
@@ -19,7 +19,7 @@ export function jsonView({ valueJson }: LogRow, sought: Sought[]) {
   return markedValue(valueView({ bytes: new Uint8Array(), text: undefined, json: valueJson }, 'JSON'), sought);
 }
 
-export function timeView(row: LogRow, zone: Zone) {
+export function timeView(row: LogRow, zone: DisplayZone) {
   return cellView(cellsOf(row).get(recordTime)?.json ?? `"${isoText(row.timestamp)}"`, recordTime, {
     table: anyTopic,
     zone,

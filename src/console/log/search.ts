@@ -158,7 +158,8 @@ export class SearchPage {
       .filter(Boolean);
     const all = this.host.tables();
     if (names.length > 0) return names;
-    if (this.host.explore() || !all.some(({ keepFields, log }) => keepFields || log)) return ['*'];
+    const isAnySpecial = all.some(({ keepFields, keepWhere, log }) => keepFields || keepWhere || log);
+    if (this.host.explore() || !isAnySpecial) return ['*'];
     // A view would repeat the records of its table, and refuse conditions on the fields that it hides.
     const readable = all.filter(mayReadLog);
     const whole = readable.filter(({ view }) => !view);

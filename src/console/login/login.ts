@@ -6,7 +6,7 @@ import { button, copyButton, h, openDialog } from '../base/dom.ts';
 import { nodeUrl } from '../base/node-url.ts';
 import type { Client, Grant, Login } from '../base/stored-login.ts';
 import { login } from '../base/stored-login.ts';
-import type { Zone } from '../base/time.ts';
+import type { DisplayZone } from '../base/time.ts';
 
 type Provider = typeof import('./provider.ts');
 
@@ -52,7 +52,7 @@ export class LoginPage {
     this.host.render();
   }
 
-  showToken(zone: Zone) {
+  showToken(zone: DisplayZone) {
     const { token, grant } = login() ?? {};
     const until = grant?.expiresAtMs === undefined ? 'it expires' : zone.text(grant.expiresAtMs);
     const dialog = openDialog(

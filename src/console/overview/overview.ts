@@ -88,6 +88,7 @@ export function overview(
           reason,
           progress,
           retention,
+          maxAgeMs,
           betterFormats,
           keep,
           skipped,
@@ -96,6 +97,8 @@ export function overview(
           [
             h('a', { href: `#/keys/${table}` }, table),
             topic !== undefined && h('p.reason', `Topic: ${topic}`),
+            maxAgeMs !== undefined &&
+              h('p.reason', `A row is absent once its record is ${count(maxAgeMs / 1000)} s old.`),
             retention && h('p.reason', `Retention: ${retention.effect}.`),
           ],
           [
@@ -108,7 +111,7 @@ export function overview(
               h('p.reason', h('span.warn', `Skipped ${skipped.summary}.`), ` ${skipped.advice}`),
             swap && h('p.reason', `Switching to ${swap.topic}`),
           ],
-          keys === undefined ? '–' : count(keys),
+          keys === undefined ? '–' : [count(keys), state.divided && h('p.reason', 'on this node')],
           memoryBytes === undefined ? '–' : sizeText(memoryBytes),
           count(recentOf(queries, table).all),
           isLagKnown(state) ? lag(partitionsOf(table, topic), lagMs) : '–',

@@ -6,7 +6,7 @@ import type { Table } from '../base/api.ts';
 import { count, factList, h, rowCount } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
 import { curlView } from '../base/terminal.ts';
-import type { Zone } from '../base/time.ts';
+import type { DisplayZone } from '../base/time.ts';
 import type { Page } from './query.ts';
 
 export function costNote({ index, examined }: Page) {
@@ -22,7 +22,7 @@ export function hiddenNote({ hiddenOffsets }: Table) {
 }
 
 /** @param since as a table of records reports it */
-export function completeNote(since: string | undefined, zone: Zone) {
+export function completeNote(since: string | undefined, zone: DisplayZone) {
   if (since === undefined) return undefined;
   const time = zone.read(since);
   return since === 'beginning'
@@ -31,7 +31,7 @@ export function completeNote(since: string | undefined, zone: Zone) {
 }
 
 /** Returns a note on which records are not shown. */
-export function coverageNote(table: Table, since: string | undefined, zone: Zone) {
+export function coverageNote(table: Table, since: string | undefined, zone: DisplayZone) {
   const hidden = hiddenNote(table);
   if (hidden === undefined) return completeNote(since, zone);
   return since === undefined || since === 'beginning' ? hidden : `${hidden} The oldest records are left out too.`;
@@ -40,7 +40,8 @@ export function coverageNote(table: Table, since: string | undefined, zone: Zone
 export function keepNote(table: Table | undefined) {
   if (table?.view) return `“${table.table}” is a read-only view.`;
   if (!table?.keep) return undefined;
-  return `Read-only: the node keeps only ${table.keepFields ? `the fields ${table.keepFields.join(', ')}` : 'the rows'}.`;
+  const where = table.keepWhere ? ` where ${table.keepWhere}` : '';
+  return `Read-only: the node keeps only ${table.keepFields ? `the fields ${table.keepFields.join(', ')}` : 'the rows'}${where}.`;
 }
 
 /** Warns that an edit, which is a conditional write, may add old records to the topic. */

@@ -214,7 +214,7 @@ async function patchCell(
     const stored = cellAt(based, path).json;
     // An earlier attempt may have written the value although it got no response.
     if (stored === (json === 'null' ? undefined : json)) return undefined;
-    // A changed cell is a conflict. So is a new topic, after which the key names another row.
+    // It is a conflict if the cell has changed, or if the table has a new topic, where the key names another row.
     if (stored !== seen || based.topic !== topic || based.topicId !== (topicId ?? based.topicId)) return based;
   }
 }

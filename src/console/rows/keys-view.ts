@@ -131,7 +131,7 @@ function listView(page: KeysPage, table: Table | undefined) {
     next && h('a', { href: page.address({ after: next, key: '' }) }, 'Next →'),
   ];
   const pages = (text: Child) => h('nav.pages', { id: 'pages', 'aria-label': 'Pages of keys' }, text, links);
-  const all = page.isWholeTable && isPart ? table.keys : undefined;
+  const all = page.isWholeTable && isPart && !table.divided ? table.keys : undefined;
   if (page.showsRows) {
     return [
       ...rowsView(page, table, list, all ?? total),

@@ -355,7 +355,7 @@ export async function load(page: KeysPage, isUpdate = false) {
     }
     if (place.after === '' && found.next === undefined) page.total = found.rows.length;
     // Without a `total`, the page shows the row count from the node's status.
-    else if (page.isWholeTable) page.total = undefined;
+    else if (page.isWholeTable && !host.table()?.divided) page.total = undefined;
     // If the count failed, do not retry it on each change.
     else if (page.showsRows && !(isUpdate && page.total instanceof Error)) {
       host.render();

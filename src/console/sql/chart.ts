@@ -3,7 +3,7 @@
 import { durationTick, numberTick, timeAxis, valueAxis, valueTicks } from '../base/axes.ts';
 import { type Child, h, show, svg } from '../base/dom.ts';
 import { seriesChooser } from '../base/series-chooser.ts';
-import { timeOf, utc, type Zone } from '../base/time.ts';
+import { type DisplayZone, timeOf, utc } from '../base/time.ts';
 import { fieldView } from '../base/value.ts';
 import { hasZone, isNumber, isTime, type Result } from './requests.ts';
 
@@ -25,7 +25,7 @@ const linesMax = 6;
 /** @param chosen keeps the user's choices of series for this result */
 export function chartView(
   { columns, rows, isWhole }: Result,
-  pageZone: Zone,
+  pageZone: DisplayZone,
   chosen: Map<string, string[] | undefined>,
   render: () => void,
 ) {
@@ -117,7 +117,7 @@ function barsView(points: Point[], pick: Picker) {
   return [chooser, h('ul.bars', bars)];
 }
 
-function linesView(title: string, all: Point[], zone: Zone, tick: (value: number) => string, pick: Picker) {
+function linesView(title: string, all: Point[], zone: DisplayZone, tick: (value: number) => string, pick: Picker) {
   const known = all.filter(({ ms, value }) => Number.isFinite(ms + value)).sort((a, b) => a.ms - b.ms);
   const peak = (name: string) => Math.max(...known.map(({ label, value }) => (label === name ? Math.abs(value) : 0)));
   const peaks = new Map([...new Set(known.map(({ label }) => label))].map((label) => [label, peak(label)]));

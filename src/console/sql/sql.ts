@@ -6,7 +6,7 @@ import { addressOf, type Place } from '../base/address.ts';
 import { ApiError, keyText } from '../base/api.ts';
 import { button, count, duration, h, rowCount, saveFile, verbatim } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
-import { timeOf, type Zone } from '../base/time.ts';
+import { type DisplayZone, timeOf } from '../base/time.ts';
 import { fieldView } from '../base/value.ts';
 import { progressView } from '../log/read-view.ts';
 import { cell } from '../rows/download.ts';
@@ -37,7 +37,7 @@ await new Promise((resolve) => {
 /** A statement, and what became of it. */
 interface Statement {
   sql: string;
-  zone: Zone;
+  zone: DisplayZone;
   result?: Result;
   problem?: Error;
   tookMs?: number;

@@ -3,7 +3,7 @@ import { Slab } from '../../client/wire/outbox.ts';
 import { onDemand } from '../../runtime/on-demand.ts';
 import { SocketServer, type SocketServerOptions } from '../socket-server.ts';
 import { CallMemory } from './call-memory.ts';
-import { Connection, type ConnectionOptions } from './connection.ts';
+import { AvroConnection, type ConnectionOptions } from './connection.ts';
 import { databaseMessages, originalMessages } from './messages.ts';
 import { CallMetrics } from './metrics.ts';
 import { Handshakes } from './protocols.ts';
@@ -30,7 +30,7 @@ const idleTimeoutMs = 600_000;
 /**
  * Serves binary clients: Avro RPC in its Netty framing, with the database's protocol and that of the original bitacora.
  */
-export class AvroServer extends SocketServer<Connection> {
+export class AvroServer extends SocketServer<AvroConnection> {
   readonly #shared: Omit<ConnectionOptions, 'socket' | 'handshakes'>;
   readonly #handshakes: () => Handshakes;
 
@@ -63,7 +63,7 @@ export class AvroServer extends SocketServer<Connection> {
     };
   }
 
-  protected override open(socket: Socket): Connection {
-    return new Connection({ ...this.#shared, handshakes: this.#handshakes(), socket });
+  protected override open(socket: Socket): AvroConnection {
+    return new AvroConnection({ ...this.#shared, handshakes: this.#handshakes(), socket });
   }
 }

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import type { Socket } from 'node:net';
-import { type Frame, FrameError, FrameReader } from '../../client/wire/frames.ts';
+import { AvroFrameReader, type Frame, FrameError } from '../../client/wire/frames.ts';
 import { Outbox, type Slab } from '../../client/wire/outbox.ts';
 import { handshakeRequests, handshakeResponses, typeOf } from '../../client/wire/protocol.ts';
 import { MetadataReader, metadataWith } from '../../client/wire/topic-id.ts';
@@ -103,7 +103,7 @@ const nothing = onDemand(() => typeOf('null'));
 const succeeded = Buffer.from([0, 0]);
 const failed = Buffer.from([0, 1]);
 
-/** The first bytes of the responses from one topic. */
+/** The first bytes of a successful and of a failed response, with a topic's id in their metadata. */
 interface Heads {
   readonly topicId: string | undefined;
   readonly succeeded: Buffer;
@@ -111,7 +111,7 @@ interface Heads {
 }
 
 const withoutTopic: Heads = { topicId: undefined, succeeded, failed };
-/** Caches the heads by the names of tables, for all connections. */
+/** Caches the first bytes of responses for each table name. All connections share the cache. */
 const headsByTable = new Map<string, Heads>();
 const headsMax = 1_000;
 
@@ -129,9 +129,9 @@ function headsOf({ tableName, topicId }: TableApi): Heads {
  * The connection of one Avro client. It passes the client's frames to the handlers as calls, and sends the responses in
  * the order in which the calls finish. It stops reading while there is too much to do or to send.
  */
-export class Connection {
+export class AvroConnection {
   readonly #options: ConnectionOptions;
-  readonly #reader: FrameReader;
+  readonly #reader: AvroFrameReader;
   readonly #outbox: Outbox;
   readonly #gets: GetRuns;
   readonly #pendingResponses = new PendingResponses();
@@ -142,7 +142,10 @@ export class Connection {
   readonly #metadata = new MetadataReader();
   /** The topic id that the latest call has named. */
   #topicId: string | undefined;
-  /** Whether a call has had the metadata `topicId`. Other clients get no metadata, which they may not expect. */
+  /**
+   * Whether responses name their topic's id. They do once the client has sent the metadata `topicId`. Other clients get
+   * no metadata, because they may not expect any.
+   */
   #wantsTopicIds = false;
   /** The user of the latest call. */
   #user: User;
@@ -197,7 +200,7 @@ export class Connection {
   constructor(options: ConnectionOptions) {
     const { socket, limits, slab, clock } = options;
     this.#options = options;
-    this.#reader = new FrameReader(limits.messageBytesMax);
+    this.#reader = new AvroFrameReader(limits.messageBytesMax);
     this.#outbox = new Outbox(socket, slab);
     this.#gets = new GetRuns(this.#reader, this.#outbox);
     this.#credentials = certificateOf(socket);
@@ -423,7 +426,7 @@ export class Connection {
     let tables: ClientTables;
     let value: unknown;
     let table: TableApi | undefined;
-    // The id is taken before the call runs, so that offsets of a former topic never get the id of a new one.
+    // `heads` gets the topic id before the call runs, so that offsets of a former topic never get a new topic's id.
     let heads = withoutTopic;
     try {
       const name = nameAt(walk);
@@ -493,7 +496,10 @@ export class Connection {
     );
   }
 
-  /** Answers a call of `get`, and those like it that follow. `walk` is at its key. Returns whether it has. */
+  /**
+   * Answers a call of `get`, and the calls after it that differ only in their keys. `walk` must be at the first call's
+   * key. Returns false if it has answered none.
+   */
   #answerGets(serial: number, walk: Walk, table: TableApi, { succeeded: head }: Heads): boolean {
     const { access, metrics } = this.#options;
     const { bytes: body, at: lengthAt } = walk;
@@ -641,7 +647,8 @@ export class Connection {
     metrics.count(method?.name ?? '', known.code);
     this.#work += 1;
     const topic = table && namedTopic(table);
-    // The positions in `position_unknown` are of the present topic, which may have replaced another during the call.
+    // `position_unknown` names the table's current topic, because its positions are from that topic. The topic may have
+    // been replaced during the call.
     const isPresent = this.#wantsTopicIds && (heads === undefined || known.code === 'position_unknown');
     const own = isPresent ? table && headsOf(table) : heads;
     const [type, value] = method ? [method.errorType, method.failureOf(known, topic)] : [systemErrors(), known.message];

@@ -43,7 +43,7 @@ export const readingEncoder: Encoder<WithTopic<Reading>> = {
   },
 };
 
-/** Encodes the Avro type `Reading` for a key of a run that is found or absent. The value is the key's index. */
+/** Encodes the Avro type `Reading` for one key of a `KeyRun`, given its index. The key must be found or absent. */
 export class RunEncoder implements Encoder<number> {
   readonly #run: KeyRun;
   readonly #reads: TableApi['reads'];

@@ -1,4 +1,4 @@
-import { type FrameReader, frameOverheadBytes } from '../../client/wire/frames.ts';
+import { type AvroFrameReader, frameOverheadBytes } from '../../client/wire/frames.ts';
 import type { Outbox } from '../../client/wire/outbox.ts';
 import { isTracing, tracedCall } from '../../runtime/tracing.ts';
 import { KeyRun, keyStates } from '../../store/key-run.ts';
@@ -10,25 +10,25 @@ import { RunEncoder } from './encoders.ts';
 export interface FirstGet {
   readonly serial: number;
   readonly body: Buffer;
-  /** The place of the key's length in `body`, and the key's bytes behind it. */
+  /** The index in `body` of the key's encoded length. The key itself follows, from `keyStart` to `keyEnd`. */
   readonly lengthAt: number;
   readonly keyStart: number;
   readonly keyEnd: number;
   readonly table: TableApi;
   /** The first bytes of each response. */
   readonly head: Buffer;
-  /** Whether each call has to be counted against a limit, so that no other may join this one. */
+  /** Whether this call must be answered alone, because each of the user's calls counts against a request limit. */
   readonly isAlone: boolean;
 }
 
 const runKeysMax = 1_024;
-/** A run ends once its responses have this many bytes. */
+/** `GetRuns.answer` takes no further call once its responses have this many bytes. */
 const runBytesMax = 256 * 1024;
 /** The largest number that Avro writes in one byte, and in two. */
 const [oneByteMax, twoBytesMax] = [63, 8_191];
 const run = new KeyRun();
 const serials = new Int32Array(runKeysMax);
-/** Has the end of each call's frame, counted from the end of the first. */
+/** The offset at which each call's frame ends, counted from the end of the first call's frame. */
 const frameEnds = new Int32Array(runKeysMax);
 
 /**
@@ -36,19 +36,24 @@ const frameEnds = new Int32Array(runKeysMax);
  * token, table and consistency, so the checks of the first hold for all.
  */
 export class GetRuns {
-  /** The size of the responses of the latest run. */
+  /** The total size of the responses that the latest call of `answer` has written. */
   bytes = 0;
-  readonly #reader: FrameReader;
+  readonly #reader: AvroFrameReader;
   readonly #outbox: Outbox;
-  /** The size of the next run. It shrinks when a run ends early, so that little is looked up in vain. */
+  /**
+   * The most keys that `answer` looks up next time. It shrinks if some were left unanswered, to waste fewer look-ups.
+   */
   #keysMax = runKeysMax;
 
-  constructor(reader: FrameReader, outbox: Outbox) {
+  constructor(reader: AvroFrameReader, outbox: Outbox) {
     this.#reader = reader;
     this.#outbox = outbox;
   }
 
-  /** Returns how many calls it has answered. If that is 0, the first must take the general way. */
+  /**
+   * Answers the `get` call `first` together with the calls of the same form that follow it. Returns how many calls it
+   * has answered. If that is 0, the caller must handle `first` like any other call.
+   */
   answer(first: FirstGet): number {
     const { table, head } = first;
     const { reads } = table;

@@ -33,7 +33,7 @@ import {
 import { changesEncoder, LazyPage, readingEncoder, readingsEncoder, scanEncoder, type WithTopic } from './encoders.ts';
 import { type Handler, type ServedProtocol, StartedCall } from './protocols.ts';
 import { counted, groupPage, queryPage } from './queries.ts';
-import { Watches } from './watches.ts';
+import { AvroWatches } from './watches.ts';
 
 /** The most keys or writes in one call. */
 export const batchMax = 5_000;
@@ -58,7 +58,7 @@ export function databaseMessages(clock: Clock, responseBytesMax: number): Served
     const asked = writeOf(data, table);
     return explained(table.writes.one(asked, waits[wait]), asked.onlyIf, table);
   };
-  const watches = new Watches(clock);
+  const watches = new AvroWatches(clock);
   const watch: Handler = {
     needs: 'read',
     isCostly: true,

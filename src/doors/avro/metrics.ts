@@ -31,7 +31,7 @@ export class CallMetrics {
     );
     metrics.counter(
       'bitacora_avro_connections_closed_total',
-      'Closed connections of the Avro port, by reason. See docs/reference/AVRO.md.',
+      'Closed connections of the Avro port, by reason. See schemas/README.md.',
       () => [...this.#closed].map(([reason, value]) => ({ labels: { reason }, value })),
       'reason',
     );

@@ -34,7 +34,7 @@ export interface Handler {
    * stored bytes, can allow that.
    */
   readonly takesViews?: boolean;
-  /** Whether the call reads one key and has nothing to wait for, so that it may begin a run (see `GetRuns`). */
+  /** Whether the call reads one key and need not wait, so that `GetRuns` may answer it together with later calls. */
   // biome-ignore lint/suspicious/noExplicitAny: the parameters have been checked against the message's schema.
   isAtOnce?(parameters: any, table: TableApi): boolean;
   /**

@@ -16,7 +16,7 @@ const waitMsMax = 60_000;
 const filterKeptMs = 5_000;
 
 /** Answers the messages `watch` and `watchMatches`. */
-export class Watches {
+export class AvroWatches {
   readonly #filters: KeptFilters;
 
   constructor(clock: Clock) {

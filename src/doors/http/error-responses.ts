@@ -41,7 +41,8 @@ export class ErrorResponses {
       return;
     }
     if (error instanceof BodyTooLargeError && !(response instanceof PlainResponse)) closeAfter(response);
-    // The positions in this error are of the present topic, which may have replaced another during the request.
+    // `position_unknown` names the table's current topic, because its positions are from that topic. The topic may have
+    // been replaced during the request.
     if (known?.code === 'position_unknown' && table !== undefined) nameTopics(response, table.topicId);
     const problem =
       known === undefined ? problemOf('internal', 'See the log of the node.') : tableProblem(known, request, table);

@@ -7,7 +7,7 @@ import type { RequestHead } from './request-head.ts';
 import type { LiveSocket } from './transport/live-socket.ts';
 import type { Reply } from './transport/plain-response.ts';
 
-/** The part of an operation that every thread knows. */
+/** The members of an operation that reader threads have as well as the main thread. */
 export type Routed = Pick<Operation, 'query' | 'acceptsWebSocket'>;
 
 /** A request on its way through the steps, with what its error response and its metrics need to know. */

@@ -23,7 +23,7 @@ export interface Variant {
   readonly routes: Routes;
   /** The largest value. A node takes this limit from its first table, but `explore` starts without tables. */
   readonly valueBytesMax: number;
-  /** Whether plain requests may skip node:http. */
+  /** Whether simple requests may bypass node:http, and use the node's own faster parser (the "short way"). */
   readonly hasShortWay: boolean;
 }
 

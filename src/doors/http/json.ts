@@ -48,7 +48,7 @@ export interface EntryOptions {
 
 /**
  * Returns the JSON of an entry. It concatenates the text by hand, because scans and queries call it for each row, and
- * most members are numbers. `putEntry` must give the same.
+ * most members are numbers. `putEntry` must produce the same JSON.
  */
 export function jsonEntry(format: TableFormat, key: Buffer, stored: StoredValue, options: EntryOptions): string {
   const { source, keysOnly = false, headers } = options;
@@ -80,7 +80,7 @@ export function topicMember(topic: string | undefined): string {
   return topic === undefined ? '' : `,"topic":"${topic}"`;
 }
 
-/** Returns the member `contentType` with a comma before it, or nothing if clients see no type for the stored one. */
+/** Returns the member `contentType` with a comma before it, or nothing if `stored` gives no type to show to clients. */
 export function typeMember(stored: string | undefined): string {
   const type = shownType(stored);
   return type === undefined ? '' : `,"contentType":${JSON.stringify(type)}`;

@@ -74,7 +74,7 @@ export class NodeSteps extends RequestSteps<Operation, ClientTables, TableApi> i
     this.#start(exchange);
   }
 
-  /** A body that waits for memory, and the refusal of a body, need node:http. */
+  /** Whether the request may bypass node:http. It may not if its body must wait for memory or be refused. */
   takes({ path, method, bytes, headBytes }: PlainRequest): boolean {
     const { api, routes, bodyLimits } = this.#options;
     const operation = routes.get(path)?.[method];
@@ -91,7 +91,7 @@ export class NodeSteps extends RequestSteps<Operation, ClientTables, TableApi> i
     return bodyLimits[new Exchange(request, response, routes, 0).operation?.body ?? 'value'];
   }
 
-  /** Takes the steps within the request's span, and ends the exchange after the last one. */
+  /** Handles the request within its tracing span, and ends the exchange after the last step. */
   #start(exchange: Exchange): void {
     let handled: Handled;
     try {
@@ -194,7 +194,7 @@ export class NodeSteps extends RequestSteps<Operation, ClientTables, TableApi> i
     const { request, response, webSocket } = exchange;
     if (webSocket !== undefined) return webSocket.body;
     if (response instanceof PlainResponse) {
-      // The response to a single write is too small to count in working memory.
+      // Only a batch is noted in working memory, because the response to a single write is too small to count.
       if (operation.body === 'batch') this.#options.api.memory.noteWrite(request);
       return request.body;
     }
@@ -209,7 +209,7 @@ export class NodeSteps extends RequestSteps<Operation, ClientTables, TableApi> i
     if (body !== undefined && operation.body !== 'value') this.#holdBody(exchange, parsedBodyFactor * body.length);
     if (tables.auditLine !== undefined) tables.auditLine.question = body?.toString();
     const end = (error?: unknown): void => (error === undefined ? this.#end(exchange) : this.#fail(exchange, error));
-    // Only an operation that is plain gets a request of the short way, and its handler asks for less than a `Call`.
+    // The cast is safe: a request that bypasses node:http reaches only handlers that need no more than a `PlainCall`.
     const call = { api: this.#options.api, table, tables, values, body, request, response, webSocket, end };
     return checkTopicId(operation, table, request, response) ?? operation.handle(call as unknown as Call);
   }
@@ -260,8 +260,8 @@ export class NodeSteps extends RequestSteps<Operation, ClientTables, TableApi> i
 }
 
 /**
- * Names the table's topic in the response, and refuses a read that is meant for another topic. For a write, the id is
- * a part of its condition. A batch and live results check it for each of their writes and tables.
+ * Names the table's topic in the response, and refuses a read that is meant for another topic. Other requests check the
+ * topic id elsewhere: a write in its condition, a batch for each write, and live results for each table.
  */
 function checkTopicId(
   { needs }: Operation,
@@ -275,7 +275,7 @@ function checkTopicId(
   return isRead && table.isOtherTopic(topicIdsOf(request)) ? table.refuseOtherTopic(needs) : undefined;
 }
 
-/** Starts the tracing span of a request under `/rpc`, which has no keys or values. Other routes get none. */
+/** Starts the tracing span of a request under `/rpc`. The span has no keys or values. Other routes get no span. */
 function spanOf({ route, path, request: { method = '', headers } }: Exchange): RequestSpan | undefined {
   if (route === undefined || !path.startsWith('/rpc')) return undefined;
   return startRequest(`${method} ${path}`, { 'http.request.method': method, 'http.route': path }, headers);

@@ -211,6 +211,7 @@ const tableStatus = open({
   'reason?': string,
   'keys?': long,
   'memoryBytes?': long,
+  'maxAgeMs?': long,
   'sizeMax?': long,
   'sizeBytes?': long,
   'lagMs?': long,

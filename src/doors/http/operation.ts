@@ -77,7 +77,7 @@ export interface Call<Values = unknown> {
    * The WebSocket on which the request has arrived, if the operation has `acceptsWebSocket`. The response goes there.
    */
   readonly webSocket: LiveSocket | undefined;
-  /** Ends a request whose handler has returned `later`. With an error, it sends that as the response. */
+  /** Ends a request whose handler has returned `later`. If `error` is given, it is sent as the response. */
   end(error?: unknown): void;
 }
 
@@ -87,13 +87,13 @@ export interface TableCall<Values = unknown> extends Call<Values> {
   readonly table: TableApi;
 }
 
-/** A request to a `plainOperation`, which may have taken the short way. */
+/** A request to a `plainOperation`. It may have bypassed node:http, so it lacks node:http's objects. */
 export interface PlainCall<Values = unknown> extends Omit<TableCall<Values>, 'request' | 'response' | 'webSocket'> {
   readonly request: RequestHead;
   readonly response: Reply;
 }
 
-/** A handler returns this if it will call `end` of its call, which costs less than a promise. */
+/** A handler returns this symbol to say that it will finish by calling `call.end`. That costs less than a promise. */
 export const later = Symbol('later');
 
 /** The result of a handler, and of the steps before it. */
@@ -172,7 +172,7 @@ export interface Operation {
   findTable?(tables: ClientTables, values: unknown): TableApi;
   /** Sends the response. If it throws or rejects instead, it must not have sent anything. */
   handle(call: Call | TableCall): Handled;
-  /** Whether requests may take the short way. */
+  /** Whether requests may bypass node:http, and use the node's own faster parser (the "short way"). */
   readonly isPlain?: true;
 }
 

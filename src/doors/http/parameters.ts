@@ -1,9 +1,11 @@
 import { isUtf8 } from 'node:buffer';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import type { Key } from '../../table/api/table-api.ts';
 import { maxStaleMsMax } from '../../table/consistency.ts';
 import { type HeaderList, scanLimitMax } from '../../table/table.ts';
 import { ttlMsMax } from '../../table/write/write-checks.ts';
+import { base64 } from './json-members.ts';
 import { parseHeaders } from './record-headers.ts';
 
 /** Up to this length, a loop turns a text into bytes faster than a call into Node.js does. */
@@ -36,6 +38,21 @@ export const key: Parameter<Buffer> = {
   schema: { type: 'string', minLength: 1 },
   read: bytesOf,
 };
+export const keyEncoding = choice(
+  ['text', 'base64'],
+  'base64: keys and prefixes in the query are stored bytes in base64, as a response with `keyEncoding` shows them.',
+);
+
+export interface NamedKey {
+  readonly key: Buffer;
+  readonly keyEncoding: 'text' | 'base64';
+}
+
+/** Returns the key that a request names: its stored bytes, or a text for the table's format to encode. */
+export function keyOf({ key, keyEncoding }: NamedKey): Key {
+  return keyEncoding === 'base64' ? key : { text: key };
+}
+
 export const table: Parameter<string | undefined> = {
   description: 'The name of the table. By default, the first one that the node serves.',
   schema: { type: 'string' },
@@ -256,12 +273,31 @@ export class Query<P extends Parameters = Parameters> {
     if (parameters.key === key && values.key === undefined) {
       throw new BitacoraError('key_missing', 'Name the key in the query: /rpc?key=KEY.');
     }
+    if (values.keyEncoding === 'base64') decodeKeys(values);
     return values as ValuesOf<P>;
   }
 }
 
 /** The query of `GET /rpc`. */
-export const readQuery = new Query({ table, key, consistency, maxStaleMs, headers: withHeaders, include, asWritten });
+export const readQuery = new Query({
+  table,
+  key,
+  keyEncoding,
+  consistency,
+  maxStaleMs,
+  headers: withHeaders,
+  include,
+  asWritten,
+});
+
+/** Decodes the parameters that `keyEncoding=base64` applies to. */
+function decodeKeys(values: Record<string, unknown>): void {
+  for (const name of ['key', 'prefix', 'from', 'to', 'after']) {
+    const given = values[name];
+    // Base64 has no spaces, so a space is a plus sign that the client did not percent-encode.
+    if (Buffer.isBuffer(given)) values[name] = base64(given.toString('latin1').replaceAll(' ', '+'), `"${name}"`);
+  }
+}
 
 function unknownParameter(name: string, parameters: Parameters): BitacoraError {
   const known = Object.keys(parameters).join(', ') || 'none';

@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { copyBytes, type Memory } from '../../runtime/copy-bytes.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 
-/** A constant text, as `ReplyBytes.piece` copies it: in words of four bytes, of which the last is padded. */
+/** A constant text, stored as four-byte words so that `ReplyBytes.piece` can copy it fast. The last word is padded. */
 export interface Piece {
   readonly words: Int32Array;
   readonly length: number;
@@ -16,7 +16,10 @@ export function pieceOf(text: string): Piece {
 
 const piecesMax = 1_000;
 
-/** Returns a function that caches the pieces of texts that many responses have, such as a field with a topic's name. */
+/**
+ * Returns a function that gives the `Piece` for `textOf(key)`, and caches it. Use it for texts that many responses
+ * share, such as a header field with a topic's name.
+ */
 export function piecesBy<Key>(textOf: (key: Key) => string): (key: Key) => Piece {
   const pieces = new Map<Key, Piece>();
   let lastKey: Key | undefined;
@@ -30,16 +33,16 @@ export function piecesBy<Key>(textOf: (key: Key) => string): (key: Key) => Piece
   };
 }
 
-/** Has the JSON of each control character. */
+/** The JSON escape sequence of each control character. */
 const escapes = Array.from({ length: 0x20 }, (_, byte) =>
   pieceOf(JSON.stringify(String.fromCharCode(byte)).slice(1, -1)),
 );
-/** The longest escape is like `\u0000`. */
+/** The length of the longest JSON escape sequence, such as `\u0000`. */
 const escapeBytesMax = 6;
 const numberBytesMax = 32;
 const wordBytes = 4;
 const groupUnit = 10_000;
-/** Has the four digits of each number below `groupUnit`, as a word with the first digit in its lowest byte. */
+/** The four ASCII digits of each number below `groupUnit`, as a word with the first digit in its lowest byte. */
 const groups = new Int32Array(groupUnit).map((_, n) => {
   const digit = (unit: number): number => ((n / unit) | 0) % 10;
   return 0x30303030 + digit(1_000) + (digit(100) << 8) + (digit(10) << 16) + (digit(1) << 24);
@@ -48,20 +51,20 @@ const firstBytes = 4 * 1024;
 const keptBytesMax = 2 * 1024 * 1024;
 
 /**
- * A buffer in which a response, or a part of it, is put together, and which is used again for the next one. Its methods
- * allocate nothing unless it has to grow.
+ * A reusable buffer in which a response, or a part of one, is built. Its methods allocate nothing unless the buffer has
+ * to grow.
  */
 export class ReplyBytes implements Memory {
   bytes = Buffer.allocUnsafeSlow(firstBytes);
   view = new DataView(this.bytes.buffer);
   length = 0;
 
-  /** Returns the bytes, which are valid until they are changed. */
+  /** Returns the contents without copying them. The result is valid only until this buffer is written again. */
   get whole(): Buffer {
     return this.bytes.subarray(0, this.length);
   }
 
-  /** Begins again, and frees the memory of a very long response. */
+  /** Empties the buffer, and frees its memory if a long response has made it very large. */
   clear(): void {
     this.length = 0;
     if (this.bytes.length > keptBytesMax) this.#grow(firstBytes);
@@ -86,7 +89,7 @@ export class ReplyBytes implements Memory {
     this.length += end - start;
   }
 
-  /** Appends the same text as `String` gives. */
+  /** Appends the number as `String(number)` would write it. */
   number(number: number): void {
     this.#reserve(numberBytesMax);
     if ((number | 0) === number && number >= 0) this.#digits(number | 0);
@@ -112,7 +115,8 @@ export class ReplyBytes implements Memory {
     let i = start;
     for (; i + wordBytes <= end; i += wordBytes, at += wordBytes) {
       const word = sourceView.getInt32(i, true);
-      // One of these terms sets the top bit of some byte if the word has a high byte, a control, `"` or `\`.
+      // Test four bytes at once. Some byte of `marks` has its top bit set if the word has a byte that is not ASCII, a
+      // control character, `"` or `\`.
       const marks =
         word | (word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101);
       if ((marks & 0x80808080) !== 0) break;

@@ -1,7 +1,10 @@
 import type { Socket } from 'node:net';
 import type { Credentials } from '../../node/access.ts';
 
-/** These header fields can affect a plain request. The short way skips others, so the steps cannot name them. */
+/**
+ * The header fields that can affect a request which bypasses node:http. The node's own parser skips all other fields,
+ * so `RequestHead` offers only these.
+ */
 export const keyFieldNames = [
   'host',
   'connection',
@@ -41,7 +44,7 @@ export interface RequestHead {
   readonly complete: boolean;
   /** Only node:http sets this member. */
   readonly httpVersionMinor?: number;
-  /** Only the short way sets these three members, which node:http's requests leave to the steps. */
+  /** Only the node's own parser sets these three members. For a request from node:http, later steps work them out. */
   readonly path?: string;
   readonly credentials?: Credentials | undefined;
   readonly body?: Buffer | undefined;

@@ -7,12 +7,13 @@ import type { Handled } from './operation.ts';
 export type Entering<Login> = Login | Promise<Login | 'client left'>;
 
 /**
- * The list of steps that each request takes, from either parser and in any thread. `NodeSteps` can take all of them. A
- * reader thread's `ReaderSteps` refuse what they cannot do, and the main thread then begins again.
+ * The steps that each request goes through, whichever parser has read it and whichever thread handles it. `NodeSteps`
+ * implements all of them for the main thread. In a reader thread, `ReaderSteps` gives up a request that it cannot
+ * answer, and the main thread then starts that request again.
  *
- * The order of the steps decides which error a client gets. The login is checked before the path and the parameters,
- * so that a client without a token learns nothing from their errors. A step refuses a request by throwing, and returns
- * a promise only if it has to wait.
+ * The order of the steps decides which error a client gets. The login is checked before the path and the parameters, so
+ * that a client without a token learns nothing from their errors. A step refuses a request by throwing, and returns a
+ * promise only if it has to wait.
  */
 export abstract class RequestSteps<Operation extends Routed, Login, Table> {
   protected takeSteps(exchange: Exchange<Operation, Table>): Handled {

@@ -5,12 +5,18 @@ import { KeyRun } from '../../store/key-run.ts';
 import { jsonEntry, typeMember } from './json.ts';
 import { type Piece, pieceOf, piecesBy, ReplyBytes } from './reply-bytes.ts';
 
-// This file turns the entries that a run of reads has found into JSON, straight from the bytes in the store.
+// This file writes the JSON of entries that a `KeyRun` has found, straight from the bytes in the store.
 
-/** The run and the body of this thread's current request. A handler fills and sends both before other code runs. */
+/**
+ * The keys and the response body of this thread's current request. All requests share both objects, so a handler must
+ * fill them and send its response before other code runs.
+ */
 export const keyRun = new KeyRun();
 export const runBody = new ReplyBytes();
-/** A run with more bytes of keys or of values takes the general way, which yields and counts in working memory. */
+/**
+ * The most bytes of keys, or of values, for which a request is answered straight from the store. A larger request goes
+ * to the general handler, which yields to other work and counts its bytes in working memory.
+ */
 export const runBytesMax = 128 * 1024;
 
 const beforeKey = pieceOf('{"key":"');
@@ -25,20 +31,20 @@ const closing = pieceOf(',"source":"log"}');
 const matchClosing = pieceOf('}');
 const topicMemberOf = piecesBy((topic: string) => `,"topic":"${topic}"`);
 
-/** Caches the members of the last few content types. */
+/** Caches the JSON member `contentType` for the last few content types. */
 const types: { readonly name: string; readonly member: Piece }[] = [];
 const typesMax = 8;
 const document = documentOf('');
 const { bytes: noBytes } = document;
 
-/** Says how responses show the stored bytes of values. Returns undefined if keys or values have to be decoded. */
+/** Returns whether responses show stored values as text or as JSON, or undefined if keys or values need decoding. */
 export function storedFormOf({ key, value, names, keep, hasRecords }: TableFormat): Form | undefined {
   if ((key !== plain.key && names.key !== 'string') || keep !== undefined || hasRecords) return undefined;
   if (value.members === plain.value.members || names.value === 'string') return 'text';
   return names.value === 'json' ? 'json' : undefined;
 }
 
-/** Appends the same JSON as `jsonEntry` gives. That function makes it if the key or the value has to be decoded. */
+/** Appends the same JSON as `jsonEntry` returns. It calls `jsonEntry` if the key or the value needs decoding. */
 export function putEntry(
   body: ReplyBytes,
   format: TableFormat,
@@ -56,7 +62,7 @@ export function putEntry(
   body.piece(closing);
 }
 
-/** Appends the match of a query, whose value is known to be JSON. Returns false if its key is not UTF-8. */
+/** Appends a row that matches a query. Its value must be valid JSON. Returns false if its key is not UTF-8. */
 export function putMatch(body: ReplyBytes, entry: EntryCursor, topic: string | undefined): boolean {
   if (!putKeyAndValue(body, 'checked json', entry)) return false;
   putVersion(body, entry, topic);
@@ -71,14 +77,15 @@ function putVersion(body: ReplyBytes, entry: EntryCursor, topic: string | undefi
   body.piece(beforeTimestamp);
   body.number(entry.timestampMs);
   if (topic !== undefined) body.piece(topicMemberOf(topic));
-  if (entry.droppableAtMs !== Number.POSITIVE_INFINITY) {
+  const { expiresAtMs } = entry;
+  if (expiresAtMs !== undefined) {
     body.piece(beforeExpiry);
-    body.number(entry.droppableAtMs);
+    body.number(expiresAtMs);
   }
   if (entry.hasContentType) body.piece(typeMemberOf(entry));
 }
 
-/** Returns false if the key or the value does not fit its form. */
+/** Appends an entry's key and value. Returns false if the key is not UTF-8, or the value is not valid for `form`. */
 function putKeyAndValue(body: ReplyBytes, form: Form | 'checked json', entry: EntryCursor): boolean {
   const { chunk, keyStart, keyEnd, valueEnd } = entry;
   body.piece(beforeKey);

@@ -52,9 +52,9 @@ export function viewField(table: TableNames): FieldText {
 }
 
 /**
- * Returns the header fields on how current and complete the data is. `Bitacora-Stale-Ms` is the highest of `ages`,
- * which are those that the response has to state. `Bitacora-Complete-Since` is the time since which a table of records
- * has all records. Usually neither applies, and the result is empty.
+ * Returns the header fields that say how current and complete the data is. `Bitacora-Stale-Ms` is the highest of
+ * `ages`, ignoring undefined ones. `Bitacora-Complete-Since` is the time since which a table of records has all
+ * records. Usually neither applies, and the result is empty.
  */
 export function ageFields(table: Pick<Table, 'completeSince'>, ...ages: readonly (number | undefined)[]): FieldText {
   const staleMs = ages.reduce((a, b) => (a === undefined || (b !== undefined && b > a) ? b : a), undefined);

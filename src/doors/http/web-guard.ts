@@ -41,7 +41,7 @@ export class WebGuard {
    * Checks a request's host and origin, and throws `host_not_allowed` or `origin_not_allowed`. For programs other than
    * browsers, only `Host` is checked. An allowed origin gets the CORS headers. Returns `preflight` if the request is
    * the CORS preflight of such an origin. With `mayBeLink`, any site may lead the user to the node by a link.
-   * Only a request with `Origin` needs `response`, and the short way takes no such request.
+   * `response` is needed only if the request has `Origin`, and such a request never bypasses node:http.
    */
   admit({ method, headers }: RequestHead, response?: Reply, mayBeLink = method === 'GET'): 'preflight' | undefined {
     const { host, origin, 'sec-fetch-site': site } = headers;

@@ -225,7 +225,7 @@ async function get(table: TableApi, call: ToolCall): Promise<Answer> {
 
 async function rowOf({ reads }: TableApi, asked: Key, include: string | undefined): Promise<FoundIncluding> {
   if (!Buffer.isBuffer(asked)) {
-    return include === undefined ? reads.get(asked.text, local) : reads.getIncluding(asked.text, include, local);
+    return include === undefined ? reads.get(asked.text, local) : reads.getIncluding(asked, include, local);
   }
   if (include !== undefined) throw invalid('A key in base64 takes no "include". Find the row with a query.');
   const [row] = await reads.getMany([asked], local, limits.bytes);

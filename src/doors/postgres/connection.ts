@@ -21,7 +21,7 @@ import { certificateOf } from '../tls.ts';
 import { httpRefusal } from '../wrong-port.ts';
 import { Channel, ChannelClosed } from './channel.ts';
 import { Conversation } from './conversation.ts';
-import { Fields, failure, message, report, violation } from './messages.ts';
+import { failure, MessageFields, message, report, violation } from './messages.ts';
 import type { Session, Sql } from './session.ts';
 import { millisecondsOf, startSettings } from './settings.ts';
 
@@ -31,13 +31,13 @@ const heldBytesMax = 256 * 1024 * 1024;
 export interface ConnectionOptions extends SocketServerOptions {
   readonly socket: Socket;
   readonly sql: Sql;
-  readonly connections: ReadonlySet<Connection>;
+  readonly connections: ReadonlySet<PostgresConnection>;
   readonly memory: WorkingMemory;
   /**
-   * Upgrades the socket to TLS. The encrypted socket then gets a new `Connection`. This callback is undefined if the
-   * node has no TLS.
+   * Upgrades the socket to TLS. The encrypted socket then gets a new `PostgresConnection`. This callback is undefined
+   * if the node has no TLS.
    */
-  readonly secure: ((socket: Socket, connection: Connection) => void) | undefined;
+  readonly secure: ((socket: Socket, connection: PostgresConnection) => void) | undefined;
 }
 
 /** The codes of special requests. A client sends one in its start-up message, in place of the protocol version. */
@@ -73,7 +73,7 @@ const states: Partial<Record<ErrorCode, string>> = {
 };
 
 /** Serves one client of PostgreSQL: its start-up, its login, and the order of its messages. */
-export class Connection implements ServedConnection {
+export class PostgresConnection implements ServedConnection {
   /**
    * The key that identifies this connection in a CancelRequest. Its 8 bytes take the place of PostgreSQL's process id
    * and secret key.
@@ -210,7 +210,7 @@ export class Connection implements ServedConnection {
     }
   }
 
-  #negotiate(code: number, fields: Fields): Map<string, string> {
+  #negotiate(code: number, fields: MessageFields): Map<string, string> {
     if (code >> 16 !== version >> 16) {
       throw failure('0A000', `unsupported frontend protocol ${code >>> 16}.${code & 0xffff}: server supports 3.0`);
     }
@@ -254,9 +254,9 @@ export class Connection implements ServedConnection {
     return access.enter({ credentials: this.#credentials, address: socket.remoteAddress, isFree: true, need: 'login' });
   }
 
-  async #readBeforeLogin(bytesMax = loginBytesMax): Promise<Fields> {
+  async #readBeforeLogin(bytesMax = loginBytesMax): Promise<MessageFields> {
     const length = (await this.#channel.read(4)).readInt32BE();
-    if (length > 4 && length <= bytesMax) return new Fields(await this.#channel.read(length - 4));
+    if (length > 4 && length <= bytesMax) return new MessageFields(await this.#channel.read(length - 4));
     const limit = `Before the login, a message may have ${withCommas(bytesMax)} bytes.`;
     throw violation(`This is the SQL port, for clients of PostgreSQL. ${limit}`);
   }
@@ -321,7 +321,7 @@ export class Connection implements ServedConnection {
     this.#count(kind);
     if (kind === 'F') throw failure('0A000', 'The message FunctionCall is not supported.', 'Send a SELECT.');
     if (body === undefined) throw failure('54000', `A message may have ${withCommas(messageBytesMax)} bytes.`);
-    return conversation.answer(kind, new Fields(body));
+    return conversation.answer(kind, new MessageFields(body));
   }
 
   /**

@@ -9,16 +9,16 @@ import { CopyOut } from './copy-out.ts';
 import { Descriptions, pooledName } from './descriptions.ts';
 import {
   changedResult,
-  type Fields,
   failure,
   isBinaryAt,
+  type MessageFields,
   message,
   parameterDescription,
   report,
   rowDescription,
   violation,
 } from './messages.ts';
-import type { Rows } from './rows.ts';
+import type { RowPortions } from './rows.ts';
 import { type Copy, type Portal, type Prepared, Session, type SessionOptions } from './session.ts';
 import { millisecondsOf, reportedOf } from './settings.ts';
 
@@ -81,7 +81,7 @@ export class Conversation {
   }
 
   /** Answers Query, Parse, Bind, Describe, Execute or Close. It returns no promise if it has nothing to wait for. */
-  answer(kind: string, fields: Fields): Promise<void> | void {
+  answer(kind: string, fields: MessageFields): Promise<void> | void {
     if (kind === 'Q') return this.#query(fields.text());
     if (kind === 'P') return this.#timed((signal) => this.#parse(fields, signal));
     if (kind === 'B') return this.#bind(fields);
@@ -143,7 +143,7 @@ export class Conversation {
     await this.#execute(portal, Number.POSITIVE_INFINITY, signal);
   }
 
-  async #parse(fields: Fields, signal: AbortSignal): Promise<void> {
+  async #parse(fields: MessageFields, signal: AbortSignal): Promise<void> {
     const { session } = this;
     const name = fields.text();
     const text = fields.text();
@@ -165,7 +165,7 @@ export class Conversation {
     this.#channel.put(parseComplete);
   }
 
-  #bind(fields: Fields): void {
+  #bind(fields: MessageFields): void {
     const name = fields.text();
     const prepared = this.session.statement(fields.text());
     const formats = fields.formats();
@@ -248,7 +248,7 @@ export class Conversation {
     if (!channel.hasRoom) return channel.room();
   }
 
-  async #sendBatches(portal: Portal, rows: Rows, count: number, signal: AbortSignal): Promise<void> {
+  async #sendBatches(portal: Portal, rows: RowPortions, count: number, signal: AbortSignal): Promise<void> {
     const channel = this.#channel;
     let sent = 0;
     while (sent < count) {
@@ -278,7 +278,7 @@ export class Conversation {
   }
 }
 
-function encoded(batch: RowList, { columns }: Rows, { binary }: Portal): Uint8Array {
+function encoded(batch: RowList, { columns }: RowPortions, { binary }: Portal): Uint8Array {
   return Array.isArray(batch) ? dataRows(batch, columns, binary) : batch.bytes;
 }
 

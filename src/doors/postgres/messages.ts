@@ -15,7 +15,7 @@ export function violation(message: string): SqlError {
  * Reads the fields of a message in their order. Each method throws a `SqlError` if the message does not have that
  * field.
  */
-export class Fields {
+export class MessageFields {
   readonly #body: Buffer;
   #at = 0;
 

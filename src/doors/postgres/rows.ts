@@ -15,7 +15,7 @@ export interface RowSource {
 }
 
 /** Hands out the rows of a result in portions of any size. */
-export class Rows {
+export class RowPortions {
   readonly columns: readonly ResultColumn[];
   /** The cursor's position in the result: how many rows have been handed out or skipped so far. */
   position = 0;

@@ -17,9 +17,9 @@ import type { Cell, Description, ResultColumn, Settings, Statement } from '../..
 import { bounded } from '../../table/consistency.ts';
 import { Descriptions } from './descriptions.ts';
 import { failure, isBinaryAt } from './messages.ts';
-import { Rows, shifted, sizeOf } from './rows.ts';
+import { RowPortions, shifted, sizeOf } from './rows.ts';
 import { ownSettings, ownValueOf, sharedOf } from './settings.ts';
-import { Transaction } from './transaction.ts';
+import { SessionTransaction } from './transaction.ts';
 
 export type Sql = Pick<SqlService, 'check' | 'split' | 'setting' | 'describe' | 'run'> &
   Partial<Pick<SqlService, 'runAtOnce'>>;
@@ -62,7 +62,7 @@ export interface Portal {
   readonly bytes: number;
   readonly step: number;
   readonly cursor?: { readonly isHeld: boolean; readonly isBinary: boolean } | undefined;
-  rows?: Rows | undefined;
+  rows?: RowPortions | undefined;
   /** Whether the client has asked for the portal's columns. */
   isDescribed?: boolean;
   /** Whether the client may decode values by an older description of the statement than the last one. */
@@ -91,7 +91,7 @@ const columnBytes = 200;
  * failures by throwing a `SqlError`.
  */
 export class Session {
-  readonly transaction: Transaction;
+  readonly transaction: SessionTransaction;
   /**
    * Whether a Query message with several statements is running. Its statements form a transaction, even without BEGIN.
    */
@@ -110,7 +110,7 @@ export class Session {
 
   constructor(options: SessionOptions) {
     this.#options = options;
-    this.transaction = new Transaction(options.settings);
+    this.transaction = new SessionTransaction(options.settings);
   }
 
   get heldBytes(): number {
@@ -234,22 +234,22 @@ export class Session {
    * Starts the portal's statement if it has not started yet, and returns its rows. Does nothing and returns undefined
    * if the statement has no result. It returns a promise only if it has to wait.
    */
-  open(portal: Portal, signal: AbortSignal): Promise<Rows> | Rows | undefined {
+  open(portal: Portal, signal: AbortSignal): Promise<RowPortions> | RowPortions | undefined {
     const { prepared, parameters, binary } = portal;
     const { parsed, parameterTypes } = prepared;
     if (parsed?.kind !== 'query' && parsed?.kind !== 'show' && parsed?.kind !== 'fetch') return undefined;
     if (portal.rows !== undefined) return portal.rows;
-    const keep = (rows: Rows): Rows => {
+    const keep = (rows: RowPortions): RowPortions => {
       portal.rows = rows;
       return rows;
     };
     if (parsed.kind === 'fetch') return this.#fetch(parsed, binary, signal).then(keep);
     if (parsed.kind === 'show' && ownSettings.has(parsed.name)) {
       const columns = [{ name: parsed.name, ...textColumn }];
-      return keep(new Rows({ columns }, [[this.transaction.own(parsed.name)]]));
+      return keep(new RowPortions({ columns }, [[this.transaction.own(parsed.name)]]));
     }
     const more = { parameterTypes, parameters, binary, toldColumns: prepared.isDescribed ? prepared.told : undefined };
-    const run = (): Promise<Rows> => this.#run(parsed, more, signal, this.#pinsFor(parsed)).then(keep);
+    const run = (): Promise<RowPortions> => this.#run(parsed, more, signal, this.#pinsFor(parsed)).then(keep);
     const room = this.#options.room(signal);
     if (room !== undefined) return room.then(run);
     const { sql, client } = this.#options;
@@ -257,11 +257,11 @@ export class Session {
     const whole = this.#areSettingsChecked && sql.runAtOnce?.(client, this.#statementOf(parsed.text, more), options);
     if (!whole) return run();
     this.#notifyOf(whole);
-    return keep(new Rows({ columns: whole.columns, checkRights: whole.checkRights }, whole.rows));
+    return keep(new RowPortions({ columns: whole.columns, checkRights: whole.checkRights }, whole.rows));
   }
 
   /** Starts the query of a COPY, and returns its rows. */
-  async openCopy(copy: Copy, portal: Portal, signal: AbortSignal): Promise<Rows> {
+  async openCopy(copy: Copy, portal: Portal, signal: AbortSignal): Promise<RowPortions> {
     const { query, form } = copy;
     const isBinary = form.format === 'binary';
     // Binary rows do not name their types. A client takes those from the query's description, or else from the
@@ -380,7 +380,7 @@ export class Session {
     signal: AbortSignal,
     pins?: Pins,
     client = this.#options.client,
-  ): Promise<Rows> {
+  ): Promise<RowPortions> {
     const { sql } = this.#options;
     if (!this.#areSettingsChecked) await this.#settings(signal);
     const statement = this.#statementOf(text, more);
@@ -415,7 +415,10 @@ export class Session {
     const { columns, isWhole, nextAsIs: next = result.next, checkRights, close } = result;
     this.#notifyOf(result);
     if (isWhole && !ending.signal.aborted) this.#spareEnding = ending;
-    return new Rows({ columns, next: isWhole ? next : (current) => during(current, next), checkRights, close }, first);
+    return new RowPortions(
+      { columns, next: isWhole ? next : (current) => during(current, next), checkRights, close },
+      first,
+    );
   }
 
   #statementOf(text: string, more: Binding): Statement {
@@ -463,7 +466,7 @@ export class Session {
    * Moves a cursor to the first row of a FETCH or MOVE. Returns the cursor's rows, and the maximum number of rows that
    * the command consumes.
    */
-  async #seek({ name, direction, count }: Fetch, signal: AbortSignal): Promise<{ rows: Rows; count: number }> {
+  async #seek({ name, direction, count }: Fetch, signal: AbortSignal): Promise<{ rows: RowPortions; count: number }> {
     const portal = this.portal(name);
     // FETCH and MOVE work only on the portal of a query. A portal whose own statement is a FETCH could name itself, and
     // opening it would recurse forever.
@@ -477,7 +480,7 @@ export class Session {
     return { rows, count: 1 };
   }
 
-  async #fetch(fetch: Fetch, binary: readonly boolean[], signal: AbortSignal): Promise<Rows> {
+  async #fetch(fetch: Fetch, binary: readonly boolean[], signal: AbortSignal): Promise<RowPortions> {
     if (this.portal(fetch.name).binary.includes(true)) throw unsupported('FETCH from a portal with binary columns');
     const { rows, count } = await this.#seek(fetch, signal);
     const { columns } = rows;
@@ -491,7 +494,7 @@ export class Session {
       }
       return batch;
     };
-    return new Rows({ columns, next, checkRights: () => rows.checkRights() });
+    return new RowPortions({ columns, next, checkRights: () => rows.checkRights() });
   }
 
   /**

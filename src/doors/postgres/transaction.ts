@@ -40,7 +40,7 @@ const markBytes = 4_096;
  * Keeps a session's settings and savepoints. SQL writes nothing, so a transaction consists only of these, its open
  * cursors, and the tables that REPEATABLE READ has pinned.
  */
-export class Transaction {
+export class SessionTransaction {
   /**
    * The transaction's state, in the protocol's letters: I is idle, T is in a transaction, and E is in a failed
    * transaction.

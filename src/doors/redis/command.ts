@@ -23,6 +23,8 @@ export interface Command {
   readonly isWriteOnly?: (args: readonly Buffer[]) => boolean;
   /** Whether the command reads values as JSON objects. */
   readonly readsFields?: true;
+  /** Whether the command creates a hash if its key has no value. */
+  readonly createsHash?: true;
   /** Whether the command runs immediately even after MULTI, instead of being queued. EXEC is such a command. */
   readonly isAtOnce?: true;
   /**
@@ -36,6 +38,8 @@ export interface Command {
 export interface Request {
   readonly command: Command;
   readonly args: readonly Buffer[];
+  /** The request as the client has sent it. It is set only if a prefix `TABLE:` was removed from a key in `args`. */
+  readonly sent?: Request | undefined;
 }
 
 export const oneKey: KeyPlaces = [1, 1, 1];
@@ -76,6 +80,15 @@ export function keysOf({ command: { keys }, args }: Request): readonly Buffer[] 
   const [first, last, step] = keys;
   const between = args.slice(first - 1, last < 0 ? undefined : last);
   return step === 1 ? between : between.filter((_, i) => i % step === 0);
+}
+
+/** Returns a copy of the request's arguments, with each key replaced by `replace(key)`. */
+export function withKeys(request: Request, replace: (key: Buffer) => Buffer): Buffer[] {
+  const { keys } = request.command;
+  const [first, , step] = keys === undefined || keys === 'counted' ? [3, 0, 1] : keys;
+  const args = [...request.args];
+  for (const [i, key] of keysOf(request).entries()) args[first - 1 + i * step] = replace(key);
+  return args;
 }
 
 /** Returns the keys whose values the client may cache after the request. */

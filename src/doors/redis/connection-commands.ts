@@ -2,6 +2,7 @@ import { keyBytesMax } from '../../table/table.ts';
 import { nameOf, ok, syntaxError, unknownSubcommand } from './command.ts';
 import { info, redisVersion } from './info.ts';
 import { ErrorReply, type Reply, type Version } from './resp.ts';
+import { notTracked } from './routing.ts';
 import type { Call, Session, SessionCommand } from './session.ts';
 import { Tracking, type TrackingOptions } from './tracking.ts';
 
@@ -99,7 +100,7 @@ function client(call: Call): Reply {
 }
 
 /** Runs `CLIENT TRACKING`. While tracking is on, the node tells the client when a key that it has read changes. */
-function track({ args: [, state, ...options], table, session, shared: { tracker } }: Call): Reply {
+function track({ args: [, state, ...options], table, session, shared }: Call): Reply {
   const isOn = nameOf(state ?? nothing) === 'on';
   if (!isOn && nameOf(state ?? nothing) !== 'off') return syntaxError;
   const prefixes: Buffer[] = [];
@@ -129,12 +130,13 @@ function track({ args: [, state, ...options], table, session, shared: { tracker 
   if (all.length > prefixesMax || all.reduce((sum, { length }) => sum + length, 0) > keyBytesMax) {
     return new ErrorReply(`ERR A client may have at most ${prefixesMax} prefixes, of ${keyBytesMax} bytes together`);
   }
+  if (prefixes.some((prefix) => shared.prefixes?.nameIn(prefix))) return notTracked;
   if (session.version !== 3) return trackingNeedsVersion3;
   if (!table.facts.placement.isWhole) {
     return new ErrorReply('ERR This node keeps a part of the table (SHARD), so it does not see all changes');
   }
   const reads = flags.has('optin') ? 'optin' : flags.has('optout') ? 'optout' : 'all';
-  const tracking = new Tracking(tracker, session, table.watches, {
+  const tracking = new Tracking(shared.tracker, session, table.watches, {
     prefixes: isBroadcast ? all : undefined,
     noLoop: flags.has('noloop'),
     reads,

@@ -26,6 +26,7 @@ import { ReadRuns } from './read-runs.ts';
 import { ReplyWriter } from './reply-writer.ts';
 import { ProtocolError, type RequestLimits, RequestReader } from './request-reader.ts';
 import { ErrorReply, encodeReply, type Reply, type Version } from './resp.ts';
+import { route, runRouted } from './routing.ts';
 import type { Session } from './session.ts';
 import type { Shared } from './shared.ts';
 import { keyHashOf, SideBySide } from './side-by-side.ts';
@@ -80,7 +81,7 @@ const errorPrefixes: Partial<Record<ErrorCode, string>> = {
  * Serves one client. Its commands run in order, so each sees the effects of earlier ones. Only changes of different
  * keys run concurrently.
  */
-export class Connection implements Session {
+export class RedisConnection implements Session {
   readonly id: number;
   version: Version = 2;
   name = '';
@@ -140,6 +141,7 @@ export class Connection implements Session {
       session: this,
       reader: this.#reader,
       replies: this.#replies,
+      prefixes: options.shared.prefixes,
       counts: options.counts,
       table: () => this.#tableToRead(),
       isLimited: () => options.access?.limitsRequests(this.#credentials) ?? false,
@@ -261,15 +263,27 @@ export class Connection implements Session {
     this.#options.access?.count(this.#credentials);
   }
 
-  #tableFor(need: Need): TableApi {
+  tableFor(need: Need, name?: string): TableApi {
     const { tracking } = this;
     this.#isWriting ||= need === 'write' || this.pending.queue !== undefined;
-    const table = this.#enter(need).named(undefined, need);
+    const table = this.#enter(need).named(name, need);
     if (need !== 'nothing') table.checkHasBytes();
     return tracking?.options.noLoop ? table.telling((record) => tracking.wrote(record)) : table;
   }
 
-  /** Returns the table for a run of reads. It logs no refusal, because the general way does. */
+  begin(request: Request, name?: string): TableApi {
+    const table = this.tableFor(request.command.needs, name);
+    // For client-side caching, start tracking the keys that the command reads. This also uses up a preceding CLIENT
+    // CACHING YES or NO. Skip it for commands that control a transaction, such as MULTI and WATCH (`isAtOnce`), so
+    // that a CLIENT CACHING before MULTI is still in effect when EXEC tracks the keys of the whole transaction.
+    if (!request.command.isAtOnce) this.tracking?.begins(keysReadBy(request));
+    return table;
+  }
+
+  /**
+   * Returns the default table for `ReadRuns`, or undefined if the client is refused. It does not log a refusal, because
+   * the command then runs by itself, which logs it.
+   */
   #tableToRead(): TableApi | undefined {
     const { access, tables } = this.#options;
     try {
@@ -282,8 +296,8 @@ export class Connection implements Session {
   }
 
   /**
-   * Takes the run of plain reads or writes that comes next in the input, and returns whether there was one. Returns a
-   * promise if its replies have to be awaited.
+   * Handles the consecutive GETs and MGETs, or plain SETs, that come next in the input, and returns whether there were
+   * any. Returns a promise if their replies have to be awaited.
    */
   #takeRun(): boolean | Promise<void> {
     const { queue, isWatching } = this.pending;
@@ -315,7 +329,7 @@ export class Connection implements Session {
    * unsent, or the turn is over.
    */
   #pump(): void {
-    const { socket } = this.#options;
+    const { socket, shared } = this.#options;
     if (this.#isBusy || this.#endedMs !== undefined || socket.destroyed) return void this.#countMemory();
     let isFull = false;
     try {
@@ -360,7 +374,9 @@ export class Connection implements Session {
           this.#putInOrder(this.#notQueued(this.replyTo(refusal)));
           continue;
         }
-        const key = found?.changesOne && request.length > 0 ? keyHashOf(request[0]!) : undefined;
+        const changed = found?.changesOne ? request[0] : undefined;
+        // Hash the key without its table prefix, because a key of the default table may come with or without one.
+        const key = changed && keyHashOf(shared.prefixes?.stored(changed) ?? changed);
         if (this.#changes.length > 0 && !(key !== undefined && this.#fits(key))) {
           this.#next = request;
           break;
@@ -422,7 +438,7 @@ export class Connection implements Session {
     return nowMs > this.#turnEndMs;
   }
 
-  /** Starts no further command until `written` resolves, which it does when its replies are in the buffer. */
+  /** Starts no further command until `written` resolves. It resolves when the awaited replies are in the buffer. */
   #awaitReplies(written: Promise<void>): void {
     this.#isBusy = true;
     void written.then(() => {
@@ -465,10 +481,11 @@ export class Connection implements Session {
     return tables.named(undefined, 'nothing').writes.atOnceMax;
   }
 
-  /** Begins the commands `SET key value` that come next in the input, as one run. Returns whether there were any. */
+  /** Begins the commands `SET key value` that come next in the input, all in one call. Returns whether it took any. */
   #setRun(): boolean {
     let left: number | undefined;
     const run = this.#reader.takeSets((bytes, keyStart, keyEnd, valueBytes) => {
+      if (this.#options.shared.prefixes?.nameIn(bytes, keyStart, keyEnd)) return false;
       const key = keyHashOf(bytes, keyStart, keyEnd);
       if (left === undefined && this.#sets !== undefined) this.#writeSets();
       left ??= this.#writesAtOnce();
@@ -489,7 +506,7 @@ export class Connection implements Session {
    */
   #addSet(found: Served, key: number, args: readonly Buffer[]): boolean {
     const { command, index, plainWriteOf } = found;
-    if (plainWriteOf === undefined) return false;
+    if (plainWriteOf === undefined || this.#options.shared.prefixes?.nameIn(args[0]!)) return false;
     const writesMax = this.#sets?.writesMax ?? this.#writesAtOnce();
     if ((this.#sets?.writes.length ?? 0) >= writesMax) return false;
     const isWhole = this.#reader.excess === undefined && fits(command, args);
@@ -518,7 +535,7 @@ export class Connection implements Session {
     };
     let table: TableApi;
     try {
-      table = this.#tableFor('write');
+      table = this.tableFor('write');
       this.tracking?.begins([]);
     } catch (error) {
       end(asError(error), 0, writes.length);
@@ -561,7 +578,10 @@ export class Connection implements Session {
     if (!fits(command, args)) return this.#notQueued(wrongCount(command.name));
     if (this.pending.queue === undefined || command.isAtOnce) return this.#run(found, args, isCounted(command));
     try {
-      this.#enter(command.needs).named(undefined, command.needs);
+      const { prefixes } = this.#options.shared;
+      const name = prefixes && route(prefixes, { command, args }, this, this.pending.table).name;
+      this.#enter(command.needs).named(name, command.needs);
+      this.pending.table = name;
     } catch (error) {
       return this.#notQueued(this.replyTo(error));
     }
@@ -576,15 +596,14 @@ export class Connection implements Session {
 
   #run(found: Served, args: readonly Buffer[], counts = false): Reply | Promise<Reply> {
     const { command, run } = found;
-    const { tracking } = this;
+    const { shared } = this.#options;
+    const { prefixes } = shared;
     try {
       if (counts) this.countRequest();
-      const table = this.#tableFor(command.needs);
-      // For client-side caching, start tracking the keys that the command reads. This also uses up a preceding CLIENT
-      // CACHING YES or NO. Skip it for commands that control a transaction, such as MULTI and WATCH (`isAtOnce`), so
-      // that a CLIENT CACHING before MULTI is still in effect when EXEC tracks the keys of the whole transaction.
-      if (!command.isAtOnce) tracking?.begins(keysReadBy({ command, args }));
-      const call = { args, table, session: this, shared: this.#options.shared };
+      if (prefixes !== undefined) {
+        return tracedCall(`redis ${command.name}`, () => runRouted(prefixes, { command, args }, run, this, shared));
+      }
+      const call = { args, table: this.begin({ command, args }), session: this, shared };
       return isTracing() ? tracedCall(`redis ${command.name}`, () => run(call)) : run(call);
     } catch (error) {
       return this.#failureOf(found, args, error);
@@ -626,11 +645,13 @@ export class Connection implements Session {
    * invalidation first, and then cache the stale reply.
    */
   notify(): void {
-    const { socket } = this.#options;
+    const { socket, shared } = this.#options;
     const isAnswered = !this.#isBusy && this.#changes.length === 0;
     const hasRoom = () => isAnswered && this.tracking?.hasMessages && !this.#isEnding && !socket.writableNeedDrain;
     do {
-      while (hasRoom() && this.#replies.length < messagesAtOnceBytes) this.#put(this.tracking!.next()!);
+      while (hasRoom() && this.#replies.length < messagesAtOnceBytes) {
+        this.#put(this.tracking!.next(shared.prefixes?.shown)!);
+      }
       this.#replies.send();
     } while (hasRoom());
   }

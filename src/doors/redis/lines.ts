@@ -1,4 +1,4 @@
-/** The results of parsing that are no place in the input. `other` stands for anything unusual or wrong. */
+/** A parser returns these instead of an index. `other` means unusual or invalid input, `incomplete` too few bytes. */
 export const [other, incomplete] = [-1, -2];
 export const [asterisk, dollar] = [0x2a, 0x24];
 
@@ -7,8 +7,8 @@ const lowerCase = 0x20;
 const [carriageReturn, lineFeed, zero] = [0x0d, 0x0a, 0x30];
 
 /**
- * Reads the parts of usual requests in place. Each method returns the index behind its part, or `other` or
- * `incomplete`. It passes on such a result if it gets one as `start`.
+ * Parses the parts of common Redis requests without copying them. `line` and `argument` return the index after the
+ * part, or `other` or `incomplete`. If `start` is one of those two values, they return it, so calls can be chained.
  */
 export class Lines {
   /** The number in the latest line, which for an argument is its length. */
@@ -31,7 +31,7 @@ export class Lines {
     return at > start + 1 && bytes[at + 1] === lineFeed ? at + 2 : other;
   }
 
-  /** Reads an argument of up to `lengthMax` bytes. It ends two bytes before the result. */
+  /** Reads an argument of up to `lengthMax` bytes. Returns the index after the CRLF that follows the argument. */
   argument(bytes: Buffer, start: number, end: number, lengthMax: number): number {
     const at = this.line(bytes, start, end, dollar);
     if (at < 0) return at;
@@ -41,7 +41,7 @@ export class Lines {
     return bytes[to] === carriageReturn && bytes[to + 1] === lineFeed ? to + 2 : other;
   }
 
-  /** Whether the argument that `argument` has just read up to `end` is this word of small letters, in any case. */
+  /** Whether the argument just read equals the lowercase `word`, ignoring case. `end` is the result of `argument`. */
   isWord(bytes: Buffer, end: number, word: string): boolean {
     const start = end - 2 - word.length;
     if (this.number !== word.length) return false;

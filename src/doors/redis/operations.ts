@@ -10,7 +10,7 @@ import { type ExpiryChange, expiryConditions, setExpiry } from './data/keys.ts';
 import { distinct, Keyspace, type Limits, Refusal, tooSlow, valuesBytesMax } from './data/keyspace.ts';
 import { overflow } from './data/numbers.ts';
 import { add, type Swap, type Swapped, swap } from './data/strings.ts';
-import { evalCommands } from './lua/eval.ts';
+import { evalCommands, prefixedEvalCommands } from './lua/eval.ts';
 import { bytesIn, ErrorReply, encodeReply, type Reply, type Version } from './resp.ts';
 
 // This file defines the operations for Redis commands that depend on a key's current value. Nodes forward such commands
@@ -39,7 +39,10 @@ export interface Run {
   readonly version: Version;
 }
 
-const runnable = new Map([...dataCommands, ...evalCommands.map((command) => [command.name, command] as const)]);
+const runnable = new Map([
+  ...dataCommands,
+  ...[...evalCommands, ...prefixedEvalCommands].map((command) => [command.name, command] as const),
+]);
 
 /**
  * Returns the operation that runs a list of commands as one transaction. Its result is the list of replies, encoded for
@@ -185,6 +188,7 @@ function within<Result>(
 ): Result {
   try {
     const keys = new Keyspace(declared, readerOf(transaction, declared), transaction.nowMs, limits);
+    keys.deletesAbsent = transaction.hasMaxAge === true;
     const result = work(keys);
     const { writes } = keys;
     if (writes.length > 1) checkGroup(writes, { valueBytesMax: Number.POSITIVE_INFINITY });

@@ -21,6 +21,8 @@ export class Pending {
    * It is undefined if nothing is watched, a WATCH has failed, or the topic changed between two WATCH commands.
    */
   topic: string | undefined;
+  /** The name of the table to which the watched and queued keys belong. It is set only if keys may name tables. */
+  table: string | undefined;
   /** The memory that the queued commands and watched keys take. */
   bytes = 0;
 
@@ -38,12 +40,19 @@ export class Pending {
     return queued;
   }
 
+  /** Makes the next EXEC abort, as after a failed WATCH. Setting `topic` again undoes that. */
+  failWatch(): void {
+    this.isWatching = true;
+    this.topic = undefined;
+  }
+
   clear(): Status {
     this.queue = undefined;
     this.isSpoiled = false;
     this.isWatching = false;
     this.watched.clear();
     this.topic = undefined;
+    this.table = undefined;
     this.bytes = 0;
     return ok;
   }

@@ -8,25 +8,26 @@ import type { ReplyWriter } from './reply-writer.ts';
 import type { Version } from './resp.ts';
 import type { Session } from './session.ts';
 
-/** The most keys in a run, unless its first command alone has more. */
+/** `parse` takes no further command once the commands have this many keys. The last command may exceed the limit. */
 export const runKeysMax = 1_024;
-/** A run's replies end after this many bytes of values. An MGET with more takes the general way. */
+/** The most bytes of values that are answered together. An MGET with more runs by itself, as other commands do. */
 export const runBytesMax = 1024 * 1024;
 const commandKeysMax = 4_096;
 const { unknown, found, absent, unusual } = keyStates;
-/** The state of a key whose value a peer has sent. */
+/** An addition to `keyStates`: a peer has sent the key's value. */
 const elsewhere = 255;
 
 /**
- * The GETs and MGETs at the start of some input, as a run of keys. Whatever is unusual ends the run, and is left to the
- * general parser and the general way of a command, which also make all errors.
+ * Parses the consecutive GETs and MGETs at the start of some input, so that their keys can be looked up together, as a
+ * *run*. The run ends before any unusual command. That command is left to the general parser and runs by itself, which
+ * is also how most errors are reported.
  */
 export class ReadCommands {
   readonly keys = new KeyRun();
   count = 0;
-  /** Whether the input behind the commands is empty, or may be the beginning of another such command. */
+  /** Whether parsing stopped at the end of the input, either between commands or inside a possible GET or MGET. */
   isOpen = false;
-  /** Has, for each command, the number of bytes and of keys from the start of the run to the command's end. */
+  /** For each command, the total bytes and the total keys of all commands up to and including that one. */
   readonly byteEnds = new Int32Array(runKeysMax);
   readonly keyEnds = new Int32Array(runKeysMax);
   /** Has 1 for each MGET, and 0 for each GET. */
@@ -61,7 +62,7 @@ export class ReadCommands {
     return count === 0 ? 0 : this.byteEnds[count - 1]!;
   }
 
-  /** Returns the end of the commands from `from` on that have no unusual key. */
+  /** Returns the index of the first command, from `from` on, that has a key in the state `unusual`, or else `count`. */
   usualEnd(from: number): number {
     const { states, count } = this.keys;
     const key = states.subarray(0, count).indexOf(unusual, this.firstKeyOf(from));
@@ -71,9 +72,9 @@ export class ReadCommands {
   }
 
   /**
-   * Writes the replies of the first commands, as far as the look-up of `keys` has settled them, and returns their
-   * number. Without a `version`, only values are written. `around` is called for each command, and must call `write`
-   * or return false.
+   * Writes replies until it reaches a command that the look-up of `keys` has not settled, and returns how many it
+   * wrote. Without the protocol's `version`, it also stops at a command with a missing value. `around` is called for
+   * each command, and must either call `write` or return false to stop.
    */
   answer(
     replies: ReplyWriter,
@@ -92,8 +93,8 @@ export class ReadCommands {
   }
 
   /**
-   * Works like `answer`, with the peers' results for the keys that memory does not know. A command gets the first error
-   * among them as its reply.
+   * Writes replies as `answer` does, but uses the peers' results in `asked` for keys of which memory has no record. If
+   * a result is an error, the command gets the first such error as its reply. Returns how many replies it wrote.
    */
   answerWith(asked: Asked, replies: ReplyWriter, session: Pick<Session, 'version' | 'replyTo'>): number {
     const { states, references } = this.keys;
@@ -101,14 +102,15 @@ export class ReadCommands {
     for (let command = 0; command < this.count; command += 1) {
       let failure: BitacoraError | undefined;
       for (let i = this.firstKeyOf(command); i < this.keyEnds[command]!; i += 1) {
-        // The table calls a key without any record absent if no peer can be asked now. What one has said still counts.
+        // Prefer a peer's result to `absent` if memory has no record of the key. The table reports such a key as absent
+        // when it can ask no peer now, but a result that has already arrived still counts.
         if (states[i] === absent && references[i] === 0 && asked[i] !== undefined) states[i] = unknown;
         const reading = states[i] === unknown ? asked[i] : undefined;
         if (reading instanceof BitacoraError) failure ??= reading;
         else if (reading !== undefined && !isHash(reading.found)) states[i] = reading.found ? elsewhere : absent;
       }
       const bytes = failure ? 0 : this.#valueBytesOf(command, true);
-      // The general way has room for larger values.
+      // Stop at values that are too large. The command then runs by itself, which allows larger ones.
       if (bytes < 0 || valueBytes + bytes > runBytesMax || failure?.code === 'answer_too_large') return command;
       valueBytes += bytes;
       if (failure) replies.put(session.replyTo(failure), session.version);
@@ -117,7 +119,10 @@ export class ReadCommands {
     return this.count;
   }
 
-  /** This is a method of its own, because a closure in a loop allocates for each round even if it is not made. */
+  /**
+   * Writes a command's reply through `around`. This is a separate method, because a closure in the loop of `answer`
+   * would allocate in every iteration, even in those that do not create the closure.
+   */
   #writeIn(
     around: (command: number, write: () => void) => boolean,
     command: number,
@@ -127,7 +132,7 @@ export class ReadCommands {
     return around(command, () => this.#write(command, replies, version));
   }
 
-  /** Returns the size of a command's values, or -1 if the run cannot answer it. */
+  /** Returns the total size of a command's values, or -1 if the command cannot be answered from the look-up. */
   #valueBytesOf(command: number, mayLack: boolean): number {
     const { states, valueLengths, areTyped } = this.keys;
     let bytes = 0;
@@ -150,7 +155,7 @@ export class ReadCommands {
     }
   }
 
-  /** Adds the keys of the command at `start` to the run, and returns its end. */
+  /** Parses the command at `start`, and adds its keys to `keys`. Returns its end, or `other` or `incomplete`. */
   #command(bytes: Buffer, start: number, end: number, lengthMax: number): number {
     const lines = this.#lines;
     let at = lines.line(bytes, start, end, asterisk);

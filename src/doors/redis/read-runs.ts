@@ -3,6 +3,7 @@ import { keyStates } from '../../store/key-run.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import type { Asked } from '../../table/table.ts';
 import { findCommand } from './commands.ts';
+import type { Prefixes } from './prefixes.ts';
 import { ReadCommands, runBytesMax, runKeysMax } from './read-commands.ts';
 import type { ReplyWriter } from './reply-writer.ts';
 import type { RequestReader } from './request-reader.ts';
@@ -12,9 +13,10 @@ export interface ReadRunsOptions {
   readonly session: Pick<Session, 'version' | 'tracking' | 'countRequest' | 'replyTo'>;
   readonly reader: RequestReader;
   readonly replies: ReplyWriter;
+  readonly prefixes: Prefixes | undefined;
   /** How often each command was sent, by its index. */
   readonly counts: Float64Array;
-  /** Returns the table with the client's present rights, or undefined if the general way has to refuse the client. */
+  /** Returns the table with the client's current rights, or undefined if the client has to be refused. */
   table(): TableApi | undefined;
   /** Whether the client's user has a limit on requests. */
   isLimited(): boolean;
@@ -26,9 +28,9 @@ const served = [findCommand('get')!, findCommand('mget')!] as const;
 /** Answers the consecutive GETs and MGETs of one connection together. */
 export class ReadRuns {
   readonly #options: ReadRunsOptions;
-  /** The size of the next run. It shrinks when a run ends early, so that little is looked up in vain. */
+  /** The limit on keys for the next look-up. It shrinks if commands were left unanswered, to waste fewer look-ups. */
   #keysMax = runKeysMax;
-  /** Whether the next command has been tried, and must take the general way. */
+  /** Whether this class has already failed to answer the next command, which must therefore run by itself. */
   #isNextUnusual = false;
 
   constructor(options: ReadRunsOptions) {
@@ -36,8 +38,9 @@ export class ReadRuns {
   }
 
   /**
-   * Answers the reads at the start of the unparsed input, and returns whether there were any that it could answer.
-   * Returns a promise if other nodes must be asked, which never rejects. The connection must start nothing meanwhile.
+   * Answers the reads at the start of the unparsed input, and returns whether it could answer any. If other nodes must
+   * be asked, it returns a promise that never rejects. The connection must start no command until that promise
+   * resolves.
    */
   answer(): boolean | Promise<void> {
     if (this.#isNextUnusual) {
@@ -56,7 +59,11 @@ export class ReadRuns {
   #find(table: TableApi): void {
     const { keys } = commands;
     table.reads.find(keys);
-    // In a table that keeps only rows, a key without a value may be the text of another key.
+    const { prefixes } = this.#options;
+    for (let i = 0; prefixes !== undefined && i < keys.count; i += 1) {
+      if (prefixes.nameIn(keys.bytes, keys.starts[i], keys.ends[i])) keys.states[i] = keyStates.unusual;
+    }
+    // With `keep: rows`, leave missing keys to the general read, because such a key may be the text of a binary key.
     if (table.format.keep !== undefined) {
       for (let i = 0; i < keys.count; i += 1) {
         if (keys.states[i] !== keyStates.found) keys.states[i] = keyStates.unusual;
@@ -64,7 +71,7 @@ export class ReadRuns {
     }
   }
 
-  /** Counts the first commands of the run, and takes them off the input. */
+  /** Adds the first `count` commands to the statistics, and removes them from the input. */
   #finish(count: number): void {
     const { reader, counts } = this.#options;
     for (let i = 0; i < count; i += 1) counts[served[commands.areMany[i]!]!.index]! += 1;
@@ -92,7 +99,7 @@ export class ReadRuns {
     try {
       session.countRequest();
     } catch {
-      // The general way meets the same limit, and reports it.
+      // The user is over the request limit. The command then runs by itself, and reports that error.
       return false;
     }
     session.tracking?.begins(keysOf(command, command + 1));
@@ -100,16 +107,17 @@ export class ReadRuns {
     return true;
   };
 
-  /** Asks the peers for the misses of the commands from `from` to `to` together, and then answers those commands. */
+  /** Asks the peers in one call for the unknown keys of the commands `[from, to)`, and then answers those commands. */
   async #ask(table: TableApi, from: number, to: number): Promise<void> {
     const { session, reader, replies } = this.#options;
     const [first, end] = [commands.firstKeyOf(from), commands.firstKeyOf(to)];
     const ask = (): Promise<Asked> => table.reads.askPeers(commands.keys, first, end, runBytesMax);
-    // The general way reports an error of the whole call.
+    // Ignore a failure of the whole call. The first command then runs by itself, and reports any error.
     const asked = await tracedCall(`redis ${served[commands.areMany[from]!]!.command.name}`, ask).catch(() => []);
     let answered = 0;
     try {
-      // Other connections have used the run meanwhile, and the client's rights or table may have changed.
+      // Parse and look up the commands again. Other connections have reused `commands` during the wait, and the
+      // client's rights or table may have changed.
       reader.peekReads(commands, asked.length);
       const present = this.#options.table();
       if (present?.topic === table.topic) {

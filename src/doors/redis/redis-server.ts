@@ -3,7 +3,8 @@ import { keyBytesMax } from '../../table/table.ts';
 import { SocketServer, type SocketServerOptions } from '../socket-server.ts';
 import { getsAt, manyGetsAt, redisClientsAt } from '../threads/reader-task.ts';
 import { served } from './commands.ts';
-import { Connection, type ConnectionOptions } from './connection.ts';
+import { type ConnectionOptions, RedisConnection } from './connection.ts';
+import { Prefixes } from './prefixes.ts';
 import { Shared, type SharedOptions } from './shared.ts';
 
 /** Limits the arguments of one request. It allows an MSET of 5,000 keys, as many as a batch may have over HTTP. */
@@ -15,10 +16,11 @@ const argumentsMax = 10_001;
 const requestBytes = 16 * 1024 * 1024;
 const aroundValueBytes = 256 * 1024;
 
-export type RedisServerOptions = SocketServerOptions & Omit<SharedOptions, 'use'>;
+export type RedisServerOptions = SocketServerOptions &
+  Omit<SharedOptions, 'use' | 'prefixes'> & { readonly hasPrefixes?: boolean };
 
 /** Serves clients of Redis. */
-export class RedisServer extends SocketServer<Connection> {
+export class RedisServer extends SocketServer<RedisConnection> {
   readonly #shared: Omit<ConnectionOptions, 'socket' | 'id'>;
   readonly #threads: Float64Array[] = [];
   #accepted = 0;
@@ -28,6 +30,7 @@ export class RedisServer extends SocketServer<Connection> {
     const { tables, access, http, clock, logger, metrics } = options;
     const { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax } = options;
     const { valueBytesMax } = tables.first;
+    const prefixes = options.hasPrefixes ? new Prefixes(tables) : undefined;
     const use = () => ({ clients: this.#clients, accepted: this.#accepted, commands: this.#commands });
     this.#shared = {
       tables,
@@ -48,7 +51,7 @@ export class RedisServer extends SocketServer<Connection> {
           rowNameOf: (key) => tables.first.keys.rowNameOf(key),
           valueBytesMax,
         },
-        { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax, logger, use },
+        { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax, prefixes, logger, use },
         tables.memory,
       ),
       counts: new Float64Array(served.length),
@@ -82,8 +85,8 @@ export class RedisServer extends SocketServer<Connection> {
     this.#threads.push(counts);
   }
 
-  protected override open(socket: Socket): Connection {
+  protected override open(socket: Socket): RedisConnection {
     this.#accepted += 1;
-    return new Connection({ ...this.#shared, socket, id: this.#accepted });
+    return new RedisConnection({ ...this.#shared, socket, id: this.#accepted });
   }
 }

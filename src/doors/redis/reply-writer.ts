@@ -52,7 +52,7 @@ export class ReplyWriter {
     this.length += text.length;
   }
 
-  /** Appends a reply with the value of a key that the run has found. */
+  /** Appends a reply with the value that `run` has found for its key at the index `key`. */
   putValue(run: KeyRun, key: number): void {
     const valueBytes = run.valueLengths[key]!;
     this.#reserve(valueBytes + aroundBytes);

@@ -199,7 +199,7 @@ export class RequestReader {
     return args;
   }
 
-  /** Has `commands` parse the reads that come next, without taking them. It finds none inside a request. */
+  /** Parses the next GETs and MGETs into `commands`, without consuming them. In mid-request, it finds none. */
   peekReads(commands: ReadCommands, keysMax: number): void {
     const { argumentBytesMax, requestBytesMax } = this.#limits;
     const end = this.#missing > 0 ? this.#at : Math.min(this.#end, this.#at + requestBytesMax);
@@ -207,8 +207,8 @@ export class RequestReader {
   }
 
   /**
-   * Takes the plain `SET key value` commands that come next, for as long as `takes` accepts their keys. Returns them
-   * as a run, or undefined if there is none.
+   * Consumes the plain `SET key value` commands that come next, for as long as `takes` accepts their keys. Returns
+   * their keys and values, or undefined if it has consumed none.
    */
   takeSets(
     takes: (bytes: Buffer, keyStart: number, keyEnd: number, valueBytes: number) => boolean,

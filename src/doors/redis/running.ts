@@ -5,7 +5,7 @@ import { resultBytesMax } from '../../table/protocol/operation.ts';
 import type { Consistency, Reading, StoredValue } from '../../table/table.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
 import { type Command, keysOf, linearizable, local, nameOf, type Request } from './command.ts';
-import { isHash } from './data/hash-record.ts';
+import { isHash, wrongType } from './data/hash-record.ts';
 import type { Item } from './data/item.ts';
 import { distinct, Keyspace, Refusal, valuesBytesMax } from './data/keyspace.ts';
 import { applier, type Watched } from './operations.ts';
@@ -13,10 +13,13 @@ import { Encoded, ErrorReply, encodeReply, type Reply } from './resp.ts';
 import type { Call } from './session.ts';
 
 const nothingWatched: readonly Watched[] = [];
+export const replyTooLarge = new ErrorReply(
+  `ERR the reply would have more than ${resultBytesMax} bytes: ask for fewer keys`,
+);
 
 /** Runs one command outside a transaction. A read runs at this node, and a write runs at the owner of its keys. */
 export function runAlone(call: Call, command: Command): Reply | Promise<Reply> {
-  const request = call.shared.scripts.resolve({ command, args: call.args });
+  const request = call.shared.scripts.resolve({ command, args: call.args, sent: call.sent });
   if (request instanceof ErrorReply) return request;
   const keys = keysOf(request);
   if (keys.length > 1 || (keys.length > 0 && command.needs === 'write')) {
@@ -58,12 +61,26 @@ export async function runTogether(
   if (requests.reduce((sum, each) => sum + (isScript(each) ? each.args[0]!.length : 0), 0) > valuesBytesMax) {
     throw new Refusal(`The scripts of a transaction may have up to ${valuesBytesMax} bytes, counted for each call.`);
   }
+  if (table.format.keyValues?.areUnique) await refuseHiding(call, requests);
   const { result } = await table.writes.execute(
     runOperation,
     run,
     table.facts.hasKeysByValue ? replacedBy(requests) : undefined,
   );
   return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
+}
+
+/**
+ * Throws `wrongType` if a command would create a hash whose key, such as `42`, is the text form of an existing row's
+ * binary key. The new hash would hide that row from the commands that read hashes.
+ */
+async function refuseHiding(call: Call, requests: readonly Request[]): Promise<void> {
+  const { table } = call;
+  for (const { command, args } of requests) {
+    const key = args[0]!;
+    if (command.createsHash !== true || !table.rights.mayRead) continue;
+    if ((await rowByText(call, key)) && (await table.reads.read(key, local)).found === undefined) throw wrongType;
+  }
 }
 
 /**
@@ -109,7 +126,7 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
   for (const [i, reading] of readings.entries()) {
     if (reading instanceof BitacoraError) {
       if (reading.code !== 'answer_too_large') throw reading;
-      throw new ErrorReply(`ERR the reply would have more than ${resultBytesMax} bytes: ask for fewer keys`);
+      throw replyTooLarge;
     }
     const key = keys[i]!;
     const isRow = rows.size > 0 && rows.has(key.toString('latin1'));
@@ -176,11 +193,9 @@ function decoded({ table }: Call, found: StoredValue): Item | Promise<Item> {
   return format.prepare?.(latin1, contentType)?.then(item) ?? item();
 }
 
-async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
-  const { table, session } = call;
-  let found: StoredValue | undefined;
+async function rowByText(call: Call, text: Buffer): Promise<StoredValue | undefined> {
   try {
-    ({ found } = (await table.reads.get(text, levelOf(call))).reading);
+    return (await call.table.reads.get(text, levelOf(call))).reading.found;
   } catch (error) {
     // The table has converted the client's text to the key's stored bytes, and checked the client's rights to those
     // bytes. Treat the key as missing if the text is not valid in the table's key format, or if the client may not read
@@ -188,7 +203,13 @@ async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
     const isNoRow =
       error instanceof BitacoraError && (error.code === 'parameter_invalid' || error.code === 'access_denied');
     if (!isNoRow) throw error;
+    return undefined;
   }
+}
+
+async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
+  const { session } = call;
+  const found = await rowByText(call, text);
   if (found === undefined) return undefined;
   if (session.tracking === undefined && !session.pending.isWatching) return decoded(call, found);
   throw new ErrorReply(

@@ -18,14 +18,15 @@ export const scanCommands: readonly SessionCommand[] = [
   { name: 'scan', arity: -2, needs: 'read', run: scan },
   { name: 'keys', arity: 2, needs: 'read', run: keys },
   { name: 'dbsize', arity: 1, needs: 'read', run: ({ table }) => table.scans.totals?.count() ?? countKeys(table) },
-  { name: 'randomkey', arity: 1, needs: 'read', run: ({ table }) => table.scans.totals?.randomKey() ?? drawKey(table) },
+  { name: 'randomkey', arity: 1, needs: 'read', run: randomKey },
   { name: 'flushdb', arity: -1, needs: 'admin', run: flush },
   { name: 'flushall', arity: -1, needs: 'admin', run: flush },
 ];
 
-async function scan({ table, args, shared: { cursors } }: Call): Promise<Reply> {
+async function scan({ table, args, shared: { cursors, prefixes } }: Call): Promise<Reply> {
   const cursor = args[0]!.toString('latin1');
-  const { glob, limit, type } = scanOptionsOf(args.slice(1), true);
+  const { glob: pattern, limit, type } = scanOptionsOf(args.slice(1), true);
+  const glob = prefixes?.listing(pattern) ?? pattern;
   const after = cursor === '0' ? undefined : cursors.continue(cursor);
   if (after === undefined && cursor !== '0') {
     return new ErrorReply(
@@ -44,8 +45,9 @@ async function scan({ table, args, shared: { cursors } }: Call): Promise<Reply> 
   return [page.after === undefined ? '0' : cursors.keep(page.after, cursor), found];
 }
 
-async function keys({ table, args }: Call): Promise<Reply> {
-  const glob = globOf(args[0]!);
+async function keys({ table, args, shared }: Call): Promise<Reply> {
+  const pattern = globOf(args[0]!);
+  const glob = shared.prefixes?.listing(pattern) ?? pattern;
   let bytes = 0;
   const found: string[] = [];
   for await (const page of rowPages(table, glob.prefix)) {
@@ -64,6 +66,11 @@ async function countKeys(table: TableApi): Promise<Reply> {
   let count = 0;
   for await (const page of rowPages(table)) count += page.length;
   return count;
+}
+
+async function randomKey({ table, shared: { prefixes } }: Call): Promise<Reply> {
+  const key = await (table.scans.totals?.randomKey() ?? drawKey(table));
+  return prefixes !== undefined && typeof key === 'string' ? prefixes.shown(key) : key;
 }
 
 async function drawKey(table: TableApi): Promise<Reply> {

@@ -1,5 +1,5 @@
-import type { Request } from './command.ts';
-import { evalCommands } from './lua/eval.ts';
+import { keysOf, type Request } from './command.ts';
+import { evalCommands, prefixedEvalCommands } from './lua/eval.ts';
 import { sha1Of } from './lua/interpreter.ts';
 import { ErrorReply } from './resp.ts';
 
@@ -48,19 +48,21 @@ export class Scripts {
   }
 
   /**
-   * Turns EVALSHA into EVAL with the script's source, and caches the script of an EVAL. Other requests are returned
-   * unchanged.
+   * Turns EVALSHA into EVAL with the script's source, and caches the script of an EVAL. A script whose keys named
+   * their table becomes one of `prefixedEvalCommands`. Other requests are returned unchanged.
    */
   resolve(request: Request): Request | ErrorReply {
-    const { command, args } = request;
+    const { command, args, sent } = request;
     if (command.keys !== 'counted') return request;
     if (command.apply !== undefined) {
       this.add(args[0]!);
-      return request;
+      if (sent === undefined) return request;
     }
-    const source = this.get(hashOf(args[0]!));
+    const source = command.apply === undefined ? this.get(hashOf(args[0]!)) : args[0]!;
     if (source === undefined) return noScript;
-    return { command: evalCommands.find(({ needs }) => needs === command.needs)!, args: [source, ...args.slice(1)] };
+    const [commands, names] = sent === undefined ? [evalCommands, []] : [prefixedEvalCommands, keysOf(sent)];
+    const found = commands.find(({ needs }) => needs === command.needs)!;
+    return { command: found, args: [source, ...args.slice(1), ...names], sent };
   }
 }
 

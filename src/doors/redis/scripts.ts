@@ -15,13 +15,18 @@ export const scriptCommands: readonly SessionCommand[] = [
 
 function script({
   args: [subcommand, ...args],
-  shared: { scripts, transactionMsMax: msMax },
+  shared: { scripts, prefixes, transactionMsMax: msMax },
   table,
+  session,
 }: Call): Reply | Promise<Reply> {
   const name = nameOf(subcommand!);
   // FLUSH needs no more rights than LOAD. All clients share the cache, and a client that may load scripts could evict
-  // all others anyway.
-  if (name === 'flush' || name === 'load') table.rights.checkAny('read', 'write');
+  // all others anyway. With prefixes, the client's scripts may be for any table.
+  const mayUse = (other: string): boolean => {
+    const { summary } = session.tableFor('login', other).rights;
+    return summary?.read !== undefined || summary?.write !== undefined;
+  };
+  if ((name === 'flush' || name === 'load') && !prefixes?.names.some(mayUse)) table.rights.checkAny('read', 'write');
   if (name === 'load') {
     if (args.length !== 1) return wrongCount('script|load');
     const flags = flagsOf(args[0]!);

@@ -1,3 +1,4 @@
+import type { Need } from '../../node/tables.ts';
 import type { TableApi } from '../../table/api/table-api.ts';
 import type { Command, Request } from './command.ts';
 import type { Pending } from './pending.ts';
@@ -20,6 +21,10 @@ export interface Session extends CachingClient {
   requireLogin(): void;
   /** Counts a request of the client's user. Throws `too_many_requests`. */
   countRequest(): void;
+  /** Returns the table with this name, or else the default table, with the client's rights. */
+  tableFor(need: Need, name?: string): TableApi;
+  /** Returns the table for a request that is about to run, and tracks the keys that the request reads. */
+  begin(request: Request, name?: string): TableApi;
   /** Runs a command as if the client had sent it now. Never rejects. */
   runNow(request: Request): Promise<Reply>;
   /** Returns the reply that reports the error to the client. */
@@ -31,6 +36,7 @@ export interface Session extends CachingClient {
 export interface Call {
   /** The arguments after the command's name. */
   readonly args: readonly Buffer[];
+  readonly sent?: Request['sent'];
   readonly table: TableApi;
   readonly session: Session;
   readonly shared: Shared;

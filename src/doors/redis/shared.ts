@@ -5,6 +5,7 @@ import type { WorkingMemory } from '../../runtime/working-memory.ts';
 import type { Table } from '../../table/table.ts';
 import { defaultTransactionMsMax } from './data/keyspace.ts';
 import { runOperationOf } from './operations.ts';
+import type { Prefixes } from './prefixes.ts';
 import { Scripts } from './script-cache.ts';
 import { type TrackedTable, Tracker } from './tracking.ts';
 
@@ -18,6 +19,8 @@ export interface SharedOptions {
   readonly allowsFlush: boolean;
   /** Whether an MSET that cannot be atomic is refused (REDIS_ATOMIC_MSET). Otherwise it sets each key by itself. */
   readonly isMsetAtomic: boolean;
+  /** Finds the table that a key names. It is undefined without BITACORA_REDIS_PREFIXES. */
+  readonly prefixes?: Prefixes | undefined;
   readonly logger: Logger;
   /** The time limit of a transaction, from REDIS_TRANSACTION_MAX_MS. */
   readonly transactionMsMax?: number | undefined;
@@ -32,6 +35,7 @@ export class Shared {
   readonly scripts = new Scripts();
   readonly tracker: Tracker;
   readonly options: SharedOptions;
+  readonly prefixes: Prefixes | undefined;
   readonly transactionMsMax: number;
   readonly runOperation: ReturnType<typeof runOperationOf>;
   #hasWarnedOfMset = false;
@@ -43,6 +47,7 @@ export class Shared {
     memory: WorkingMemory,
   ) {
     this.options = options;
+    this.prefixes = options.prefixes;
     this.transactionMsMax = options.transactionMsMax ?? defaultTransactionMsMax;
     this.runOperation = runOperationOf({ msMax: this.transactionMsMax, valueBytesMax: table.valueBytesMax });
     this.clock = clock;

@@ -141,9 +141,14 @@ async function del(call: Call): Promise<Reply> {
 
 /** Deletes each key by a write of its own, and returns how many of the keys had a value. */
 export async function removeEach(table: TableApi, keys: readonly Buffer[]): Promise<number> {
-  const deleted = await each(keys, (key) =>
-    unlessRefused(table.writes.one({ key, value: null, onlyIf: 'present' }, 'applied')),
-  );
+  const remove = (key: Buffer, onlyIf: 'present' | 'absent') =>
+    unlessRefused(table.writes.one({ key, value: null, onlyIf }, 'applied'));
+  const deleted = await each(keys, async (key) => {
+    const wasPresent = await remove(key, 'present');
+    // Write a tombstone even for an absent key, because Kafka may still have a value that is past the maximum age.
+    if (!wasPresent && table.facts.hasMaxAge) await remove(key, 'absent');
+    return wasPresent;
+  });
   return deleted.filter(Boolean).length;
 }
 

@@ -4,8 +4,9 @@ const writesMax = 1_000;
 const changesBytesMax = 4 * 1024 * 1024;
 
 /**
- * A hash set of the keys that were added since the last `begin`, which all connections share. A slot is taken if it has
- * the present `mark`, so a new mark empties the set. A `Set` would cost a twentieth of a write.
+ * A hash set of the keys that were added since the last `begin`. All connections share it. `mark` is a generation
+ * number: a slot is in use only if `slotMarks` has the current one, so incrementing `mark` empties the set. A `Set`
+ * would add a twentieth to the cost of a write.
  */
 const slotKeys = new Int32Array(4_096);
 const slotMarks = new Float64Array(slotKeys.length);
@@ -40,7 +41,7 @@ export class SideBySide {
   /** The number of commands whose replies have not been taken. */
   length = 0;
   #changes: Change[] = [];
-  /** The keys of the first `#listed` changes. Those of later ones are added when a command is compared with them. */
+  /** The key hashes of the first `#listed` entries of `#changes`. `fits` adds those of later entries on demand. */
   readonly #keys = new Set<number>();
   #listed = 0;
   #added: number[] = [];
@@ -68,7 +69,9 @@ export class SideBySide {
     return (this.#listed === 0 || !this.#keys.has(key)) && this.length < writesMax && this.bytes <= changesBytesMax;
   }
 
-  /** Adds a command to the change that the next `begin` returns. No other connection may run before that call. */
+  /**
+   * Adds a write command to the `Change` that the next `begin` returns. Call `begin` before another connection runs.
+   */
   add(key: number, bytes: number): void {
     if (this.#added.length === 0) mark += 1;
     const slot = slotOf(key);
@@ -94,7 +97,7 @@ export class SideBySide {
     this.length += 1;
   }
 
-  /** Gives `count` commands of the change their reply, from the index `place` on. */
+  /** Sets `reply` as the reply of `count` commands of `change`, starting at the index `place`. */
   end(change: Change, reply: Reply, place = 0, count = 1): void {
     if (change.left === change.keys.length) change.reply = reply;
     else if (reply !== change.reply) {
@@ -110,8 +113,8 @@ export class SideBySide {
   }
 
   /**
-   * Removes the finished replies from the front of the queue, and calls `put` with each in order. `count` consecutive
-   * commands have that reply. It stops at the first change that is still running.
+   * Removes the finished replies from the front of the queue, and calls `put` with each in order. The argument `count`
+   * says how many consecutive commands have that reply. It stops at the first `Change` that is still running.
    */
   takeReplies(put: (reply: Reply, count: number) => void): void {
     const changes = this.#changes;

@@ -5,15 +5,15 @@ import { ReplyWriter } from './reply-writer.ts';
 
 export interface ThreadReadsOptions {
   readonly socket: Socket;
-  /** Finds the keys in memory, and gives up those that only the main thread can answer. */
+  /** Looks up the keys in memory. Keys that only the main thread can answer are left unanswered. */
   find(run: KeyRun): void;
   count(isMany: boolean): void;
 }
 
 const waitingBytesMax = 4 * 1024 * 1024;
-/** A run is short here, because a change of the store makes all of its look-ups begin again. */
+/** The limit on keys that are looked up together. It is low, because any change of the store restarts all of them. */
 const keysMax = 64;
-/** A command that has arrived in part waits for its rest, if it is no longer than this. Each part parses it again. */
+/** The longest incomplete command that is kept until its rest arrives. It is parsed again with each new chunk. */
 const begunBytesMax = 4 * 1024;
 const commands = new ReadCommands();
 
@@ -47,7 +47,8 @@ export class ThreadReads {
         at = bytes.length;
       }
       if (commands.count > 0) find(commands.keys);
-      // This thread does not know the client's version of the protocol, which decides how a missing value is written.
+      // Pass no protocol version, because this thread does not know the client's. Commands with a missing value then go
+      // to the main thread, since the version decides how such a value is written.
       const answered = commands.answer(this.#replies, undefined);
       if (answered === 0) break;
       for (let i = 0; i < answered; i += 1) count(commands.areMany[i] === 1);

@@ -255,8 +255,11 @@ export class Tracking implements KeyListener {
     return this.#isAllInvalid || this.#invalid.size > 0;
   }
 
-  /** Returns the next message for the client, or undefined if there is none. */
-  next(): Push | undefined {
+  /**
+   * Returns the next message for the client, or undefined if there is none. `shown` converts each stored key to the
+   * form that the client uses.
+   */
+  next(shown?: (key: string) => string): Push | undefined {
     if (this.#isAllInvalid) {
       this.#isAllInvalid = false;
       return new Push(['invalidate', null]);
@@ -266,7 +269,7 @@ export class Tracking implements KeyListener {
     for (const key of this.#invalid.keys()) {
       bytes += key.length;
       if (bytes > messageBytes && keys.length > 0) break;
-      keys.push(key);
+      keys.push(shown?.(key) ?? key);
       this.#invalid.delete(key);
       this.#hold(-costOf(key));
     }

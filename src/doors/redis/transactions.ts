@@ -5,6 +5,7 @@ import { togetherMax } from '../../table/write/write-checks.ts';
 import { allKeys, keysOf, keysReadBy, linearizable, ok, type Request } from './command.ts';
 import { argumentBytes } from './pending.ts';
 import { Encoded, ErrorReply, type Reply } from './resp.ts';
+import { route } from './routing.ts';
 import { isWrite, runTogether } from './running.ts';
 import type { Call, SessionCommand } from './session.ts';
 
@@ -30,7 +31,7 @@ function discard({ session: { pending } }: Call): Reply {
   return pending.queue === undefined ? new ErrorReply('ERR DISCARD without MULTI') : pending.clear();
 }
 
-/** Identifies the table's topic, also among topics of the same name. */
+/** Returns a text that identifies the table's topic, even among topics of the same name. */
 function topicOf({ topic, topicId }: Call['table']): string {
   return `${topic} ${topicId}`;
 }
@@ -44,8 +45,7 @@ async function watch({ args, table, session }: Call): Promise<Reply> {
   // cleared.
   const topic = topicOf(table);
   const wasSound = !pending.isWatching || pending.topic === topic;
-  pending.isWatching = true;
-  pending.topic = undefined;
+  pending.failWatch();
   session.countRequest();
   const keys = args.filter((key) => !pending.watched.has(key.toString('latin1')));
   const bytes = keys.reduce((sum, { length }) => sum + 2 * length + argumentBytes, 0);
@@ -70,20 +70,24 @@ async function watch({ args, table, session }: Call): Promise<Reply> {
   return ok;
 }
 
-async function exec(call: Call): Promise<Reply> {
-  const { table, session, shared } = call;
-  const { queue, isSpoiled, isWatching, topic } = session.pending;
+async function exec(given: Call): Promise<Reply> {
+  const { session, shared } = given;
+  const { queue, isSpoiled, isWatching, topic, table: name } = session.pending;
   if (queue === undefined) return new ErrorReply('ERR EXEC without MULTI');
   const watched = [...session.pending.watched.values()];
   session.pending.clear();
   if (isSpoiled) return new ErrorReply('EXECABORT Transaction discarded because of previous errors.');
+  const call = name === undefined ? given : { ...given, table: session.tableFor('login', name) };
+  const { table } = call;
   if (isWatching && topic !== topicOf(table)) return aborted[session.version];
   session.countRequest();
-  const read = queue.flatMap(keysReadBy);
+  const { prefixes } = shared;
+  const routed = prefixes === undefined ? queue : queue.map((each) => route(prefixes, each, session, name).request);
+  const read = routed.flatMap(keysReadBy);
   // A key that the client may not read must never be tracked.
   if (session.tracking !== undefined) for (const key of read) table.reads.check(key);
   session.tracking?.begins(read);
-  const resolved = queue.map((request) => shared.scripts.resolve(request));
+  const resolved = routed.map((request) => shared.scripts.resolve(request));
   const requests = resolved.filter((each): each is Request => !(each instanceof ErrorReply) && !!each.command.apply);
   const mayBeSplit = shared.options.splitsTransactions && watched.length === 0 && requests.some(isWrite);
   const replies = mayBeSplit ? await runByPartition(call, requests) : await runTogether(call, requests, watched);
@@ -123,7 +127,7 @@ async function runByPartition(call: Call, requests: readonly Request[]): Promise
     if (other !== undefined) {
       await pace();
       await runGroups();
-      replies[i] = await session.runNow(requests[i]!);
+      replies[i] = await session.runNow(requests[i]!.sent ?? requests[i]!);
     } else if (groups.has(home)) groups.get(home)!.push(i);
     else groups.set(home, [i]);
   }

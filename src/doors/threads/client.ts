@@ -21,7 +21,7 @@ export interface ClientOptions extends Pick<Greeting, 'protocol' | 'thread' | 'c
 }
 
 /** The connection of a client in a reader thread. */
-export class Client {
+export class ThreadClient {
   readonly #options: ClientOptions;
   #tunnel: Socket | undefined;
   #state: Int32Array | undefined;

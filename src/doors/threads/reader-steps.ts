@@ -25,9 +25,9 @@ export interface ReaderStepsOptions {
   readonly responses: ResponseWriter;
   readonly clock: Clock;
   readonly durations: Durations;
-  /** Returns the table with this name, or the first one. */
+  /** Returns the table with this name, or the first table if `name` is undefined. */
   tableNamed(name: string | undefined): ThreadTable | undefined;
-  /** Finds the keys of a run that the client may read, and gives up the others. */
+  /** Looks up those keys of `run` that the client may read. The other keys are left to the main thread. */
   find(run: KeyRun, table: ThreadTable, credentials: Credentials | undefined): void;
 }
 
@@ -36,7 +36,7 @@ type ReaderExchange = Exchange<Routed, ThreadTable>;
 const routes = new Map([['/rpc', { GET: { query: readQuery } }]]);
 const ignore = (): void => {};
 
-/** Takes the steps of a request in a reader thread, which answers only reads of a key that has a value. */
+/** Handles HTTP requests in a reader thread. It answers only reads of a single key that has a value. */
 export class ReaderSteps extends RequestSteps<Routed, Credentials | undefined, ThreadTable> {
   readonly #options: ReaderStepsOptions;
 
@@ -45,14 +45,17 @@ export class ReaderSteps extends RequestSteps<Routed, Credentials | undefined, T
     this.#options = options;
   }
 
-  /** Returns a function that answers a chunk from the socket if it can. If it returns false, it has had no effect. */
+  /**
+   * Returns a function that tries to answer the request in a chunk from the socket. That function returns false, and
+   * has had no effect, if it cannot.
+   */
   responder(socket: Socket): (bytes: Buffer) => boolean {
     const { clock, durations } = this.#options;
     const recognizer = new Recognizer(socket);
     return (bytes) => {
       const request = recognizer.read(bytes);
       if (request?.method !== 'GET' || request.path !== '/rpc') return false;
-      // The thread's metrics count only the status 200.
+      // Answer only simple requests. `If-None-Match` may give 304, and this thread's metrics count only the status 200.
       if (request.bytes > request.headBytes || request.closes || 'if-none-match' in request.headers) return false;
       const response = new PlainResponse(socket, false, ignore);
       const exchange: ReaderExchange = new Exchange(request, response, routes, clock.monotonicMs());
@@ -70,7 +73,7 @@ export class ReaderSteps extends RequestSteps<Routed, Credentials | undefined, T
     this.#options.guard.admit(request);
   }
 
-  /** `find` checks the credentials, together with the right to the key. */
+  /** Returns the credentials unchecked. `find` checks them later, together with the right to read the key. */
   protected logIn({ request }: ReaderExchange): Credentials | undefined {
     return request.credentials;
   }

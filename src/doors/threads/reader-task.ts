@@ -14,13 +14,15 @@ export interface ReaderTask {
   readonly httpPort: number;
   readonly httpIdleTimeoutMs: number;
   readonly redisPort: number | undefined;
+  /** Whether a Redis key may name its table (BITACORA_REDIS_PREFIXES). */
+  readonly hasPrefixes: boolean;
   readonly tls: Omit<ServerTlsOptions, 'clock' | 'logger'> | undefined;
   readonly accessFile: string | undefined;
   readonly guard: WebGuardOptions;
   readonly tables: ThreadTables;
   /**
    * Counters shared with the main thread. The array has the `Durations` of HTTP responses, then the number of Redis
-   * GETs and of Redis connections.
+   * GETs, MGETs and connections.
    */
   readonly counts: Float64Array;
 }

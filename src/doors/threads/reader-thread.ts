@@ -10,13 +10,14 @@ import { loggerTo } from '../../runtime/logger.ts';
 import { listen } from '../../runtime/port.ts';
 import { tuneThread } from '../../runtime/tune-thread.ts';
 import { limitOf } from '../../runtime/user-limits.ts';
-import type { KeyRun } from '../../store/key-run.ts';
+import { type KeyRun, keyStates } from '../../store/key-run.ts';
 import { SharedReader } from '../../store/shared-reader.ts';
 import { ResponseWriter } from '../http/transport/response-writer.ts';
 import { WebGuard } from '../http/web-guard.ts';
+import { nameLengthIn } from '../redis/prefixes.ts';
 import { ThreadReads } from '../redis/thread-reads.ts';
 import { ServerTls } from '../tls.ts';
-import { Client } from './client.ts';
+import { ThreadClient } from './client.ts';
 import { ReaderSteps, type ThreadTable } from './reader-steps.ts';
 import {
   type FromReaderThread,
@@ -46,7 +47,7 @@ let tables = new Map<string, ThreadTable>();
 let firstName = '';
 const accessList = accessFile === undefined ? undefined : new AccessList({ path: accessFile, clock, logger });
 const tls = task.tls && new ServerTls({ ...task.tls, clock, logger });
-const clients = new Map<number, Client>();
+const clients = new Map<number, ThreadClient>();
 let accepted = 0;
 let unsentBytes = 0;
 let isDraining = false;
@@ -74,7 +75,7 @@ takeTables((task.tables as ThreadTables[number][]).splice(0));
 
 const nowMs = () => clock.nowMs();
 
-/** Finds the keys of a run that the client may read, and gives up the others. */
+/** Looks up those keys of `run` that the client may read. The other keys are left to the main thread. */
 function find(run: KeyRun, { name, reader }: ThreadTable, credentials: Credentials | undefined): void {
   try {
     if (accessList !== undefined) {
@@ -103,7 +104,7 @@ const steps = new ReaderSteps({
   find,
 });
 
-type Respond = ConstructorParameters<typeof Client>[0]['respond'];
+type Respond = ConstructorParameters<typeof ThreadClient>[0]['respond'];
 
 /** Makes `respond` count its unsent output, and pass requests on while the thread has too much. */
 function withinUnsentLimit(socket: Socket, respond: Respond): Respond {
@@ -124,7 +125,7 @@ function withinUnsentLimit(socket: Socket, respond: Respond): Respond {
 function serve(
   protocol: Greeting['protocol'],
   idleTimeoutMs: number,
-  responder: (socket: Socket, client: () => Client) => Respond,
+  responder: (socket: Socket, client: () => ThreadClient) => Respond,
 ) {
   const accept = (socket: Socket): void => {
     accepted += 1;
@@ -133,7 +134,7 @@ function serve(
       socket,
       responder(socket, () => client),
     );
-    const client = new Client({ socket, path, protocol, thread, client: number, idleTimeoutMs, respond });
+    const client = new ThreadClient({ socket, path, protocol, thread, client: number, idleTimeoutMs, respond });
     clients.set(number, client);
     socket.once('close', () => {
       clients.delete(number);
@@ -165,6 +166,10 @@ const redisServer = serve('redis', redisIdleTimeoutMs, (socket, client) => {
     socket,
     find: (run) => {
       const table = tables.get(firstName)!;
+      // Leave each key that may name a table or view to the main thread, which alone knows which of them exist now.
+      for (let i = 0; task.hasPrefixes && i < run.count; i += 1) {
+        if (nameLengthIn(run.bytes, run.starts[i]!, run.ends[i]!) > 0) run.states[i] = keyStates.unusual;
+      }
       if (table.hasSpellings) run.giveUp();
       else find(run, table, client().credentials);
     },

@@ -30,7 +30,7 @@ import { type Greeting, Tunnel } from './tunnel.ts';
 export interface ReaderThreadsOptions
   extends Pick<
     ReaderTask,
-    'threads' | 'host' | 'httpPort' | 'httpIdleTimeoutMs' | 'redisPort' | 'tls' | 'accessFile' | 'guard'
+    'threads' | 'host' | 'httpPort' | 'httpIdleTimeoutMs' | 'redisPort' | 'hasPrefixes' | 'tls' | 'accessFile' | 'guard'
   > {
   readonly tables: Tables;
   readonly http: HttpServer;
@@ -180,10 +180,11 @@ export class ReaderThreads implements Service {
 
   async #start(thread: number): Promise<void> {
     const { threads, host, httpPort, httpIdleTimeoutMs, redisPort, tls, accessFile, guard, logger } = this.#options;
+    const { hasPrefixes } = this.#options;
     const { tables: shared, ports } = this.#tablesFor(thread, []);
     const counts = this.#counts[thread]!;
     const limits = { threads, host, httpPort, httpIdleTimeoutMs, redisPort, tls, accessFile, guard };
-    const workerData: ReaderTask = { ...limits, thread, path: this.#path, tables: shared, counts };
+    const workerData: ReaderTask = { ...limits, hasPrefixes, thread, path: this.#path, tables: shared, counts };
     const file = packageFile('dist/doors/threads/reader-thread.js');
     const worker = new Worker(file, { workerData, transferList: ports, resourceLimits });
     this.#workers.set(thread, worker);

@@ -16,7 +16,7 @@ interface Saved extends Position {
   /** The ids of the stream's two topics. They are absent if Kafka has no topic ids. */
   readonly sourceId: string | undefined;
   readonly targetId: string | undefined;
-  /** The cluster's id, which tells a copy on another Kafka even without topic ids. Older releases omit it. */
+  /** The Kafka cluster's id. It reveals a copy on another cluster even without topic ids. Older releases omit it. */
   readonly origin: Origin;
 }
 

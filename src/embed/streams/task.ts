@@ -8,7 +8,7 @@ import type { Logger } from '../../runtime/logger.ts';
 import { contentTypeOf } from '../../table/protocol/records.ts';
 import type { SavedPositions } from './saved-positions.ts';
 import { isOwn, metadataOf, type Position, savedHeader, skippedMetadata, type TrailKeeper } from './trail.ts';
-import { Outbox, type SourceRecord, type Work } from './work.ts';
+import { type SourceRecord, TopicOutbox, type Work } from './work.ts';
 
 /**
  * Decides about a record for which a function throws, or that cannot be decoded:
@@ -88,7 +88,7 @@ export class Task {
   readonly topic: string;
   readonly partition: number;
   readonly #options: TaskOptions;
-  readonly #deadLetters: Outbox;
+  readonly #deadLetters: TopicOutbox;
   #wake = new AbortController();
   /**
    * Whether the consumer group has assigned the partition to this process again since the task last started or
@@ -116,7 +116,7 @@ export class Task {
     this.topic = options.topic;
     this.partition = options.partition;
     this.#options = options;
-    this.#deadLetters = new Outbox(options.deadLetterTopic);
+    this.#deadLetters = new TopicOutbox(options.deadLetterTopic);
   }
 
   /**

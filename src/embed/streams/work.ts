@@ -35,7 +35,7 @@ export interface SourceRecord {
 }
 
 /** Records to write to one topic. */
-export class Outbox {
+export class TopicOutbox {
   readonly #topic: string;
   #partitions = new Map<number, (EncodableRecord | Promise<EncodableRecord>)[]>();
   size = 0;
@@ -94,12 +94,12 @@ export interface RouteOptions {
 export class Route implements Work {
   readonly format: Format<unknown>;
   readonly #options: RouteOptions;
-  readonly #outbox: Outbox;
+  readonly #outbox: TopicOutbox;
 
   constructor(options: RouteOptions) {
     this.format = options.format;
     this.#options = options;
-    this.#outbox = new Outbox(options.target.topic);
+    this.#outbox = new TopicOutbox(options.target.topic);
   }
 
   get isFull(): boolean {
@@ -207,7 +207,7 @@ export class Fold implements Work {
 
   async written(): Promise<readonly PartitionRecords[]> {
     const { resultFormat, table, partition } = this.#options;
-    const outbox = new Outbox(table.topic);
+    const outbox = new TopicOutbox(table.topic);
     const timestampMs = Date.now();
     const changed = this.#changed;
     this.#changed = new Set();
@@ -271,7 +271,7 @@ function withValue(
 ): EncodableRecord | Promise<EncodableRecord> {
   if (value instanceof Promise) {
     const record = value.then((bytes) => ({ ...rest, value: asBuffer(bytes) }));
-    // `Outbox.take` reports a failure to encode.
+    // `TopicOutbox.take` reports a failure to encode.
     record.catch(() => {});
     return record;
   }

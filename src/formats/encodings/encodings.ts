@@ -5,12 +5,14 @@ import { gzip } from './gzip.ts';
 import { msgpack } from './msgpack.ts';
 import { paddedJson } from './padded-json.ts';
 import { protobufFields } from './protobuf-fields.ts';
+import { uuid } from './uuid.ts';
 import { sessionWindow, timeWindow, timeWindowChangelog } from './windows.ts';
 
 /** Maps each format name to its encoding. docs/FORMATS.md describes each. */
 export const encodings = {
   float,
   double,
+  uuid,
   msgpack,
   cbor,
   protobuf: protobufFields,

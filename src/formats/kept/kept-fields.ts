@@ -20,9 +20,9 @@ const pathsVersion = 3;
 const keepsRows = 'KEEP=rows';
 
 /** Returns a readable summary of the settings that decide what a table with `keep: rows` stores. */
-export function keptSettings(valueFormat: string, { fields }: Keep): string {
+export function keptSettings(valueFormat: string, { fields, where }: Keep): string {
   const some = fields === undefined ? '' : `, KEEP_FIELDS=${JSON.stringify(fields.toSorted())}`;
-  return `${keepsRows} (of ${valueFormat}, rules ${rulesVersion})${some}`;
+  return `${keepsRows} (of ${valueFormat}, rules ${rulesVersion})${some}${where === undefined ? '' : `, keepWhere=${where}`}`;
 }
 
 /**

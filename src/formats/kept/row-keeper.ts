@@ -35,22 +35,30 @@ export function keepingRows(format: TableFormat, keep: Keep, misfit: Misfit): Ta
  */
 export class RowKeeper implements Keeper {
   readonly fields: Keep['fields'];
+  readonly where: Keep['where'];
   readonly source: Format;
   readonly settings: string;
+  readonly #format: TableFormat;
   readonly #deletions: Deletions | undefined;
   readonly #kept: KeptFields;
   readonly #fastPath: ConnectRows | undefined;
 
-  constructor(format: TableFormat, { fields }: Keep) {
+  constructor(format: TableFormat, { fields, where }: Keep) {
     const { names, value, deletions, versions } = format;
     this.fields = fields;
+    this.where = where;
     this.source = value;
-    this.settings = keptSettings(rowReading(format), { fields });
+    this.#format = format;
+    this.settings = keptSettings(rowReading(format), { fields, where });
     this.#deletions = deletions;
     this.#kept = new KeptFields(fields);
     const isConnect = names.value === 'connect' || names.value === 'debezium';
     const newest = versions?.fills ? versions.seen : undefined;
     this.#fastPath = isConnect ? new ConnectRows(deletions !== undefined, this.#kept, newest) : undefined;
+  }
+
+  withAllFields(): Keeper {
+    return this.fields === undefined ? this : new RowKeeper(this.#format, {});
   }
 
   rowOf(bytes: Buffer, contentType: string | undefined): KeptRow | Exclude<RecordKind, 'row'> {

@@ -14,7 +14,7 @@ export const hasKey = 1 << 20;
 const hasKeyBytes = 1 << 21;
 /** The key has at most 48 bytes, and none below 2. */
 export const hasShortPlainKey = 1 << 22;
-/** From this bit on, each sieve has one that says that the record's bytes lack its text. */
+/** Bit `lacksShift + i` is set if the record does not contain the text of sieve `i`. */
 export const lacksShift = 23;
 export const sievesMax = 4;
 

@@ -40,7 +40,7 @@ export class GlueSource implements SchemaSource {
   readonly name: string;
   readonly #connection: RegistryConnection;
   readonly #clock: Clock;
-  /** Each waiting fetch gets undefined when its turn has come, or the error of a fetch that has found Glue down. */
+  /** The fetches that wait for a turn. Each resolves to undefined on its turn, or to an error if Glue is down. */
   readonly #waiting: Deferred<unknown>[] = [];
   #fetchCount = 0;
   #client: Client | undefined;
@@ -76,7 +76,10 @@ export class GlueSource implements SchemaSource {
     this.#client?.destroy();
   }
 
-  /** Fetches a version when its turn has come. An outage fails all that wait, so that their timeouts do not add up. */
+  /**
+   * Fetches a schema version, after waiting if `fetchesMax` fetches are running. If one fetch finds Glue down, all
+   * waiting fetches fail too, so that their timeouts do not add up.
+   */
   async #inTurn(path: string): Promise<Version> {
     if (this.#fetchCount < fetchesMax) {
       this.#fetchCount += 1;
@@ -153,7 +156,8 @@ export class GlueSource implements SchemaSource {
     });
     this.#client ??= new Glue({
       endpoint: this.name,
-      // AWS's client refuses any endpoint if the machine's settings turn one of these on.
+      // AWS's client refuses an explicit endpoint if the machine's settings ask for FIPS or dual-stack endpoints, so
+      // both are turned off.
       useFipsEndpoint: false,
       useDualstackEndpoint: false,
       region: glueRegionOf(connection),

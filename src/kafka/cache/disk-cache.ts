@@ -7,7 +7,7 @@ import { BufferPool } from '../protocol/buffer-pool.ts';
 import { keptStretch } from '../read/stretch.ts';
 import { type BatchFile, contentOf, readChunks } from './batch-file.ts';
 import { CacheFolder, type Disk } from './cache-folder.ts';
-import { SizeLimit } from './size-limit.ts';
+import { CacheSizeLimit } from './size-limit.ts';
 
 export interface CacheOptions {
   readonly folder: string;
@@ -31,7 +31,7 @@ const finishWithinMs = 2_000;
  */
 export class DiskCache {
   readonly folder: CacheFolder;
-  readonly limit: SizeLimit;
+  readonly limit: CacheSizeLimit;
   readonly #options: CacheOptions;
   readonly #brokers: Brokers;
   readonly #pool: BufferPool;
@@ -46,7 +46,7 @@ export class DiskCache {
     this.#options = options;
     this.#brokers = brokers;
     this.folder = new CacheFolder(options.folder, options.disk);
-    this.limit = new SizeLimit(this.folder, options.bytesMax, brokers.clock);
+    this.limit = new CacheSizeLimit(this.folder, options.bytesMax, brokers.clock);
     this.#pool = new BufferPool(idleBytesMax, brokers.clock, brokers.account);
   }
 
@@ -121,7 +121,7 @@ export class DiskCache {
     }
   }
 
-  /** Returns whether the file was written. See `SizeLimit.admit` for `rankMs`. */
+  /** Returns whether the file was written. See `CacheSizeLimit.admit` for `rankMs`. */
   async write(file: BatchFile, batches: readonly StretchBatch[], rankMs: number): Promise<boolean> {
     let isWritten = false;
     const write = async (): Promise<void> => {

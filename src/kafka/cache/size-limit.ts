@@ -11,7 +11,7 @@ const inUseMs = 60_000;
  * Keeps the folder within its limit. The topics that were used longest ago go first, and a topic's oldest records.
  * Processes do not know of each other, so each further one may exceed the limit by one step until it stops.
  */
-export class SizeLimit {
+export class CacheSizeLimit {
   readonly stepBytes: number;
   readonly #folder: CacheFolder;
   readonly #bytesMax: number;

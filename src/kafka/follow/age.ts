@@ -21,26 +21,29 @@ export function ageMsOf({ wallMs, monotonicMs }: ClockReading, clock: Clock): nu
   return Math.max(clock.monotonicMs() - monotonicMs, Math.abs(clock.nowMs() - wallMs));
 }
 
-/** The end that Kafka has named for a partition, and the time at which the node asked for it. */
+/** A partition's end offset as Kafka reported it, and the time at which the node asked for it. */
 interface NamedEnd {
   readonly end: number;
   readonly askedAt: ClockReading;
 }
 
-/** This moment has an infinite age. It stands for a partition that has not reached any end yet. */
+/** A time whose age is infinite. It is used for a partition whose copy has never been known to be complete. */
 const never: ClockReading = { wallMs: Number.NEGATIVE_INFINITY, monotonicMs: Number.NEGATIVE_INFINITY };
 
-/** The most ends that are kept for a partition that is far behind. Leaving one out can only make a copy seem older. */
+/**
+ * At most this many unreached end offsets are kept for each partition. Dropping one is safe, because that can only make
+ * the partition's copy seem older.
+ */
 const awaitedMax = 256;
 
 /**
- * Measures the age of each partition's copy. A copy is as old as the last question to Kafka whose answer named an end
- * that the node has since reached. Until there is such a question, the age is infinite. See
- * docs/adr/0079-measured-age.md.
+ * Measures how far each partition's copy in memory may be out of date. The node regularly asks Kafka for the end
+ * offsets. A copy's age is the time since the latest such request whose end offset the node has reached. Until the node
+ * has reached one, the age is infinite. See docs/adr/0079-measured-age.md.
  */
 export class Age {
   readonly #clock: Clock;
-  /** The time of the last question whose end was reached, by partition. */
+  /** For each partition, the time at which the node asked for the latest end offset that it has reached. */
   readonly #currentAt: ClockReading[] = [];
   /** The ends that were not reached yet, by partition, the oldest first. */
   readonly #awaited: NamedEnd[][] = [];
@@ -58,7 +61,7 @@ export class Age {
     this.#oldest = undefined;
   }
 
-  /** Notes that Kafka has named `end`, while memory reflects the partition up to `position`. */
+  /** Notes an end offset that Kafka has reported. `position` says how far memory reflects the partition now. */
   named(partition: number, named: NamedEnd, position: number): void {
     const awaited = this.#awaited[partition]!;
     if (awaited.at(-1)?.end === named.end || awaited.length === awaitedMax) awaited.pop();
@@ -73,7 +76,7 @@ export class Age {
     while (awaited.length > 0 && awaited[0]!.end <= position) this.reached(partition, awaited.shift()!.askedAt);
   }
 
-  /** Notes that memory has reached the end that Kafka named when it was asked at `askedAt`. */
+  /** Notes that memory has reached the end offset for which the node asked Kafka at `askedAt`. */
   reached(partition: number, askedAt: ClockReading): void {
     const before = this.#currentAt[partition];
     if (before === undefined || askedAt.monotonicMs < before.monotonicMs) return;

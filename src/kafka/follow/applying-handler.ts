@@ -15,7 +15,10 @@ interface Following {
    */
   isFollowed(): boolean;
   caughtUp(): void;
-  /** Reports that the reader has gone back in a partition. The handler applies nothing more. */
+  /**
+   * Reports that the reader has delivered an offset below a partition's position. The handler then applies nothing
+   * more.
+   */
   wentBack(reason: string): void;
   /** Makes the follower check the ends of the topic immediately. */
   look(): void;
@@ -68,8 +71,8 @@ export function applyingHandler(
     if (verdict === 'applied') advance(partition, nextOffset, leaderEpoch);
     return verdict === 'new' && goesForward(partition, records?.count ? records.offsets[0]! : nextOffset);
   };
-  // Positions never go back within one reading of a topic. Only a bug can break this rule, and then memory, watchers
-  // and waiting reads can no longer be trusted.
+  // Returns whether `offset` is at or after the partition's position, and gives up this pass over the topic if it is
+  // not. Only a bug can make a position go back, and then memory, watchers and waiting reads can no longer be trusted.
   const goesForward = (partition: number, offset: number): boolean => {
     const position = lineage.positions[partition] ?? 0;
     if (offset >= position || !isFollowed()) return offset >= position;
@@ -94,7 +97,8 @@ export function applyingHandler(
       const prepared = memory.prepare?.(records);
       if (prepared !== undefined) {
         await prepared;
-        // If this process wrote the records, Kafka's acknowledgement may have applied them meanwhile.
+        // Check again after the wait. If this process wrote the records, it may have applied them meanwhile, when Kafka
+        // acknowledged them.
         if (!isFollowed() || !isNew(partition, nextOffset, leaderEpoch, records)) return;
       }
       apply(records);

@@ -24,7 +24,7 @@ import {
 } from './topic-guard.ts';
 
 export interface FollowerOptions extends TopicFinderOptions {
-  /** The copy whose state the follower keeps. By default, the follower makes its own. */
+  /** The object in which the follower records what memory holds. By default, the follower creates its own. */
   readonly copy?: TopicCopy;
   /** The age beyond which the copy counts as old. The follower asks Kafka often enough to stay well below it. */
   readonly readyLagMaxMs?: number;
@@ -55,7 +55,7 @@ export interface PartitionStatus {
   /** Where the partition ended when Kafka was last asked. */
   readonly end: number;
   readonly lag: number;
-  /** The age of the partition's copy. It is absent until the node has reached an end that Kafka has named. */
+  /** The age of the partition's copy (see `Age`). It is absent until the node has reached an end offset from Kafka. */
   readonly ageMs?: number;
   /**
    * The number of offsets that cannot be read yet because a transaction is still open. They lie between `end` and the
@@ -75,9 +75,9 @@ export interface FollowerStatus {
   readonly reason: string | undefined;
   readonly partitions: readonly PartitionStatus[];
   readonly lagMs: number;
-  /** The age of the oldest partition's copy. It is absent until the node has reached an end in each. */
+  /** The highest age of any partition's copy (see `Age`). It is absent until the age of every partition is known. */
   readonly ageMs?: number;
-  /** Whether Kafka answered the latest request about the topic, and leaves none open for too long. */
+  /** Whether Kafka answered the latest request about the topic, and no answer is overdue. */
   readonly logAnswers: boolean;
   /** How much of the topic has been read. It is undefined unless the node is catching up. */
   readonly progress: CatchUpProgress | undefined;
@@ -96,7 +96,7 @@ const reportEveryMs = 5_000;
 const inspectEveryMs = 60_000;
 const retryRefusedMs = 30_000;
 
-/** Returns the pause between two questions to Kafka, for a copy that must stay younger than `ageMsMax`. */
+/** Returns how long to pause between requests for the end offsets, so that the copy's age stays below `ageMsMax`. */
 export function pollMsFor(ageMsMax: number): number {
   return Math.min(lookEveryMs, ageMsMax / 4);
 }
@@ -122,9 +122,9 @@ export class Follower implements Service {
   readonly #copy: TopicCopy;
   readonly #ageMsMax: number;
   #reader: LogReader | undefined;
-  /** Why the topic is not as it must be. What is in memory stays meanwhile. */
+  /** The reason why the topic is unusable, if it is. Memory keeps its contents meanwhile. */
   #refusal: string | undefined;
-  /** When the periodic check that is under way has begun. */
+  /** The start time of the periodic check of the topic. It is undefined between checks. */
   #lookingSince: ClockReading | undefined;
   /** The topic's settings when they were last accepted. */
   #accepted: TopicDescription | undefined;
@@ -132,7 +132,9 @@ export class Follower implements Service {
   #pastFault: TopicFault | undefined;
   /** The pass that reads the topic again after memory was dropped, until it has caught up. */
   #reread: Lineage | undefined;
-  /** Says where a position has gone back. It stays set until the topic has been read again. */
+  /**
+   * Describes a position that has moved backwards because of a bug. It stays set until the topic has been read again.
+   */
   #wentBack: string | undefined;
   /** Aborting this controller makes the follower check the topic immediately. */
   #alarm = new AbortController();
@@ -170,7 +172,7 @@ export class Follower implements Service {
     this.#alarm.abort();
   }
 
-  /** Changes the state of the copy. A copy that was given up stays so, even if work that was under way ends later. */
+  /** Changes the state of the copy. The state `ended` is final, so work that finishes late cannot revive the copy. */
   #become(state: CopyState): void {
     if (this.#copy.state.kind !== 'ended') this.#copy.state = state;
   }
@@ -277,7 +279,10 @@ export class Follower implements Service {
     return { ...common, state: 'catching-up', reason: 'the node is reading the topic', progress: lineage.progress };
   }
 
-  /** Whether Kafka answers. A link that drops everything fails no request for long, so an overdue answer counts too. */
+  /**
+   * Whether Kafka answers. An overdue answer counts as a failure, because a request takes long to fail if the network
+   * drops all packets.
+   */
   get #logAnswers(): boolean {
     const since = this.#lookingSince;
     return this.#finder.logAnswers && (since === undefined || ageMsOf(since, this.#options.clock) <= this.#ageMsMax);
@@ -390,7 +395,10 @@ export class Follower implements Service {
     else logger.warn(notice);
   }
 
-  /** Fills memory from a snapshot that fits the topic, or keeps the one that it holds. Otherwise memory is empty. */
+  /**
+   * Loads a snapshot that matches the topic, or keeps the one already in memory if it matches, and returns where to go
+   * on reading. If no snapshot matches, memory is left empty and the result is undefined.
+   */
   async #resume(opening: Opening): Promise<ResumePoint | undefined> {
     const { memory } = this.#options;
     const { signal } = this.#stopping;
@@ -456,7 +464,8 @@ export class Follower implements Service {
         logger.info(progressText(lineage.progress));
         reportAtMs = nowMs + reportEveryMs;
       }
-      // After an outage, Kafka may have another topic of this name, whose ends must not make the copy seem current.
+      // Inspect the topic after an outage or a refusal. It may have been replaced by another of the same name, whose
+      // end offsets must not make the copy seem current.
       const mayDiffer = !this.#finder.logAnswers || this.#refusal !== undefined;
       const inspects = nowMs >= this.#inspectAtMs || mayDiffer || lineage.lacksWitnesses;
       if (inspects) this.#inspectAtMs = nowMs + inspectEveryMs;
@@ -508,7 +517,8 @@ export class Follower implements Service {
       else if (this.#refusal !== undefined) return 'the topic can be used again';
       else {
         if (ends.length > positions.length) this.#readNewPartitions(lineage, ends);
-        // An end below the node's position comes from a leader that was replaced, and proves nothing.
+        // Ignore an end below the node's position. It comes from a replaced leader, and says nothing about the copy's
+        // age.
         const sound = ends.filter(({ partition, end }) => end >= (positions[partition] ?? 0));
         this.#confirm(lineage, sound, at);
         if (this.#needs.retention !== undefined) await this.#dropDeleted(lineage, ends);
@@ -525,7 +535,9 @@ export class Follower implements Service {
     }
   }
 
-  /** Lets the ends count for the age of the copy. */
+  /**
+   * Uses the end offsets to update the copy's age, unless this pass over the topic has lost records or was replaced.
+   */
   #confirm(lineage: Lineage, ends: readonly PartitionEnds[], askedAt: ClockReading): undefined {
     if (lineage.loss !== undefined || lineage !== this.lineage) return;
     lineage.confirm(ends, askedAt);

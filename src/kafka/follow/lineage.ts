@@ -54,7 +54,7 @@ export class Lineage {
   readonly #unsettled = new Map<number, { readonly from: number; readonly to: number }>();
   #hasOutlastedTombstones = false;
   readonly #age: Age;
-  /** When Kafka was asked for the last ends that `confirm` has taken. */
+  /** The time at which the node asked Kafka for the end offsets that were last passed to `confirm`. */
   #confirmedAt: ClockReading;
   readonly #lag = new Lag();
   #deleteRetentionMs: number;
@@ -83,7 +83,8 @@ export class Lineage {
       this.#caughtUp = { wallMs, monotonicMs, positions: [...this.#positions] };
     }
     this.#age = new Age(clock);
-    // A partition that was added after the snapshot was empty at its time.
+    // Every partition starts with the snapshot's age, if there is a snapshot. That is also right for a partition that
+    // was added later, because it had no records then.
     for (const _ of ends) this.#age.add(this.#caughtUp);
     this.#confirmedAt = at;
     this.sight(ends, at);
@@ -127,7 +128,7 @@ export class Lineage {
       this.#leaderEpochs.push(-1);
       this.#newestMs.push(-1);
       this.#catchUp.add(earliest, end);
-      // The partition had no records when Kafka last answered without it.
+      // A new partition counts as complete at the time of Kafka's last answer without it, since it had no records then.
       this.#age.add(this.#confirmedAt);
       return { offset: earliest, leaderEpoch: -1 };
     });
@@ -159,8 +160,8 @@ export class Lineage {
   }
 
   /**
-   * Whether the first read of the topic has met holes so late that they may have been tombstones of keys in memory. It
-   * stays true until `droppedMissedDeletions` is called.
+   * Whether memory may hold deleted keys, because the first read of the topic found records missing after it had run
+   * for longer than Kafka keeps tombstones. It stays true until `droppedMissedDeletions` is called.
    */
   get hasOutlastedTombstones(): boolean {
     return this.#hasOutlastedTombstones;
@@ -214,11 +215,14 @@ export class Lineage {
   /** Returns the age of a partition's copy, or of the oldest one (see `Age`). */
   ageMs(partition?: number): number {
     const ageMs = this.#age.ms(partition);
-    // Memory may still have keys that were deleted during the first read.
+    // If memory may hold keys that were deleted during the first read, it is as old as the start of that read.
     return this.#hasOutlastedTombstones ? Math.max(ageMs, ageMsOf(this.#openedAt, this.#clock)) : ageMs;
   }
 
-  /** Lets ends count for the age. Call it only if they are known to belong to the topic that is being read. */
+  /**
+   * Uses end offsets from Kafka to update the copy's age. Call it only if they are known to belong to the topic that is
+   * being read.
+   */
   confirm(ends: readonly PartitionEnds[], askedAt: ClockReading): void {
     for (const { partition, end } of ends) {
       this.#age.named(partition, { end, askedAt }, this.settledPosition(partition));
@@ -226,7 +230,7 @@ export class Lineage {
     this.#confirmedAt = askedAt;
   }
 
-  /** Notes that memory has reached the end that Kafka named when a read asked it at `askedAt`. */
+  /** Notes that memory has reached the end offset for which a read asked Kafka at `askedAt`. */
   reached(partition: number, askedAt: ClockReading): void {
     this.#age.reached(partition, askedAt);
   }
@@ -304,8 +308,9 @@ export class Lineage {
   }
 
   /**
-   * Whether memory may differ from the topic although it has reached the ends, because the topic has lost records or
-   * the node may have missed deletions. The follower notices the latter too, but only at its next periodic check.
+   * Whether memory may differ from the topic even after reaching the end offsets, because the topic has lost records or
+   * the node may have missed deletions. The follower also notices missed deletions, but only at its next periodic
+   * check.
    */
   get mayBeWrong(): boolean {
     return this.#loss !== undefined || this.#hasOutlastedTombstones || this.cutOff(this.#positions) !== undefined;

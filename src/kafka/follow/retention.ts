@@ -65,13 +65,13 @@ export function retentionSettings({ cleanupPolicy }: TopicDescription, { ms, byt
   return `cleanup.policy=${cleanupPolicy}${limits.join('')}`;
 }
 
-/** Returns a text such as `a value vanishes once nobody has written it for 7 days`. */
+/** Returns a text such as `Kafka may delete a value, though often much later, once nobody has written it for 1 day`. */
 export function retentionEffect({ ms, bytes }: Retention): string {
   const limits = [
     ...(ms === undefined ? [] : [`nobody has written it for ${timeText(ms)}`]),
     ...(bytes === undefined ? [] : [`its partition has ${inUnits(bytes, sizeUnits)} of newer records`]),
   ];
-  return `a value vanishes once ${limits.join(', or once ')}`;
+  return `Kafka may delete a value, though often much later, once ${limits.join(', or once ')}`;
 }
 
 /**

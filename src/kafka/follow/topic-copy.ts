@@ -14,7 +14,7 @@ export type CopyState =
   | { readonly kind: 'checking'; readonly lineage: Lineage }
   /** Memory follows the topic. The lineage says how far it has been read. */
   | { readonly kind: 'following'; readonly lineage: Lineage }
-  /** Memory was given up for good. `trouble` is absent if the table was merely closed. */
+  /** The node has stopped following the topic for good. `trouble` is absent if the table was merely closed. */
   | {
       readonly kind: 'ended';
       readonly reason: string;
@@ -22,11 +22,13 @@ export type CopyState =
       readonly lineage?: undefined;
     };
 
-/** A topic's copy in memory: its one state, and how far it has been read. Only its `Follower` changes the state. */
+/**
+ * Describes a topic's copy in memory: its state, and how far it has been read. Only its `Follower` changes the state.
+ */
 export class TopicCopy {
   state: CopyState = { kind: 'empty' };
 
-  /** The pass over the topic that memory holds. It is undefined while memory holds none. */
+  /** The pass over the topic from which memory's contents come. It is undefined while memory is empty or loading. */
   get lineage(): Lineage | undefined {
     return this.state.lineage;
   }
@@ -77,8 +79,8 @@ export class TopicCopy {
   }
 
   /**
-   * Returns the age of a partition's copy, or of the oldest one (see `Age`). It is infinite until the node has reached
-   * an end that Kafka has named.
+   * Returns the age of a partition's copy, or the highest age if no partition is given (see `Age`). It is infinite
+   * until the node has reached an end offset that Kafka has reported.
    */
   ageMs(partition?: number): number {
     return this.state.lineage?.ageMs(partition) ?? Number.POSITIVE_INFINITY;

@@ -33,7 +33,7 @@ export interface TopicMemory {
   readonly appliesOwnWrites?: boolean;
   /** Called when all records of the partition below `position` have been applied. See `Lineage.settledPosition`. */
   advanced?(partition: number, position: number, settledPosition: number): void;
-  /** Called when Kafka has named the ends again, so that the copy may have become younger. */
+  /** Called when Kafka has reported the end offsets again, which may have lowered the copy's age. */
   confirmed?(): void;
   /** Called when all records have been applied that the topic held when reading started. */
   caughtUp?(): void;

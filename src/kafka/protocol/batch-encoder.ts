@@ -106,7 +106,7 @@ export class BatchEncoder {
   }
 }
 
-/** Writes the records of a run. `firstIndex` is the position of its first record in the batch. */
+/** Encodes all records of a `RecordRun`. `firstIndex` is the index of its first record in the batch. */
 function writeRun(to: Memory, run: RecordRun, timestampDelta: number, firstIndex: number, start: number): number {
   const { bytes: buffer } = to;
   const { bounds } = run;

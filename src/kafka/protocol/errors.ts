@@ -180,7 +180,10 @@ export function kafkaErrorOf(code: number, message: string): KafkaError {
     : new KafkaError(name, message);
 }
 
-/** A broker could not read records. Kafka has no error code of its own for a failed read of its remote store. */
+/**
+ * Says that a broker could not read records. Kafka reports a failed read of its remote store only as
+ * UNKNOWN_SERVER_ERROR.
+ */
 class FailedReadError extends KafkaError {
   constructor(place: string) {
     super('UNKNOWN_SERVER_ERROR', `${place}. The broker's log has the cause, such as a failure of its remote store`);

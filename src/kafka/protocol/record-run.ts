@@ -1,6 +1,6 @@
 /**
- * Records without headers whose keys and values lie in one buffer, such as the input of a socket. No record has an
- * object of its own. The buffer must not change until the records are written.
+ * A list of records without headers, whose keys and values all lie in one buffer, such as the input of a socket. It
+ * needs no object for each record. The buffer must not change until the records are written.
  */
 export class RecordRun {
   readonly bytes: Buffer;

@@ -42,7 +42,7 @@ export class BatchColumns {
   #reader = new WireReader(noBytes);
   #at = 0;
   #left = 0;
-  /** How many records, and how many bytes of headers, earlier pieces have taken of the current slice. */
+  /** How many records, and how many bytes of headers, `next` has already returned from the current slice. */
   #sliceRecords = 0;
   #sliceHeaderBytes = 0;
   /** The next offset to deliver. */
@@ -87,8 +87,10 @@ export class BatchColumns {
 
   /**
    * Returns the next records, at most `countMax`, or undefined if there are no more. Throws a `WireError` if they do
-   * not match the batch's header. `countMax` only divides slices, and never moves their ends. `AppliedAhead` needs
-   * that to recognize the pieces of a batch that was applied in whole slices.
+   * not match the batch's header.
+   *
+   * A batch is cut into slices at fixed places. `countMax` may divide a slice into pieces, but no piece spans two
+   * slices. `AppliedAhead` relies on that to recognize the pieces of a batch that was applied in whole slices.
    */
   next(countMax: number = sliceRecordsMax): RecordSlices | undefined {
     this.#headers = undefined;

@@ -37,12 +37,15 @@ export interface DeliveryOptions {
   readonly signal: AbortSignal;
 }
 
-/** The fewest records in a piece of a divided batch. With fewer, each piece's own cost would slow reading down. */
+/**
+ * A large batch is delivered in pieces of at least this many records. The overhead of smaller pieces would slow reading
+ * down.
+ */
 const pieceRecordsMin = 64;
 
 /**
- * Whether the batch may hold an atomic write, which the handler must get in one piece. An owner's batch looks like that
- * of any idempotent producer, but is never larger than `wholeBatch`.
+ * Whether the batch may hold an atomic write, which the handler must get in one piece. Only a partition's owner makes
+ * such writes. Its batches look like those of any idempotent producer, but are never larger than `wholeBatch`.
  */
 function mayBeAtomic({ producerId, count }: BatchHeader): boolean {
   return producerId >= 0 && count <= wholeBatch.recordsMax;
@@ -56,7 +59,10 @@ export class Delivery {
   readonly #options: DeliveryOptions;
   readonly #columns = new BatchColumns();
   #turn: Promise<void> = Promise.resolve();
-  /** How many records the handler takes in `firstSliceMs`, judged by its last piece. Less slows a replay down. */
+  /**
+   * The number of records in the next piece of a batch: as many as the handler can process in `firstSliceMs`, judged by
+   * the last piece. Smaller pieces would slow a replay down.
+   */
   #pieceRecords = 4 * pieceRecordsMin;
 
   constructor(options: DeliveryOptions) {

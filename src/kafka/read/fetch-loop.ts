@@ -467,7 +467,8 @@ export class FetchLoop {
       if (cursor.fetchOffset >= end || !selection.members.has(cursor)) this.#ends.delete(cursor);
       else if (!seen.has(cursor)) stalls.note(cursor);
     }
-    // Beside the records of other partitions, an empty one says nothing: the response may have had no room for it.
+    // Ask for less only if the whole response was empty. If other partitions had records, the response may simply have
+    // had no room for more.
     if (fetched.length === 0 && held.answer.throttleTimeMs === 0) this.#askForLess();
     if (isIncremental && outages.isInterrupted && held.answer.throttleTimeMs === 0) {
       for (const cursor of selection.cursors) if (!seen.has(cursor)) this.#recovered(cursor);

@@ -15,7 +15,10 @@ interface Withheld {
   readonly untilMs: number;
 }
 
-/** Java's consumer asks for this much of a partition, so operators tune their remote stores for it. */
+/**
+ * The usual size of a Fetch from one partition. It is the default of Java's consumer, so operators tune their remote
+ * stores for it.
+ */
 const usualBytes = 1024 * 1024;
 const bytesMin = 64 * 1024;
 const rememberMs = 60_000;

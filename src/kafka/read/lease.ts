@@ -15,7 +15,7 @@ const lookEveryMs = 10_000;
 const unseenMsMax = 30_000;
 
 /** The permission to keep a topic's records in memory. It looks at the topic in the background until `end`. */
-export class Lease {
+export class KeepingLease {
   readonly id = randomUUID();
   readonly #first: SeenTopic;
   readonly #clock: Clock;
@@ -25,8 +25,8 @@ export class Lease {
   #cancelLook: (() => void) | undefined;
 
   /** Returns undefined if nothing of the topic may be kept. A look that does not confirm the lease calls `onLost`. */
-  static of(seen: SeenTopic, clock: Clock, onLost: () => void): Lease | undefined {
-    return whyNotKept(seen.description, seen.ends) === undefined ? new Lease(seen, clock, onLost) : undefined;
+  static of(seen: SeenTopic, clock: Clock, onLost: () => void): KeepingLease | undefined {
+    return whyNotKept(seen.description, seen.ends) === undefined ? new KeepingLease(seen, clock, onLost) : undefined;
   }
 
   private constructor(seen: SeenTopic, clock: Clock, onLost: () => void) {

@@ -83,7 +83,7 @@ async function askLeader(
   const answers = new Map(topics.flatMap((each) => each.partitions).map((each) => [each.partitionIndex, each]));
   return numbers.map((partition) => {
     const { errorCode, offset } = answers.get(partition) ?? { errorCode: kafkaErrors.UNKNOWN_SERVER_ERROR.code };
-    // A search by time reads records, which may be in the remote store.
+    // Treat an error like that of a Fetch, because a search by time reads records, which may be in the remote store.
     if (errorCode !== 0 || offset === undefined) throw readErrorOf(errorCode, `partition ${partition}`);
     return [partition, offset];
   });

@@ -4,7 +4,7 @@ import { KafkaError, kafkaErrors } from '../protocol/errors.ts';
 import { fetchedBatches } from './fetched-batches.ts';
 import { fetcherOf, type PartAnswer, type PartQuestion } from './shared-fetch.ts';
 
-/** The follower that a partition's leader has named. */
+/** The follower replica from which a partition's leader has told this client to read. */
 interface Named {
   readonly nodeId: number;
   readonly leaderEpoch: number;
@@ -12,11 +12,11 @@ interface Named {
   readonly untilMs: number;
 }
 
-/** Java's consumer also keeps a named follower for this long. */
+/** The client reads from a follower for this long before it asks the leader again, as Java's consumer does. */
 const keepMs = 300_000;
 const answerWithinMs = 3_000;
 const avoidMs = 30_000;
-/** A follower that is only a moment behind its leader responds with one of these codes. */
+/** These codes do not count as a follower's failure, because one that is only a moment behind also sends them. */
 const healthyCodes: readonly number[] = [
   kafkaErrors.NONE.code,
   kafkaErrors.OFFSET_OUT_OF_RANGE.code,
@@ -25,8 +25,8 @@ const healthyCodes: readonly number[] = [
 ];
 
 /**
- * Fetches parts of partitions from the replica in the client's rack (KIP-392). It takes only records from a follower.
- * The leader decides every other outcome, because a follower may lag, and cannot tell where a partition ends.
+ * Fetches parts of partitions from the replica in the client's rack (KIP-392). If that follower returns an error or no
+ * records, the leader is asked instead, because a follower may lag, and cannot tell where a partition ends.
  */
 class NearFetcher {
   readonly #brokers: Brokers;
@@ -52,7 +52,7 @@ class NearFetcher {
       this.#named.set(key, named);
     }
     const near = await this.#fromFollower(named.nodeId, question, mayShare);
-    // A leader that is told the rack would name the follower again.
+    // Fall back to the leader without stating the rack, or the leader would refer to the same follower again.
     return near ?? this.#fromLeader({ ...question, rack: undefined }, mayShare);
   }
 
@@ -62,7 +62,7 @@ class NearFetcher {
     return this.#brokers.fromLeader(asked, { topic, partitions: [led.partition], leader: led.leader });
   }
 
-  /** Returns undefined if the leader has to be asked. */
+  /** Fetches from the follower. Returns undefined if the leader has to be asked instead. */
   async #fromFollower(follower: number, question: PartQuestion, mayShare: boolean): Promise<PartAnswer | undefined> {
     const { clock, throttles } = this.#brokers;
     if ((this.#avoided.get(follower) ?? Number.NEGATIVE_INFINITY) > clock.monotonicMs()) return undefined;
@@ -72,13 +72,14 @@ class NearFetcher {
       return undefined;
     });
     if (answer?.part === undefined || !healthyCodes.includes(answer.part.errorCode)) {
-      // A quota's delay is no fault of the follower.
+      // Avoid the follower for a while, unless a quota is delaying reads, which is not the follower's fault.
       if (throttles.current(['reads']) === undefined) this.#avoided.set(follower, clock.monotonicMs() + avoidMs);
       return undefined;
     }
     const { errorCode, records } = answer.part;
     if (errorCode !== 0) return undefined;
-    // A shared Fetch may have had no room for the first batch. The caller then repeats it alone.
+    // Accept an answer without a whole batch only from a Fetch that was shared with other reads, which may have had no
+    // room for the batch. The caller then repeats the request in a Fetch of its own.
     return answer.isShared || (records && fetchedBatches(records, question.offset).count > 0) ? answer : undefined;
   }
 }

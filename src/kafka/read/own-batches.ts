@@ -5,7 +5,7 @@ import { BatchColumns } from './batch-columns.ts';
 
 /** The parser for batches. All topics can share it, because it is only used within one synchronous call. */
 let columns: BatchColumns | undefined;
-/** The buffer of the last batch that was delivered from a copy. */
+/** The buffer that `deliverSoon` last copied a batch into, kept for reuse. */
 let spare: Buffer | undefined;
 
 /**
@@ -45,7 +45,10 @@ export class OwnBatches {
     columns.end();
   }
 
-  /** Delivers a copy of the batch at the end of this turn. By then, the partition's next batch has been sent. */
+  /**
+   * Copies the batch, and delivers the copy at the end of this turn of the event loop. By then, the partition's next
+   * batch has been sent.
+   */
   deliverSoon(partition: number, bytes: Buffer, appended: AppendedBatch): void {
     if (this.#handler.onAppended === undefined) return;
     const copy = spare !== undefined && spare.length >= bytes.length ? spare : Buffer.allocUnsafeSlow(bytes.length);

@@ -34,8 +34,9 @@ const byNameVersionMax = 12;
 /** A reader works on one response of about this size while the next ones arrive. */
 const responseBytes = 4 * 1024 * 1024;
 /**
- * A broker reads all partitions of a Fetch from its remote store at once, and by default has room for 110 such reads
- * of all clients. It handles the Fetches of one connection one after another.
+ * The most partitions in one Fetch. A broker reads all partitions of a Fetch from its remote store at once, and by
+ * default has room for 110 such reads for all clients together. Further Fetches add no reads meanwhile, because the
+ * broker handles the Fetches of one connection one after another.
  */
 const partitionsMax = 32;
 /** Buffers are used again, because new ones would take a sixth of a search's time. */

@@ -109,7 +109,7 @@ export function keptStretch(
 
 /** Returns the one sound batch that a buffer has. Freeing the batch leaves the buffer as it is. */
 export function batchIn(bytes: Buffer, topic: string, partition: number): StretchBatch {
-  // This process has read the records before, so they are within its limit.
+  // Allow the largest size, because this process has already unpacked these records within its configured limit.
   const unpackedBytesMax = unpackedBytesRange.max;
   const origin: Origin = { topic, partition, bytes, isSound: true, unpackedBytesMax, users: 0, release: () => {} };
   return new PackedBatch(origin, 0, readHeader(bytes));

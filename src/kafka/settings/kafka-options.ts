@@ -148,6 +148,6 @@ export const kafkaOptions = {
     env: 'BITACORA_KAFKA_UNPACKED_BYTES_MAX',
     type: byteSize(unpackedBytesRange.min, unpackedBytesRange.max),
     defaultNote: '128Mi',
-    help: 'A compressed batch is read only if it unpacks to at most this size. Reading it takes memory outside MEMORY_MAX. See docs/reference/KAFKA.md.',
+    help: 'A compressed batch is read only if it unpacks to at most this size. Reading it takes memory outside MEMORY_MAX. See docs/YOUR-KAFKA.md.',
   },
 } as const satisfies Options;

@@ -15,14 +15,14 @@ export interface Appended {
 
 /**
  * A callback for the outcome of an append. It may be called before the call that began the append has returned. It must
- * not throw. For a run, the outcome is that of `count` records from the index `from` on, and has the last one's offset.
- * A run usually has one outcome for all.
+ * not throw. A `RecordRun` usually gets one outcome, but may get several. Each covers `count` records from the index
+ * `from` on, and has the offset of the last of them.
  */
 export type OnAppended = (outcome: Appended | BitacoraError, from: number, count: number) => void;
 
 const composer: Composer<Append> = { begin: (room) => new AppendBatch(room) };
 
-/** An unconditional write of one record, or of a run of independent ones. */
+/** An unconditional write of one record, or of several independent ones in a `RecordRun`. */
 export class Append implements QueuedWrite {
   readonly composer = composer;
   readonly records: AppendRecord | RecordRun;

@@ -59,8 +59,8 @@ export interface QueuedWrite {
    */
   settle(error?: BitacoraError): void;
   /**
-   * Returns two writes that replace this one, with the same bytes in all. Only a write of independent records has them,
-   * so that Kafka's refusal of one record fails no other.
+   * Splits this write into two, whose `bytes` add up to its own. Only a write of several independent records can be
+   * split. Splitting keeps Kafka's refusal of one record from failing the others.
    */
   halves?(): readonly [QueuedWrite, QueuedWrite] | undefined;
 }

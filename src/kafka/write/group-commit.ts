@@ -1,6 +1,5 @@
 import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError, outcomeUnknown } from '../../runtime/errors.ts';
-import { invariant } from '../../runtime/invariant.ts';
 import { Throttled } from '../connection/throttles.ts';
 import { recordBytesMax, recordCountOf, recordsBytesMax } from '../protocol/batch-encoder.ts';
 import { Append, type Appended, type AppendRecord, type OnAppended } from './appends.ts';
@@ -35,7 +34,7 @@ export interface GroupCommitOptions {
    * no throttle.
    */
   readonly quotaError?: () => BitacoraError | undefined;
-  /** Hears of a bug that has ended a batch. */
+  /** Called with the error when a bug has made a batch fail. */
   readonly onBug?: (error: unknown) => void;
 }
 
@@ -62,7 +61,7 @@ const answerFraction = 0.5;
  * equals the cost of about this many writes.
  */
 const fewWrites = 64;
-/** A queue that begins with an item of this size, such as a run of `load`, needs no more writes to fill a batch. */
+/** A queued item of this size, such as a `RecordRun` from `load`, counts as a large batch by itself. */
 const largeBytes = 256 * 1024;
 
 /**
@@ -92,7 +91,6 @@ export class GroupCommit {
   #appended = 0;
   #batches = 0;
   #isPumping = false;
-  #isSending = false;
   #pumping: Promise<void> | undefined;
   #failingSinceMs: number | undefined;
   #lastError: unknown;
@@ -107,12 +105,12 @@ export class GroupCommit {
     this.#writes = new PendingWrites({ ...options, whyLate: (write) => this.#whyLate(write) });
   }
 
-  /** The number of items that wait. A run is one. */
+  /** The number of items in the queue. A `RecordRun` counts as one item. */
   get queued(): number {
     return this.#writes.queue.length;
   }
 
-  /** The number of writes that wait, with each record of a run. */
+  /** The number of writes in the queue. Each record of a `RecordRun` counts as one write. */
   get queuedWrites(): number {
     return this.#writes.queue.reduce((sum, { count = 1 }) => sum + count, 0);
   }
@@ -240,16 +238,6 @@ export class GroupCommit {
     }
   }
 
-  async #send(batch: Batch, sender: BatchSender): Promise<SendOutcome> {
-    invariant(!this.#isSending, 'one batch of a partition is in flight');
-    this.#isSending = true;
-    try {
-      return await sender.send(batch.records);
-    } finally {
-      this.#isSending = false;
-    }
-  }
-
   /**
    * Fills the batch with writes from the head of the queue, and returns those that added records to it. Each kind of
    * write has its own `Composer`, which turns such writes into records. One composer builds the whole batch, so filling
@@ -311,7 +299,7 @@ export class GroupCommit {
     if (writing.length === 0) return this.#finish(batch, undefined);
     const sender = batch.sender ?? this.#sender;
     writes.markSent(writing);
-    let outcome = await this.#send(batch, sender);
+    let outcome = await this.#writes.send(batch, sender);
     if (outcome.kind === 'unknown') outcome = await this.#repeat(batch, sender, outcome);
     if (outcome.kind === 'appended') return this.#finish(batch, outcome);
     batch.discard?.();
@@ -350,7 +338,7 @@ export class GroupCommit {
     for (let error = unknown.error; ; ) {
       await this.#failed(error);
       if (this.#stopping.signal.aborted || !this.#writes.taken.some(({ state }) => state === 'sent')) return unknown;
-      const outcome = await this.#send(batch, sender);
+      const outcome = await this.#writes.send(batch, sender);
       if (outcome.kind === 'appended') return outcome;
       if (outcome.kind === 'rejected' && outcome.retry !== 'same') {
         this.#recovered();

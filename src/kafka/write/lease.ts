@@ -31,7 +31,7 @@ export const successorWaitMs = 2 * leaseMs;
  * id as unused, and eventually forgets it. The next owner then gets a new producer id, which does not fence the old
  * owner. See docs/adr/0018-conditional-writes.md.
  */
-export class Lease implements BatchSender {
+export class OwnerLease implements BatchSender {
   readonly #options: LeaseOptions;
   /** The offset up to which the partition is known to have no marker of a later owner. */
   #end: number;

@@ -1,7 +1,7 @@
 import { type Clock, DeadlineTimer } from '../../runtime/clock.ts';
 import { BitacoraError, type ErrorCode } from '../../runtime/errors.ts';
 import { invariant } from '../../runtime/invariant.ts';
-import type { QueuedWrite } from './batch.ts';
+import type { Batch, BatchSender, QueuedWrite, SendOutcome } from './batch.ts';
 
 /** Limits the bytes of writes that wait or are in flight, for all partitions that share it. */
 export interface QueueBudget {
@@ -38,6 +38,7 @@ export class PendingWrites {
   readonly failed = { unknown: 0, refused: 0 };
   readonly #options: PendingWritesOptions;
   readonly #deadlines: DeadlineTimer;
+  #isSending = false;
 
   constructor(options: PendingWritesOptions) {
     this.#options = options;
@@ -85,9 +86,20 @@ export class PendingWrites {
   /** Notes that the records of these writes are about to be sent. */
   markSent(writes: readonly QueuedWrite[]): void {
     for (const write of writes) {
-      // A write that has settled would settle again, and one that was sent would be appended twice.
+      // Sending a settled write would settle it twice, and sending a write again would append it twice.
       invariant(write.state === 'queued', 'a write is sent only while it waits');
       write.state = 'sent';
+    }
+  }
+
+  /** Sends a batch. No other may be in flight, because it could overtake this one. */
+  async send(batch: Pick<Batch, 'records'>, sender: BatchSender): Promise<SendOutcome> {
+    invariant(!this.#isSending, 'one batch of a partition is in flight');
+    this.#isSending = true;
+    try {
+      return await sender.send(batch.records);
+    } finally {
+      this.#isSending = false;
     }
   }
 

@@ -31,8 +31,8 @@ export interface PartitionWriterOptions {
    */
   readonly producer?: ProducerEpoch & { readonly transactionalId?: string };
   /**
-   * Gets each batch that Kafka acknowledges, uncompressed, before `send` resolves. The bytes are valid during the call.
-   * A repeated batch is left out if the times of its records are unclear.
+   * Called with each batch that Kafka acknowledges, uncompressed, before `send` resolves. The bytes are valid only
+   * during the call. It is not called for a resent batch if Kafka's answer leaves the records' timestamps unclear.
    */
   readonly onAppended?: (bytes: Buffer, appended: AppendedBatch) => void;
 }
@@ -202,8 +202,9 @@ export class PartitionWriter implements PlainSender {
         bytesMax: packed?.compressed.length ?? recordsBytesMax(batch),
         encode: (encoder) => packed?.compressed ?? encoder.add(batch, producer),
         answered: (answer, bytes) => {
-          // Kafka answers a repetition with the batch's latest timestamp, even if the records have kept their own. Only
-          // a read can then tell their times, which are a part of their versions and must be equal at all nodes.
+          // The records' timestamps are unclear if the batch may be a duplicate. Kafka answers a duplicate with the
+          // batch's latest timestamp, even if the records have kept their own. Only a read can then tell the
+          // timestamps, which are a part of the records' versions and must be equal at all nodes.
           const isTimeUnclear = this.#mayRepeat && answer.logAppendTimeMs === latestTimestampMs(batch);
           const outcome = this.#judge(isTimeUnclear ? { ...answer, logAppendTimeMs: -1 } : answer);
           if (outcome.kind === 'unknown') this.#mayRepeat = true;

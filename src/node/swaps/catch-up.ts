@@ -1,9 +1,9 @@
 import type { Clock } from '../../runtime/clock.ts';
 
 /**
- * The node polls `CatchUp` several times a second. A gap of this length between two polls means that the process was
- * suspended, and may have missed a swap, so the node checks for swaps again. The value must be under a second, because
- * peers consider a node gone after a second of silence.
+ * The node polls `SwapCatchUp` several times a second. A gap of this length between two polls means that the process
+ * was suspended, and may have missed a swap, so the node checks for swaps again. The value must be under a second,
+ * because peers consider a node gone after a second of silence.
  */
 const pauseMsMin = 750;
 
@@ -11,7 +11,7 @@ const pauseMsMin = 750;
  * Updates the node's knowledge of swaps at its start, and after the process was suspended. Without this, a node that
  * wakes up would handle the requests queued at its ports before it learns that a table has been swapped.
  */
-export class CatchUp {
+export class SwapCatchUp {
   readonly #learn: () => Promise<void>;
   readonly #clock: Clock;
   #ranAtMs = Number.NEGATIVE_INFINITY;

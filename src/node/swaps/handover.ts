@@ -2,13 +2,13 @@ import type { Cluster, Standing } from '../../cluster/cluster.ts';
 import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { TopicChoice } from '../../table/protocol/side-records.ts';
-import type { CatchUp } from './catch-up.ts';
+import type { SwapCatchUp } from './catch-up.ts';
 import { OwnEntry, type OwnEntryOptions } from './own-entry.ts';
 import type { Register } from './register.ts';
 
 export interface HandoverOptions extends OwnEntryOptions {
   readonly register: Pick<Register, 'isKept' | 'of' | 'refresh' | 'write' | 'checkId'>;
-  readonly catchUp: Pick<CatchUp, 'pending' | 'attempted'>;
+  readonly catchUp: Pick<SwapCatchUp, 'pending' | 'attempted'>;
   readonly cluster: Pick<Cluster, 'ownId' | 'standings' | 'serving' | 'askAll' | 'unheard' | 'isUnlisted'>;
   readonly clock: Clock;
 }

@@ -38,7 +38,7 @@ interface Level {
  * Collects the groups of one query while rows are added. Groups and values have ids that count from 0. Methods throw
  * `too_many_groups`.
  */
-export class Groups {
+export class QueryGroups {
   readonly grouping: Grouping;
   /** The number of rows in each group. */
   readonly counts: number[] = [];

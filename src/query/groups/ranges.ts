@@ -68,7 +68,7 @@ export interface Ranges {
  * - `widthMin` and `widthMax`: the lowest and highest numeric width.
  * - `places`: a number with more digits before its decimal point is grouped as infinity.
  *
- * docs/reference/QUERIES.md states these limits.
+ * docs/QUERIES.md states these limits.
  */
 const limits = { clockDays: 31, digits: 15, widthMin: 1e-30, widthMax: 1e30, places: 400 } as const;
 

@@ -31,6 +31,7 @@ export const hintCodes = [
   'records_without_key',
   'name_repeated',
   'key_shadowed',
+  'keys_as_text',
 ] as const;
 
 /** A reason why a result may be empty, incomplete, or not what was meant. */

@@ -35,7 +35,7 @@ export function leadsThrough({ name }: Path, field: string): boolean {
  */
 export function optionalPaths({ filter, grouping, order, fields }: Query): Path[] {
   const { expr } = filter;
-  // The most frequent query has one condition, which a row without its field fails.
+  // A shortcut for the most frequent query: one condition that requires its field, so that no field is optional.
   const hasOneField = filter.fields.length === 1 && order.fields.length === 0 && fields === undefined;
   if (hasOneField && isNeeded(expr) && expr.path === filter.fields[0]!.path) return [];
   const paths = new Map<string, Path>();
@@ -47,7 +47,7 @@ export function optionalPaths({ filter, grouping, order, fields }: Query): Path[
   return [...paths.values()].filter((path) => isValueField(path) || (path.readsKey && path.parts.length > 2));
 }
 
-/** Whether the expression is a test that only a row with its field passes. */
+/** Whether the expression is a test that fails for every row that lacks the tested field. */
 function isNeeded(expr: Expr): expr is Test {
   return expr.op === 'test' && !expr.visit(noFields, missing, false);
 }

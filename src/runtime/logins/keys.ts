@@ -110,7 +110,10 @@ export class IssuerKeys {
     void this.#cooling.join(() => pause(this.#clock, cooldownMs));
   }
 
-  /** Repeats a first fetch that fails, because a node that is not ready gets no JWTs that would cause another. */
+  /**
+   * Fetches the keys until one fetch succeeds. Nothing else would retry: JWTs cause fetches, but a node without the
+   * keys is not ready, and so gets no JWTs.
+   */
   async #fetchUntilRead(): Promise<void> {
     const { signal } = this.#stopping;
     for (await this.#fetch(); !this.wereRead; await this.#fetch()) {

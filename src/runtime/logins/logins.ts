@@ -99,7 +99,7 @@ export class Logins {
     return this.#issuers;
   }
 
-  /** Names an issuer whose keys the node has not read yet, so that its JWTs cannot log in. */
+  /** Returns a message if the node has not read some issuer's keys yet. That issuer's JWTs cannot log in until then. */
   get whyNotReady(): string | undefined {
     const issuer = this.#issuers.find(({ keys }) => !keys.wereRead);
     return issuer && `the node has not read the keys of issuer "${issuer.name}" yet`;

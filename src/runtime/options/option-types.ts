@@ -175,7 +175,7 @@ export const nodeOfSeveral: OptionType<{ readonly index: number; readonly total:
   placeholder: 'I/N',
   parse: (value) => {
     const [, index, total] = /^(?:.*-)?(\d{1,4})\/(\d{1,4})$/.exec(value)?.map(Number) ?? [];
-    // A pod's number may lie beyond the total while its cluster shrinks.
+    // A pod's name may have an index at or above the total, because that happens while its cluster shrinks.
     const isPod = /^.+-\d+\/[1-9]/.test(value);
     return index !== undefined && total !== undefined && (index < total || isPod) ? { index, total } : undefined;
   },

@@ -369,14 +369,22 @@ function warningsAbout(source: string, text: string, isPath: boolean): string[] 
 
 /** Returns a hint such as `; did you mean --api-port?` if a known word looks like `word`, or ends in it. */
 export function suggestion(word: string, known: readonly string[]): string {
+  return didYouMean(nearestNames(word, known));
+}
+
+export function didYouMean(names: readonly string[]): string {
+  return names.length === 0 ? '' : `; did you mean ${names.join(' or ')}?`;
+}
+
+/** Returns the known names that are nearest to a misspelt word. Pass `known` in lower case, with hyphens. */
+export function nearestNames(word: string, known: readonly string[]): string[] {
   const written = word.toLowerCase().replaceAll('_', '-');
   const ending = written.replace(/^-+/, '-');
   const nearest = known
     .map((candidate) => ({ candidate, edits: candidate.endsWith(ending) ? 0 : editsBetween(written, candidate) }))
     .filter(({ edits }) => edits <= Math.min(3, written.length / 2))
     .sort((a, b) => a.edits - b.edits);
-  const best = nearest.filter(({ edits }) => edits === nearest[0]!.edits).map(({ candidate }) => candidate);
-  return best.length === 0 ? '' : `; did you mean ${best.join(' or ')}?`;
+  return nearest.filter(({ edits }) => edits === nearest[0]!.edits).map(({ candidate }) => candidate);
 }
 
 /**

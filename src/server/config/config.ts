@@ -56,7 +56,7 @@ export type Config = Omit<
   readonly avroPort: number;
   /** The addresses of all nodes, if they are fixed. An empty list means that this node looks for no other nodes. */
   readonly peers: readonly string[] | undefined;
-  /** The part that this node keeps of each table without `whole`, or undefined if it keeps whole tables. */
+  /** This node's part of each table that lacks the setting `whole`. It is undefined if the node keeps whole tables. */
   readonly shard: Shard | undefined;
   /** `NODENAME:AVRO_PORT`, where binary clients connect. */
   readonly avroSocket: string;
@@ -210,13 +210,13 @@ function shardOf({ shard, replicas, placement }: Values): Shard | undefined {
       'REPLICAS is set, but SHARD is not, so each node keeps everything: set SHARD too, or unset REPLICAS',
     );
   }
-  // BITACORA_PLACEMENT may be set ahead of SHARD, because one file often serves whole and divided nodes.
+  // BITACORA_PLACEMENT without SHARD is no error, because one file often serves both whole and divided nodes.
   if (shard === undefined) return undefined;
   const { index } = shard;
   if (index >= shard.total && placement !== 'stable') {
     throw new FatalError(`SHARD names node ${index} of ${shard.total}, but they count from 0: raise the total`);
   }
-  // A pod that is about to be removed goes on as the last node of a larger cluster.
+  // An index beyond the total raises the total, so a pod that is about to be removed keeps its place as the last node.
   const total = Math.max(shard.total, index + 1);
   if (placement === 'stable' && total > stableTotalMax) {
     throw new FatalError(`BITACORA_PLACEMENT=stable takes up to ${stableTotalMax} nodes: lower the total of SHARD`);
@@ -257,6 +257,7 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
     ...(tables.some(({ keep }) => keep === 'rows') && { KEEP: tables.map(keptText).join() }),
     ...(tables.some((table) => table.allowRetention) && { ALLOW_RETENTION: common('allowRetention') }),
     ...(tables.some(({ sizeMax }) => sizeMax !== undefined) && { sizeMax: each('sizeMax') }),
+    ...(tables.some(({ maxAge }) => maxAge !== undefined) && { maxAge: each('maxAge') }),
     ...(tables.some(({ keepPast }) => keepPast) && {
       KEEP_PAST: tables.map(({ name, keepPast = 0 }) => `${name}:${keepPast}`).join(),
     }),
@@ -272,6 +273,6 @@ function fingerprintsOf({ keyFormat, valueFormat }: TableSettings, files: Schema
   return [keyFormat, valueFormat].filter(isFileFormatName).map((name) => fileTypeOf(name, files).fingerprint);
 }
 
-function keptText({ name, keep, keepFields }: TableSettings): string {
-  return `${name}:${keep}${keep === 'rows' && keepFields ? JSON.stringify(keepFields.toSorted()) : ''}`;
+function keptText({ name, keep, keepFields, keepWhere = '' }: TableSettings): string {
+  return `${name}:${keep}${keep === 'rows' && keepFields ? JSON.stringify(keepFields.toSorted()) : ''}${keepWhere}`;
 }

@@ -44,7 +44,7 @@ export const options = {
   defaults: {
     env: 'BITACORA_DEFAULTS',
     type: defaultsType,
-    help: 'Gives other settings the safer defaults of this release. Set it in every new installation. A setting that you make yourself wins. See docs/DEFAULTS.md.',
+    help: 'Gives other settings the safer defaults of this release. Set it in every new installation. A setting that you make yourself wins. See docs/UPGRADING.md.',
   },
   ...kafkaOptions,
   ...embeddedBrokerOptions,
@@ -159,6 +159,12 @@ export const options = {
     type: boolean,
     default: 'false',
     help: 'Make each MSET atomic, and refuse one that cannot be, as with keys in several partitions. The table then gets owners, which need more rights in Kafka. See docs/REDIS.md.',
+  },
+  redisPrefixes: {
+    env: 'BITACORA_REDIS_PREFIXES',
+    type: boolean,
+    default: 'false',
+    help: 'Let a Redis key TABLE:KEY name a key of that table. Other keys belong to the default table. See docs/REDIS.md.',
   },
   redisTransactionMaxMs: {
     env: 'REDIS_TRANSACTION_MAX_MS',
@@ -368,7 +374,7 @@ export const options = {
     env: 'BITACORA_FIT_MEMORY',
     type: boolean,
     default: 'false',
-    help: 'Choose the defaults of MEMORY_MAX, BITACORA_SQL_MEMORY_MAX and BITACORA_SQL_PROCESSES_MAX so that all parts of the node fit into its container or machine together. See docs/DEFAULTS.md.',
+    help: 'Choose the defaults of MEMORY_MAX, BITACORA_SQL_MEMORY_MAX and BITACORA_SQL_PROCESSES_MAX so that all parts of the node fit into its container or machine together. See docs/PRODUCTION.md.',
   },
   valueBytesMax: {
     env: 'VALUE_BYTES_MAX',

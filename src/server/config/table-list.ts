@@ -72,6 +72,7 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     if (values.shard !== undefined && !whole) {
       throw new FatalError(`${refusal} cannot be split: give it "whole: true", or serve it on a node without SHARD`);
     }
+    if (own?.maxAge !== undefined) throw new FatalError(`${refusal} cannot have maxAge: use "since"`);
     if (orderedIndex === 'off') throw new FatalError(`${refusal} needs ORDERED_INDEX=on`);
     if (own?.readOnly === false) throw new FatalError(`${refusal} takes no writes: remove "readOnly: false"`);
   }
@@ -156,15 +157,21 @@ function checkSizeMax(table: TableSettings, entry: FileTable | undefined): void 
 
 function checkKeep(table: TableSettings, entry: FileTable | undefined): void {
   const { name, keep, keepFields, rows, valueFormat, indexes, columns } = table;
+  if (table.keepAgedKeys && (table.maxAge === undefined || keep === 'rows')) {
+    throw new FatalError(
+      `${entry!.places.keepAgedKeys}: keepAgedKeys needs "maxAge" and "keep: all": set those, or remove it`,
+    );
+  }
   if (keep === 'all') {
-    if (entry?.own.keepFields === undefined) return;
-    throw new FatalError(`${entry.places.keepFields}: keepFields needs "keep: rows": add that, or remove it`);
+    const idle = (['keepFields', 'keepWhere'] as const).find((setting) => entry?.own[setting] !== undefined);
+    if (idle === undefined) return;
+    throw new FatalError(`${entry!.places[idle]}: ${idle} needs "keep: rows": add that, or remove it`);
   }
   if (rows === 'records') {
     throw new FatalError(`table "${name}" has records as rows, and so cannot have "keep: rows": set "keep: all"`);
   }
   const refusal = `table "${name}" keeps only rows, and so`;
-  if (['bytes', 'string', 'int', 'long', 'float', 'double'].includes(valueFormat)) {
+  if (['bytes', 'string', 'int', 'long', 'float', 'double', 'uuid'].includes(valueFormat)) {
     throw new FatalError(`${refusal} cannot have values of the format ${valueFormat}: set "keep: all"`);
   }
   if (entry?.own.readOnly === false) throw new FatalError(`${refusal} takes no writes: remove "readOnly: false"`);

@@ -14,6 +14,7 @@ import {
   readIndexList,
   readKeptFields,
 } from './index-settings.ts';
+import { readKeptWhere } from './kept-where.ts';
 import { options } from './options.ts';
 import { readRelations, relationsSchema } from './relation-settings.ts';
 import { readTypeList, typeListSchema, typesFor } from './type-settings.ts';
@@ -70,6 +71,23 @@ export const tableOptions = {
     read: readKeptFields,
     fallback: ({ keepFields }) => keepFields,
   },
+  keepWhere: {
+    type: { label: 'a filter', placeholder: 'FILTER', parse: (text) => text },
+    schema: { type: 'object' },
+    help: 'With "keep: rows", the only rows to keep, such as { country: PT }.',
+    read: readKeptWhere,
+    fallback: (): string | undefined => undefined,
+  },
+  maxAge: single<number | undefined>(
+    options.since.type,
+    () => undefined,
+    'Age of its record from which a row is absent, such as 1h. Nothing is written for that. Default: no limit.',
+  ),
+  keepAgedKeys: single<boolean>(
+    options.readOnly.type,
+    () => false,
+    'With maxAge, keep the keys of aged rows that a deletion could miss otherwise. They take memory. Default: false.',
+  ),
   readOnly: likeNode('readOnly', 'Refuse all writes to the table. A table cannot lift READ_ONLY=true.'),
   createTopic: likeNode('createTopic', 'Create the topic if it does not exist.'),
   allowRetention: likeNode('allowRetention', 'Serve the topic although Kafka deletes old records from it.'),

@@ -12,11 +12,11 @@ import { tableOptions } from '../config/table-options.ts';
 import type { OpenTables } from './open-tables.ts';
 import type { SharedCommand } from './shared-command.ts';
 import { timesInTopics } from './topic-times.ts';
-import type { Opening, Topics, Wishes } from './topics.ts';
+import type { KafkaTopics, Opening, Wishes } from './topics.ts';
 
 export interface RouteParts {
   readonly kafka: KafkaClient;
-  readonly topics: Topics;
+  readonly topics: KafkaTopics;
   readonly open: OpenTables<Opening>;
   readonly command: SharedCommand;
   /**
@@ -194,7 +194,7 @@ function typesIn(given: unknown): TypeList {
   return given as TypeList;
 }
 
-function openingJson(table: string, opening: Opening, { formats }: Topics, closed: readonly string[]): string {
+function openingJson(table: string, opening: Opening, { formats }: KafkaTopics, closed: readonly string[]): string {
   const { settings, since, preview, keyKind, valueKind, sampled, notes } = opening;
   const guess = { keyKind, valueKind, sampled, notes };
   const head = JSON.stringify({ table, settings: { ...settings, since: since?.text }, guess, formats, closed });

@@ -13,7 +13,7 @@ import type { Config } from '../config/config.ts';
 import { logLimitsOf } from '../table-log.ts';
 import type { tableOpener } from '../table-opener.ts';
 import { OpenTables } from './open-tables.ts';
-import { type Opening, Topics, type TopicsOptions } from './topics.ts';
+import { KafkaTopics, type Opening, type TopicsOptions } from './topics.ts';
 import { unopenedTopics } from './unopened.ts';
 
 export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
@@ -65,7 +65,7 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const parts = { config, kafka, registry, memory, clock, logger, metrics };
   const opener = openerOf({ ...parts, broker: undefined, cluster: undefined, rights: undefined });
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
-  const topics = new Topics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
+  const topics = new KafkaTopics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
   open.tables.unopened = unopenedTopics({ ...parts, topics, open, wishesFor, isComplete: options.isComplete });
   open.tables.audit = audit;
   open.tables.memory = memory.working.account;

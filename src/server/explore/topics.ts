@@ -54,7 +54,7 @@ export interface ShownTopic extends Pick<ListedTopic, 'name' | 'partitions' | 'r
 }
 
 /** Lists the topics of a Kafka, and opens them as tables. Methods reject with a `BitacoraError`. */
-export class Topics {
+export class KafkaTopics {
   readonly #options: TopicsOptions;
   /**
    * For each topic, the promise of the last request to open or close it. The next request waits for that promise, so

@@ -6,10 +6,10 @@ import { BitacoraError } from '../../runtime/errors.ts';
 import { isInternal } from './hint.ts';
 import type { OpenTables } from './open-tables.ts';
 import { type SampleParts, sampleTopics } from './samples.ts';
-import { type Opening, rangeOf, type Topics } from './topics.ts';
+import { type KafkaTopics, type Opening, rangeOf } from './topics.ts';
 
 interface UnopenedParts extends SampleParts {
-  readonly topics: Topics;
+  readonly topics: KafkaTopics;
   readonly open: OpenTables<Opening>;
   readonly isComplete: boolean | undefined;
 }

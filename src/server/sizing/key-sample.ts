@@ -20,19 +20,30 @@ interface SampledTable {
   readonly replica: { readonly partitions: number | undefined };
 }
 
-/** The seed is fixed, and differs from the store's. A sample by the store's hash would crowd its hash table. */
+/**
+ * The hash that chooses the sample's keys. Its fixed seed differs from the store's, because keys chosen by the store's
+ * own hash would crowd one part of its hash table.
+ */
 const hash = keyHash([1, 2]);
-/** Each thinning keeps this share. Small steps leave few unused ids in the store, which would count as memory. */
+/**
+ * The share of keys that stays when the sample is thinned. Small steps leave few unused ids in the store, which would
+ * count as memory.
+ */
 const keptShare = 7 / 8;
 /** The store's size is checked whenever the sample has taken records of this many bytes. */
 const thinEveryBytes = 256 * 1024;
-/** Two nodes with the same rows differ by up to this share, because each trains its own models. */
+/** Two nodes with the same rows differ in memory by up to this share, because each trains its own packing models. */
 const nodesDiffer = 0.03;
-/** A sample differs from its table by up to this further share, because its models and indexes see fewer rows. */
+/**
+ * An estimate from a sample may be off by this further share, because its packing models and indexes see fewer rows.
+ */
 const samplesDiffer = 0.05;
 /** A store rounds its size up by at most this much, which matters only for a small sample. */
 const roundingBytes = 2 * nodeRules.grainBytes;
-/** A sample grows up to this size in order to pack. If it still has too few values, packing would save little. */
+/**
+ * A sample may grow to this size to get enough values for the store to pack them. If it still has too few, packing
+ * would save little.
+ */
 const packingBytesMax = 256 * 2 ** 20;
 
 /**
@@ -48,7 +59,7 @@ export class KeySample {
   readonly #bytesMax: number;
   readonly #table: () => SampledTable;
 
-  /** The sample keeps the store of the table that it fills at about `bytesMax`. */
+  /** `table` returns the table that the sample fills. Keys are dropped to keep its store at about `bytesMax`. */
   constructor(bytesMax: number, table: () => SampledTable) {
     this.#bytesMax = bytesMax;
     this.#table = table;
@@ -95,11 +106,13 @@ export class KeySample {
     const { tableBytes } = store.memory;
     const isWhole = this.#share === 1;
     const entries = values + tombstones + splitKeys;
-    // This is twice the standard error of the sum. All records tell how much sizes vary, also rare large ones.
+    // `chance` is twice the relative standard error of the estimated size. The variation of sizes comes from all
+    // records, not only the sample, so that rare large ones count.
     const variation = (this.#squaredBytes * this.#records) / this.#bytes ** 2;
     const chance = isWhole ? 0 : 2 * Math.sqrt(((1 - this.#share) * variation) / Math.max(1, entries));
     const error = chance + nodesDiffer + (isWhole ? 0 : samplesDiffer + roundingBytes / bytesOf([store]));
-    // The hash table does not scale with a sample, because all its segments split at about the same number of keys.
+    // The hash table's size is computed from the number of keys. It cannot be scaled up from the sample, because all
+    // its segments split at about the same number of keys.
     const bytesAt = (factor: number): number =>
       this.scaled(factor * (bytesOf([store]) - tableBytes)) +
       (isWhole ? tableBytes : slotBytesFor(this.scaled(factor * entries)));

@@ -2,7 +2,7 @@ import { type SchemaFiles, tableFormat } from '../../formats/formats.ts';
 import type { SchemaRegistry } from '../../formats/registry.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
 import type { CatchUpProgress } from '../../kafka/follow/catch-up.ts';
-import type { TableSettings } from '../../node/table-settings.ts';
+import { keepOf, type TableSettings } from '../../node/table-settings.ts';
 import { systemClock as clock, pause } from '../../runtime/clock.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { createLogger } from '../../runtime/logger.ts';
@@ -31,11 +31,11 @@ const stalledMsMax = 30_000;
 const keyIndexMsMax = 3_600_000;
 const keysForShares = 100_000;
 
-/** Reads a whole topic into a table that keeps a sample of its keys, and returns the size that a node's table has. */
+/** Estimates the size of a node's table. It reads the whole topic into a table that keeps a sample of the keys. */
 export async function measureTable(options: MeasureOptions): Promise<Measured> {
   const { kafka, registry, schemaFiles, settings, sampleBytes } = options;
   const { topic, keyFormat: key, valueFormat: value, types, newestSchema } = settings;
-  const keep = settings.keep === 'rows' ? { fields: settings.keepFields } : undefined;
+  const keep = keepOf(settings);
   const sample: KeySample = new KeySample(sampleBytes, () => table);
   let fault: FatalError | undefined;
   const table = openTable({
@@ -43,6 +43,8 @@ export async function measureTable(options: MeasureOptions): Promise<Measured> {
     format: tableFormat({ topic, key, value, registry, schemaFiles, keep, types, newestSchema }),
     log: kafka.topic(topic),
     isSampled: sample.takes,
+    maxAgeMs: settings.maxAge,
+    keepsAgedKeys: settings.keepAgedKeys,
     ordered: settings.orderedIndex === 'on',
     packs: settings.pack,
     indexes: settings.indexes,
@@ -89,7 +91,7 @@ export async function measureTable(options: MeasureOptions): Promise<Measured> {
       const found = store.get(key, clock.nowMs());
       return found !== undefined && table.format.value.lacksSchema?.(found.latin1, found.contentType) === true;
     };
-    // An index has only a placeholder for a row whose schema is missing.
+    // Indexes cannot be measured if a schema is missing, because they hold only a placeholder for such a row.
     if (settings.indexes.length > 0 && keys.some(lacksSchema)) {
       throw new FatalError('cannot size the indexes without the schemas of the values: check SCHEMA_REGISTRY_URL');
     }

@@ -14,13 +14,16 @@ export interface NodePlan {
   readonly sqlBytes: number;
 }
 
-/** A table that fills this share of MEMORY_MAX can grow by a fifth before the node warns. */
+/** The plan lets a table fill this share of MEMORY_MAX. It can then grow by a fifth before the node warns. */
 const filledShare = 2 / 3;
 const stepBytes = 16 * 2 ** 20;
 
 const roundedUp = (bytes: number): number => stepBytes * Math.max(1, Math.ceil(bytes / stepBytes));
 
-/** Returns the limits that the node chooses by itself, or else those that fit the machine without SQL. */
+/**
+ * Returns the memory limits for a machine of this size. With BITACORA_FIT_MEMORY, they are those that the node would
+ * choose. Otherwise nothing is reserved for SQL.
+ */
 function limitsOn(config: MemorySettings, machineBytes: number): Pick<NodePlan, 'memoryMax' | 'sqlBytes'> {
   const sqlProcessesMax = config.fitMemory ? config.sqlProcessesMax : 0;
   const limits = memoryLimitsOf({ ...config, fitMemory: true, memoryMax: undefined, sqlProcessesMax }, machineBytes);

@@ -30,7 +30,7 @@ const widerThanName = /(?:<>|!=|~\*?|\bnot\s+(?:in\s*\(|i?like))\s*'([^^'][^']*)
 const missingFile = 4_000_000_000;
 /** The type that briefly holds a table's new columns. No table has a space in its name. */
 const newColumns = 'public."new columns"';
-/** Our objects get their OIDs from here on, far above those that PostgreSQL gives out by itself. */
+/** The first OID for our own objects. It is far above those that PostgreSQL gives out by itself. */
 const firstOid = 1_000_000_000;
 /** The most OIDs that one `Step` takes, for tables, types, indexes and constraints. */
 const oidsOfStep = 16;
@@ -73,7 +73,7 @@ export class Catalogue {
     this.#postgres = postgres;
     const text = "select relname from pg_class where relnamespace = 'pg_catalog'::regnamespace";
     this.#systemNames = new Set(postgres.rows({ text }).flat());
-    // A new PGlite gets all tables again, with the same OIDs, because clients and running statements remember those.
+    // Create all tables again in a new PGlite. They keep their OIDs, which clients and running statements remember.
     postgres.restore = () => {
       for (const { creation, columns } of this.#tables.values()) {
         for (const step of columns ? [creation, columns] : [creation]) postgres.define(step.text, step.firstOid);

@@ -3,24 +3,31 @@ import { SqlError } from '../sql-error.ts';
 import type { Cell } from '../statement.ts';
 import { awaitSteps, type Steps, takeSteps } from './steps.ts';
 
-/** A try may block the main thread for this long while PGlite computes its constants. */
+/** One attempt to translate a statement may block the main thread for this long while PGlite computes constants. */
 const blocksMsMax = 500;
-/** After this many tries that have not used what the one before waited for, a try blocks, so that there is an end. */
+/**
+ * The most attempts that may end without using the constant that the previous attempt waited for. After that, an
+ * attempt blocks until it has all its constants, so that the translation is sure to finish.
+ */
 const vainTriesMax = 16;
 
 /**
- * Holds what PGlite has computed for one statement. The translator is synchronous, and cannot wait without blocking
- * other statements. So a constant that takes long ends the try, and the next try begins when that constant is known.
+ * Holds the constant expressions that PGlite has computed for one statement. The translator is synchronous, and cannot
+ * wait without blocking other statements. So if a constant takes long, the attempt (or "try") to translate is
+ * abandoned, and a new one begins when that constant is known.
  */
 export class Constants {
   #now: Date | undefined;
   readonly #known = new Map<string, Cell[][] | SqlError>();
   #leftMs = blocksMsMax;
   #vainCount = 0;
-  /** The constant that has ended the last try, until a try asks for it again. */
+  /** The slow constant that ended the last attempt. It is cleared when a later attempt asks for that constant. */
   #awaited: { readonly key: string; steps?: Steps<Cell[][]> | undefined } | undefined;
 
-  /** Calls `work` until it needs no constant that takes long. `onWaiting` is called between two tries. */
+  /**
+   * Calls `work`, and calls it again whenever a slow constant has ended it, once that constant is known. `onWaiting` is
+   * called before each such wait.
+   */
   static async trying<T>(work: () => Promise<T>, onWaiting: () => void): Promise<T> {
     const job = runningJob.getStore();
     if (job === undefined) return work();
@@ -41,13 +48,16 @@ export class Constants {
     }
   }
 
-  /** The statement's `now()`. It is the same in all tries, so that they ask for the same constants. */
+  /** The statement's `now()`. It is the same in all attempts, so that they ask for the same constants. */
   get now(): Date {
     this.#now ??= new Date();
     return this.#now;
   }
 
-  /** Returns the rows that `steps` computes, or throws their error. Throws `Canceled` to end the try. */
+  /**
+   * Returns the rows that `steps` computes, or throws its error. If that takes long, it throws `Canceled` to end the
+   * attempt.
+   */
   rowsOf(key: string, steps: Steps<Cell[][]>): Cell[][] {
     if (this.#awaited?.steps !== undefined) throw new Canceled('The try has ended.');
     if (this.#awaited?.key === key) this.#awaited = undefined;

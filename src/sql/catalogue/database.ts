@@ -100,8 +100,8 @@ class BarePGlite extends PGlite {
 }
 
 /**
- * Starts PGlite with a prepared database, which comes from the cache if that has it. `isCached` tells whether
- * the next start will find it there.
+ * Starts PGlite with a prepared database, which is loaded from the cache if possible. `isCached` tells whether the next
+ * start will find the database in the cache.
  */
 export async function openDatabase(): Promise<{ database: PGlite; isCached: boolean }> {
   const file = cacheFile(JSON.stringify([initDbStartParams, setUp]));

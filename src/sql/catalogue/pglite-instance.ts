@@ -15,12 +15,15 @@ export interface Exchange {
   result?: Result;
 }
 
-/** The instance is lost if PostgreSQL has not given up a canceled statement after this long. */
+/** PostgreSQL has this long to stop a canceled statement. After that, the instance counts as lost. */
 const stopsWithinMs = 500;
-/** Node.js gives its main thread about this much. PostgreSQL's own limit of depth does not see V8's stack. */
+/**
+ * The stack size of PGlite's thread, about the same as that of Node.js' main thread. PostgreSQL's own limit on stack
+ * depth does not cover V8's stack.
+ */
 const stackSizeMb = 1.25;
 
-/** The ids are unique among all instances, because a cancellation reaches all threads. */
+/** The id of the last request. All instances share this counter, because a cancellation by id reaches all threads. */
 let lastId = 0;
 
 /** One PGlite in a thread of its own, as the main thread sees it. It works on one request at a time. */
@@ -42,11 +45,14 @@ export class PGliteInstance {
       execArgv: [],
       resourceLimits: { stackSizeMb, maxYoungGenerationSizeMb: 4 },
     });
-    // A thread that fails says so by its last reply.
+    // Ignore the event, because a thread that fails also sends 'lost' as its last reply.
     this.#worker.on('error', () => {});
   }
 
-  /** Waits until PGlite is ready, and returns whether its files are in the cache. Call it at once, or never. */
+  /**
+   * Waits until PGlite is ready, and returns whether its files are in the cache. Call it only right after the
+   * constructor, or it may miss the thread's message.
+   */
   async started(): Promise<boolean> {
     return (await once(this.#worker, 'message'))[0];
   }
@@ -60,7 +66,7 @@ export class PGliteInstance {
   }
 
   send(messages: readonly Uint8Array[], job: Cancelable | undefined, firstOid?: number): Exchange {
-    // A small Buffer lies in a pool, and all of that would be copied.
+    // Give the bytes memory of their own. A small Buffer is a part of a pool, and sending it would copy the whole pool.
     const joined = new Uint8Array(Buffer.concat(messages));
     const request: Request = { id: ++lastId, messages: joined, firstOid };
     this.#port.postMessage(request, [joined.buffer]);
@@ -68,7 +74,10 @@ export class PGliteInstance {
     return this.exchange;
   }
 
-  /** Blocks for at most `waitMs`, until the request has its result. It also passes on a cancellation of the job. */
+  /**
+   * Blocks until the last request has its result, but for at most `waitMs`. If the request's job has been canceled, it
+   * tells PostgreSQL to stop.
+   */
   look(waitMs: number): void {
     const exchange = this.exchange!;
     const seen = Atomics.load(this.#replies, 0);

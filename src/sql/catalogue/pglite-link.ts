@@ -6,16 +6,19 @@ import { type Steps, takeSteps } from './steps.ts';
 export interface LinkOptions {
   /** The limit for the resident memory of the whole process. */
   readonly bytesMax: number;
-  /** Is called for each request, and often while this thread waits for one that can be canceled. */
+  /**
+   * Called to show that this thread is not stuck: for each request, and often while it waits for one that can be
+   * canceled.
+   */
   readonly onLife?: () => void;
-  /** Is called when this thread begins to block for the job. */
+  /** Called when this thread begins to block on PGlite, with the job whose request it waits for. */
   readonly onHold?: (job: Cancelable | undefined) => void;
   /** Returns whether the process has more than one job. */
   readonly isShared?: () => boolean;
 }
 
 const stepMs = 4;
-/** A statement may fail without waiting for its request. Such a request is looked after at this interval. */
+/** Unfinished requests are checked at this interval, because a statement may fail and stop waiting for its request. */
 const tendEveryMs = 500;
 /** An instance takes about this much time and memory to start from the cache. */
 const startMs = 500;
@@ -23,7 +26,7 @@ const instanceBytes = 160 * 1024 * 1024;
 
 /**
  * Sends requests to the current instance of PGlite. An instance is replaced if it fails, or if it is busy with a long
- * statement. It then ends with that statement.
+ * statement. A busy instance that was replaced is stopped when its statement ends.
  */
 export class PGliteLink {
   /** Resolves when the first instance is ready. Later ones start while requests wait for them. */
@@ -34,7 +37,7 @@ export class PGliteLink {
   #current: PGliteInstance;
   /** The replaced instances that are still busy with their last statement. */
   readonly #retired = new Set<PGliteInstance>();
-  /** Without the cache, a start takes most of the process's memory. */
+  /** Whether PGlite's files are in the cache. Without them, starting an instance takes most of the process's memory. */
   #isCached = false;
   readonly #tending = setInterval(() => {
     if (this.#current.isBusy) this.#look(this.#current, 0);
@@ -50,14 +53,18 @@ export class PGliteLink {
   }
 
   /**
-   * Blocks until the current instance can take a request. Call it before every series of requests. A statement that has
-   * run for longer than a new instance would take to start and to be restored keeps the old one for itself.
+   * Blocks until the current instance can take a request. Call it before every series of requests. If the instance has
+   * been busy with one statement for longer than a new instance takes to start and to be restored, a new one replaces
+   * it, provided that there is room. The statement goes on in the old instance.
    */
   makeFree(restoreMs: number): void {
     while (!this.#isFreeAfterStep(restoreMs));
   }
 
-  /** Works like `makeFree`, in steps. It waits for an earlier request of the running job, however long that takes. */
+  /**
+   * Works like `makeFree`, but in steps. If the instance is busy with a request of the running job itself, this method
+   * waits for that request instead of replacing the instance.
+   */
   *freeing(restoreMs: number): Steps<void> {
     const job = runningJob.getStore();
     while (!this.#isFreeAfterStep(this.#current.exchange?.job === job ? Number.POSITIVE_INFINITY : restoreMs)) {
@@ -78,7 +85,7 @@ export class PGliteLink {
   *exchanging(messages: readonly Uint8Array[]): Steps<Result> {
     throwIfCanceled();
     const result = yield* this.#exchanging(messages, runningJob.getStore());
-    // This replaces PostgreSQL's own error for the cancellation.
+    // If the job was canceled meanwhile, throw `Canceled` instead of returning PostgreSQL's own error for that.
     throwIfCanceled();
     return result;
   }
@@ -133,7 +140,8 @@ export class PGliteLink {
     for (const instance of this.#retired) {
       instance.isShared = this.#options.isShared?.() ?? false;
       if (instance.isBusy) instance.look(0);
-      // DuckDB's limit leaves no room for a second instance, so that gives way before the process would be killed.
+      // Give up a replaced instance when memory runs short, before the watchdog kills the process. DuckDB's memory
+      // limit leaves no room for a second instance.
       if (this.#freeBytes() < reserveBytes / 2) instance.exchange!.result ??= 'no memory';
       if (instance.isBusy) continue;
       this.#retired.delete(instance);

@@ -5,7 +5,10 @@ export interface ThreadData {
   readonly port: MessagePort;
   /** Counts the replies that the thread has sent, so that the main thread can sleep until the next one. */
   readonly replies: Int32Array;
-  /** Is 1 while the process has other jobs, which would fail if it were killed for its memory. */
+  /**
+   * Holds 1 while the process has more than one job. PGlite then leaves `reserveBytes` free, because the other jobs
+   * would fail too if the process were killed for using too much memory.
+   */
   readonly isShared: Int32Array;
   /** PGlite gets no memory that would bring the process above this size. */
   readonly bytesMax: number;
@@ -18,7 +21,7 @@ export interface Request {
   readonly firstOid: number | undefined;
 }
 
-/** PostgreSQL's messages, or why there are none. In that case, the instance is not used again. */
+/** PostgreSQL's reply, or the reason why there is none. An instance that gives no reply is not used again. */
 export type Result = ArrayBuffer | 'too large' | 'no memory' | 'lost';
 
 /** While the process has other jobs, PGlite leaves this much memory free for its temporary files and its reply. */

@@ -1,5 +1,5 @@
-// The entry point of the thread that runs PGlite. A thread can be ended in the middle of any function, while the SQL
-// process goes on.
+// The entry point of the thread that runs PGlite. PGlite has its own thread so that it can be ended in the middle of
+// any function, while the SQL process goes on.
 import { parentPort, workerData } from 'node:worker_threads';
 import { openDatabase } from './database.ts';
 import {
@@ -51,7 +51,8 @@ database.Module._PostgresMainLoopOnce = () => {
   }
 };
 
-// When its memory cannot grow, PostgreSQL fails the statement. Otherwise the watchdog would kill the whole process.
+// Refuse to grow PGlite's memory beyond the process's limit. PostgreSQL then fails only the statement, whereas the
+// watchdog would kill the whole process.
 const { grow } = WebAssembly.Memory.prototype;
 WebAssembly.Memory.prototype.grow = function (pages: number): number {
   const keptFreeBytes = Atomics.load(isShared, 0) * reserveBytes;
@@ -61,8 +62,8 @@ WebAssembly.Memory.prototype.grow = function (pages: number): number {
 };
 
 /**
- * Sets the flags that PostgreSQL's own signal handler would set. It is called in the middle of any code, so it must do
- * nothing else.
+ * Cancels the request `id` if it is running, by setting the flags that PostgreSQL's own signal handler would set. This
+ * function is called in the middle of any code, so it must do nothing else.
  */
 function cancel(id: number): void {
   if (id !== runningId) return;

@@ -39,7 +39,7 @@ const outOfMemoryState = '53200';
  * statements that run at the same time cannot disturb each other.
  */
 export class Postgres {
-  /** Is called before the first use of each later instance of PGlite, to make again what `define` has made. */
+  /** Called before the first use of an instance of PGlite that replaces another, to recreate what `define` has made. */
   restore: () => void = () => {};
   /** Estimates how long `restore` takes. */
   restoreMs: () => number = () => 0;
@@ -85,7 +85,7 @@ export class Postgres {
 
   /**
    * Works like `rows`, for a text with a client's constants. It throws `Canceled` if the running job is canceled, or if
-   * its `constants` end the try.
+   * the rows take so long that the translation has to be attempted again (see `Constants`).
    */
   evaluate(statement: Statement): Cell[][] {
     const steps = this.evaluating(statement, true);
@@ -93,8 +93,8 @@ export class Postgres {
   }
 
   /**
-   * Computes the rows of a text with a client's expressions, in steps. If PGlite is busy, the first step blocks until
-   * it is free or replaced with `isUrgent`, and the work waits in steps without.
+   * Computes the rows of a text with a client's expressions, in steps. If PGlite is busy, the steps wait until it is
+   * free or replaced. With `isUrgent`, the first step blocks for that whole wait.
    */
   *evaluating(statement: Statement, isUrgent = false): Steps<Cell[][]> {
     const { text, parameterTypes = [], parameters = [], binary = [], settings } = statement;
@@ -104,7 +104,7 @@ export class Postgres {
       const { instance } = this;
       const messages = runMessages(text, parameterTypes, parameters, binary, [serialize.execute({})]);
       const result = yield* this.#link.exchanging(messages);
-      // An instance that has given its memory to others is no reason to fail, because the work can be done again.
+      // If the instance was stopped to free its memory, repeat the work in the current instance instead of failing.
       if (result !== 'no memory') return this.#replyOf(result, binary, instance).rows;
     }
   }
@@ -163,7 +163,7 @@ export class Postgres {
     if (this.#restoredInstance !== this.instance) {
       this.#restoredInstance = this.instance;
       this.#state = '';
-      // The start of the instance is not this job's work, and must not count against its time.
+      // Restore the new instance outside the running job, so that the time does not count against the job's limit.
       runningJob.run(undefined, () => {
         this.#use('none');
         this.restore();
@@ -213,7 +213,7 @@ export class Postgres {
       } else if (kind === 'E') {
         const { C, M, D, H, P } = fieldsOf(body);
         if (C === outOfMemoryState && this.#bytesMax < Number.POSITIVE_INFINITY) {
-          // WebAssembly never gives memory back, so only a new instance leaves room for other statements.
+          // Replace the instance to leave room for other statements, because WebAssembly never gives memory back.
           if (instance === this.instance) this.#link.replace();
           throw outOfMemoryInPostgres(this.#bytesMax);
         }

@@ -10,7 +10,7 @@ import type { FormerColumns } from '../former/former-columns.ts';
 import type { Health, Question, ResultHead } from '../link.ts';
 import { KeptReads } from '../log/kept-reads.ts';
 import type { Define } from '../log/log-reading.ts';
-import { Planner } from '../log/planner.ts';
+import { LogPlanner } from '../log/planner.ts';
 import { runWithLog } from '../log/run.ts';
 import { mayHaveNewest } from '../log/wanted.ts';
 import { shortName } from '../routing/names.ts';
@@ -120,7 +120,7 @@ export class Duck {
       return { ...shape, relation: 'unread', storedNames };
     });
     define();
-    const plan = new Planner({ statement, dialect, postgres, defining: (_, work) => work() }).plan(tables);
+    const plan = new LogPlanner({ statement, dialect, postgres, defining: (_, work) => work() }).plan(tables);
     return shapes.map(({ name }) => {
       const wanted = plan instanceof SqlError ? undefined : plan.get(name);
       return {

@@ -12,7 +12,7 @@ import type { Parsed } from '../command.ts';
 import type { TableShape } from '../copy/shape.ts';
 import { fixedPlan } from '../direct/fixed-plan.ts';
 import type { PlanFacts } from '../direct/plan.ts';
-import { Planner } from '../direct/planner.ts';
+import { DirectPlanner } from '../direct/planner.ts';
 import { cellsOf, dataRows } from '../encoded-rows.ts';
 import { mayHaveSecondTry, SecondTries } from '../former/second-try.ts';
 import { firstNotices } from '../limits.ts';
@@ -40,12 +40,12 @@ import { Batches } from './batches.ts';
 import { Duck, type DuckResult, type Reading, type Task } from './duck.ts';
 import { checkListedTypes, listedTypesOf } from './listed-types.ts';
 import type { PinnedTables } from './pinned-tables.ts';
-import { Samples } from './samples.ts';
+import { TopicSamples } from './samples.ts';
 
 interface Parts {
   readonly postgres: Postgres;
   readonly catalogue: Catalogue;
-  readonly planner: Planner;
+  readonly planner: DirectPlanner;
   readonly secondTries: SecondTries;
 }
 
@@ -67,7 +67,7 @@ export class Engine {
   readonly #routes = new Map<string, Route>();
   readonly #results = new WeakMap<Task, () => Promise<Batch>>();
   readonly #transactions = new Map<string, PinnedTables>();
-  readonly #samples = new Samples(systemClock);
+  readonly #samples = new TopicSamples(systemClock);
 
   constructor(options: LinkOptions) {
     const { bytesMax } = options;
@@ -80,7 +80,7 @@ export class Engine {
       return {
         postgres,
         catalogue,
-        planner: new Planner(postgres, catalogue),
+        planner: new DirectPlanner(postgres, catalogue),
         secondTries: new SecondTries(postgres, catalogue),
       };
     });
@@ -321,7 +321,7 @@ export class Engine {
       : undefined;
     task.signal.throwIfAborted();
     task.onWorking();
-    // Nothing is awaited from here until PGlite has the statement, because another one could define other columns.
+    // Do not await anything until PGlite has the statement, or another statement could redefine the tables' columns.
     for (const shape of shapes) catalogue.define(shape);
     if (estimates !== undefined) catalogue.estimate(estimates);
     const { columns, rows, changes } = await catalogue.answer(statement);

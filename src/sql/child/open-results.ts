@@ -157,8 +157,9 @@ class OpenResult implements MemoryHolder {
     const isRead = this.#isRead;
     const timer = setInterval(() => connection.interrupt(), interruptEveryMs);
     const [, rows] = await Promise.allSettled([this.#work, this.#running]);
-    // DuckDB's threads may still be working on the result, and may be waiting for this thread to call PGlite. Closing
-    // it would wait for them here, for ever. A fetch that meets the interruption waits for them on another thread.
+    // Interrupt and fetch until the result ends, before closing it. DuckDB's threads may still be working on it, and
+    // may be waiting for this thread to call PGlite. `close` would wait for them on this thread, which is a deadlock.
+    // An interrupted fetch waits for them on another thread.
     if (rows.status === 'fulfilled' && !isRead) {
       do {
         connection.interrupt();

@@ -14,7 +14,7 @@ const sampleLastsMs = 600_000;
 const namedMax = 3;
 
 /** Knows the columns of topics that are not open, from samples of their records. Only the catalogue shows them. */
-export class Samples {
+export class TopicSamples {
   /** Holds the columns of each topic, or the reason for which it has no sample. */
   readonly #known = new Map<string, { readonly shape: TableShape | string; readonly untilMs: number }>();
   readonly #clock: Clock;

@@ -7,13 +7,19 @@ export interface Watchdog {
   isCanceled(job: number): boolean;
   /** Tells the node that the main thread is not stuck, although its event loop is not turning. */
   showLife(): void;
-  /** Notes that the main thread works only for this job, or for none, until its synchronous work ends. */
+  /**
+   * Notes that the main thread is blocked on behalf of `job`, or of no job if that is undefined. The note lasts until
+   * the current synchronous work ends.
+   */
   hold(job: number | undefined): void;
 }
 
 const lookEveryMs = 20;
 const showLifeEveryMs = 100;
-/** The size of the table of canceled jobs. If one id overwrites another, the node's next reminder restores it. */
+/**
+ * The number of slots for the ids of canceled jobs. If one id overwrites another, that one comes back, because the node
+ * repeats each cancellation.
+ */
 const places = 256;
 
 const program = `
@@ -44,8 +50,9 @@ const program = `
  * check needs its own thread, because statements block the main thread.
  *
  * The thread also reads the ids of canceled jobs from standard input, one on each line. It answers a line with a dot on
- * standard output if the main thread has shown life since the line before. Whenever it finds the main thread held, it
- * writes the holder's id, or -1, and the milliseconds since its last look.
+ * standard output if the main thread has called `showLife` since the line before. Whenever it finds the main thread
+ * blocked (see `hold`), it writes a line with the job's id, or -1 for no job, and the milliseconds since its last
+ * check.
  */
 export function startWatchdog(bytesMax: number): Watchdog {
   const canceled = new Int32Array(new SharedArrayBuffer(4 * places));

@@ -532,7 +532,8 @@ export class InferredColumn {
   /** Whether the number in `bytes[start, end)` is measured apart from the others. */
   #isLong(bytes: Buffer, start: number, end: number): boolean {
     const setting = this.#setting;
-    // A loose column takes any stray number for a float, because clients rely on getting `double precision` then.
+    // Without strict types or a decimal setting, no number is measured apart. An unusually long one then counts as a
+    // float, because clients rely on getting `double precision` for such a column.
     if (!this.#isStrict && !setting?.isDecimal) return false;
     const seeksStrays =
       !setting?.isDecimal && (this.#commonKinds & kinds.longNumber) === 0 && areAmounts(this.#summary.digits);

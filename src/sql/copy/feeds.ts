@@ -6,7 +6,7 @@ import type { FeedReply, FeedRequest } from './messages.ts';
 export interface Reach {
   table(name: string): Promise<TableApi>;
   consistency(name: string): Consistency;
-  /** Is told the age of a divided table's oldest part, if a response has to state it. */
+  /** Called with the age of a divided table's oldest part, if the response has to report that age. */
   onStale?(name: string, staleMs: number): void;
 }
 

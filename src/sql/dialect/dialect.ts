@@ -101,11 +101,17 @@ export class Dialect {
   readonly #definitions: Definitions;
   readonly #zones: Session['zones'];
   readonly #bytesMax: number;
-  /** Holds each open result by the id of its connection, for the calls from DuckDB to PostgreSQL. */
+  /**
+   * Maps the id of a DuckDB connection to the statement that is open on it, so that a call from DuckDB to PostgreSQL
+   * can find its statement.
+   */
   readonly #callers: Map<number, Caller>;
   /** Caches analysed statements. The most recently used one is the last entry. */
   readonly #analysed = new Map<string, Analysed>();
-  /** Holds the analysis of a statement with `relativeTimes`, so that all its tries have the same times. */
+  /**
+   * Holds the analysis of a statement that matches `relativeTimes`, such as one with 'now', so that all attempts to
+   * translate it use the same times. The key is the job's `Constants`.
+   */
   readonly #relative = new WeakMap<object, Analysed>();
   /** Holds the analysis that `foresee` has last made for each run. No other run shares it. */
   readonly #foreseen = new WeakMap<Statement, Analysed>();

@@ -1,8 +1,9 @@
 // The functions by which DuckDB has PostgreSQL compute a chunk of rows.
 //
-// DuckDB calls them on the main thread, which must answer synchronously. So a patient call answers a chunk that takes
-// long with a ticket for each row. DuckDB then polls with the first ticket until the chunk is done, and exchanges all
-// tickets for the results. Between two polls, the main thread serves other statements.
+// DuckDB calls them on the main thread, which must answer synchronously. A "patient" call avoids blocking that thread
+// for long: if a chunk is slow, the call returns a placeholder, the "ticket", for each row. DuckDB then polls with the
+// first ticket until the chunk is done, and exchanges all tickets for the results. Between two polls, the main thread
+// serves other statements.
 
 import type { DuckDBConnection, DuckDBDataChunk } from '@duckdb/node-api';
 import { getOrAdd } from '../../runtime/maps.ts';
@@ -18,12 +19,12 @@ import { faultMessage } from './value.ts';
 
 type Texts = (string | null)[];
 
-/** A chunk for which DuckDB has got tickets. */
+/** A slow chunk of rows, for which DuckDB has got placeholders (tickets) and has yet to collect the results. */
 interface Pending {
   readonly steps: Steps<Texts>;
   results?: Texts | undefined;
   ticketsLeft: number;
-  /** The start of the turn in which the chunk has taken its last step. */
+  /** The value of `turnStartMs` at the chunk's last poll. Polls take only one step in each turn of the event loop. */
   turn?: number;
 }
 
@@ -33,7 +34,10 @@ export interface Caller {
   readonly pending: Map<number, Pending>;
 }
 
-/** Chunks get tickets once they have blocked the main thread for this long in one turn of the event loop. */
+/**
+ * Chunks may block the main thread for this long in one turn of the event loop. After that, they are answered with
+ * tickets, and DuckDB polls for the results.
+ */
 const blocksMsMax = 50;
 /** PostgreSQL gets longer inputs in several calls, because it never gives back the memory that a call has taken. */
 const inputsLengthMax = 2 ** 20;
@@ -41,8 +45,9 @@ const inputsLengthMax = 2 ** 20;
 let turn: number | undefined;
 
 /**
- * Returns the time of DuckDB's first call in this turn of the event loop. Node.js takes up to 1,000 calls in one turn
- * while DuckDB's threads alternate, and the turn ends only if a call returns at once.
+ * Returns the time of DuckDB's first call in this turn of the event loop. Blocking is limited for each turn, not for
+ * each call, because Node.js handles up to 1,000 calls in one turn while DuckDB's threads alternate. The turn ends
+ * sooner only if a call returns at once.
  */
 function turnStartMs(): number {
   if (turn === undefined) {
@@ -55,9 +60,10 @@ function turnStartMs(): number {
 }
 
 /**
- * Returns the body of a macro that waits for the results of `call`. A ticket begins with NUL, which no text of
- * PostgreSQL has, and ends with the number of its row. SQL has no loop that ends early, so two nested ones give a
- * million polls, which last for about an hour. After those, `postgres_result` blocks.
+ * Returns the body of a macro that evaluates `call`, and polls for the results if it returns tickets. A ticket begins
+ * with NUL, which no text of PostgreSQL has, and ends with the number of its row. SQL has no loop that can end early,
+ * so the macro nests two short loops. They allow a million polls, which last for about an hour. After those,
+ * `postgres_result` blocks.
  */
 function patientSql(call: string): string {
   const loop = (ticket: string, each: string, body: string): string =>
@@ -76,7 +82,7 @@ export async function registerFallback(
   callers: ReadonlyMap<number, Caller>,
 ): Promise<void> {
   let lastId = 0;
-  /** Stands for our own statements, such as those that filter the rows of the log. */
+  /** The caller for statements that come from no client, such as those that filter the rows of the log. */
   const ourselves: Caller = { job: undefined, pending: new Map() };
   const register = (name: string, count: number, compute: (chunk: DuckDBDataChunk, caller: Caller) => Texts): void => {
     const scalar = DuckDBScalarFunction.create({
@@ -141,7 +147,7 @@ export async function registerFallback(
   }
 }
 
-/** Returns the steps that compute the chunk. They do not use the chunk itself, because DuckDB reuses that. */
+/** Returns the steps that compute the chunk's results. The inputs are copied first, because DuckDB reuses the chunk. */
 function resultsOf(chunk: DuckDBDataChunk, isVolatile: boolean, evaluate: Postgres['evaluating']): Steps<Texts> {
   const task: Task = JSON.parse(chunk.getColumnVector(0).getItem(0) as string);
   const inputs = chunk.getColumnValues(1) as string[];

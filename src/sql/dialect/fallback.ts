@@ -85,15 +85,18 @@ function taskCall(task: Task, inputs: string, isVolatile = false): string {
  * that their contents are skipped.
  */
 const taskCalls = /'[^']*'|\b(postgres(?:_volatile|_operator)?)(?=\(((?:'[^']*')*))/g;
-/** Each patient call takes DuckDB about 0.3 ms to plan, and 0.6 MB. */
+/**
+ * The most calls in one statement that get the patient form, which waits without blocking other statements. DuckDB
+ * needs about 0.3 ms and 0.6 MB to plan each.
+ */
 const patientCallsMax = 64;
 /** Matches the types with values of a fixed size. */
 const fixedTypes = /^(bool|int[248]|float[48]|date|time|timestamp|timestamptz|interval)$/;
 
 /**
- * Makes a statement's calls of PostgreSQL wait without blocking other statements, as far as their limit allows.
- * Arithmetic gets the places that other calls leave, because it is usually brief. All calls of one task get the same
- * form, because DuckDB must recognize an expression that DISTINCT and ORDER BY share.
+ * Rewrites up to `patientCallsMax` of a statement's calls of PostgreSQL to the patient form, which waits without
+ * blocking other statements. Arithmetic is rewritten last, because it is usually brief. All calls of one task get the
+ * same form, because DuckDB must recognize an expression that DISTINCT and ORDER BY share.
  */
 export function withPatientCalls(sql: string): string {
   if (!sql.includes('postgres')) return sql;
@@ -114,7 +117,10 @@ export function withPatientCalls(sql: string): string {
   );
 }
 
-/** Marks the calls in `sql` as too brief and too rare to be worth the patient form. */
+/**
+ * Renames the calls of PostgreSQL in `sql` so that `withPatientCalls` skips them. Use it for calls that are so brief
+ * and rare that they may block.
+ */
 export function asRareCalls(sql: string): string {
   return sql.replace(taskCalls, (text, name) => (name && name !== 'postgres_volatile' ? 'rare_postgres' : text));
 }

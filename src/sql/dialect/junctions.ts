@@ -1,5 +1,5 @@
 // Joins conditions with AND or OR. The time and memory that DuckDB needs to plan such a list grow with the square of
-// its length, so a long list is given to DuckDB as IN, or in short parts that it does not take apart.
+// its length. So a long list is rewritten as IN, or split into short groups that DuckDB cannot merge again.
 
 import { getOrAdd } from '../../runtime/maps.ts';
 import { tooLarge } from '../routing/size.ts';
@@ -17,10 +17,13 @@ export interface JunctionContext {
 
 /** A list with up to this many conditions is left as it is. */
 const plainLengthMax = 100;
-/** A comparison of `numeric` values takes about this much memory in DuckDB, which does not count it. */
+/**
+ * The memory that one condition is assumed to need. DuckDB takes about this much for a comparison of `numeric` values,
+ * and does not count it against its limit.
+ */
 const conditionBytes = 48 * 2 ** 10;
 
-/** Throws if so many conditions would end the SQL process. `bytesMax` is DuckDB's memory limit. */
+/** Throws if `count` conditions would not fit into the SQL process's memory. `bytesMax` is DuckDB's memory limit. */
 export function checkConditions(count: number, bytesMax: number): void {
   const countMax = Math.floor(bytesMax / conditionBytes);
   if (count <= countMax) return;
@@ -39,7 +42,8 @@ export function conditionSql(node: Node, context: JunctionContext): string {
   if (operands.length <= plainLengthMax) {
     return `(${operands.map((operand) => conditionSql(operand, context)).join(` ${operator} `)})`;
   }
-  // DuckDB must see the conditions of a join. Otherwise it would try all pairs of rows.
+  // Repeat the join conditions outside the nested groups, where DuckDB can see them. Otherwise it would try all pairs
+  // of rows.
   const joins = context.isFilter ? joinsIn(operands, operator, context) : [];
   return `(${[inParts(withLists(operands, operator, context), operator, context.isFilter), ...joins].join(' and ')})`;
 }
@@ -48,7 +52,10 @@ function operatorOf(node: Node): string | undefined {
   return node.kind === 'BOOLEXPR' && node.name('boolop') !== 'not' ? node.name('boolop') : undefined;
 }
 
-/** Lists the operands, and those of nested lists with the same operator. PostgreSQL nests `(a, b) IN (...)` so. */
+/**
+ * Lists the operands, flattening nested lists with the same operator. PostgreSQL turns `(a, b) IN (...)` into such
+ * nested lists.
+ */
 function operandsOf(node: Node, operator: string): Node[] {
   const operands: Node[] = [];
   const waiting = [node];

@@ -30,7 +30,10 @@ const refusedFields: Readonly<Record<string, string>> = {
 const entryKinds = ['table', 'subquery', 'join', 'function', 'table function', 'values', 'common table'] as const;
 const joinKinds = ['inner', 'left', 'full', 'right'];
 const correlatedMax = 64;
-/** DuckDB plans 40 correlated subqueries of one query in a second or two. Every few more double that. */
+/**
+ * The most correlated subqueries in one SELECT. DuckDB plans this many in a second or two, and the time doubles with
+ * every few more.
+ */
 const correlatedInQueryMax = 40;
 const setOperators = ['', 'union', 'intersect', 'except'];
 /**
@@ -143,7 +146,7 @@ export function checkSubqueries(tree: Node): void {
     const own = Number(isSubquery && isCorrelated(node.kind === 'SUBLINK' ? node.child('subselect') : node));
     total += own;
     let below = 0;
-    // DuckDB plans each operand of a set operation by itself.
+    // In a set operation, only the operand with the most subqueries counts, because DuckDB plans each by itself.
     const areApart = node.has('setOperations');
     for (const child of node.children()) below = areApart ? Math.max(below, countIn(child)) : below + countIn(child);
     return own + below;

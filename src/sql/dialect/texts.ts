@@ -62,7 +62,7 @@ export function fromText(type: string, sql: string): string {
  * not fail the statement.
  */
 export function failing(type: string, error: unknown): Value {
-  // A lack of memory may pass, so it must not become a part of a translation that is kept.
+  // Throw an out-of-memory error (53200) at once. It may be temporary, so it must not end up in a cached translation.
   if (!(error instanceof SqlError) || error.fault.state === '53200') throw error;
   return { type, sql: `error(${quoted(faultMessage(error.fault))})::${duckType(type)}` };
 }

@@ -184,7 +184,8 @@ export class Translation {
         for (const [index, node] of literals.entries()) constants.set(node, constant(type, rows[index]![0] as string));
       } catch (error) {
         if (!(error instanceof SqlError)) throw error;
-        // A cast has failed. `fold` finds out which one, and fails only for a row that needs it.
+        // Ignore a failed cast. `fold` later evaluates each literal alone, and fails only for a row that needs the bad
+        // one.
       }
     }
   }

@@ -4,6 +4,7 @@ import type { FeedFacts, FeedState, TableApi } from '../../table/api/table-api.t
 import { type Consistency, local } from '../../table/consistency.ts';
 import { noticesAbout, titleOf, unfitNotice } from '../advice/notices.ts';
 import { binaryForms } from '../binary-forms.ts';
+import type { TableTyping } from '../copy/typing.ts';
 import { firstNotices } from '../limits.ts';
 import type { Notice } from '../notice.ts';
 import {
@@ -181,9 +182,14 @@ export class Direct {
     if (plan.kind === 'refusal') decline(plan.why);
     if (plan.kind === 'constant') return plan;
     const api = client.openTable?.(plan.table) ?? decline('The node does not serve this table by itself.');
-    if (!api.facts.placement.isWhole) decline('Other nodes keep parts of the table.');
     const { feeds, follows } = api;
-    if (plan.kind === 'outline' && !plan.names.includes('_key') && !follows.hasIndexOn(plan.names)) decline(noIndex);
+    const { isWhole } = api.facts.placement;
+    if (plan.kind === 'outline' && !follows.hasIndexOn(plan.names)) {
+      if (!plan.names.includes('_key')) decline(noIndex);
+      if (!isWhole) {
+        decline('The table is divided. For _key = …, the copy has only that row, from a node that keeps it.');
+      }
+    }
     const consistency: Consistency = asked.consistency?.(api, [api.topic]) ?? local;
     const reaching = feeds.reach(consistency);
     if (reaching !== undefined) await (consistency.level === 'local' ? reaching : unlessAborted(reaching, signal));
@@ -191,6 +197,7 @@ export class Direct {
     const facts = await feeds.state();
     if ((facts.completeSince ?? 'beginning') !== 'beginning') decline("Memory lacks the table's older records.");
     if (hasGaps(facts)) decline('The table is empty, or lacks values or records without a key.');
+    if (!isWhole) return this.#planForParts(asked, scanned, plan.table, api);
     const key = tableKeyOf(rights, plan);
     const table = this.#tables.get(key);
     const isServed = table !== undefined && follows.isServedBy(table.rows);
@@ -217,13 +224,7 @@ export class Direct {
     const rows = api.follows.open();
     let table: TypedTable | undefined;
     try {
-      const { plan, typing } = await this.#askForPlan(asked, api, facts);
-      if (plan.kind !== 'selection' || typing === undefined) {
-        const why = plan.kind === 'refusal' ? plan.why : 'Some rows cannot be decoded, or the table is being copied.';
-        const untilMs = this.#clock.monotonicMs() + refusalLastsMs;
-        this.#keep(asked, scanned, { plan: { kind: 'refusal', why }, literals: [], untilMs });
-        return decline(why);
-      }
+      const { plan, typing } = this.#selectionIn(await this.#askForPlan(asked, api, facts), asked, scanned);
       // Waiting writes may close the earlier object, which must not be chosen then.
       await this.#tables.get(tableKeyOf(asked.rights, plan))?.catchUp(facts);
       if (definitionOf(asked.client.view(name)) !== definitionOf(api)) decline('The view has just changed.');
@@ -235,7 +236,7 @@ export class Direct {
       table = isUsable && earlier.fingerprint === fingerprint ? earlier : fresh;
       if (table === fresh) this.#tables.set(tableKeyOf(asked.rights, plan), fresh, 1);
       const literals = plan.fixedLiterals.map((place) => [place, scanned.literals[place]!] as const);
-      const zone = plan.zoneOffsets ? new SessionZone(plan.zoneOffsets) : SessionZone.utc;
+      const zone = zoneOf(plan);
       const kept = { plan: { ...plan, zoneOffsets: undefined }, literals, fingerprint, zone };
       // A prepared statement runs with the types that PostgreSQL has inferred for its parameters.
       const inferred = { ...asked.statement, parameterTypes: plan.description.parameterTypes };
@@ -247,6 +248,36 @@ export class Direct {
     } finally {
       if (table?.rows !== rows) rows.close();
     }
+  }
+
+  /**
+   * Plans a statement on a divided table. It asks the SQL process for the current types every time, because no node
+   * follows all writes of such a table.
+   */
+  async #planForParts(asked: Asked, scanned: Scanned, name: string, api: TableApi): Promise<Prepared> {
+    const facts = await api.feeds.facts();
+    checkRightsOf(asked);
+    const { plan, typing } = this.#selectionIn(await asked.plan({ ...facts, mayAssumeClean: false }), asked, scanned);
+    if (definitionOf(asked.client.view(name)) !== definitionOf(api)) decline('The view has just changed.');
+    return {
+      plan,
+      api,
+      facts,
+      table: new TypedTable(name, api.feeds.dividedRows(), facts, typing),
+      zone: zoneOf(plan),
+    };
+  }
+
+  /**
+   * Returns the selection that the SQL process has planned. If there is none, it declines the statement, and remembers
+   * the refusal for a while.
+   */
+  #selectionIn({ plan, typing }: Planned, asked: Asked, scanned: Scanned): { plan: Selection; typing: TableTyping } {
+    if (plan.kind === 'selection' && typing !== undefined) return { plan, typing };
+    const why = plan.kind === 'refusal' ? plan.why : 'Some rows cannot be decoded, or the table is being copied.';
+    const untilMs = this.#clock.monotonicMs() + refusalLastsMs;
+    this.#keep(asked, scanned, { plan: { kind: 'refusal', why }, literals: [], untilMs });
+    return decline(why);
   }
 
   /** Asks for a plan, and for another if the first relies on a field that is not clean. */
@@ -275,6 +306,10 @@ export class Direct {
   }
 }
 
+function zoneOf({ zoneOffsets }: Selection): SessionZone {
+  return zoneOffsets ? new SessionZone(zoneOffsets) : SessionZone.utc;
+}
+
 /** Returns the parameters and then the literals. Declines unless the node has all values, and can print all columns. */
 function inputsOf(statement: Statement, { literals }: Scanned, { columns, parameterTypes }: NamedDescription): Cell[] {
   const { parameters = [], binary = [] } = statement;
@@ -292,7 +327,8 @@ function answerOf(asked: Asked, { plan, api, table }: Prepared, inputs: readonly
   const { client } = asked;
   const { rows, positions, index } = selected;
   const { name, topic, tableName } = api;
-  const { staleMs, completeSince = 'beginning' } = api.facts;
+  const { completeSince = 'beginning' } = api.facts;
+  const { staleMs } = table.rows.divided ?? api.facts;
   if (completeSince !== 'beginning') decline('Memory has just dropped older records.');
   const definition = definitionOf(api);
   const checkRights = (): void => {

@@ -37,7 +37,7 @@ const summaryClauses = `groupClause groupingSets havingQual distinctClause sortC
 const testWords = { null: 'IS NULL', notNull: 'IS NOT NULL', true: 'IS TRUE', false: 'IS FALSE' } as const;
 
 /** The caller must define a statement's tables in PostgreSQL before it calls a method. */
-export class Planner {
+export class DirectPlanner {
   readonly #postgres: Postgres;
   readonly #catalogue: Catalogue;
   readonly #definitions: Definitions;

@@ -248,7 +248,7 @@ export class Selecting {
     if (this.#tests.some((test) => 'column' in test && test.column === column && test.kind !== 'null')) return false;
     const nulls = `{"$and":[${where},${this.#filterOf({ kind: 'null', column })}]}`;
     const probe = await this.#page({ where: nulls, limit: 1 }, false);
-    checkMoment(page, probe);
+    if (this.#options.table.rows.divided === undefined) checkMoment(page, probe);
     return probe.rows.cut.length > 0 || probe.rows.rest !== undefined || !probe.isWhole;
   }
 

@@ -3,7 +3,7 @@ import { nextQueryTurn } from '../../runtime/turns.ts';
 import {
   type FeedFacts,
   type FeedState,
-  type FollowedRows,
+  type IndexedRows,
   noRowId,
   type PageRows,
   type RowBatch,
@@ -28,7 +28,7 @@ export interface TypedColumn extends ReadColumn, CellForm, UsualColumn {
  * closes this object as soon as one changes a column or a notice.
  */
 export class TypedTable {
-  readonly rows: FollowedRows;
+  readonly rows: IndexedRows;
   readonly shape: TableShape;
   readonly columns: readonly TypedColumn[];
   readonly notices: readonly Notice[];
@@ -40,7 +40,7 @@ export class TypedTable {
   readonly #summary: string;
 
   /** `rows` must have been opened before the SQL process began to read the rows of which `typing` tells. */
-  constructor(name: string, rows: FollowedRows, facts: FeedFacts, typing: TableTyping) {
+  constructor(name: string, rows: IndexedRows, facts: FeedFacts, typing: TableTyping) {
     const reader = new RowReader(facts);
     reader.typing = typing;
     reader.bufferOnly(() => false);

@@ -26,7 +26,7 @@ export type Feed = Pick<LogFeed, 'next' | 'close'>;
 
 /** The topics that one statement reads without a table. Its client may read all of their records. */
 export interface Unstored {
-  /** Returns undefined if the name needs a table. */
+  /** Says which records of the topic a statement sees. Returns undefined if it must first be loaded as a table. */
   coverageOf(name: string): Promise<Coverage | undefined>;
   firstBatchOf(name: string): Promise<LogBatch>;
   /** Returns undefined if the name has a table. */

@@ -16,7 +16,7 @@ import { KeepingTable } from './keeping-table.ts';
 import type { KeptReads } from './kept-reads.ts';
 import { LogFailure, LogTable, narrowing } from './log-table.ts';
 import { PinnedCounts } from './pinned-counts.ts';
-import { concernsColumns, type Plan, Planner } from './planner.ts';
+import { concernsColumns, LogPlanner, type Plan } from './planner.ts';
 import { NeedsStore, UnstoredTable } from './unstored-table.ts';
 import { mayHaveNewest } from './wanted.ts';
 
@@ -65,7 +65,7 @@ export class LogReading {
   /** The tables whose records in memory include the newest matches that the statement asks for. */
   readonly #withNewest = new Set<string>();
   #coverages: Coverages = new Map();
-  #planner!: Planner;
+  #planner!: LogPlanner;
   #readCount = 0;
   #hasOpened = false;
   #define: Define | undefined;
@@ -208,7 +208,7 @@ export class LogReading {
       }
     };
     this.#define = define;
-    this.#planner ??= new Planner({ statement, dialect, postgres, defining });
+    this.#planner ??= new LogPlanner({ statement, dialect, postgres, defining });
   }
 
   /** If the statement does not fit the columns of memory, looks for further ones in the records that it would read. */

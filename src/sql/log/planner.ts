@@ -27,7 +27,7 @@ export function concernsColumns(error: unknown): error is SqlError {
 }
 
 /** Analyses one statement again whenever the columns of its tables have changed. */
-export class Planner {
+export class LogPlanner {
   /** The columns of the statement's result in the last plan. */
   columns: readonly ResultColumn[] = [];
   readonly #parts: PlannerParts;

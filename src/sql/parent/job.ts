@@ -93,8 +93,8 @@ interface JobOptions extends StatementOptions {
 }
 
 /**
- * A statement may wait for other statements' calls of PGlite for this many times its time limit. There is a limit,
- * because DuckDB may go on computing for it meanwhile.
+ * Time spent waiting for other statements' calls of PGlite extends a statement's time limit, by at most this many times
+ * that limit. The extension is capped because DuckDB may go on computing for the statement meanwhile.
  */
 const waitsMax = 10;
 
@@ -123,7 +123,7 @@ export class Job implements JobEvents {
   #isRunning = false;
   #isCopying = false;
   #usedMs = 0;
-  /** The part of `#usedMs` in which the process was held by other jobs. */
+  /** The part of `#usedMs` in which the SQL process was blocked by other jobs. It extends the time limit. */
   #waitedMs = 0;
   #readAtMs: number;
   #stopTimer: () => void = () => {};
@@ -212,7 +212,8 @@ export class Job implements JobEvents {
     if (this.#isTimed) {
       if (!isHolder) this.#waitedMs = Math.min(this.#waitedMs + ms, waitsMax * timeoutMs);
     } else if (isHolder) {
-      // DuckDB computes ahead between calls, and a read of the log may need constants while it counts as copying.
+      // Charge the job for blocking the process even while its timer is stopped. That happens when DuckDB computes
+      // ahead between calls, or when a read of the log, which counts as copying, needs constants from PGlite.
       this.#usedMs += ms;
       if (this.#leftMs <= 0) this.onEnd(tooSlow(timeoutMs));
     }

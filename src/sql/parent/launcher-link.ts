@@ -15,7 +15,7 @@ export type ToLauncher = { readonly id: number } & (
   | { readonly order: ChildOrder }
 );
 
-/** A message without further members comes with the socket of the child's channel. */
+/** A message from the launcher about the child `id`. If it has only `id`, it comes with the child's socket. */
 export interface FromLauncher {
   readonly id: number;
   readonly isHandedOver?: true;
@@ -23,8 +23,9 @@ export interface FromLauncher {
 }
 
 /**
- * The launcher, as the node sees it. To start a process, Linux copies the parent's page tables, which stops the parent
- * for about 50 ms for each GiB. So a node starts the launcher while it is still small, and has it start the others.
+ * The node's connection to the launcher, a small process that starts SQL processes for it. To start a process, Linux
+ * copies the parent's page tables, which stops the parent for about 50 ms for each GiB. So a node starts the launcher
+ * while the node itself is still small.
  */
 export class LauncherLink {
   readonly #process: ChildProcess;
@@ -68,7 +69,7 @@ export class LauncherLink {
     else if (event !== undefined) this.#tell(id, event);
     else if (!isHandedOver) child.socket = socket?.on('error', () => {});
     else if (child.socket !== undefined) child.listener.onChannel(child.socket);
-    // The socket is lost if this process has no file descriptor left.
+    // Kill a child whose socket has not arrived. That happens if this process has no file descriptor left.
     else this.#send({ id, order: { kind: 'kill' } });
   }
 

@@ -23,7 +23,9 @@ export interface JobEvents {
   onRunning(): void;
   /** The call has finished copying tables, so its time limit applies again. */
   onWorking(): void;
-  /** For this long, the process has waited for PGlite, either for this job or instead of working for it. */
+  /**
+   * Called when the SQL process has been blocked on PGlite for `ms`. `isHolder` says whether this job caused the wait.
+   */
   onHeld(ms: number, isHolder: boolean): void;
   onReply(outcome: Outcome): void;
   onQuestion(question: Question): Promise<unknown>;
@@ -42,8 +44,8 @@ export interface SqlProcessOptions {
 /**
  * At most this many statements run concurrently in one SQL process. A statement that reads the log may take minutes, so
  * up to `readingMax` of those do not count. Neither do strays, which are canceled calls that have not stopped at once.
- * With `straysMax` of them, new statements are refused. Each statement takes one of libuv's threads, and one must stay
- * free for short calls.
+ * Once there are `straysMax` strays, new statements are refused. Each statement takes one of libuv's threads, and one
+ * thread must stay free for short calls.
  */
 const runningMax = 3;
 const readingMax = 4;
@@ -54,9 +56,9 @@ const threads = runningMax + readingMax + straysMax + 1;
  */
 const jobsMax = 100;
 /**
- * A canceled call usually stops within milliseconds. It cannot be interrupted while DuckDB plans it, or inside one long
- * call of a function of DuckDB. If it is still running after this long, the SQL process is killed as soon as it has no
- * other job.
+ * If a canceled call is still running after this long, the SQL process is killed as soon as it has no other job. A call
+ * usually stops within milliseconds, but it cannot be interrupted while DuckDB plans it, or inside one long call of a
+ * DuckDB function.
  */
 export const graceMs = 5_000;
 /** A process with other jobs is killed only if it is stuck: it has a canceled call, and shows no life for this long. */
@@ -79,7 +81,7 @@ export class SqlProcess {
   readonly feeds = new Feeds();
   readonly #options: SqlProcessOptions;
   readonly #give: (order: ChildOrder) => void;
-  /** The messages that wait for the channel. The child sends nothing until it has got the first. */
+  /** The messages to send once the channel is open. The child sends nothing until it has received `begin`. */
   readonly #unsent: ToChild[] = [{ kind: 'begin' }];
   #send = (message: ToChild): void => void this.#unsent.push(message);
   readonly #closed = deferred();
@@ -92,7 +94,9 @@ export class SqlProcess {
    */
   readonly #sent = new Map<number, SentCall>();
   #lastJob = 0;
-  /** How long the child has been held in all, apart from holds by canceled jobs. */
+  /**
+   * The total time for which the child has been blocked on PGlite, not counting the waits that canceled jobs caused.
+   */
   #heldMs = 0;
   /** Counts the child's messages, and its watchdog's reports that it is not stuck. */
   #signsOfLife = 0;
@@ -244,8 +248,9 @@ export class SqlProcess {
   }
 
   /**
-   * Tells the child's watchdog of a canceled call until it stops, since the child reads no message while it is blocked.
-   * `silentMs` is how long the child has shown no life.
+   * Repeats the cancellation of a job's call until the call stops, and kills the child if that takes too long. The
+   * cancellation goes to the watchdog, because the child reads no message while it is blocked. `silentMs` is how long
+   * the child has shown no sign of life.
    */
   #killUnlessStopped(job: number, silentMs = 0): void {
     const sent = this.#sent.get(job);
@@ -254,7 +259,7 @@ export class SqlProcess {
     const heldBeforeMs = this.#heldMs;
     this.#give({ kind: 'cancel', job });
     sent.cancelKill = this.#options.clock.after(remindEveryMs, () => {
-      // A call cannot stop while another job holds the child.
+      // Do not count an interval in which other work mostly blocked the child, because the call could not stop then.
       if (this.#heldMs - heldBeforeMs < remindEveryMs / 2) sent.strayMs += remindEveryMs;
       const strays = [...this.#sent.values()].filter(({ takesTurn, strayMs }) => takesTurn && strayMs > 0).length;
       const stuckMs = this.#signsOfLife === signsBefore ? silentMs + remindEveryMs : 0;

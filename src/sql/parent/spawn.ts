@@ -16,7 +16,7 @@ export interface ChildSettings {
 export type ChildEvent =
   /** The watchdog has seen that the child is not stuck. */
   | { readonly kind: 'life' }
-  /** For this long, the child has worked only for this job, or with -1 for none. */
+  /** The child's main thread has been blocked for `ms` on behalf of `job`, which is -1 if no job caused the wait. */
   | { readonly kind: 'held'; readonly job: number; readonly ms: number }
   | { readonly kind: 'errorOutput'; readonly text: string }
   | { readonly kind: 'ended'; readonly cause: string };
@@ -32,7 +32,10 @@ export interface ChildListener {
 /** Starts a SQL process, and returns the function that gives it orders. */
 export type Spawn = (settings: ChildSettings, listener: ChildListener) => (order: ChildOrder) => void;
 
-/** With Yarn's Plug'n'Play, a child needs NODE_OPTIONS to find the packages. */
+/**
+ * The environment that a child inherits. It is empty, except that Yarn's Plug'n'Play needs NODE_OPTIONS to find the
+ * packages.
+ */
 export const childEnvironment: NodeJS.ProcessEnv = process.versions.pnp
   ? { NODE_OPTIONS: process.env.NODE_OPTIONS }
   : {};
@@ -44,7 +47,7 @@ const flags = [
   '--initial-old-space-size=128',
 ];
 
-/** Without these, glibc keeps the memory of each instance of PGlite that has been replaced. */
+/** These settings make glibc return freed memory. Otherwise it keeps that of each replaced instance of PGlite. */
 const mallocSettings = { MALLOC_MMAP_THRESHOLD_: `${1024 * 1024}`, MALLOC_TRIM_THRESHOLD_: `${2 * 1024 * 1024}` };
 
 /** Starts the SQL process as a child of the calling process. */

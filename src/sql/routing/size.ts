@@ -1,5 +1,5 @@
-// Refuses statements on tables that are too large to plan. Planning cannot be canceled in time, so such a statement
-// would end the SQL process, and with it the statements of others.
+// Refuses a statement on tables if the statement is too large to plan. Planning cannot be canceled in time, so such a
+// statement would end the SQL process, and with it the statements of other clients.
 
 import type { Node } from 'libpg-query';
 import { withCommas } from '../../runtime/with-commas.ts';
@@ -7,12 +7,20 @@ import { SqlError } from '../sql-error.ts';
 
 const partsMax = 100_000;
 const tablesMax = 1_000;
-/** The cost of a FROM grows with the square of its tables. All of them together may cost as much as one this long. */
+/**
+ * The most tables in one FROM clause. The cost of planning a clause grows with the square of its tables, and all
+ * clauses of a statement together may cost as much as one with this many.
+ */
 const joinedMax = 128;
-/** PostgreSQL nests the items of IN that are rows or have columns, and overflows its stack if there are many more. */
+/**
+ * The most items in one IN list that are rows or contain columns. PostgreSQL nests such items, and overflows its stack
+ * if there are many more.
+ */
 const nestedItemsMax = 3_000;
 
-/** Says how many parts each kind of node counts as. A `List` is a row of VALUES, or the list of an IN. */
+/**
+ * Says how much each kind of parse node counts toward `partsMax`. A `List` is a row of VALUES, or the list of an IN.
+ */
 const partsOf: ReadonlyMap<string, number> = new Map([
   ...['A_Const', 'ParamRef', 'ColumnRef', 'List'].map((kind) => [kind, 1] as const),
   ...['A_Expr', 'NullTest', 'BooleanTest', 'FuncCall'].map((kind) => [kind, 2] as const),

@@ -1,6 +1,6 @@
 import { batchBytesMax } from './models.ts';
 
-/** A job has up to this many values. They take up to `inputBytesMax`, together with what lies between them. */
+/** The most values in one job of the packing thread. With the gaps between them, they must fit `inputBytesMax`. */
 export const valuesMax = 4_096;
 export const inputBytesMax = batchBytesMax;
 
@@ -31,7 +31,7 @@ export class AheadMemory {
   /** Value i has `lengths[i]` bytes from `starts[i]` on in `input`. */
   readonly starts: Int32Array;
   readonly lengths: Int32Array;
-  /** Its packed bytes lie between `ends[i]` and `ends[i + 1]` in `output`. There are none if it was left out. */
+  /** Packed value i is `output[ends[i], ends[i + 1])`. That range is empty if the thread has skipped the value. */
   readonly ends: Int32Array;
   readonly input: Buffer;
   readonly output: Buffer;

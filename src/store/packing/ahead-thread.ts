@@ -5,9 +5,9 @@ import { AheadMemory, type AheadModel, states, wordAt } from './ahead-memory.ts'
 import { packableBytesMax } from './model.ts';
 import { Models, places } from './models.ts';
 
-/** The progress is published after this many values. */
+/** The thread tells the main thread its progress each time it has handled this many values. */
 const valuesPerStep = 16;
-/** The thread looks for its next job this often before it sleeps, because waking it takes as long as a small batch. */
+/** The thread polls this many times for a job before it sleeps, because waking up takes as long as a small batch. */
 const looksMax = 4_000;
 
 const { words, starts, lengths, ends, input, output } = new AheadMemory(workerData);
@@ -32,7 +32,7 @@ function packAll(model: number, count: number): void {
     const wanted = Math.min(count, Atomics.load(words, wordAt.wanted));
     while (i < wanted) ends[++i] = end;
     const last = Math.min(count, i + valuesPerStep);
-    // Whole words are copied at a time, which is much quicker than single values.
+    // Copy all values of this step at once, from an 8-byte boundary. That is much quicker than copying each value.
     const from = i < last ? starts[i]! & -8 : 0;
     if (i < last) models.memory.bytes.set(input.subarray(from, starts[last - 1]! + lengths[last - 1]!), places.batch);
     for (; i < last; ends[++i] = end) {

@@ -7,12 +7,12 @@ import type { ComingValues, RecordView } from '../record-types.ts';
 import { AheadMemory, type AheadModel, inputBytesMax, states, valuesMax, wordAt } from './ahead-memory.ts';
 import { type Model, modelNumberMax } from './model.ts';
 
-/** A smaller batch is not worth handing over. */
+/** A batch with fewer values than this is not worth handing to the packing thread. */
 const valuesMin = 16;
-/** The thread starts once this many values have come without a pause of `restMs`, and ends after such a pause. */
+/** The packing thread starts after this many values have come without a pause of `restMs`. Such a pause ends it. */
 const startsAfterValues = 20_000;
 const restMs = 500;
-/** If the main thread has had to pack a value itself, the other one goes on this many values later. */
+/** When the main thread overtakes the packing thread, the packing thread skips to this many values ahead of it. */
 const leadValues = 8;
 const wordBytes = 8;
 
@@ -20,14 +20,14 @@ interface Helper {
   readonly worker: Worker;
   readonly memory: AheadMemory;
   readonly output: DataView;
-  /** The models that the thread has, each at the index of its number there. */
+  /** The models that were sent to the packing thread, indexed by their numbers in that thread. */
   readonly models: (Model | undefined)[];
   lastNumber: number;
 }
 
 /**
- * Has another thread pack the values of a batch while this one stores them. This thread never waits: it packs each
- * value itself that the other has not reached. So the result is the same with and without that thread.
+ * Lets a packing thread pack the values of a batch while the main thread stores them. The main thread never waits: it
+ * packs any value that the packing thread has not reached. So the result is the same with and without that thread.
  */
 class Ahead {
   /** Counts the values that the other thread has packed in time. */
@@ -48,12 +48,13 @@ class Ahead {
     return this.#helper !== undefined;
   }
 
-  /** Hands over as many of the first values as fit, unless the other thread is busy. Call `end` afterwards. */
+  /** Gives the packing thread as many values as fit in one job, unless it is busy. Call `end` afterwards. */
   begin({ buffer, count, valueStarts, valueLengths }: ComingValues, model: Model): void {
     const helper = count < valuesMin ? undefined : this.#helperFor(count);
     if (helper === undefined || Atomics.load(helper.memory.words, wordAt.state) !== states.idle) return;
     const { words, starts, lengths, input } = helper.memory;
-    // V8 copies to shared memory byte by byte, unless both sides begin at the same place in a word.
+    // Start the copy at an 8-byte boundary. V8 copies to shared memory byte by byte unless both sides are aligned
+    // alike.
     const base = valueStarts[0]! - ((buffer.byteOffset + valueStarts[0]!) % wordBytes);
     let end = 0;
     let taken = 0;
@@ -128,7 +129,7 @@ class Ahead {
     const options = { workerData: memory.shared, execArgv: [], resourceLimits: { maxYoungGenerationSizeMb: 4 } };
     const worker = new Worker(packageFile('dist/store/packing/ahead-thread.js'), options);
     worker.unref();
-    // Without the thread, this one packs all values, as it does on a single processor.
+    // If the packing thread fails, the main thread packs all values, as it does on a single processor.
     worker.on('error', () => {
       this.#hasFailed = true;
       this.#stop();
@@ -156,5 +157,5 @@ function numberIn(helper: Helper, model: Model): number {
   return number;
 }
 
-/** All stores of a thread share it, because they apply their batches one after the other. */
+/** All stores of a thread share this instance, because they apply their batches one after the other. */
 export const ahead = new Ahead();

@@ -3,7 +3,10 @@ import { tokenBytesMax, tokensMax } from './model.ts';
 const tokenBits = 15;
 const nodesMax = 2 ** 18;
 const pairsMax = 2 ** 19;
-/** The state of a pair has the number of its last row above these bits, and in them how many more rows it needs. */
+/**
+ * A pair of tokens has its state in one integer. This many low bits say in how many more rows the pair must occur
+ * before it is merged. The higher bits hold the number of the last row in which it occurred.
+ */
 const neededBits = 6;
 
 /** A map of positive 32-bit integers with a fixed capacity. A `Map` would stall whenever it grows. */
@@ -81,9 +84,10 @@ class Tokens {
 }
 
 /**
- * Learns the tokens of a model from the stencils of different keys' values, and yields the bytes that each step has
- * read. Neighboring tokens are merged once they have met in enough rows. That number is drawn for each pair, from
- * `rowsMin` to twice that, so that nobody can test for a hidden row's text by writing one row too few.
+ * Learns the tokens of a model from the stencils (see model.ts) of different keys' values. Yields the number of bytes
+ * that each step has read. Two tokens are merged once they have been neighbors in enough rows. Each pair gets a random
+ * threshold from `rowsMin` to twice that. With a fixed one, a client could test whether a hidden row contains a text,
+ * by writing that text in one row fewer than the threshold.
  */
 export function* learn(stencils: readonly Buffer[], rowsMin: number): Generator<number, string[]> {
   const tokens = new Tokens();
@@ -108,7 +112,7 @@ export function* learn(stencils: readonly Buffer[], rowsMin: number): Generator<
     }
     yield row.length;
   }
-  // Unused tokens stay while there is room. They are the pieces for rows that differ from the sample.
+  // Keep even unused tokens while there is room, because rows that differ from the sample may need them.
   const used = yield* byUse(tokens, stencils);
   if (used.length <= tokensMax) return used;
   const kept = new Tokens();
@@ -122,7 +126,7 @@ export function* learn(stencils: readonly Buffer[], rowsMin: number): Generator<
 /** Returns the texts of the tokens, the most used first. */
 function* byUse(tokens: Tokens, stencils: readonly Buffer[]): Generator<number, string[]> {
   const { texts } = tokens;
-  // Each rank has the token's number, less a large unit for each use.
+  // A token's rank is its number minus `unit` for each use. So a numeric sort puts the most used tokens first.
   const ranks = Float64Array.from(texts.keys());
   const unit = 2 ** tokenBits;
   for (const row of stencils) {

@@ -9,9 +9,9 @@
  *   any other         the token at the index `longFrom - 16 + 256 * (first - longFrom) + second`
  */
 
-/** The texts that many values of a table share. A model never changes. */
+/** A dictionary of the texts that many values of a table share, by which values are packed. A model never changes. */
 export interface Model {
-  /** Pieces of stencils with one character for each byte, the most used first. */
+  /** The shared texts, the most used first. Each is a piece of a stencil, with one character for each byte. */
   readonly tokens: readonly string[];
   readonly trainedAtMs: number;
 }
@@ -29,14 +29,14 @@ export const runCodes = 16;
 const zero = 0x30;
 const hexDigits = Buffer.from('0123456789abcdef');
 
-/** Returns the lowest first byte of a code of two bytes. */
+/** Returns the model's `longFrom`: a code whose first byte is at least this has two bytes. */
 export function longFromOf({ tokens }: Model): number {
   return 256 - Math.max(0, Math.ceil((tokens.length - (256 - runCodes)) / 255));
 }
 
 /**
- * Returns the value that was packed, or undefined if the bytes are no packed value of this length. This plain code is
- * the judge of the kernel, and takes its place where that cannot run.
+ * Unpacks a value in plain JavaScript. Returns undefined if the bytes are not a packed value of this length. This
+ * function is the reference that the WebAssembly kernel must match, and replaces the kernel where that cannot run.
  */
 export function unpackPlainly(model: Model, packed: Buffer, length: number): Buffer | undefined {
   const longFrom = longFromOf(model);
@@ -70,7 +70,7 @@ export function encodeTokens(tokens: Model['tokens']): string {
   );
 }
 
-/** Returns undefined if the text is not a list of tokens within the limits. */
+/** Reverses `encodeTokens`. Returns undefined if the text is not a list of tokens within the limits. */
 export function decodeTokens(text: string): string[] | undefined {
   const bytes = Buffer.from(text, 'base64');
   const tokens: string[] = [];

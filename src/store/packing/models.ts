@@ -6,7 +6,7 @@ import { writeTrie } from './trie.ts';
 
 type Place = 'plain' | 'packed' | 'input' | 'stencil' | 'slots' | 'slotBytes' | 'codesAt' | 'textsAt' | 'trieAt';
 
-/** kernels/packing describes these functions and places. */
+/** The functions and memory addresses that the WebAssembly kernel exports. kernels/packing describes them. */
 type Exports = Readonly<Record<Place, { readonly value: number }>> & {
   takeDigits(length: number): number;
   pack(slot: number, length: number): number;
@@ -15,18 +15,21 @@ type Exports = Readonly<Record<Place, { readonly value: number }>> & {
 
 const kernelPages = 400;
 const placeBytes = 80 * 1024;
-/** A value is packed only if its key and its content type have at most this many bytes, so that all fit a place. */
+/**
+ * A value is packed only if its key and content type together have at most this many bytes. The whole unpacked entry
+ * then fits in one of `places`.
+ */
 export const labelBytesMax = 8 * 1024;
 /** No further value is unpacked into `places.batch` once it has this many bytes. */
 export const batchBytesMax = 1024 * 1024;
 
-/** The places in `Models.memory` to which values are unpacked. A value stays until the next one goes to its place. */
+/** The addresses in `Models.memory` to which values are unpacked. Each value overwrites the last at its address. */
 export const places = {
-  /** For a value that is copied elsewhere at once. */
+  /** Holds a value that the caller copies elsewhere at once. */
   passing: placeBytes,
-  /** For the cursor of a run of keys. */
+  /** Holds the entry that the cursor of a `KeyRun` has opened. */
   run: 2 * placeBytes,
-  /** For the cursor of `Rows`. */
+  /** Holds the entry that the cursor of `Rows` has opened. */
   row: 3 * placeBytes,
   batch: 4 * placeBytes,
 } as const;
@@ -36,7 +39,7 @@ const noMemory = new Chunk(new ArrayBuffer(0));
 /** The models of one store in one thread, and the kernel that packs and unpacks with them. */
 export class Models {
   readonly all: (Model | undefined)[] = [];
-  /** It is empty until the kernel is first needed, so a store without models pays nothing. */
+  /** The kernel's memory. It is empty until the kernel is first needed, so a store without models pays nothing. */
   memory = noMemory;
   /** The place in `memory` at which `pack` leaves its result. */
   packedAt = 0;
@@ -45,7 +48,7 @@ export class Models {
   #inputAt = 0;
   /** The address of each model's slot in `memory`. */
   readonly #slots: number[] = [];
-  /** The parts of each slot that are not zero. */
+  /** For each model's slot, the ranges that have been written. `set` zeroes them. */
   readonly #used: (readonly [start: number, end: number])[][] = [];
 
   get isEmpty(): boolean {
@@ -65,7 +68,7 @@ export class Models {
     return this.#kernel !== undefined;
   }
 
-  /** Gives a number to a model, or with undefined to none. The texts of the number's last model are erased. */
+  /** Stores a model under `number`, or frees the number if `model` is undefined. The previous model is erased. */
   set(number: number, model: Model | undefined): void {
     this.all[number] = model;
     for (const [start, end] of this.#used[number] ?? []) this.memory.bytes.fill(0, start, end);

@@ -5,9 +5,9 @@ export interface PackRules {
   /** The store judges how well values shrink each time that this many bytes have been written. */
   readonly windowBytes: number;
   readonly sampleBytes: number;
-  /** A model has no text of several bytes that fewer keys share. */
+  /** A text of several bytes gets into a model only if the values of at least this many keys contain it. */
   readonly rowsMin: number;
-  /** A store with models rounds its memory to this, so that no single packed size can be read from it. */
+  /** A store with models reports its memory in multiples of this, so that no value's packed size can be inferred. */
   readonly grainBytes: number;
   /** If this is set, the store packs even values that grow, and replaces its model after this many writes. */
   readonly stressWrites?: number;
@@ -32,5 +32,5 @@ export const stressRules: PackRules = {
   stressWrites: 50,
 };
 
-/** The variable lets whole suites of tests, with the nodes that they start, run on packed values. */
+/** The default rules. TEST_PACKING=stress makes whole test suites, and the nodes that they start, pack values. */
 export const usualRules = process.env.TEST_PACKING === 'stress' ? stressRules : nodeRules;

@@ -16,37 +16,43 @@ interface PackedStore {
   table(): KeyTable;
   /** The unpacked size of all values. */
   valueBytes(): number;
-  /** Tells readers in other threads which model has a number. */
+  /** Tells readers in other threads that `number` now stands for this model, or for none. */
   announce(number: number, model: Model | undefined): void;
   /** Has the compactor move all entries, which packs them with the current model. */
   repackAll(): void;
   isRepacking(): boolean;
 }
 
-/** A model may hold texts of deleted rows, so a store begins to replace it at this age. */
+/** A store begins to replace a model at this age, because the model may hold texts of deleted rows. */
 export const modelLastsMs = 24 * 3_600_000;
-/** A value is packed only if that leaves at most this share of it. So is a table. */
+/** A value, or a whole table, is packed only if it shrinks to this share of its size or less. */
 const shrunkShareMax = 7 / 8;
-/** A packed entry has about this many further bytes. */
+/** The head of a packed entry is about this many bytes longer than that of a plain one. */
 const packedHeadBytes = 3;
 /** After this many values in a row have failed to shrink, only one in `triedOneIn` is tried. */
 const failuresMax = 16;
 const triedOneIn = 32;
-/** The latest writes have changed their shape if they take this many times the room of the table's values. */
+/** New values count as having a new shape if their ratio of packed to plain size is this many times the table's. */
 const driftFactor = 4 / 3;
-/** A model for a new shape is used only if it leaves at most this share of what the current one leaves. */
+/** A model for a new shape of rows is used only if its output is below this share of the current model's. */
 const betterShareMax = 0.9;
-/** One row in this many of a sample is kept from learning, to judge the model. */
+/** One in this many rows of a sample is not used for training, but to test the new model. */
 const judgedOneIn = 16;
 const recentKeys = 4_096;
-/** After a useless training, the next waits for four times as many written bytes, up to this many windows. */
+/**
+ * The longest pause between trainings, in units of `windowBytes` written. Each useless training makes the pause four
+ * times as long.
+ */
 const restWindowsMax = 256;
 /** An idle store trains on this many bytes in one step, which usually takes less than a millisecond. */
 const stepWork = 16 * 1024;
 const randomTestBytes = 64 * 1024;
 const always = (): boolean => true;
 
-/** The stores of a thread train one after the other, because a training takes about 15 MB. Each helps the first. */
+/**
+ * The pending trainings of this thread's stores. They run one at a time, because each takes about 15 MB. Every store in
+ * this map spends its steps of work on the first training.
+ */
 const trainings = new Map<Packer, Generator<number, void>>();
 let owedWork = 0;
 
@@ -65,11 +71,11 @@ function train(work: number): void {
 }
 
 /**
- * Packs the values of a store, and decides when it gets a new model. Writes pay for the training and the repacking in
- * small steps, so neither falls behind a table that is read at full speed. See docs/adr/0083-packed-values.md.
+ * Packs the values of a store, and decides when the store gets a new model. Each write does a small step of training
+ * and repacking, so both keep up even while a table loads at full speed. See docs/adr/0083-packed-values.md.
  */
 export class Packer {
-  /** The number of the model that packs values, or 0. */
+  /** The number of the model that new values are packed with, or 0 if there is none. */
   current = 0;
   /** Counts the changes to the store's models. */
   revision = 0;
@@ -82,19 +88,22 @@ export class Packer {
   /** Whether values that are not packed yet may be packed, and learned from. */
   readonly #takesMore: () => boolean;
   readonly #packed: PackedValue;
-  /** The numbers of the models that entries may have. */
+  /** The numbers of the models that entries may be packed with. */
   #numbers: number[] = [];
-  /** Whether the models before the current one go when the compactor has moved all entries. */
+  /** Whether the compactor is repacking all entries. When it has finished, all but the current model are dropped. */
   #isRetiring = false;
-  /** A trained model waits here while a dump runs, whose header lists the models. The number 0 stands for none. */
+  /**
+   * The model that becomes current next, or the number 0 to stop packing. It waits while a dump runs, because the
+   * dump's header already lists the models.
+   */
   #next: { readonly number: number; readonly replacesAll: boolean } | undefined;
-  /** A ring with the hashes of the latest written keys, of which it takes one in four. */
+  /** A ring buffer with the hashes of recently written keys. It records one key in four. */
   #recent: Int32Array | undefined;
   #recentCount = 0;
   #window = { plainBytes: 0, storedBytes: 0 };
-  /** The share of their size that the values of the last window took. */
+  /** The ratio of stored to plain size for the values of the last `windowBytes` written. */
   #recentShare = 0;
-  /** The room that values have lost since the last repacking, because their shape was new. */
+  /** The extra bytes that values of a new shape have taken since the last repacking, because they shrank less. */
   #lostBytes = 0;
   #rest = { windows: 0, left: 0 };
   #failures = 0;
@@ -120,7 +129,10 @@ export class Packer {
     return this.#numbers.length > 0;
   }
 
-  /** By how many bytes the table would grow if all its values shrank as little as the latest, despite a training. */
+  /**
+   * The bytes by which the table would grow if all its values shrank as little as the latest ones. While the store
+   * packs new values, this is 0 until a training has failed to help.
+   */
   get threatenedBytes(): number {
     if (this.current === 0 || !this.#takesMore()) return this.savedBytes;
     if (this.#rest.windows === 0 || !this.#hasDrifted) return 0;
@@ -169,7 +181,7 @@ export class Packer {
     return packed;
   }
 
-  /** Has another thread pack these values, which are about to be written. With undefined, they have been written. */
+  /** Has another thread pack these values, which are about to be written. Pass undefined once they are written. */
   foresee(values: ComingValues | undefined): void {
     ahead.end();
     if (values === undefined || this.current === 0 || this.#failures >= failuresMax || !this.#takesMore()) return;
@@ -189,12 +201,12 @@ export class Packer {
     if (this.#next !== undefined || this.#isRetiring) this.#advance();
   }
 
-  /** Does one step of the work that no write has paid for. Returns whether more is due now. */
+  /** Does a step of training, and replaces old models, even if nothing is written. Returns whether more is due now. */
   tend(nowMs: number): boolean {
     this.#nowMs = nowMs;
     if (trainings.has(this)) train(stepWork);
     if (!this.#isBusy) {
-      // A clock that was set back must not keep a model for longer.
+      // Use the absolute difference, so that a clock that was set back does not keep a model for longer.
       const isOld = (model?: Model): boolean =>
         model !== undefined && Math.abs(nowMs - model.trainedAtMs) >= modelLastsMs;
       if (this.hasModels && this.current === 0) this.#next = { number: 0, replacesAll: true };
@@ -269,14 +281,14 @@ export class Packer {
     const models = this.#models;
     const { sampleBytes, rowsMin } = this.#rules;
     const { entries, table } = this.#store;
-    // The model's age counts from before its sample, so that no text stays for longer after its row was deleted.
+    // Count the model's age from before the sampling, so that a deleted row's text does not outstay `modelLastsMs`.
     const trainedAtMs = this.#nowMs;
     const isRandom = !this.hasModels && looksRandom(yield* sampleOf(entries, table(), [], randomTestBytes, always));
     const newestFirst = (_: number, i: number): number =>
       this.#recent![(this.#recentCount - 1 - i) & (recentKeys - 1)]!;
     const recent = replacesAll ? [] : this.#recent!.map(newestFirst);
     const rows = isRandom ? [] : yield* sampleOf(entries, table(), recent, sampleBytes, this.#takesMore);
-    // Recent rows and others often alternate, so rows are judged in pairs.
+    // Pick the test rows in pairs, to get both kinds: recent rows and others often alternate in the sample.
     const isJudged = (index: number): boolean => (index >> 1) % judgedOneIn === 0;
     const stencils: Buffer[] = [];
     for (const [index, row] of rows.entries()) {
@@ -306,7 +318,7 @@ export class Packer {
     this.#rest = { windows, left: windows };
   }
 
-  /** Puts a trained model to use, and drops the old models once no entry has them. */
+  /** Makes a newly trained model the current one, and drops the old models once no entry is packed with them. */
   #advance(): void {
     const store = this.#store;
     if (this.#isRetiring && !store.isRepacking()) {
@@ -348,7 +360,7 @@ export class Packer {
   }
 }
 
-/** Returns the bytes that the rows would take with a model, or with the number 0 without one. */
+/** Returns the bytes that the rows would take if packed with the model `number`, or unpacked if `number` is 0. */
 function* sizeOf(rows: readonly Buffer[], models: Models, number: number): Generator<number, number> {
   let bytes = 0;
   for (const row of rows) {

@@ -6,16 +6,18 @@ import type { Packer } from './packer.ts';
 
 /**
  * Copies the entry at `reference` to a new place, and returns its reference there. The copy is packed with the current
- * model or with none, so an old model is unused once all entries have moved. It may open the cursor.
+ * model or with none, so an old model is unused once all entries have moved. It may call `entry.open`.
  */
-export function copyEntry({ arena, hasIds }: Entries, packer: Packer, reference: number, entry: EntryCursor): number {
+export function copyEntry(entries: Entries, packer: Packer, reference: number, entry: EntryCursor): number {
+  const { arena, hasIds } = entries;
   const { bytes, model } = entry;
   if (entry.isTombstone || model === packer.current) {
     const moved = arena.reserve(bytes);
     copyBytes(arena.chunkOf(moved), arena.positionOf(moved), entry.chunk.view, arena.positionOf(reference), bytes);
     return moved;
   }
-  const { chunk, keyStart, keyEnd, valueEnd, partition, offset, timestampMs, expiresAtMs } = entry.open(places.passing);
+  const { chunk, keyStart, keyEnd, valueEnd, partition, offset, timestampMs } = entry.open(places.passing);
+  const expiresAtMs = entries.expiryToStore(entry.expiresAtMs);
   const record = {
     buffer: chunk.bytes,
     keyStart,

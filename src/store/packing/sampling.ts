@@ -2,11 +2,11 @@ import type { Entries } from '../entries.ts';
 import type { KeyTable } from '../key-table.ts';
 import { packableBytesMax } from './model.ts';
 
-/** A longer value gives only a piece to a sample, so that the sample has many rows and no step takes long. */
+/** A sample takes at most this many bytes of one value, so that it has many rows and no step takes long. */
 const pieceBytesMax = 4_096;
 /**
- * A sample takes this share of the bytes that it meets in the store. So a few large values count by their size,
- * although they give only pieces.
+ * A sample takes this share of the bytes that it passes in the store. So large values are represented in proportion to
+ * their size, although only pieces of them are taken.
  */
 const sampledShare = 1 / 8;
 const rowsMax = 32_768;
@@ -16,8 +16,8 @@ const looksMax = 2 ** 20;
 const lookWork = 8;
 
 /**
- * Copies the values of different keys, and yields the work of each step. Keys with the `recent` hashes give up to half
- * of the bytes. The others are from all over the store, in the random order of their hashes.
+ * Returns a sample of the values of different keys, and yields the work of each step. About half of its bytes come from
+ * the keys with the `recent` hashes, if there are enough. The rest come from all over the store, in hash order.
  */
 export function* sampleOf(
   entries: Entries,

@@ -5,7 +5,7 @@ export interface TriePlace {
   readonly view: DataView;
   /** The address of the model's texts. */
   readonly texts: number;
-  /** The addresses that the trie takes so far. It begins at the first. */
+  /** The range of addresses that the trie takes so far. `writeTrie` begins at its start, and advances its end. */
   readonly used: [start: number, end: number];
   readonly end: number;
 }
@@ -17,7 +17,7 @@ interface Token {
 }
 
 const nodeBytes = 16;
-/** A node with several children looks for room only among this many of the last places. */
+/** For a node with more than two children, the search for free places covers only the last this many of the trie. */
 const searchedPlaces = 512;
 /** Placing a node takes about as long as learning from this many bytes. */
 const nodeWork = 32;
@@ -31,7 +31,7 @@ export function* writeTrie(model: Model, { view, texts, used, end }: TriePlace):
   const isTaken = new Uint8Array((end - root) / nodeBytes).fill(1, 0, 256);
   let firstFree = 256;
   let placeEnd = 0;
-  /** The tokens of a node share their first `depth` bytes, and are longer. */
+  /** The nodes that are still to be written. The tokens of each share their first `depth` bytes, and are longer. */
   const due: { node: number; tokens: Token[]; depth: number }[] = [
     { node: root, tokens: tokensOf(model, texts), depth: 0 },
   ];
@@ -69,7 +69,7 @@ export function* writeTrie(model: Model, { view, texts, used, end }: TriePlace):
   return true;
 }
 
-/** Returns the different tokens in the order of their texts. A code has its first byte in the low bits. */
+/** Returns the model's distinct tokens, sorted by text. Each token's `code` has its first byte in the low bits. */
 function tokensOf(model: Model, texts: number): Token[] {
   const longFrom = longFromOf(model);
   const tokens = new Map<string, Token>();

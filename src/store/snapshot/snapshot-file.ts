@@ -95,7 +95,7 @@ export class SnapshotFile {
     return this.#orders.some((name) => !this.#savedOrders.includes(name));
   }
 
-  /** Whether the store's models differ from the last snapshot's, which may hold texts of deleted rows. */
+  /** Whether the store's models have changed since the last snapshot. Old models may hold texts of deleted rows. */
   get hasOtherModels(): boolean {
     return this.#savedRevision !== this.#store.packing.revision;
   }
@@ -167,7 +167,7 @@ export class SnapshotFile {
     const { headersKnownFrom, keepsOrder: ordered } = this.#store;
     const common = { ...subject, ordered, seed: this.#seed, headersKnownFrom };
     await mkdir(dirname(this.path), { recursive: true });
-    // Nothing is awaited between reading the models and beginning the dump, which keeps the store from adding one.
+    // Await nothing between reading the models and beginning the dump, or the store could add a model in between.
     const { models, revision } = this.#store.packing;
     const header = {
       ...common,

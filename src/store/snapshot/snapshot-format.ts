@@ -28,7 +28,7 @@ export const footerBytes = 20;
 /** The most blocks that a file may have. Even the largest store with the smallest entries needs fewer. */
 const blocksMax = 2 ** 20;
 
-/** All keys that have a record outside the partition that `partitioner` gives, with one character for each byte. */
+/** Lists all keys that have a record outside the partition that `partitioner` assigns. The keys are latin1. */
 export interface SavedStrays {
   readonly partitioner: string;
   readonly keys: readonly string[];
@@ -36,7 +36,7 @@ export interface SavedStrays {
 
 /** The metadata at the start of a snapshot file, before the entries. */
 export interface SnapshotHeader {
-  /** One of `entryLayouts`. */
+  /** The version of the entries' layout, which is one of `entryLayouts`. */
   readonly entryLayout: number;
   /** The models of packed entries. It is absent if the store had none. */
   readonly models?: ModelList | undefined;
@@ -51,7 +51,10 @@ export interface SnapshotHeader {
   readonly clusterId: string | undefined;
   /** The partitioner that all keys are known to follow, or `auto` if none is known. */
   readonly partitioner: string;
-  /** It is set if `partitioner` is `auto` only because of a few keys. Its name has the version of its form. */
+  /**
+   * The keys that do not follow the partitioner. It is set if `partitioner` is `auto` only because of these few keys.
+   * The 1 in the name is the version of the field's format.
+   */
   readonly strayKeys1?: SavedStrays | undefined;
   /** The table's `OwnerRecords`, serialized. It is empty if there are none. */
   readonly owners: string;
@@ -357,7 +360,7 @@ function encodeModels(models: ModelList): Fields[] {
 }
 
 function decodeModels(value: unknown, byte: number): ModelList {
-  // A store keeps one number free for its next model.
+  // Refuse a list that uses all model numbers, because a store keeps one number free for its next model.
   if (!Array.isArray(value) || value.length >= modelNumberMax) throw invalidField('models', byte);
   const models: (Model | undefined)[] = [];
   for (const each of value as (Fields | null)[]) {

@@ -5,7 +5,7 @@ import { sharedLength, TextList } from './text-list.ts';
 
 /** A run of this size fits into the processor's cache, and is sorted in a few milliseconds. */
 const runBytesMax = 256 * 1024;
-/** Each run is twice as large as the last, from this size on, because the sort is slow until V8 has optimized it. */
+/** The size of the first run. Runs start small and then double, because the sort is slow until V8 has optimized it. */
 const firstRunBytes = 8 * 1024;
 /** The merge frees the memory of a run in blocks of this size. */
 const blockBytes = 16 * 1024;

@@ -5,12 +5,12 @@ import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
 import { type Copied, copiedBytesMax, type Resolved, ViewReadApi } from './view-reads.ts';
 
-/** A key's rows are looked for at most this often, although the rows that it may mean keep changing. */
+/** The most times that a search for a key's row runs. It runs again whenever it meets rows that are not fetched yet. */
 const searchesMax = 8;
 
 /**
- * Reads keys through a named view of a divided table. It fetches a hidden row just as a missing one, from the holder of
- * its key, and applies the view at this node.
+ * Reads keys through a named view of a divided table. It fetches each row from the holder of its key, and applies the
+ * view at this node. So a hidden row is fetched in the same way as a missing one.
  */
 class DividedViewReadApi extends ViewReadApi {
   protected override checkWhole(): void {}
@@ -21,14 +21,18 @@ class DividedViewReadApi extends ViewReadApi {
     let at = 0;
     for (const key of keys) {
       const reading = Buffer.isBuffer(key) ? readings[at++]! : undefined;
-      // This error would tell the size of a hidden row. The caller asks for the rest again.
+      // End the list before a value that did not fit, because the error would reveal the size of a hidden row. The
+      // caller asks for the remaining keys again.
       if (hasCode(reading, 'answer_too_large') && copies.length > 0) break;
       copies.push(reading instanceof BitacoraError || reading?.found !== undefined ? reading : undefined);
     }
     return copies;
   }
 
-  /** The search cannot wait while it judges a row. So it runs again once the rows that it has met have been fetched. */
+  /**
+   * Runs a search for a key's row. `hasRow` cannot wait for another node, so this method fetches the rows that the
+   * search has asked about, and then runs the search again.
+   */
   protected override async searching<T>(
     search: (hasRow: (key: Buffer) => boolean) => Promise<T>,
     here: Consistency,

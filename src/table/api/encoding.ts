@@ -7,7 +7,7 @@ import { checkTakesWrites } from '../kind.ts';
 import type { OwnedWrite } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer, fitOneSlice, inSlicesOfBytes } from '../slices.ts';
-import { ttlMsMax } from '../write/write-checks.ts';
+import { checkTtl } from '../write/write-checks.ts';
 
 /** A value as text, which the table's format encodes. `recordName` is the record type that the client has named. */
 export interface ValueText {
@@ -104,8 +104,8 @@ function textBytesOf({ key, value }: Write): number {
 /** Returns the expiry time of a value that is written now. Throws `parameter_invalid`. */
 export function expiryOf({ table }: Rights, ttlMs: number | undefined): number | undefined {
   if (ttlMs === undefined) return undefined;
-  if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= ttlMsMax) return table.clock.nowMs() + ttlMs;
-  throw new BitacoraError('parameter_invalid', `ttlMs must be from 1 to ${ttlMsMax}.`);
+  checkTtl(ttlMs);
+  return table.clock.nowMs() + ttlMs;
 }
 
 export function noRecordNames(): BitacoraError {

@@ -5,14 +5,19 @@ import { unkeptField } from '../../formats/kept/kept-fields.ts';
 import { isValueField } from '../../query/undecoded.ts';
 import { prefixesOf } from '../../runtime/access.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { paced } from '../../runtime/turns.ts';
 import { type Consistency, timed } from '../consistency.ts';
+import { rowOf } from '../execute/search.ts';
+import { DividedRows } from '../feed/divided-rows.ts';
+import { contentTypeOf, FollowedRows, type IndexedRows } from '../feed/followed-rows.ts';
 import { GatheredFeed } from '../feed/gathered-feed.ts';
+import { LogFeed, type LogSelection } from '../feed/log-feed.ts';
+import { RowDecoder } from '../feed/row-decoder.ts';
 import { type Feed, RowFeed } from '../feed/row-feed.ts';
 import type { LogLimits } from '../log/log-query.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
-import { LogFeed, type LogSelection } from './log-feed.ts';
 
 /**
  * The metadata of a table that a reader with its own copy of the rows, such as the SQL engine, needs besides the rows.
@@ -21,7 +26,7 @@ export interface FeedFacts extends FeedState {
   readonly hasRecords: boolean;
   readonly types: TypeList;
   readonly hasStrictColumns: boolean;
-  /** The types of these fields may be meant for other tables, so they alone make no column. */
+  /** These fields have their type from the node's setting. They become columns only if a row has them. */
   readonly optionalFields?: readonly string[] | undefined;
   /**
    * Lists the members of a named view's rows. SQL makes a column for each, in this order, even if no row has the
@@ -76,7 +81,7 @@ export class FeedApi extends ApiGroup {
     this.rights.checkAny('read');
     if (!table.placement.isWhole) return false;
     const { replica, store, keys } = table;
-    return asked.level === 'local' && replica.hasCaughtUp && store.isOrdered && !keys.finder?.haveSpellings;
+    return asked.level === 'local' && replica.hasCaughtUp && store.isOrdered && !keys.haveSpellings;
   }
 
   /**
@@ -94,6 +99,11 @@ export class FeedApi extends ApiGroup {
     // begun since.
     table.keys.scan().check();
     return earlier?.serves(table, view) ? earlier : new RowFeed(table, view, this.rights.user);
+  }
+
+  /** Returns the rows of a divided table, for one statement that an index may answer. Call `reach` first. */
+  dividedRows(): DividedRows {
+    return new DividedRows(this.table, this.#view());
   }
 
   /**
@@ -188,5 +198,54 @@ export class FeedApi extends ApiGroup {
     if (!this.rights.named?.hasClaims) return this.rights.readable;
     const detail = `The view "${this.rights.name}" depends on the claims of a token, so SQL cannot read it. Use a query, or a view without claims.`;
     throw new BitacoraError('parameter_invalid', detail);
+  }
+}
+
+/** Serves a reader in the node that looks up a few rows at a time, and has to see every value that is written. */
+export class FollowApi extends ApiGroup {
+  /** Call `FeedApi.reach` first. The caller has to close the result. */
+  open(): FollowedRows {
+    return new FollowedRows(this.table, this.rights.readable, this.rights.user);
+  }
+
+  /** Whether `rows` is open, and has the rows that this client may read. */
+  isServedBy(rows: IndexedRows): boolean {
+    return rows.serves(this.table, this.rights.readable);
+  }
+
+  /**
+   * Whether an index shows that SQL sees all values of a field with a fixed type as queries do. Hidden rows and fields
+   * affect only how long this takes. The caller must already follow the writes, because later ones may be missed.
+   */
+  async isClean(field: string, signal: AbortSignal): Promise<boolean> {
+    const { indexes, format, clock } = this.table;
+    const index = indexes?.all.find(({ isBuilt, fields }) => isBuilt && fields.includes(field));
+    if (index === undefined) return false;
+    const { clearings } = index;
+    const decoder = new RowDecoder(format, this.rights.readable);
+    const pace = paced(clock, this.rights.user);
+    for (const ids of [[...indexes!.backlog.ids], index.doubtfulIds()]) {
+      for (const id of ids) {
+        if (this.#mayBeUnfit(id, field, decoder)) return false;
+        await pace();
+        if (signal.aborted || index.clearings !== clearings) return false;
+      }
+    }
+    return true;
+  }
+
+  #mayBeUnfit(id: number, field: string, decoder: RowDecoder): boolean {
+    const { store, format, clock } = this.table;
+    const entry = rowOf(store.rows!, this.rights.readable, id, clock.nowMs());
+    const decoded = entry && decoder.decode(entry, contentTypeOf(entry));
+    if (!decoded) return false;
+    if (!('form' in decoded) || decoded.form === 'partial' || decoded.document === undefined) return true;
+    const { types } = format.value;
+    const type = types!.get(field)!;
+    return Path.of(field).some({ ...decoded.document, types }, (document, at) => type.differsInSql(document, at));
+  }
+
+  hasIndexOn(fields: readonly string[]): boolean {
+    return this.table.indexes?.all.some((index) => index.fields.some((field) => fields.includes(field))) ?? false;
   }
 }

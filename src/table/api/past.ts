@@ -13,13 +13,15 @@ import {
 import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
 import type { AuditLine } from '../../runtime/audit/audit-line.ts';
 import { BitacoraError, invalidParameters } from '../../runtime/errors.ts';
+import { endMsOf, hasExpired } from '../../store/expiry.ts';
 import { local } from '../consistency.ts';
+import type { Key } from '../keys/row.ts';
 import { isWithin } from '../keys/row.ts';
 import { type LogClient, type LogLimits, outOfMemory } from '../log/limits.ts';
-import { Changes } from '../past/changes.ts';
+import { RowDifferences } from '../past/changes.ts';
 import type { Moment } from '../past/cut.ts';
 import { NamedFields } from '../past/named-fields.ts';
-import { Outbox, type OutputClient } from '../past/outbox.ts';
+import { type OutputClient, PastOutbox } from '../past/outbox.ts';
 import { Past, type PastParts, type Selection } from '../past/read-past.ts';
 import type { PastRecord } from '../past/rows.ts';
 import { liveAt } from '../past/states.ts';
@@ -89,10 +91,10 @@ export class PastApi extends ApiGroup {
   }
 
   /** Returns a row's value at a moment. Rejects with `key_not_found` if it had none, and with `past_unknown`. */
-  get(text: Buffer, asOf: Moment, positionText: PositionText, signal: AbortSignal): Promise<PastValue> {
+  get(key: Key, asOf: Moment, positionText: PositionText, signal: AbortSignal): Promise<PastValue> {
     const { rights, table } = this;
     return this.#run({ signal }, async (parts) => {
-      const [found] = (await table.keys.rowsToRead([{ text }], parts.view, local)).rows;
+      const [found] = (await table.keys.rowsToRead([key], parts.view, local)).rows;
       if (!isWithin(parts.view, found!)) throw rights.refusal('history');
       checkWrittenKey(found!.key, table.format);
       const past = await Past.open(parts, { since: asOf, until: asOf }, ['asOf']);
@@ -102,7 +104,9 @@ export class PastApi extends ApiGroup {
       const { record, isDoubtful } = before.of(row!);
       const cut = cutJson(past.since, positionText);
       const warning = contradictionOf('asOf', cut);
-      const value = liveAt(record, past.since.momentMs);
+      const { momentMs } = past.since;
+      const isAged = record !== undefined && hasExpired(endMsOf(record, table.store.maxAgeMs), momentMs);
+      const value = isAged ? undefined : liveAt(record, momentMs);
       if (value !== undefined && !isDoubtful) return { record: value, asOf: cut, warning };
       const sentences = (...all: (string | undefined)[]): string => all.filter(Boolean).join(' ');
       if (isDoubtful) {
@@ -142,6 +146,11 @@ export class PastApi extends ApiGroup {
     const { since, until, writes, deletesAdded, ifRecords, positionText } = request;
     rights.checkAny('write');
     table.writes.admission.begin();
+    if (table.store.maxAgeMs !== undefined) {
+      throw invalid(
+        'The table has "maxAge", and an undo would make old values new. Run it at a node without "maxAge".',
+      );
+    }
     if (writes && [since, until].some((moment) => moment === undefined || 'timeMs' in moment)) {
       throw invalidParameters(
         ['since', 'until'],
@@ -224,11 +233,11 @@ export class PastApi extends ApiGroup {
     });
   }
 
-  #changesFor(request: DiffRequest, isForUndo: boolean): Changes {
+  #changesFor(request: DiffRequest, isForUndo: boolean): RowDifferences {
     const { where, fields, only } = request;
     const filter = this.#filterOf(where, isForUndo ? 'An undo' : undefined);
     const named = fields && new NamedFields(this.table, fields, request, isForUndo);
-    return new Changes(this.table.format, { filter, named, only });
+    return new RowDifferences(this.table.format, { filter, named, only });
   }
 
   /** `fixedFor` names the user of a filter that must not have `$now`. */
@@ -262,7 +271,7 @@ export class PastApi extends ApiGroup {
       const ended = new AbortController();
       const signal = AbortSignal.any([listener.signal, ended.signal]);
       const giveWay = (): void => cancel?.(writes ? reportLost() : outOfMemory());
-      const outbox = new Outbox(listener, limits.options.clock, () => memory.stepAside(giveWay));
+      const outbox = new PastOutbox(listener, limits.options.clock, () => memory.stepAside(giveWay));
       const onProgress = outbox.postProgress;
       try {
         return await work({ table, limits, memory, view, checkRights, outbox, listener: { signal, onProgress } });

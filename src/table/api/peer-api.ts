@@ -1,7 +1,15 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { KeyRun } from '../../store/key-run.ts';
 import { HeldFeeds } from '../feed/held-feeds.ts';
-import type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Peeked, PeekedMany } from '../peers.ts';
+import {
+  type CallOutcome,
+  endOf,
+  type HolderAnswer,
+  type HolderQuestion,
+  type OwnerCall,
+  type Peeked,
+  type PeekedMany,
+} from '../peers.ts';
 import type { Rehomed, RehomeRequest } from '../write/rehome.ts';
 import { ApiGroup } from './api-group.ts';
 
@@ -14,7 +22,10 @@ export class PeerApi extends ApiGroup {
     return this.table.peek(key);
   }
 
-  /** The keys lie in `bytes` one after the other. A key that the client may not read is skipped. */
+  /**
+   * Answers a peer's look-up of many keys, which lie in `bytes` one after the other. It skips a key that the client may
+   * not read.
+   */
   peekMany(bytes: Buffer, lengths: readonly number[]): PeekedMany {
     const { granted } = this.rights.view('read');
     run.begin(bytes);
@@ -29,17 +40,17 @@ export class PeerApi extends ApiGroup {
 
   async hold(question: HolderQuestion): Promise<HolderAnswer> {
     const rights = this.rights;
-    const { keys, meant, query, orders, range } = question;
+    const { kind, keys } = question;
     for (const key of keys) rights.check('read', key);
-    // Some requests search all keys or reveal the fields of keys, so they need the right to read the whole table. These
-    // are a search for a key's spellings (`meant`), a query, and a scan in the order of decoded keys (`orders`,
-    // `byValue`).
-    if (meant !== undefined || query !== undefined || orders !== undefined || range?.byValue) rights.check('read');
-    if (question.listsStrays || question.watch !== undefined) rights.check('read');
-    if (range !== undefined) rights.check('read', range.prefix);
+    // Some requests search all keys or reveal the fields of keys, so they need the right to read the whole table. Only
+    // a look-up of keys, a scan in the order of bytes and a feed do not.
+    if (kind === 'range') {
+      if (question.orders !== undefined || question.range.byValue) rights.check('read');
+      rights.check('read', question.range.prefix);
+    } else if (kind !== 'keys' && kind !== 'feed') rights.check('read');
     const { table, client } = rights;
-    if (question.feed === undefined) return table.hold(question);
-    // A feed takes memory until it is closed, and SQL needs a right of its own.
+    if (kind !== 'feed') return table.hold(question);
+    // Only nodes may open feeds, because a feed takes memory until it is closed, and SQL needs a right of its own.
     if (client && !client.isNode) throw new BitacoraError('access_denied', 'Only nodes open feeds. Send a statement.');
     const answer = await table.hold(question);
     return { ...answer, fed: { reply: await HeldFeeds.of(table).answer(question.feed, question.partitions) } };
@@ -58,6 +69,11 @@ export class PeerApi extends ApiGroup {
       ? request.calls
       : request.calls.map((call) => ({ ...call, author, rows: own ?? call.rows }));
     return table.writes.runForwarded({ ...request, calls }, client && ((keys) => this.rights.checkKeys(keys)));
+  }
+
+  /** Whether this node's reads show what it has written as the partition's owner. */
+  hasApplied(partition: number, outcomes: readonly CallOutcome[]): boolean {
+    return this.table.replica.settledPosition(partition) >= endOf(outcomes);
   }
 
   async rehome(request: RehomeRequest): Promise<Rehomed> {

@@ -30,7 +30,7 @@ const atOnceBytesMax = 128 * 1024;
  */
 const timeFieldsWithinMs = 250;
 
-/** Stands for any result with one row, since the hints about such a result do not depend on its constant. */
+/** A stand-in for any result with one row. The hints for such a result do not depend on the filter's constant. */
 const oneRow: QueryResult = {
   entries: [],
   after: undefined,
@@ -130,9 +130,9 @@ export class QueryApi extends ApiGroup {
   }
 
   /**
-   * Takes the steps of `pageAtOnce` for an equality with exactly one match and no hints, and lets `show` copy that row
-   * from the store. Returns false if the result is of another kind, or if `show` returns false. The caller must then
-   * use `pageAtOnce`.
+   * A faster form of `pageAtOnce` for an equality query with exactly one match and no hints. It calls `show` to copy
+   * that row from the store. Returns false for any other result, or if `show` returns false. The caller must then use
+   * `pageAtOnce`.
    */
   rowAtOnce(
     { like, point }: Equality,
@@ -143,7 +143,7 @@ export class QueryApi extends ApiGroup {
     if (!table.indexes?.all.length || table.kind.hasRecords) return false;
     const startMs = table.clock.monotonicMs();
     const within = this.#viewed(like);
-    // The table's types may give the constant another meaning.
+    // Give up if the table's types have changed the filter, because they may give the constant another meaning.
     if (within.filter !== like.filter || within.view.hidesRows || !within.view.hasAllRows) return false;
     if (atOnce(hintsOf(table, within, oneRow, withHints))?.length !== 0) return false;
     const { row, index = '' } = table.probe(within, point) ?? {};

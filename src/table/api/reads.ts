@@ -55,8 +55,9 @@ export class ReadApi extends ApiGroup {
   }
 
   /**
-   * Finds the keys of a run in memory, for a local read. It neither waits nor logs, and a key that the client may not
-   * read is only given up. With `text`, the keys are as a client writes them, and the run gets their stored bytes.
+   * Looks up the keys of `run` in memory, for a local read. It neither waits nor logs. A key that the client may not
+   * read causes no error, but gets the state `unusual`. If `form` is `text`, the keys are as a client writes them, and
+   * this method replaces them with their stored bytes.
    */
   find(run: KeyRun, form: 'bytes' | 'text' = 'bytes'): void {
     const { table, rights } = this;
@@ -66,13 +67,13 @@ export class ReadApi extends ApiGroup {
     }
     const view = rights.view('read');
     const { key, names } = table.format;
-    // The format `string` stores a text as it is, once it has checked that it is UTF-8.
+    // Texts must be converted to stored bytes. The format `string` stores UTF-8 unchanged, so ASCII needs no work.
     const isSpelled = form === 'text' && key !== plain.key && !(names.key === 'string' && run.isAscii);
     if (isSpelled) this.#spell(run, view);
     if (view.granted !== undefined) run.keepWithin(view.granted);
     table.find(run);
     if (table.keys.areBytes || !(isSpelled || table.keys.haveSpellings)) return;
-    // The row of a key without a value may be stored under other bytes.
+    // Leave a key without a value to the slower read, because its row may be stored under another spelling.
     for (let i = 0; i < run.count; i += 1) {
       const isRow = run.states[i] === keyStates.found && (isSpelled || table.keys.isCurrent(run.keyAt(i)));
       if (!isRow) run.states[i] = keyStates.unusual;
@@ -80,8 +81,8 @@ export class ReadApi extends ApiGroup {
   }
 
   /**
-   * Asks peers for those of the keys from `from` to `to` that `find` has just left unknown. Call `find` again
-   * afterwards, because memory's records win over the results.
+   * Asks peers for the keys that `find` has just left `unknown`, between the indexes `from` and `to`. Call `find` again
+   * afterwards, because a record in memory takes precedence over a peer's answer.
    */
   async askPeers(run: KeyRun, from: number, to: number, valueBytesMax: number): Promise<Asked> {
     const asked: Asked = new Array(to - from).fill(undefined);
@@ -89,7 +90,7 @@ export class ReadApi extends ApiGroup {
     return asked;
   }
 
-  /** Returns the partition to report for a key of a run that is found or absent. */
+  /** Returns the partition to report for key `i` of `run`. The key's state must be `found` or `absent`. */
   partitionAt(run: KeyRun, i: number): number {
     return this.table.partitionAt(run, i);
   }
@@ -105,7 +106,7 @@ export class ReadApi extends ApiGroup {
     return level === 'local' || (level === 'session' && this.table.isReached(consistency));
   }
 
-  /** Replaces the texts in a run by the stored bytes of their keys, and gives up those that memory cannot tell. */
+  /** Replaces the key texts in `run` with stored bytes. A key that memory alone cannot resolve becomes `unusual`. */
   #spell(run: KeyRun, view: View): void {
     const keys = Array.from({ length: run.count }, (_, i) => orError(() => this.table.keys.recall(run.keyAt(i), view)));
     run.beginWith(keys.map((key) => (Buffer.isBuffer(key) ? key : noKey)));
@@ -124,16 +125,22 @@ export class ReadApi extends ApiGroup {
     return reading instanceof Promise ? reading.then((each) => foundIn(view, key, each)) : foundIn(view, key, reading);
   }
 
-  /** Reads a row by its key text, together with the related rows that `include` asks for. */
-  async getIncluding(text: Buffer, include: string, asked: Consistency): Promise<FoundIncluding> {
+  /** Reads a row by its key text or by its stored bytes. */
+  getRow(key: Key, consistency: Consistency): Found | Promise<Found> {
+    if (!Buffer.isBuffer(key)) return this.get(key.text, consistency);
+    return this.#find(key, this.rights.view('read'), timed(consistency, this.table));
+  }
+
+  /** Reads a row together with the related rows that `include` asks for. */
+  async getIncluding(key: Key, include: string, asked: Consistency): Promise<FoundIncluding> {
     const includes = new Includes(include, this.rights, this.others);
     const consistency = timed(asked, this.table);
     const before = this.table.readPositions;
-    const [found] = await Promise.all([(async () => this.get(text, consistency))(), includes.reach(consistency)]);
+    const [found] = await Promise.all([(async () => this.getRow(key, consistency))(), includes.reach(consistency)]);
     // The response promises that the row includes all writes before the positions that it reports. So report the
     // current positions only if the row has not changed since it was read, and otherwise those from before the read.
     const read = found.reading.found;
-    const latest = this.recall(text)?.reading.found;
+    const latest = Buffer.isBuffer(key) ? undefined : this.recall(key.text)?.reading.found;
     const isLatest = latest !== undefined && latest.partition === read?.partition && latest.offset === read.offset;
     const positions = isLatest ? this.table.readPositions : before;
     if (found.reading.source === 'peer' && !this.table.placement.isWhole) {

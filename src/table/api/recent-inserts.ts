@@ -18,8 +18,8 @@ const byTable = new WeakMap<Table, RecentInserts>();
 
 /**
  * Counts the inserts through each client's view of one table, for as long as the tombstone of such a row could stay.
- * The counts grow with the users of that whole time, so the memory budget takes them for rows. The object lasts until
- * it has no counts or the table stops.
+ * Each recent user has a counter, so the counters are charged to `MEMORY_MAX` like rows. The object lasts until it
+ * has no counts or the table stops.
  */
 export class RecentInserts implements Counted {
   readonly memory = { tableBytes: 0, liveBytes: 0, indexBytes: 0 };

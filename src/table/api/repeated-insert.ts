@@ -85,8 +85,9 @@ async function valueInLog({ table, user }: Rights, { row, last }: Repetition): P
 }
 
 /**
- * Lists the fields by which an insert gives its row to a company for good. A user in several companies may see the rows
- * of all in one view. A claim in `set` counts if its field decides who may see or write the row.
+ * Lists the fields by which an insert permanently assigns its row to a company. They are needed because a user in
+ * several companies may see the rows of all of them in one view. A field that `set` fills from a claim is listed if it
+ * decides who may see or write the row.
  */
 function owningFields(table: Table, view: View): string[] {
   const { rules, where, settings } = view.declaration!;
@@ -102,12 +103,13 @@ function owningFields(table: Table, view: View): string[] {
     ...insert!.fields.filter((field) => where.pinned.includes(field)),
     ...claimsSet.filter((field) => shownBy.includes(field) || (guardedBy.includes(field) && !isPersonal(field))),
   ];
-  // If no view tells which claim is the company, `strictRepeats` prefers a refused retry to a lost row.
+  // If no view shows which claim names the company, `strictRepeats` lists every claim that is not personal. That may
+  // refuse a retry, which is better than losing a row.
   if (settings.strictRepeats && given.every(isPersonal)) given.push(...claimsSet.filter((field) => !isPersonal(field)));
   return given.filter((field) => !update?.fields.includes(field) && !update?.set.has(field));
 }
 
-/** Whether two inserts with one key can differ in the field. The key follows from `sub`, so that claim cannot. */
+/** Whether two inserts with one key can differ in the field. A field set from `sub` cannot: `sub` decides the key. */
 function mayDiffer(view: View, field: string): boolean {
   return claimSetIn(view, field) !== 'sub';
 }

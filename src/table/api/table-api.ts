@@ -12,8 +12,7 @@ import { type Client, Rights, viewChanged } from '../rights.ts';
 import { formatOfViews } from '../shown-value.ts';
 import type { Table } from '../table.ts';
 import { viewReadsOf } from './divided-view-reads.ts';
-import { FeedApi } from './feeds.ts';
-import { FollowApi } from './followed-rows.ts';
+import { FeedApi, FollowApi } from './feeds.ts';
 import { PastApi } from './past.ts';
 import { PeerApi } from './peer-api.ts';
 import { QueryApi } from './queries.ts';
@@ -24,7 +23,9 @@ import { WatchApi } from './watches.ts';
 import { type OnWritten, WriteApi } from './writes.ts';
 
 export { slowLimits } from '../execute/query-log.ts';
+export { type IndexedRows, noRowId, type RowPage } from '../feed/followed-rows.ts';
 export type { ListedBatch } from '../feed/listed-rows.ts';
+export { type LogBatch, LogFeed, type LogSelection } from '../feed/log-feed.ts';
 export type { PageRows, RowCutter } from '../feed/page-writer.ts';
 export type { RowBatch } from '../feed/row-batch.ts';
 export type { DecodedRow } from '../feed/row-decoder.ts';
@@ -43,8 +44,6 @@ export { KeptFilters } from '../watch/kept-filters.ts';
 export type { WatchFilter } from '../watch/watch-filter.ts';
 export { noRecordNames, type PlainWrite, type Write } from './encoding.ts';
 export type { FeedFacts, FeedState } from './feeds.ts';
-export { type FollowedRows, noRowId, type RowPage } from './followed-rows.ts';
-export { type LogBatch, LogFeed, type LogSelection } from './log-feed.ts';
 export type { ChangedRow, DiffRequest, Moment, PastListener, PastRecord } from './past.ts';
 export type { EachFound, Found, FoundIncluding } from './reads.ts';
 export { type SampledRow, type TableSample, tableSample, unopenedFacts } from './sample.ts';
@@ -60,7 +59,14 @@ export type { Client };
  */
 export type TableFacts = Pick<
   Table,
-  'placement' | 'staleMs' | 'completeSince' | 'isCutByAge' | 'hasCompactedRecords' | 'hasOwners' | 'hasKeysByValue'
+  | 'placement'
+  | 'staleMs'
+  | 'completeSince'
+  | 'isCutByAge'
+  | 'hasCompactedRecords'
+  | 'hasOwners'
+  | 'hasKeysByValue'
+  | 'hasMaxAge'
 >;
 
 /**
@@ -118,8 +124,8 @@ export class TableApi {
   }
 
   /**
-   * Whether a client has named other topics than the table's. `topicIds` has the ids that it has sent, separated by
-   * commas. Throws `not_caught_up` if the node cannot tell yet.
+   * Whether the client has sent topic ids, and none of them is the id of the table's topic. `topicIds` has the ids,
+   * separated by commas. Throws `not_caught_up` if the node cannot tell yet.
    */
   isOtherTopic(topicIds: string | undefined): boolean {
     if (!topicIds) return false;
@@ -128,7 +134,7 @@ export class TableApi {
     return topicIds !== topicId && !topicIds.split(',').some((each) => each.trim() === topicId);
   }
 
-  /** Rejects a read for which `isOtherTopic` is true. The error has positions, so the client needs the right. */
+  /** Rejects a read for which `isOtherTopic` is true. It checks `right` first, because the error reveals positions. */
   async refuseOtherTopic(right: 'read' | 'history' | 'admin' = 'read'): Promise<never> {
     this.rights.checkAny(right);
     return this.#rights.table.reads.refuseOtherTopic();

@@ -1,5 +1,5 @@
 import { awaitRowSchemas, shownJson } from '../../formats/documents/documents.ts';
-import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { type Consistency, timed } from '../consistency.ts';
@@ -25,7 +25,7 @@ export const copiedBytesMax = 4 * 1024 * 1024;
 
 /** The bytes of the key to read, a refusal, or undefined if the key names no row. */
 export type Resolved = Buffer | BitacoraError | undefined;
-/** The reading of a value, the error that has kept it from being read, or undefined if there is none. */
+/** The result of reading a key: its value, the error that prevented the read, or undefined if the key has no value. */
 export type Copied = Reading | BitacoraError | undefined;
 
 /**
@@ -36,12 +36,18 @@ export type Copied = Reading | BitacoraError | undefined;
  */
 export class ViewReadApi extends ReadApi {
   override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
-    return (consistency.level === 'local' ? this.recall(text) : undefined) ?? this.#find(text, undefined, consistency);
+    return (
+      (consistency.level === 'local' ? this.recall(text) : undefined) ?? this.#find({ text }, undefined, consistency)
+    );
   }
 
-  override async getIncluding(text: Buffer, include: string, consistency: Consistency): Promise<FoundIncluding> {
+  override getRow(key: Key, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
+    return Buffer.isBuffer(key) ? this.#find(key, undefined, consistency) : this.get(key.text, consistency);
+  }
+
+  override async getIncluding(key: Key, include: string, consistency: Consistency): Promise<FoundIncluding> {
     const includes = new Includes(include, this.rights, this.others);
-    return this.running(() => this.#find(text, includes, consistency));
+    return this.running(() => this.#find(key, includes, consistency));
   }
 
   override recall(text: Buffer, include?: string): FoundIncluding | undefined {
@@ -88,14 +94,14 @@ export class ViewReadApi extends ReadApi {
     return all;
   }
 
-  async #find(text: Buffer, includes: Includes | undefined, asked: Consistency): Promise<FoundIncluding> {
+  async #find(named: Key, includes: Includes | undefined, asked: Consistency): Promise<FoundIncluding> {
     const consistency = timed(asked, this.table);
-    const [[row]] = await Promise.all([this.#keysOf([{ text }], consistency), includes?.reach(consistency)]);
+    const [[row]] = await Promise.all([this.#keysOf([named], consistency), includes?.reach(consistency)]);
     const key = orThrow(row);
     const copy = orThrow((await this.copiesOf([key], asLocal(consistency)))[0]);
     return this.making(consistency, async (memory) => {
       const inclusion = includes && new Inclusion(includes, consistency.deadline, { memory });
-      return (copy && (await inSteps(this.#shown(key!, copy, inclusion)))) ?? this.#missing({ text });
+      return (copy && (await inSteps(this.#shown(key!, copy, inclusion)))) ?? this.#missing(named);
     });
   }
 
@@ -119,9 +125,8 @@ export class ViewReadApi extends ReadApi {
       // If the client's key cannot be encoded, report a missing row instead of the error. Where keys have several
       // spellings, a look-up first searches the stored keys, and encodes the client's key only if none matches. So the
       // error would tell the client that no hidden row has this key.
-      const { haveSpellings, isWhole } = table.keys.finder ?? {};
-      const isUnspelled = hasCode(found, 'parameter_invalid') || (isWhole && hasCode(found, 'schema_unavailable'));
-      if (haveSpellings && isUnspelled) return undefined;
+      const { haveSpellings } = table.keys;
+      if (haveSpellings && table.keys.meansNoRow(found)) return undefined;
       const [row] = orThrow(found);
       if (isWithin(view, row!)) return countingKey(view, row!);
       return haveSpellings ? undefined : rights.refusal('read');
@@ -137,7 +142,7 @@ export class ViewReadApi extends ReadApi {
     return stored !== undefined && this.rights.readable.hasValue(this.table.format, key, stored) !== false;
   }
 
-  /** Returns the values of the first keys, and of at least one. */
+  /** Returns copies of the keys' values. To limit the bytes, it may cover only the first keys, but at least one. */
   protected copiesOf(keys: readonly Resolved[], _here: Consistency): Copied[] | Promise<Copied[]> {
     this.checkWhole();
     const copies: Copied[] = [];

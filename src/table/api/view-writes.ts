@@ -178,9 +178,8 @@ export class ViewWriteApi extends ApiGroup {
     if (patches !== undefined) table.format.value.checkWritable?.();
     // Only a row that the client can read goes on to the owner, so nothing that happens there tells of a hidden one.
     const reads = viewReadsOf(this.rights);
-    const text = Buffer.isBuffer(key) ? key : key.text;
-    let row = await reads.get(text, local);
-    if (row.reading.found === undefined) row = await reads.get(text, linearizable);
+    let row = await reads.getRow(key, local);
+    if (row.reading.found === undefined) row = await reads.getRow(key, linearizable);
     if (row.reading.found === undefined) throw notInView();
     const change =
       patches === undefined ? ({ effect: 'delete', onlyIf: 'present' } as const) : ({ effect: 'change' } as const);

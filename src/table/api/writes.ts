@@ -49,7 +49,7 @@ interface WriteList {
   readonly writes: readonly EncodedWrite[];
   /** The rows of the writes, if they have been looked up. */
   readonly rows: readonly Row[] | undefined;
-  /** The rows to which a write of the list has begun, if keys may have spellings. */
+  /** The rows for which this list has already started a write. It is undefined unless keys may have spellings. */
   readonly begun: Set<string> | undefined;
   readonly wait: Wait;
   readonly onEnded: OnEnded;
@@ -284,7 +284,7 @@ export class WriteApi extends ApiGroup {
     reportTo(onEnded, writes.length, write());
   }
 
-  /** Whether the records of a run are the writes as they are, and the client may write them all. */
+  /** Whether the records of `run` can be written unchanged, and the client may write all of them. */
   #takesAsBytes({ bytes, bounds }: RecordRun): boolean {
     const { rights, table } = this;
     const isPlain = table.keys.areBytes && rights.author === undefined && rights.schemaTerms === undefined;
@@ -307,7 +307,7 @@ export class WriteApi extends ApiGroup {
     try {
       while (at < writes.length) at = this.#beginSome(list, at);
     } catch (error) {
-      // Only a bug gets here, before the next writes have started.
+      // Fail the writes that have not started. Only a bug throws here.
       for (; at < writes.length; at += 1) onEnded(asError(error), at, 1);
     }
   }
@@ -440,8 +440,7 @@ export class WriteApi extends ApiGroup {
    * row, and knows them all only after it has read the topic up to the deletion.
    */
   #waitFor(writes: readonly EncodedWrite[], wait: Wait): Wait {
-    const { finder } = this.table.keys;
-    return finder?.haveSpellings && writes.some(({ value }) => value === null) ? 'applied' : wait;
+    return this.table.keys.haveSpellings && writes.some(({ value }) => value === null) ? 'applied' : wait;
   }
 
   /**

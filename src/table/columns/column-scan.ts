@@ -24,8 +24,8 @@ export interface Taker {
   spend(units: number): boolean;
   nowMs(): number;
   /**
-   * Takes the first ids from `from` up to `to` if the scan has stopped using columns. It adds those that may match to
-   * `left`, and returns the id behind the last that it has taken.
+   * Rules out rows by their bytes, once the scan has stopped using columns. It examines the ids from `from` on, up to
+   * `to` at most, and adds those that may match to `left`. Returns the first id that it has not examined.
    */
   readonly sift?: ((from: number, to: number, left: number[]) => number) | undefined;
 }

@@ -1,5 +1,5 @@
 import { zoneWork } from '../../formats/times/zone.ts';
-import type { Groups } from '../../query/groups/groups.ts';
+import type { QueryGroups } from '../../query/groups/groups.ts';
 import { groupLimits } from '../../query/groups/limits.ts';
 import type { RangeIds } from '../../query/groups/range-ids.ts';
 import type { Operand, Pairs, Subtotal } from '../../query/groups/totals.ts';
@@ -42,8 +42,8 @@ const several = -1;
 const listedMax = 1 << 19;
 
 /**
- * Reads the column of one field that the query groups by, and maps each row's value to the id that `Groups` has for
- * that value.
+ * Reads the column of one field that the query groups by, and maps each row's value to the id that `QueryGroups` has
+ * for that value.
  */
 class FieldCells {
   /**
@@ -63,7 +63,7 @@ class FieldCells {
   readonly #rangeIds: RangeIds | undefined;
   readonly #areTimes: boolean;
   readonly #readsText: boolean;
-  readonly #groups: Groups;
+  readonly #groups: QueryGroups;
   readonly #field: number;
   /** Caches the ids of doubles, or of the times of records. No column has both. */
   readonly #idOfNumber = new Map<number, number>();
@@ -78,7 +78,7 @@ class FieldCells {
   readonly #lists: (readonly number[])[] = [];
   #listed = 0;
 
-  constructor(groups: Groups, field: number, column: Column, readsText: boolean) {
+  constructor(groups: QueryGroups, field: number, column: Column, readsText: boolean) {
     this.#readsText = readsText;
     this.#column = column;
     this.#groups = groups;
@@ -161,7 +161,7 @@ class FieldCells {
 
 /** Adds rows to a query's groups. It uses the values cached in columns, so the rows need not be decoded again. */
 export class GroupCells {
-  readonly #groups: Groups;
+  readonly #groups: QueryGroups;
   readonly #fields: readonly FieldCells[];
   /**
    * For each aggregate of the query, such as a `$sum`, the column that it reads. `$count` reads no column, and has
@@ -171,7 +171,7 @@ export class GroupCells {
   readonly #pairsMax: number;
 
   /** `grouping` must have the types of the table that the columns belong to. */
-  constructor(scan: Pick<ColumnScan, 'columnOf'>, groups: Groups, grouping = groups.grouping) {
+  constructor(scan: Pick<ColumnScan, 'columnOf'>, groups: QueryGroups, grouping = groups.grouping) {
     const { by, values, readsText } = grouping;
     this.#groups = groups;
     this.#fields = by.map((path, field) => new FieldCells(groups, field, scan.columnOf(path), readsText[field]!));

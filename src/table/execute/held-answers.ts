@@ -2,7 +2,7 @@ import { joined, readsOuter, withoutOuter } from '../../query/expr.ts';
 import { Filter } from '../../query/filter.ts';
 import { BoundView, NamedView } from '../../query/named-view.ts';
 import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, knownError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
 import { type Consistency, Deadline } from '../consistency.ts';
@@ -10,6 +10,7 @@ import type { Keys } from '../keys/keys.ts';
 import {
   comparingText,
   fillsMark,
+  type HeldMatches,
   type HolderAnswer,
   type HolderQuery,
   type HolderQuestion,
@@ -23,11 +24,12 @@ import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
 import { inSlices } from '../slices.ts';
 import { View, type ViewedQuery } from '../view.ts';
+import { readingOf } from '../write/view-write.ts';
 import type { Writes } from '../write/writes.ts';
 import type { QueryResult } from './result.ts';
 import type { GroupsEnd } from './sinks/groups.ts';
 
-/** The members of a table with which it answers other nodes. */
+/** The members that a table needs to answer other nodes. */
 interface HeldTable
   extends Pick<ReadParts, 'store' | 'replica' | 'placement' | 'format' | 'reads' | 'clock' | 'readTimeoutMs'> {
   readonly name: string;
@@ -37,14 +39,20 @@ interface HeldTable
   readonly strayMark: string;
   readonly strayKeys: readonly Buffer[];
   queryHere(query: ViewedQuery, consistency: Consistency, end?: GroupsEnd): Promise<QueryResult>;
+  queryHereAtOnce(query: ViewedQuery): QueryResult | undefined;
 }
+
+type Found = Partial<HolderAnswer>;
 
 /** The most bytes of values in one answer to another node, unless a single value is larger. */
 const heldBytesMax = 4 * 1024 * 1024;
+/** The time limit for all query pages of one request, which wait for each other. Unfinished pages are left out. */
+const pagesMsMax = 50;
 
 /** Answers another node's question from this node's memory, without asking any further node. */
 export async function answerFromMemory(table: HeldTable, question: HolderQuestion): Promise<HolderAnswer> {
-  const { partitions, consistency, keys, withValues, range, meant, orders = [], example } = question;
+  const { kind, partitions, consistency, keys, withValues } = question;
+  const { range, orders = [], example } = kind === 'range' ? question : {};
   const { store, replica, placement, clock, readTimeoutMs } = table;
   const deadline = new Deadline(clock, Math.min(readTimeoutMs, question.timeoutMs ?? readTimeoutMs));
   const topic = replica.memoryName;
@@ -60,11 +68,15 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
     const detail = `This node has SHARD=${placement} and does not keep partition ${other}.`;
     throw new BitacoraError('partition_unavailable', detail);
   }
-  // A node that is still reading lists its stray keys too, because the others would otherwise take any key for one.
-  if (question.listsStrays) {
+  // List the stray keys even before this node has caught up. Without the list, the other nodes would have to assume
+  // that any key may lie outside its home.
+  if (kind === 'strays') {
     const { strayMark, strayKeys: listed } = table;
     const nothing = { positions: [], owners: [], copies: [], after: undefined };
     return { ...nothing, partitions: replica.partitions ?? 0, strayMark, keys: listed };
+  }
+  if (question.maxAgeMs !== store.maxAgeMs) {
+    throw new BitacoraError('topic_unusable', 'The nodes of this table differ in maxAge. Give all the same value.');
   }
   if (!replica.hasCaughtUp || replica.isFromSnapshot) throw notCaughtUp('Another node has to answer.');
   const { finder } = table.keys;
@@ -80,14 +92,15 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
     range && scan.sorted(undefined, deadline),
     table.reads.reach({ ...consistency, deadline, age }, only),
   ]);
-  const indexed = (): Promise<unknown> =>
-    question.needsAllKeys ? finder!.whole(deadline) : finder!.ready(true, false, deadline);
+  const { meant, needsAllKeys } = kind === 'meant' ? question : {};
+  const indexed = () => (needsAllKeys ? finder!.whole(deadline) : finder!.ready(true, false, deadline));
   const spellings = meant && (await finder?.meant(meant.texts, meant.keys, indexed));
   if (range !== undefined) await scan.fetch(range, deadline);
   const page = range && scan.page({ ...range, keysOnly: true });
-  const found = question.watch
-    ? await changesOf(table, question)
-    : question.query && (await matchesOf(table, question, deadline));
+  let found: Found | undefined;
+  if (kind === 'watch') found = await changesOf(table, question);
+  else if (kind === 'pages') found = await pagesOf(table, question);
+  else if (kind === 'query') found = await matchesOf(table, question, deadline);
   if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to answer.');
   const copies: KeyCopy[][] = [];
   let bytes = 0;
@@ -115,22 +128,70 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
   };
 }
 
-async function changesOf(table: HeldTable, { watch, partitions }: HolderQuestion): Promise<Partial<HolderAnswer>> {
-  const { changes, facts } = await table.heldWatches.next(watch!, partitions);
+async function changesOf(table: HeldTable, { watch, partitions }: HolderQuestion<'watch'>): Promise<Found> {
+  if (watch.where !== undefined) checkReading(table, watch.reading);
+  const { changes, facts } = await table.heldWatches.next(watch, partitions);
   const copies = changes.map(({ record, gone }) => [liveCopyOf(gone === undefined ? record : withoutValue(record))]);
   return { keys: changes.map(({ key }) => key), copies, changes: facts };
 }
 
-async function matchesOf(
-  table: HeldTable,
-  question: HolderQuestion,
-  deadline: Deadline,
-): Promise<Partial<HolderAnswer>> {
-  const { where, sort, limit, after: cursor, count: counts, ...rest } = question.query!;
-  const { types, nowMs, addsItems, rangeGroup, group = rangeGroup } = rest;
-  const view = viewOf(table, question.partitions, rest);
-  const asked = parseQuery({ where, sort, limit, after: cursor, group, count: counts && group === undefined });
-  const query = view.ask(queryAt(typedQuery(asked, table.format.value.types), nowMs ?? table.clock.nowMs()));
+async function matchesOf(table: HeldTable, question: HolderQuestion<'query'>, deadline: Deadline): Promise<Found> {
+  const { types, nowMs, addsItems } = question.query;
+  const { query, hasOlderNodes } = queryOf(table, question.partitions, question.query);
+  const agreed = hasOlderNodes ? await asInOlderNodes(table, query, deadline) : query;
+  const result = await table.queryHere(agreed, { level: 'local', deadline }, addsItems ? asStates : forOlderNode);
+  const { entries, count, groups: groups1 } = result;
+  const passedOver = result.passedOver?.map((kinds) => [...kinds]);
+  const matches = { ...placesOf(query, result), count, groups1, passedOver, nowMs, types, addsItems };
+  const copies = question.withValues ? entries.map(([, found]) => [liveCopyOf(found)]) : [];
+  return { keys: entries.map(([key]) => key), copies, matches: { ...matches, narrows: true } };
+}
+
+/**
+ * Answers the query pages of one request. It leaves out a page that is slow or fails. The sender then asks for that
+ * page in a request of its own, which reports any error.
+ */
+async function pagesOf(table: HeldTable, { pages: asked, partitions }: HolderQuestion<'pages'>): Promise<Found> {
+  const deadline = new Deadline(table.clock, pagesMsMax);
+  const positions = partitions.map((partition) => table.replica.position(partition));
+  const keys: Buffer[] = [];
+  const copies: KeyCopy[][] = [];
+  const pages = asked.map((): HeldMatches | null => null);
+  let bytes = 0;
+  for (const [i, page] of asked.entries()) {
+    if (bytes > heldBytesMax || deadline.leftMs <= 0) break;
+    try {
+      const { query } = queryOf(table, partitions, page);
+      const result = table.queryHereAtOnce(query) ?? (await table.queryHere(query, { level: 'local', deadline }));
+      const until = page.until === undefined ? undefined : query.order.parse(page.until);
+      const entries = result.entries.filter(([, , place]) => until === undefined || place.text <= until.text);
+      for (const [key, found] of entries) {
+        keys.push(key);
+        copies.push([liveCopyOf(found)]);
+        bytes += key.length + found.latin1.length;
+      }
+      pages[i] = placesOf(
+        query,
+        entries.length < result.entries.length ? { ...result, entries, after: until } : result,
+      );
+    } catch (error) {
+      knownError(error);
+    }
+  }
+  return { positions, keys, copies, pages };
+}
+
+function placesOf({ order }: ViewedQuery, { entries, after, index, examined, notJson }: QueryResult): HeldMatches {
+  const places = entries.map(([, , place]) => order.format(place));
+  return { places, after: after && order.format(after), count: undefined, index, examined, notJson };
+}
+
+/** Parses another node's query. Throws `topic_unusable` if that node compares its fields in another way. */
+function queryOf(table: HeldTable, partitions: readonly number[], sent: HolderQuery) {
+  const { where, sort, limit, after, count, types, nowMs, rangeGroup, group = rangeGroup } = sent;
+  const asked = parseQuery({ where, sort, limit, after, group, count: count && group === undefined });
+  const typed = queryAt(typedQuery(asked, table.format.value.types), nowMs ?? table.clock.nowMs());
+  const query = viewOf(table, partitions, sent).ask(typed);
   const { filter, order, grouping } = query;
   const paths = [...[...filter.fields, ...order.fields].map(({ path }) => path), ...(grouping?.paths ?? [])];
   const own = comparingText(table.format, paths, false);
@@ -139,19 +200,17 @@ async function matchesOf(
     const detail = `The nodes of this table differ in "${setting}": one has ${own ?? 'none'} for the fields of this query, and another ${types ?? 'none'}. Give all nodes the same.`;
     throw new BitacoraError('topic_unusable', detail);
   }
-  const hasOlderNodes = own === types && paths.some(({ readsKeyOrValue }) => readsKeyOrValue);
-  const agreed = hasOlderNodes ? await asInOlderNodes(table, query, deadline) : query;
-  const result = await table.queryHere(agreed, { level: 'local', deadline }, addsItems ? asStates : forOlderNode);
-  const { entries, count, groups: groups1, index, examined, notJson } = result;
-  const places = entries.map(([, , place]) => order.format(place));
-  const after = result.after && order.format(result.after);
-  const passedOver = result.passedOver?.map((kinds) => [...kinds]);
-  const matches = { places, after, count, groups1, passedOver, index, examined, notJson, nowMs, types, addsItems };
-  const copies = question.withValues ? entries.map(([, found]) => [liveCopyOf(found)]) : [];
-  return { keys: entries.map(([key]) => key), copies, matches: { ...matches, narrows: true } };
+  return { query, hasOlderNodes: own === types && paths.some(({ readsKeyOrValue }) => readsKeyOrValue) };
 }
 
-/** Describes a client's view for a holder, which `viewOf` turns into a view again. */
+/** Throws unless another node reads rows with the same formats and types. `reading` is that node's `readingOf`. */
+export function checkReading({ format }: Pick<HeldTable, 'format'>, reading: string): void {
+  if (reading === readingOf(format)) return;
+  const detail = 'The nodes of this table differ in its formats or types. Give all the same.';
+  throw new BitacoraError('topic_unusable', detail);
+}
+
+/** Describes a client's view for a request to a holder. The holder rebuilds the view with `viewOf`. */
 export function narrowingOf(view: View): Pick<HolderQuery, 'prefixes' | 'view'> {
   return { prefixes: view.prefixes, view: view.filter && { where: view.filter.json, fields: view.shownFields!.names } };
 }

@@ -12,7 +12,7 @@ import { rowOf } from './search.ts';
 
 /**
  * Limits the sample of rows from which hints are computed: the values examined, the keys visited, the total bytes, and
- * the size of one value. If you change these numbers, update docs/reference/QUERIES.md.
+ * the size of one value. If you change these numbers, update docs/contributors/QUERIES.md.
  */
 const limits = { values: 1_000, keys: 10_000, bytes: 2 * 1024 * 1024, valueBytes: 256 * 1024 } as const;
 export const fieldsPerSample = 16;

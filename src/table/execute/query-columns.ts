@@ -17,8 +17,8 @@ const rowsWithoutColumns = 1_024;
  */
 const storedRowsMax = 50_000;
 /**
- * A query on more rows than this decodes all into columns. It may run out of time, and its next try then goes on from
- * there.
+ * In a table with more rows than this, a query decodes all rows into columns, without a limit. If the query runs out of
+ * time, its next try continues from the rows that are already decoded.
  */
 const manyRows = 12_000_000;
 
@@ -86,7 +86,8 @@ export class QueryColumns {
     }
     // Limit how many rows this query decodes into columns. Beyond the limit it reads rows directly, and a background
     // build completes the columns. There is no limit for a grouped query, or for a scan that has no columns to build,
-    // such as a count of all rows. Packed values are quicker to decode than to test, unless a text sifts them.
+    // such as a count of all rows. Nor is there one for packed values, which are quicker to decode than to test, unless
+    // a search for the filter's text can rule rows out.
     const { arePacked, idEnd } = this.#parts.rows;
     const isLimited = grouping === undefined && (!arePacked || this.#matcher.sifts) && idEnd <= manyRows;
     if (this.#scan?.used.length && isLimited) this.#scan.storedRowsLeft = storedRowsMax;

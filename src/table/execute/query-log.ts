@@ -17,7 +17,7 @@ export interface QueryLogParts extends Pick<Basics, 'clock' | 'metrics'> {
   rowCount(): number;
 }
 
-/** The slow runs of queries that differ only in their constants. docs/reference/QUERIES.md describes the members. */
+/** The slow runs of queries that differ only in their constants. docs/QUERIES.md describes the members. */
 export interface SlowQuery {
   readonly table: string;
   readonly query: string;
@@ -51,7 +51,7 @@ interface Entry extends Pick<SlowQuery, 'query' | 'live' | 'runs' | 'failures'> 
   readonly slowest: Run;
 }
 
-/** docs/reference/QUERIES.md states these limits. */
+/** docs/QUERIES.md states these limits. */
 export const slowLimits = { slowMs: 100, keptMs: 3_600_000, perTable: 20, perNode: 50, logEveryMs: 60_000 } as const;
 /** An index cannot save much time for a query that examines fewer rows than this. */
 const examinedMin = 1_000;
@@ -94,7 +94,7 @@ export class QueryLog {
     const examined = result?.walked ?? result?.examined;
     const outcome: QueryOutcome = result ? (isSlow ? 'slow' : 'ok') : end === 'query_too_slow' ? 'too_slow' : 'failed';
     this.#counts.add(outcome, isLive, atMs, durationMs, examined ?? 0);
-    // A query that was refused for its age has waited for Kafka, and has not run.
+    // Do not log a query as slow if it failed with `too_stale`. It has only waited for Kafka, and has not run.
     if (end === 'too_stale') return;
     if (!isSlow && end !== 'query_too_slow' && end !== 'too_many_groups') return;
     const run: Run = {

@@ -14,8 +14,8 @@ export interface QueryResult {
    */
   readonly horizon?: Place | undefined;
   /**
-   * Continues a page that has ended before its limit. A divided table sets it for a query with `pinned`, because it
-   * cannot pin the rows of other nodes.
+   * Fetches the rest of a page that has ended before its limit. A divided table sets this function for a query with
+   * `pinned`, because it cannot pin the rows of other nodes.
    */
   readonly more?: (() => Promise<QueryResult>) | undefined;
   /** The number of matches, if the query is a count. */

@@ -40,7 +40,7 @@ interface LargeRow {
 export interface Candidate extends PlacedRow, Copyable {
   /** The size of the row. */
   readonly bytes: number;
-  /** Whether the row's buffer is reused for the next row, so that it has no neighbors. */
+  /** Whether the row is a copy in a buffer that the next row reuses. Such a buffer holds no neighboring rows. */
   readonly isCopy?: boolean;
 }
 
@@ -153,7 +153,9 @@ export class RowMatcher {
     this.#sieve?.forget();
   }
 
-  /** Whether `sift` can rule rows out, because nothing counts a row of the query that lacks a certain text. */
+  /**
+   * Whether `sift` can rule rows out. It can if a row whose stored value lacks a certain text cannot affect the query.
+   */
   get sifts(): boolean {
     const { filter, view, inner } = this.#query;
     const readsMore = this.#readsKey || filter.needsShownRow || inner.length > 0 || this.#valueField !== undefined;
@@ -161,8 +163,8 @@ export class RowMatcher {
   }
 
   /**
-   * Adds the ids of the rows that may match to `left`, and returns how many rows it has ruled out. The values must lie
-   * side by side, as they do once they have been unpacked together.
+   * Rules out the rows whose values lack a text that the filter needs, and returns their number. It adds the ids of the
+   * other rows to `left`. The values must lie side by side, as they do once they have been unpacked together.
    */
   sift({ count, ids, buffers, valueStarts, valueLengths, contentTypes }: ValueSpans, left: number[]): number {
     let ruledOut = 0;

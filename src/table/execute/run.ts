@@ -36,9 +36,9 @@ import type { Sink } from './sinks/sink.ts';
 const bytesPerClockCheck = 32 * 1024;
 /** A run checks whether its plan is still the cheapest each time that it has examined this many rows. */
 const rowsPerPlanCheck = 256;
-/** A run unpacks and sifts this many bytes of values in one step. */
+/** In one step, a query unpacks this many bytes of values and searches them for the filter's text. */
 const siftedBytesMax = 128 * 1024;
-/** All runs share these spans, which have rows only during such a step. */
+/** Locates the values that are being unpacked and searched. All queries share it, because it is empty between steps. */
 const siftedSpans = new ValueSpans(pageRows);
 
 /**
@@ -61,16 +61,16 @@ export function runQuery(
       if (indexes.backlog.size > 0 && attempts === 0) {
         await indexes.backlog.workedOff(Math.max(0, Math.min(deadline.leftMs, deadline.timeoutMs / 4)));
       }
-      while (lacksKeys(parts) && deadline.leftMs > 0) await keys!.ready(true, false, deadline);
+      while (keys?.lacksKeys && deadline.leftMs > 0) await keys.ready(true, false, deadline);
       const work = new SlicedWork(parts.clock, 'queries', query.user);
       try {
         if (!work.begin()) await work.next();
         if (indexes.emptyings !== emptyings) throw notCaughtUp('The query would leave keys out.');
         // The index of keys may have become incomplete while the query waited for its turn.
-        if (lacksKeys(parts) && deadline.leftMs > 0) return undefined;
+        if (keys?.lacksKeys && deadline.leftMs > 0) return undefined;
         const sink = query.grouping ? new GroupSink(query, parts.clock, end) : sinkOf(parts, query);
         const run = new Run<QueryResult | Promise<QueryResult>>(parts, query, sink, work);
-        if (lacksKeys(parts) || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);
+        if (keys?.lacksKeys || (attempts++ > 0 && deadline.leftMs < 0)) throw run.tooSlow(deadline);
         const result = await run.inSlices(path, deadline, fits);
         if (run.hasLostPlan) path = throughAllRows;
         return result;
@@ -98,21 +98,16 @@ export function runAtOnce(parts: QueryParts, query: ViewedQuery): QueryResult | 
   }
 }
 
-/** Takes only the first step of `runAtOnce`, with `point` in the place of the filter's constant. */
+/**
+ * Answers an equality synchronously by `probe`, with `point` instead of the filter's constant. Returns undefined if
+ * that is not possible.
+ */
 export function probeAtOnce(parts: QueryParts, query: ViewedQuery, point: string): Probed | undefined {
   return mayRunAtOnce(parts, query) ? probe(parts, query, point) : undefined;
 }
 
 function mayRunAtOnce(parts: QueryParts, { grouping }: ViewedQuery): boolean {
-  return grouping === undefined && parts.indexes.backlog.size === 0 && !lacksKeys(parts);
-}
-
-/**
- * Whether the index of keys is still incomplete. Until it is complete, a query cannot tell which spelling of a key is
- * current.
- */
-function lacksKeys({ keys }: QueryParts): boolean {
-  return keys?.haveSpellings === true && !keys.isWhole;
+  return grouping === undefined && parts.indexes.backlog.size === 0 && !parts.keys?.lacksKeys;
 }
 
 function sinkOf({ rows }: QueryParts, query: ViewedQuery): Sink<QueryResult> {
@@ -205,7 +200,7 @@ class Run<Result> implements Search {
       if (this.hasLostPlan) return undefined;
       result = this.#result();
     } finally {
-      // The slice ends here, because making the result may take further turns.
+      // End the time slice before awaiting the result, which may take further turns of the event loop.
       this.#work.end();
       stopListening?.();
       this.#moment.release?.();
@@ -330,7 +325,7 @@ class Run<Result> implements Search {
    * only if the row's index entry proves that the row matches, so that the row may not need decoding.
    */
   #examine(id: number, first?: string): boolean {
-    // This comes first, because it may read other rows, which would move the cursor of this one.
+    // Get the scan before the row, because `scanAfter` may read other rows, which would move this row's cursor.
     const scan = this.#columns.scanAfter(this.examined + 1);
     const entry = rowOf(this.parts.rows, this.query.view, id, this.#nowMs);
     if (entry === undefined) return this.goesOn(64);

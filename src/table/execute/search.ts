@@ -25,7 +25,7 @@ export interface QueryParts {
    * The index of keys. If a key is stored under several spellings, this index knows which of them has the row's current
    * value. It is absent if every key has only one spelling.
    */
-  readonly keys?: Pick<KeyFinder, 'haveSpellings' | 'isWhole' | 'ready'> | undefined;
+  readonly keys?: Pick<KeyFinder, 'lacksKeys' | 'isWhole' | 'ready'> | undefined;
   readonly allowance: Allowance;
   /** Returns the next offset to apply in each partition. */
   positions(): readonly number[];

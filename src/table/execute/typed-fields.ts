@@ -19,8 +19,8 @@ type Sampled = Pick<ReplicaParts, 'store' | 'format' | 'clock' | 'replica'>;
 type Checked = readonly [Path, TypeCheck];
 
 /**
- * Limits on the samples that this file takes. If you change the numbers of rows, update docs/reference/API.md
- * and docs/reference/QUERIES.md.
+ * Limits on the samples that this file takes. If you change the numbers of rows, update docs/contributors/HTTP.md
+ * and docs/contributors/QUERIES.md.
  */
 const limits = {
   timeRows: 16,

@@ -14,7 +14,7 @@ import { sampleOf } from './typed-fields.ts';
 
 type Sampled = Parameters<typeof hintsFor>[0] & Parameters<typeof sampleOf>[0];
 
-/** If you change these numbers, update docs/reference/QUERIES.md. */
+/** The sizes of the samples, in rows. If you change these numbers, update docs/contributors/QUERIES.md. */
 const sampleRows = { ofSomeKeys: 2, short: 32, returned: 64, long: 1_000 } as const;
 const keptMs = 10_000;
 const examinedPerRow = 16;
@@ -57,7 +57,7 @@ export function* usedFieldHints(
   return hints;
 }
 
-/** Whether it is known without a sample that `usedFieldHints` and `correctedHints` have nothing to say. */
+/** Whether it is known, without taking a sample, that `usedFieldHints` and `correctedHints` would return no hints. */
 export function hasNoFieldHints(table: Sampled, query: ViewedQuery): boolean {
   const { view } = query;
   if (view.hidesRows || !view.hasAllKeys || usesKey(query)) return false;
@@ -70,7 +70,7 @@ function keptHints({ store, clock }: Sampled, name: string): readonly Hint[] | u
   return known !== undefined && Math.abs(clock.nowMs() - known.atMs) < keptMs ? known.hints : undefined;
 }
 
-/** Names the sample that the query needs, or returns undefined if it gets none. */
+/** Returns the cache key for the hints of the query's sample, or undefined if the query gets no sample. */
 function sampleNameOf(table: Sampled, query: ViewedQuery): string | undefined {
   const { store } = table;
   // A named view has no sample.
@@ -85,7 +85,10 @@ function sampleNameOf(table: Sampled, query: ViewedQuery): string | undefined {
 
 let lastSample = { viewName: '', size: -1, lists: [] as readonly (readonly Path[])[], name: '' };
 
-/** Returns the name under which a sample's hints are kept. Making it is slow, and most queries repeat the last one. */
+/**
+ * Returns the cache key for a sample's hints. It remembers the last key, because building one is slow and most queries
+ * need the same key as the query before.
+ */
 function sampleName({ name: viewName }: View, size: number, lists: readonly (readonly Path[])[]): string {
   const isLast = (paths: readonly Path[], i: number): boolean =>
     paths.length === lastSample.lists[i]!.length && paths.every((path, at) => path === lastSample.lists[i]![at]);

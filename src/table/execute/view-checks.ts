@@ -10,7 +10,7 @@ import { fieldsPerSample, hintsFor, needing } from './hints.ts';
 
 type Parts = Pick<Basics, 'store' | 'placement' | 'format' | 'clock' | 'logger'>;
 
-/** Each named view is checked at most this often. If you change the interval, update docs/reference/QUERIES.md. */
+/** Each named view is checked at most this often. If you change the interval, update docs/contributors/QUERIES.md. */
 const checkEveryMs = 60_000;
 const allRows = { view: View.all, texts: {} };
 

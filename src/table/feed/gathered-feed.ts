@@ -14,7 +14,7 @@ import { type Reached, ReadFeed } from './read-feed.ts';
 import { type Feed, type FeedBatch, type FeedPoint, type FoundRows, keysMeantBy } from './row-feed.ts';
 import type { FeedNeeds } from './vector-batch.ts';
 
-/** The rows of some partitions at one holder, or those that a `ReadFeed` sends. */
+/** One source of the feed's rows: either a holder's feed of some partitions, or a `ReadFeed`. */
 interface Part {
   readonly partitions: readonly number[];
   readonly ids: PartIds;
@@ -23,24 +23,32 @@ interface Part {
   received: number;
 }
 
-/** How many feeds in a row may lose a holder before their first whole pass, until a statement fails for that. */
+/** This many feeds in a row may lose a holder before they finish a pass. The next such loss fails the statement. */
 const lossesMax = 4;
-/** Each new stray key ends a feed. If that happens twice without a whole pass, the table is scanned for this long. */
+/**
+ * How long feeds scan the table instead of using the holders' feeds. Each new stray key ends a feed, so scanning begins
+ * when that has happened twice without a complete pass.
+ */
 const scanningMs = 60_000;
 
 /**
- * Sends the rows of a divided table as a `RowFeed` does. A pass takes the feeds of the holders one after the other, so
- * each part is of its own moment. It ends if one of them ends, and its reader then opens another.
+ * Sends the rows of a divided table as a `RowFeed` does. A pass reads the holders' feeds one after the other, so each
+ * holder's rows show a different moment. If a holder's feed ends, this feed ends too, and its reader opens a new one.
  */
 export class GatheredFeed implements Feed {
-  /** The age that a response has to state for the latest `prepare`, if any. */
+  /**
+   * The age of the data that the response must state for the statement that was prepared last, if it must state one.
+   */
   staleMs: number | undefined;
   readonly #table: Table;
   readonly #holders: Holders;
   readonly #view: View;
   readonly #id = randomUUID();
   #parts: Promise<readonly Part[]> | undefined;
-  /** The keys that the holders leave out. It is undefined if any row may lie anywhere, so that the table is scanned. */
+  /**
+   * The stray keys, which the holders' feeds leave out. It is undefined if any row may lie outside its home, and the
+   * table is then scanned.
+   */
   #strays: ReadonlySet<string> | undefined;
   #partitionCount = 0;
   #isOpen = true;
@@ -53,7 +61,10 @@ export class GatheredFeed implements Feed {
   #unchanged: ReturnType<Feed['unchanged']>;
   /** The last batch, and the part that it came from. `after` is the serial of the batch before it. */
   #last: { serial: number; after: number; part?: Part; partSerial?: number } = { serial: 0, after: 0 };
-  /** The part that the pass is at, whether it has begun there, and the rows so far. It is undefined between passes. */
+  /**
+   * The state of the current pass, or undefined between passes: the index of the part that is being read, whether that
+   * part has sent a batch yet, and the number of rows so far.
+   */
   #pass: { at: number; hasBegun: boolean; rowCount: number; readonly needs: FeedNeeds | undefined } | undefined;
 
   constructor(table: Table, holders: Holders, view: View, earlier: Feed | undefined) {
@@ -72,12 +83,15 @@ export class GatheredFeed implements Feed {
     return this.#isOpen && isSame && view.name === this.#view.name;
   }
 
-  /** Opens the holders' feeds, and has each reach what local reads must include. Returns false if it has ended. */
+  /**
+   * Prepares for a statement: opens the holders' feeds, and waits until each holder has the writes that local reads
+   * must include. Returns false if this feed has ended.
+   */
   async prepare(): Promise<boolean> {
     const isFirst = this.#parts === undefined;
     this.#parts ??= this.#divide();
     const parts = await this.#parts;
-    // The holders' feeds send only changes, so they replace a scan as soon as they can.
+    // End a feed that scans the table once the holders' feeds can be used again, because those send only changes.
     if (!isFirst && this.#strays === undefined && this.#currentStrays !== undefined) this.close();
     const { serial } = this.#last;
     if (!isFirst) this.staleMs = undefined;
@@ -144,10 +158,10 @@ export class GatheredFeed implements Feed {
     };
   }
 
-  /** Sends the first of the rows, as far as they are of one part. */
+  /** Sends the rows with these ids again. It stops at the first id that belongs to another part than `ids[0]`. */
   async repeat(ids: Int32Array, needs: FeedNeeds): Promise<ListedBatch | undefined> {
     const parts = await this.#parts!;
-    // A `ReadFeed` does not know which row has an id, so the reader has to begin a new copy.
+    // A `ReadFeed` cannot find a row by its id, so the reader has to load its copy of the table anew.
     if (this.#strays === undefined || parts.at(-1)!.partitions.length === 0) return undefined;
     const at = (ids[0] ?? 0) % parts.length;
     const end = ids.findIndex((id) => id % parts.length !== at);
@@ -158,7 +172,9 @@ export class GatheredFeed implements Feed {
     return batch && part.ids.inBatch(batch);
   }
 
-  /** Asks only the holders of the homes of the keys that the text may mean. */
+  /**
+   * Finds the rows whose key SQL shows as `text`. Of the holders, it asks only those that keep the homes of such keys.
+   */
   async find(text: string): Promise<FoundRows | undefined> {
     const homes = keysMeantBy(this.#table, text).map((key) => orError(() => this.#table.homeOf(key)));
     const mayHave = ({ partitions }: Part) =>
@@ -183,7 +199,7 @@ export class GatheredFeed implements Feed {
     return { rows, moment: this.#momentWith(parts, moments, [...this.#positions]) };
   }
 
-  /** Notes the positions of some parts, and returns those of all. */
+  /** Stores the positions that these parts have reported in `positions`, and returns a point with all partitions. */
   #momentWith(parts: readonly Part[], moments: readonly FeedPoint[], positions = this.#positions): FeedPoint {
     for (const [i, moment] of moments.entries()) {
       for (const partition of parts[i]!.partitions) positions[partition] = moment.positions[partition] ?? 0;
@@ -208,11 +224,11 @@ export class GatheredFeed implements Feed {
   async #shares() {
     const holders = this.#holders;
     const how = { consistency: local, needsIndexes: true };
-    const shares = await holders.ask<HolderAnswer>(holders.all, how, (send) => send({}));
+    const shares = await holders.ask<HolderAnswer>(holders.all, how, (send) => send({ kind: 'keys' }));
     return shares.map((share) => ({ ...share, answer: orThrow(share.answer) }));
   }
 
-  /** Chooses a holder for each partition, and opens its feed. The feed has ended if this rejects. */
+  /** Chooses a holder for each partition, and opens the holders' feeds. If it rejects, this feed has ended. */
   async #divide(): Promise<readonly Part[]> {
     const [table, holders, view] = [this.#table, this.#holders, this.#view];
     const parts: Part[] = [];
@@ -240,7 +256,7 @@ export class GatheredFeed implements Feed {
     }
   }
 
-  /** Returns undefined, and ends this feed, if the part's feed has ended. */
+  /** Sends a call to one part. If the part's feed has ended, it ends this feed too and returns undefined. */
   async #call<C extends PartCall>(part: Part, call: C): Promise<PartReplies[C['kind']] | undefined> {
     const reply = this.#isOpen ? await part.answer(call) : undefined;
     const isAsBefore = this.#knowsStrays() && this.#table.replica.partitions === this.#partitionCount;
@@ -283,11 +299,11 @@ export class GatheredFeed implements Feed {
     const feed = { id: this.#id, call, reading: readingOf(table.format), prefixes: [], ...rows };
     const isOwn = holder === holders.self;
     if (isOwn && call.kind === 'close') return HeldFeeds.of(table).answer(feed, partitions);
-    const answer = await holders.askAt(holder.id, partitions, { feed });
+    const answer = await holders.askAt(holder.id, partitions, { kind: 'feed', feed });
     if (answer instanceof BitacoraError && ['topic_unusable', 'schema_unavailable'].includes(answer.code)) throw answer;
     if (answer === undefined || answer instanceof BitacoraError) return undefined;
     const staleMs = table.replica.staleMsOf(answer.ageMs ?? 0);
-    // Begin again at a holder whose copy is current, if there is one.
+    // If this holder is stale and another one is current, end the feed, so that the next feed uses the current holder.
     if (staleMs !== undefined && call.kind === 'unchanged' && partitions.some((each) => holders.preferred(each))) {
       return undefined;
     }

@@ -1,10 +1,9 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { local } from '../consistency.ts';
-import { viewOf } from '../execute/held-answers.ts';
+import { checkReading, viewOf } from '../execute/held-answers.ts';
 import type { HolderFeed } from '../peers.ts';
 import type { Table } from '../table.ts';
-import { readingOf } from '../write/view-write.ts';
 import type { ListedBatch } from './listed-rows.ts';
 import { type FeedBatch, type FoundRows, RowFeed } from './row-feed.ts';
 import type { FeedNeeds } from './vector-batch.ts';
@@ -38,12 +37,12 @@ interface HeldFeed {
   cancelEnd(): void;
 }
 
-/** A feed ends if its node has not called it for this long, because that node may be gone. */
+/** A feed is closed if the node that opened it has not called it for this long, because that node may be gone. */
 const idleMsMax = 600_000;
 const feedsMax = 1_000;
 const byTable = new WeakMap<Table, HeldFeeds>();
 
-/** The feeds of one table's partitions that this node keeps open for the SQL of other nodes, and for its own. */
+/** Keeps feeds of this node's partitions of one table open, for the SQL processes of this node and of other nodes. */
 export class HeldFeeds {
   readonly #table: Table;
   readonly #feeds = new Map<string, HeldFeed>();
@@ -59,7 +58,10 @@ export class HeldFeeds {
     });
   }
 
-  /** Resolves with undefined if the feed has ended. A call waits for the one before, whose sender may have left. */
+  /**
+   * Runs a call on a feed. Resolves with undefined if the feed has ended. A `pull` or `repeat` waits for the previous
+   * one, which may still be running if its sender has given up.
+   */
   async answer(asked: HolderFeed, partitions: readonly number[]): Promise<PartReplies[PartCall['kind']] | undefined> {
     const { id } = asked;
     const call = asked.call as PartCall;
@@ -84,12 +86,7 @@ export class HeldFeeds {
   async #open({ id, reading, ...rows }: HolderFeed, partitions: readonly number[]): Promise<void> {
     const table = this.#table;
     (await table.scanHere(local, 'bytes')).check();
-    if (reading !== readingOf(table.format)) {
-      throw new BitacoraError(
-        'topic_unusable',
-        'The nodes of this table differ in its formats or types. Give all the same.',
-      );
-    }
+    checkReading(table, reading);
     this.#close(id);
     if (this.#feeds.size >= feedsMax || table.replica.stopping.aborted) {
       throw new BitacoraError(

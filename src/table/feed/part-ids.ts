@@ -4,7 +4,10 @@ import type { VectorBatch } from './vector-batch.ts';
 
 const idEndMax = 2 ** 31;
 
-/** Gives the rows of one of several parts ids that no other part has. Each node counts its own from 0. */
+/**
+ * Maps the row ids of one part of a divided table to ids that are unique among all parts. This is needed because each
+ * node numbers its rows from 0.
+ */
 export class PartIds {
   readonly #part: number;
   readonly #parts: number;

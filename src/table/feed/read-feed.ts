@@ -1,14 +1,16 @@
 import { awaitSchema } from '../../formats/documents/documents.ts';
 import { orThrow } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
-import type { ScanPage } from '../../store/store.ts';
+import { endMsOf } from '../../store/expiry.ts';
+import type { ScanPage, StoredValue } from '../../store/store.ts';
 import { local, timed } from '../consistency.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import { pageEntriesMax } from '../read/scan.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 import type { PartCall, PartReplies } from './held-feeds.ts';
-import { BatchWriter, type RowBatch } from './row-batch.ts';
+import { batchBytesMax } from './limits.ts';
+import { BatchWriter, type RowBatch, type RowWriter } from './row-batch.ts';
 import { RowDecoder, shownKey } from './row-decoder.ts';
 import { type FeedPoint, keysMeantBy } from './row-feed.ts';
 
@@ -17,31 +19,34 @@ type Entries = ScanPage['entries'];
 /** How far the holders had read when a statement began. */
 export interface Reached {
   readonly positions: ReadonlyMap<number, number>;
-  /** Stays the same while no row changes. It is undefined if a holder cannot tell. */
+  /** A text that stays the same as long as no row changes. It is undefined if a holder cannot tell whether any has. */
   readonly mark: string | undefined;
 }
 
 export interface ReadFeedOptions {
   readonly table: Table;
   readonly view: View;
-  /** The keys whose rows are sent. Without it, the feed scans the whole table. */
+  /** The keys whose rows the feed sends. If it is undefined, the feed scans the whole table. */
   readonly keys: readonly Buffer[] | undefined;
-  /** Returns what a scan must include for the latest statement. */
+  /** Returns the positions that a scan must include for the latest statement. */
   reached(): Reached;
 }
 
 /**
- * Answers the calls of a feed by ordinary reads of a divided table, for rows that no single node can judge. It keeps no
- * changes, so after any write it sends all rows again. A row's id is its place in the pass.
+ * Answers the calls of a feed by ordinary reads of a divided table. It serves rows whose latest record no single node
+ * knows, such as those of stray keys. It tracks no changes, so after any write it sends all rows again. A row's id is
+ * its index in the pass.
  */
 export class ReadFeed {
   readonly #options: ReadFeedOptions;
-  /** The rows that the pass has sent, and the key after which it goes on. */
+  /** The number of rows that the current pass has sent, and the key after which it continues. */
   #pass: { count: number; after?: Buffer | undefined } = { count: 0 };
   /** The positions at which the latest scan began. `serial` is its last batch, and is set when the scan has ended. */
   #scanned: Reached & { serial?: number | undefined } = { positions: new Map(), mark: undefined };
-  /** No pass has sent this id or a higher one. */
+  /** One more than the highest row id that any pass has sent. */
   #idEnd = 0;
+  /** The number of rows in the scan's next page. It adapts to the rows' size, so that a page fills about one batch. */
+  #limit = 32;
 
   constructor(options: ReadFeedOptions) {
     this.#options = options;
@@ -82,12 +87,20 @@ export class ReadFeed {
     const { table, keys } = this.#options;
     if (keys !== undefined) return { entries: await this.#read(keys), after: undefined };
     const scan = await table.scan({ level: 'session', positions: this.#scanned.positions }, 'rows');
-    const range = { after, limit: pageEntriesMax };
+    const range = { after, limit: this.#limit };
     await scan.fetch(range);
-    return scan.page(range);
+    const page = scan.page(range);
+    const bytes = page.entries.reduce((sum, [, { latin1 }]) => sum + latin1.length, 1);
+    this.#limit = Math.max(
+      1,
+      Math.min(pageEntriesMax, 4 * range.limit, Math.floor((range.limit * batchBytesMax) / bytes)),
+    );
+    return page;
   }
 
-  /** Returns the rows whose key responses show as this text. Of a row's spellings, only the newest counts. */
+  /**
+   * Returns the rows whose key is shown as `text` in responses. If a key has several spellings, only the newest counts.
+   */
   async #withKey(text: string): Promise<Entries> {
     const { table, keys: listed } = this.#options;
     const consistency = timed(local, table);
@@ -117,11 +130,7 @@ export class ReadFeed {
     const writer = new BatchWriter(new RowDecoder(this.#options.table.format, this.#options.view));
     const pace = paced();
     for (const [key, found] of entries.filter(([each]) => this.#options.view.hasKey(each))) {
-      const { value: bytes, partition, offset, timestampMs, expiresAtMs = Number.POSITIVE_INFINITY } = found;
-      const place = { chunk: { bytes }, valueStart: 0, valueEnd: bytes.length, partition, offset, timestampMs };
-      const row = { ...place, keyText: key.toString('latin1'), droppableAtMs: expiresAtMs };
-      const add = (): ReturnType<BatchWriter['add']> => writer.add(firstId + writer.rowCount, row, found.contentType);
-      for (let added = add(); typeof added === 'object'; added = add()) await awaitSchema(...added);
+      await addRead(writer, firstId + writer.rowCount, key, found, this.#options.table.store.maxAgeMs);
       await pace();
     }
     return writer.batch;
@@ -132,4 +141,19 @@ export class ReadFeed {
     const positions = Array.from({ length: table.replica.partitions ?? 0 }, (_, at) => table.position(at));
     return { positions, nowMs: table.clock.nowMs() };
   }
+}
+
+/** Adds a row that a read has returned to the writer. It fetches the row's schema first if that is missing. */
+export async function addRead(
+  writer: RowWriter,
+  id: number,
+  key: Buffer,
+  found: StoredValue,
+  maxAgeMs: number | undefined,
+): Promise<void> {
+  const { value: bytes, partition, offset, timestampMs } = found;
+  const place = { chunk: { bytes }, valueStart: 0, valueEnd: bytes.length, partition, offset, timestampMs };
+  const row = { ...place, keyText: key.toString('latin1'), droppableAtMs: endMsOf(found, maxAgeMs) };
+  const add = (): ReturnType<RowWriter['add']> => writer.add(id, row, found.contentType);
+  for (let added = add(); typeof added === 'object'; added = add()) await awaitSchema(...added);
 }

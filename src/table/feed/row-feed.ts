@@ -143,7 +143,7 @@ export class RowFeed {
    * number of the last batch sent, with the table's current positions and time. Otherwise returns undefined.
    */
   unchanged(): { readonly serial: number; readonly moment: FeedPoint } | undefined {
-    const isCurrent = this.#moment !== undefined && !this.#hasChanged && this.#isDone() && !this.#lacksKeys;
+    const isCurrent = this.#moment !== undefined && !this.#hasChanged && this.#isDone() && !this.#table?.keys.lacksKeys;
     return isCurrent ? { serial: this.#last.serial, moment: this.#now() } : undefined;
   }
 
@@ -242,7 +242,7 @@ export class RowFeed {
 
   /** Gives the rows of `find` to `writer`, and returns their moment. Also returns undefined where `find` would wait. */
   findAtOnce(text: string, writer: RowWriter): FeedPoint | undefined {
-    if (this.#lacksKeys || !this.isOpen) return undefined;
+    if (this.#table?.keys.lacksKeys || !this.isOpen) return undefined;
     const moment = this.#now();
     return this.#addWithKey(writer, text, moment.nowMs) === undefined ? moment : undefined;
   }
@@ -283,7 +283,7 @@ export class RowFeed {
   /** Calls `fill` until it lacks no schema. It must add rows of one moment to the writer. */
   async #found(fill: (writer: BatchWriter, nowMs: number) => Lacking | undefined): Promise<FoundRows | undefined> {
     for (;;) {
-      if (this.#lacksKeys) await this.#awaitKeys();
+      if (this.#table?.keys.lacksKeys) await this.#awaitKeys();
       if (!this.isOpen) return undefined;
       const moment = this.#now();
       const writer = new BatchWriter(new RowDecoder(this.#table!.format, this.#view));
@@ -322,17 +322,11 @@ export class RowFeed {
     this.#sent = new IdSet();
   }
 
-  /** Whether the key index is incomplete, so that the current spelling of a key is not known. */
-  get #lacksKeys(): boolean {
-    const finder = this.#table?.keys.finder;
-    return Boolean(finder?.haveSpellings && !finder.isWhole);
-  }
-
   async #awaitKeys(): Promise<void> {
     if (this.#table === undefined) return;
     const { keys } = this.#table;
     const { deadline } = timed(local, this.#table);
-    while (this.#lacksKeys) await keys.whole(deadline);
+    while (this.#table?.keys.lacksKeys) await keys.whole(deadline);
   }
 
   async #beginPass(needs: FeedNeeds | undefined): Promise<void> {

@@ -96,8 +96,9 @@ export class Includes {
   }
 
   /**
-   * For a linearizable read, waits until each table that the request joins has applied all acknowledged writes, or
-   * meets the read's bound. It never waits for a session's positions, because they say nothing about the joined tables.
+   * For a linearizable read, waits until each table that the request joins has applied all acknowledged writes, or is
+   * no older than the read's `maxStaleMs`. It never waits for a session's positions, because they say nothing about the
+   * joined tables.
    */
   async reach(consistency: Consistency): Promise<void> {
     if (consistency.level === 'linearizable') {

@@ -68,7 +68,10 @@ export interface ReadListener {
  */
 const entryLimits = { rows: 10_000, length: 16 * 1024 * 1024 } as const;
 const defaultLimit = 100;
-/** Limits the stored values of one list that are fetched from other nodes, whatever fields are shown of them. */
+/**
+ * Limits the bytes that one list of related rows fetches from other nodes. Whole stored values count, even if only some
+ * fields are shown.
+ */
 const listBytesMax = 4 * entryLimits.length;
 const plainQuery = parseQuery({});
 const nestedMember = '$included';
@@ -251,7 +254,10 @@ export class Inclusion {
     }
   }
 
-  /** Adds the rest of a divided table's list. The rows of other nodes cannot be pinned, so they count as they come. */
+  /**
+   * Fetches the remaining pages of a list of related rows from a divided table. The rows of other nodes cannot be
+   * pinned, so their bytes are checked against the limit as they arrive.
+   */
   *#whole(first: QueryResult): Steps<QueryResult> {
     let result = first;
     while (result.more !== undefined) {

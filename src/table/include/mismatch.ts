@@ -16,7 +16,7 @@ import type { Source } from './source.ts';
 /**
  * Limits the sample of a table's keys that is used to explain why an include finds nothing. `ids` limits the store's
  * slots that are examined. It is higher than `keys`, because some slots hold no visible row.
- * docs/reference/QUERIES.md quotes the value of `keys`.
+ * docs/contributors/QUERIES.md quotes the value of `keys`.
  */
 const limits = { keys: 100, ids: 1_000, keyBytes: 4_096 } as const;
 const allRows = parseQuery({});

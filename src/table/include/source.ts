@@ -2,7 +2,7 @@ import type { Keep } from '../../formats/kept/kept-fields.ts';
 import type { Includable, Relations } from '../../query/include-plan.ts';
 import type { Query } from '../../query/query.ts';
 import { pause } from '../../runtime/clock.ts';
-import { BitacoraError, hasCode, orError, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, orError, orThrow } from '../../runtime/errors.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Consistency, Timed } from '../consistency.ts';
 import type { QueryResult } from '../execute/result.ts';
@@ -16,7 +16,10 @@ import type { PinnedMatches, View } from '../view.ts';
 
 const lookForIndexMs = 20;
 
-/** The consistency of the reads for one response, which has already waited for what its client has asked. */
+/**
+ * The consistency with which included rows are read. It is `local`, because the request has already waited for the
+ * level that its client asked for.
+ */
 export type Here = Timed & { readonly level: 'local' };
 
 /**
@@ -115,11 +118,7 @@ export class Source implements Includable {
   async #keyOf(text: Buffer, here: Here): Promise<Buffer | undefined> {
     const { table, view } = this;
     const found = await errorAsAnswer(() => table.keys.rowsToRead([{ text }], view, here));
-    // Two errors only mean that no row has the wanted key:
-    // - `parameter_invalid`: the key does not fit the table's key format.
-    // - `schema_unavailable`, if all stored keys have been decoded. No stored key can then use the unavailable schema.
-    if (hasCode(found, 'parameter_invalid')) return undefined;
-    if (hasCode(found, 'schema_unavailable') && table.keys.finder!.isWhole) return undefined;
+    if (table.keys.meansNoRow(found)) return undefined;
     const [row] = orThrow(found).rows;
     return isWithin(view, row!) ? countingKey(view, row!) : undefined;
   }

@@ -156,7 +156,7 @@ export class FieldIndexes implements Listener, Indexes {
 
   /** Indexes the rows that came before their schema, and resolves when that is done. */
   async withoutPlaceholders(): Promise<void> {
-    // A replacement that is under way may have begun before the schemas had arrived.
+    // Replace twice, because a replacement that is under way may have begun before the schemas arrived.
     await this.#placeholders.replaceSoon(this.all);
     this.#placeholders.mayExist = true;
     await this.#placeholders.replaceSoon(this.all);

@@ -138,7 +138,10 @@ export class IndexBuilder {
     return this.#schema === undefined && ((this.#bytes < bytesPerLook && !hasInflatedMuch()) || this.#mayGoOn());
   }
 
-  /** A slice also ends when memory is full, so that the caller can make room before the budget drops the index. */
+  /**
+   * Whether the current slice of work may go on. It ends when its work budget is spent. It also ends when memory is
+   * full, so that the caller can make room before the memory budget drops the index.
+   */
   #mayGoOn(): boolean {
     const { rows, memory } = this.#options;
     const goesOn = this.#budget.spend(this.#bytes) && memory?.hasRoomForIndex(rows) !== false;

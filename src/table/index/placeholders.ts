@@ -25,7 +25,10 @@ export class Placeholders {
     this.#options = options;
   }
 
-  /** Replaces placeholders in later turns. It fetches no schema. Returns the work that is under way, if any. */
+  /**
+   * Starts to replace placeholders with real index entries, in later turns of the event loop. It fetches no schema.
+   * Returns a promise of the replacement that is under way, if there is one.
+   */
   replaceSoon(indexes: readonly FieldIndex[]): Promise<void> | undefined {
     if (this.mayExist) {
       this.#replacing ??= this.#replace(indexes).finally(() => {

@@ -24,7 +24,7 @@ export function spelledOf(key: Buffer, copies: readonly KeyCopy[]): Spelled {
  * tombstone.
  */
 export function holdsValue({ copy, hidesValue }: Spelled): boolean {
-  return !copy.isTombstone || hidesValue === true;
+  return !copy.isTombstone || copy.isLeftOut === true || hidesValue === true;
 }
 
 /**

@@ -93,6 +93,11 @@ export class KeyFinder implements Lookup {
     return index.isBuilt && index.working === undefined && index.problem === undefined;
   }
 
+  /** Whether a row may have a spelling that the index does not have yet. */
+  get lacksKeys(): boolean {
+    return this.haveSpellings && !this.isWhole;
+  }
+
   /**
    * The version of the keys' sort order. Each decoded key is turned into an order-preserving string, called its
    * *place*. This number changes whenever keys may get different strings, and the caller must then discard the strings

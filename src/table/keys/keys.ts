@@ -133,6 +133,19 @@ export class Keys {
     return this.finder?.haveSpellings ?? false;
   }
 
+  /** Whether the key index is incomplete, so that the current spelling of a key is not known. */
+  get lacksKeys(): boolean {
+    return this.finder?.lacksKeys ?? false;
+  }
+
+  /**
+   * With SHARD, finds out whether only other nodes have keys with a schema, which may be spellings of the keys here. It
+   * asks for the spellings of any `key`, because the answers show how those nodes encode keys.
+   */
+  async learnFromHolders(key: Buffer, consistency: Consistency): Promise<void> {
+    if (this.finder?.isPlain) await this.finder.gather?.([], [key], consistency);
+  }
+
   /**
    * Returns a text that all spellings of the key share, or undefined if the key has no other spellings. Returns null if
    * the key's schema has not been fetched. The key has one character for each byte.
@@ -157,6 +170,14 @@ export class Keys {
    */
   async rowsToRead(keys: readonly Key[], _view: View, consistency: Consistency): Promise<RowsToRead> {
     return { rows: keys.map((key) => rowOfBytes(this.bytesOf(key))), consistency };
+  }
+
+  /**
+   * Whether a look-up has failed only because no row has its key: the key does not fit the table's key format, or its
+   * schema is unavailable although all stored keys have been decoded, so that none of them can use that schema.
+   */
+  meansNoRow(found: unknown): boolean {
+    return hasCode(found, 'parameter_invalid') || (hasCode(found, 'schema_unavailable') && !!this.finder?.isWhole);
   }
 
   /** Waits until every stored key is known. Rejects with `not_caught_up` or `schema_unavailable`. */

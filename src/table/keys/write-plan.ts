@@ -84,9 +84,15 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
   // - The owner may not see the record that has deleted the row, and would take such a value for the row's.
   const mayCreate = effect === 'put' || effect === 'expire';
   const isClearedFirst = first !== undefined && !first.copy.isLive && (mayCreate || dependsOnValue(intent));
+  // A write that needs a value must not erase records that are older than `maxAge`, because it will be refused.
+  const needsValue =
+    effect === 'change' || effect === 'read' || (effect !== 'expire' && (intent.onlyIf ?? 'absent') !== 'absent');
+  const isDeleted = first?.copy.isTombstone === true && first.copy.isLeftOut !== true;
+  const cleared =
+    needsValue && !isDeleted ? holding.filter(({ copy, hidesValue }) => copy.isLive || hidesValue) : holding;
   const clearsOwn = isClearedFirst && own?.copy.isLive === true && dependsOnValue(intent);
   return {
-    before: isClearedFirst ? latestFirst(clearsOwn ? [...holding, own] : holding) : none,
+    before: isClearedFirst ? latestFirst(clearsOwn ? [...cleared, own] : cleared) : none,
     key,
     onlyIf,
     beatsMs:

@@ -5,7 +5,7 @@ import type { Filter } from '../../query/filter.ts';
 import type { Place } from '../../query/order.ts';
 import { isUndecoded, isValueField, mayBe } from '../../query/undecoded.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
-import { hasExpired } from '../../store/expiry.ts';
+import { endMsOf, hasExpired } from '../../store/expiry.ts';
 import type { Listener } from '../../store/listeners.ts';
 import { documentIn, shownRowIn } from '../row-bytes.ts';
 import type { Table } from '../table.ts';
@@ -191,7 +191,8 @@ export class Concerns {
         if (isLeaving === undefined) return undefined;
         made ??= { keyText: entry.keyText, value: entry.copy(), isLeaving };
         // Nobody knows whether a kept result has counted an expired value.
-        return hasExpired(made.value.expiresAtMs, this.#table.clock.nowMs()) ? undefined : made;
+        const { store, clock } = this.#table;
+        return hasExpired(endMsOf(made.value, store.maxAgeMs), clock.nowMs()) ? undefined : made;
       };
       this.#bytesLeft = searchedBytesMax;
       this.#constants.search(document);

@@ -1,5 +1,5 @@
 import type { Document } from '../../formats/json/bytes.ts';
-import type { Groups } from '../../query/groups/groups.ts';
+import type { QueryGroups } from '../../query/groups/groups.ts';
 import type { Place } from '../../query/order.ts';
 import type { Query } from '../../query/query.ts';
 import type { Clock } from '../../runtime/clock.ts';
@@ -115,7 +115,7 @@ export class KeptPage implements KeptForm {
 
 export class KeptGroups implements KeptForm {
   readonly #query: Query;
-  readonly #groups: Groups;
+  readonly #groups: QueryGroups;
   readonly #clock: Clock;
   readonly #placeOf: (group: number) => Place;
   /** The groups that a result may show, in their order. */
@@ -125,7 +125,7 @@ export class KeptGroups implements KeptForm {
   /** The groups that have changed since they were placed. */
   readonly #changed: Set<number>;
 
-  constructor(query: Query, groups: Groups, clock: Clock) {
+  constructor(query: Query, groups: QueryGroups, clock: Clock) {
     this.#query = query;
     this.#groups = groups;
     this.#clock = clock;

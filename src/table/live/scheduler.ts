@@ -60,7 +60,7 @@ const schedulerName = 'live results';
 const weightOfLastRun = 0.25;
 
 /** A task that the scheduler runs repeatedly, such as a live query. Only the scheduler changes its fields. */
-export class Job {
+export class ScheduledJob {
   /**
    * Runs the job once, and must not reject. It resolves with true if other nodes did the work. The time spent waiting
    * for those nodes then counts against the live queries' time budget, in addition to this thread's own work.
@@ -92,14 +92,14 @@ interface Account {
    */
   debtMs: number;
   /** The parts of the debt that come from each user's long runs. A user does not wait for larger parts than its own. */
-  readonly owedMs: Map<Job['user'], number>;
+  readonly owedMs: Map<ScheduledJob['user'], number>;
 }
 
 interface Lane extends Account {
   readonly boundMs: number;
-  readonly queue: TurnQueue<Job>;
+  readonly queue: TurnQueue<ScheduledJob>;
   running: number;
-  readonly runningByUser: Map<Job['user'], number>;
+  readonly runningByUser: Map<ScheduledJob['user'], number>;
   /** The number of running jobs that are waiting in `letOthersRun`. */
   yielding: number;
   lastStartMs: number;
@@ -135,7 +135,7 @@ export class Scheduler {
   readonly #sifting: Account = { debtMs: 0, owedMs: new Map() };
   readonly #accounts = [this.#sifting, ...this.#paying];
   /** The lane in which each running job has started. */
-  readonly #running = new Map<Job, Lane>();
+  readonly #running = new Map<ScheduledJob, Lane>();
   readonly #timer: DeadlineTimer;
   #repaidMs: number;
   /** How long the event loop had been busy in total when `#repay` last ran. */
@@ -168,7 +168,7 @@ export class Scheduler {
   }
 
   /** Schedules another run of the job. The run never starts within this call. */
-  request(job: Job, isLight = false): void {
+  request(job: ScheduledJob, isLight = false): void {
     if (isLight !== job.isLight) this.cancel(job);
     job.isLight = isLight;
     job.isDue = true;
@@ -177,7 +177,7 @@ export class Scheduler {
     this.#wake();
   }
 
-  cancel(job: Job): void {
+  cancel(job: ScheduledJob): void {
     job.isDue = false;
     this.#laneOf(job).queue.delete(job);
   }
@@ -186,7 +186,7 @@ export class Scheduler {
    * Pauses the calling job, so that other jobs that are due can run first. The caller resumes when those jobs have
    * ended or are waiting for I/O, or when the scheduler's time in this turn of the event loop is used up.
    */
-  async letOthersRun(job: Job): Promise<void> {
+  async letOthersRun(job: ScheduledJob): Promise<void> {
     if (!this.#turn.spend(stepUnits)) return;
     const lane = this.#running.get(job)!;
     // Let the other due jobs run until the next tick, which comes once no microtask is left. By then, each job that has
@@ -216,13 +216,13 @@ export class Scheduler {
     this.usedMs += costMs;
   }
 
-  #laneOf(job: Job, isLight = job.isLight): Lane {
+  #laneOf(job: ScheduledJob, isLight = job.isLight): Lane {
     if (job.runs === 0) return this.#firstRuns;
     const expectedMs = isLight ? job.lightMs : job.expectedMs;
     return this.#paying.find(({ boundMs }) => expectedMs <= boundMs) ?? this.#paying.at(-1)!;
   }
 
-  #enqueue(job: Job): void {
+  #enqueue(job: ScheduledJob): void {
     if (this.#laneOf(job).queue.add(job)) job.queuedMs = this.#clock.monotonicMs();
   }
 
@@ -271,7 +271,7 @@ export class Scheduler {
     this.#timer.watch(nowMs + Math.ceil(waitMs));
   }
 
-  async #run(lane: Lane, job: Job, startMs: number): Promise<void> {
+  async #run(lane: Lane, job: ScheduledJob, startMs: number): Promise<void> {
     const { isLight } = job;
     const sharedBeforeMs = this.#shareBusyTime();
     lane.queue.take(job);
@@ -353,7 +353,7 @@ export class Scheduler {
   }
 }
 
-function charge(lane: Lane, user: Job['user'], ms: number): void {
+function charge(lane: Lane, user: ScheduledJob['user'], ms: number): void {
   if (ms > debtMsMax) addToCount(lane.owedMs, user, ms);
   lane.debtMs += ms;
 }

@@ -18,7 +18,7 @@ import type { RowEvent } from './kept-forms.ts';
 import { KeptResult } from './kept-result.ts';
 import type { KeptStates } from './kept-states.ts';
 import type { LiveIncludes } from './live-includes.ts';
-import { Job, type Scheduler } from './scheduler.ts';
+import { ScheduledJob, type Scheduler } from './scheduler.ts';
 
 /** The result of a run. All clients of a query get the same object, so a door can encode it once. */
 export type LiveOutcome = { readonly content: Content } & (
@@ -111,7 +111,7 @@ export class SharedQuery implements Kept {
   #isStopped = false;
   #cancelTimer: (() => void) | undefined;
   readonly #parts: SharedQueryParts;
-  readonly #job: Job;
+  readonly #job: ScheduledJob;
   /** This is undefined if the result can only be computed by running the query. */
   readonly #kept: KeptResult | undefined;
   /** The value of `Concerns.notJsonChanges` when the query last ran. */
@@ -122,7 +122,7 @@ export class SharedQuery implements Kept {
     this.#parts = parts;
     const { table, query, includes } = parts;
     this.query = query;
-    this.#job = new Job(() => this.#run(), parts.user);
+    this.#job = new ScheduledJob(() => this.#run(), parts.user);
     const canKeep = includes === undefined && table.placement.isWhole && !query.filter.isRelative;
     this.#kept = canKeep ? new KeptResult(table, query, parts.states) : undefined;
     parts.concerns.add(this);

@@ -4,7 +4,7 @@ import { rowParts } from '../../formats/records/record-row.ts';
 import { timeForms } from '../../formats/times/time.ts';
 import type { Expr } from '../../query/expr.ts';
 import { searchBytesPerTurn } from '../../query/filter.ts';
-import type { Groups } from '../../query/groups/groups.ts';
+import type { QueryGroups } from '../../query/groups/groups.ts';
 import { columnsMax } from '../../query/index-list.ts';
 import { isValueField } from '../../query/undecoded.ts';
 import { firstWhere } from '../../runtime/first-where.ts';
@@ -62,7 +62,7 @@ export class BlockQuery {
   readonly #selector: Selector;
   /** The indexes of the vectors in which the filter cannot judge a time. */
   readonly #timeless = new Set<number>();
-  readonly #groups: Groups | undefined;
+  readonly #groups: QueryGroups | undefined;
   readonly #groupCells: GroupCells | undefined;
   readonly #isAfterPage: ((row: number) => boolean) | undefined;
   readonly #declined = Buffer.alloc(pageRows);
@@ -73,7 +73,7 @@ export class BlockQuery {
     query: ViewedQuery,
     paths: readonly Path[],
     format: Format,
-    groups: Groups | undefined,
+    groups: QueryGroups | undefined,
     bound?: PageBound,
   ) {
     const { filter, grouping } = query;

@@ -1,4 +1,4 @@
-import type { Groups } from '../../query/groups/groups.ts';
+import type { QueryGroups } from '../../query/groups/groups.ts';
 import { vectorPlanOf } from '../columns/fillers.ts';
 import { BlockQuery, blockPathsOf, type Pacer } from './block-query.ts';
 import type { PageBound } from './page-bound.ts';
@@ -29,12 +29,12 @@ export class BlockSinks {
   /** The number of matches that the sinks have taken. */
   matches = 0;
   readonly #pacer: Pacer;
-  readonly #groups: Groups | undefined;
+  readonly #groups: QueryGroups | undefined;
   readonly #reserve: Reserve;
   /** A query may have thousands of topics, so only the one that is being read has columns. */
   #current: BlockQuery | undefined;
 
-  constructor(pacer: Pacer, groups: Groups | undefined, reserve: Reserve) {
+  constructor(pacer: Pacer, groups: QueryGroups | undefined, reserve: Reserve) {
     this.#reserve = reserve;
     this.#pacer = pacer;
     this.#groups = groups;

@@ -13,7 +13,7 @@ import { fieldsPerSample, needing } from '../execute/hints.ts';
 import type { LogMatch } from './match.ts';
 import type { TopicMatcher } from './topic-matcher.ts';
 
-/** docs/reference/QUERIES.md states this limit. */
+/** The most returned records that are searched for optional fields. docs/contributors/QUERIES.md states this limit. */
 const returnedRowsMax = 1_000;
 
 /** Finds out which optional fields of a query its first returned records have. */

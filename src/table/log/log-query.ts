@@ -13,7 +13,7 @@ import { type Collected, type Collector, collectorOf } from './collectors.ts';
 import { badLogCursor, formatLogCursor } from './cursor.ts';
 import type { ScanPiece } from './excerpts/excerpt-reader.ts';
 import type { Excerpts } from './excerpts/excerpts.ts';
-import { Follower } from './excerpts/leader.ts';
+import { LeaderWaits } from './excerpts/leader.ts';
 import { type FacetResult, Facets } from './facets.ts';
 import { olderSchemaHints, ReturnedFields, sampleHints } from './hints.ts';
 import { type LogClient, type LogLimits, Meter, outOfMemory } from './limits.ts';
@@ -218,7 +218,7 @@ class LogRun {
       nowMs: this.#clock.nowMs(),
       signal: this.#signal,
       user: this.#listener.user,
-      follower: new Follower(),
+      follower: new LeaderWaits(),
       facets: this.#facets,
       row: this.#row,
       sink,
@@ -563,7 +563,7 @@ class LogRun {
 
   async #result(cut: 'bytes_limit' | 'cancelled' | undefined): Promise<LogResult> {
     const { query, isStream, isOldestFirst, sinceMs, untilMs, cursor } = this.#request;
-    // The cursor of a sorted page or of groups has room for only one id.
+    // Join the topics' ids into one, because the cursor of a sorted page or of groups has room for only one id.
     const topicId = jointTopicId(this.#topics);
     if (isReplaced(query.after?.topicId, topicId)) {
       throw new BitacoraError('position_gone', 'A topic was replaced since the previous page. Begin again.');

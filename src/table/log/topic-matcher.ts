@@ -29,8 +29,9 @@ import type { LogSource } from './source.ts';
 import type { LogBlock, SinkTopic, VectorSink } from './vector-sink.ts';
 
 /**
- * A query runs for `sliceMs`, or for the usual slice, before it yields to the event loop. It decodes about
- * `decodedBytes` without a pause. A command has no look-ups that would have to wait.
+ * Says how long a query may keep the main thread. It yields to the event loop after `sliceMs`, or after the usual slice
+ * if that is undefined. It decodes about `decodedBytes` without a pause. A command may take more than a node, because
+ * it serves no look-ups that would have to wait.
  */
 const paces = {
   ofNode: { sliceMs: undefined, decodedBytes: 256 * 1024 },

@@ -9,7 +9,7 @@ import type { BlockReader } from './blocks/block-reader.ts';
 import type { TopicPlan } from './cursor.ts';
 import { ExcerptReader, type ScanPiece } from './excerpts/excerpt-reader.ts';
 import type { Excerpts, Shelf } from './excerpts/excerpts.ts';
-import { type Follower, Leader } from './excerpts/leader.ts';
+import { Leader, type LeaderWaits } from './excerpts/leader.ts';
 import { TopicExcerpts } from './excerpts/topic-excerpts.ts';
 import type { Facets } from './facets.ts';
 import type { FlawCounts } from './flaws.ts';
@@ -30,7 +30,7 @@ export interface TopicScanParts extends Pick<TopicMatcherOptions, 'row' | 'sink'
   readonly nowMs: number;
   readonly signal: AbortSignal;
   readonly user: User;
-  readonly follower: Follower;
+  readonly follower: LeaderWaits;
   readonly facets: Facets | undefined;
 }
 
@@ -47,7 +47,7 @@ export class TopicScan {
   error: BitacoraError | undefined;
   /** Estimates the planned offsets that excerpts had when the query began. */
   offsetsKept = 0;
-  /** It is undefined until Kafka has described the topic. */
+  /** The id of the topic, or undefined until Kafka has described the topic. */
   topicId: string | undefined;
   readonly #named: NamedSource;
   readonly #excerpts: Excerpts | undefined;

@@ -405,7 +405,10 @@ export class MemoryBudget {
       : [trouble('memory_low', `${used}. From 90% on, the node refuses new values`, advice)];
   }
 
-  /** Warns if a table's rows would make memory low once all of them shrink as little as the latest. */
+  /**
+   * Warns if memory would become low once all values of a table pack as badly as its latest ones. `threatenedBytes` is
+   * how much the table would then grow.
+   */
   packingTroubles(threatenedBytes: number): Trouble[] {
     if (threatenedBytes === 0 || this.#rowBytes() + threatenedBytes < this.bytesMax * lowShare) return [];
     const growth = `it needs ${mebibytes(threatenedBytes)} more once all its values are like that`;
@@ -438,7 +441,7 @@ export class MemoryBudget {
   excess(store: Counted, readPart: number): string {
     const usedBytes = this.#firmBytes(store);
     const bytesMax = this.bytesMax;
-    // Values may be on their way to being unpacked, as after a restore with `pack: false`.
+    // Count the growth of packed values that may yet be unpacked, as after a restore with `pack: false`.
     const growth = this.#countedFor(store).reduce((sum, { threatenedBytes = 0 }) => sum + threatenedBytes, 0);
     const wholeBytes = (usedBytes + growth + this.#rowBytes([store]) * (1 / readPart - 1)) / this.#limitShare(store);
     const needs = readPart > 0 ? `about ${mebibytes(wholeBytes)}` : `more than ${mebibytes(usedBytes)}`;

@@ -26,7 +26,7 @@ export interface FoundBurst extends Stretch {
 /** A burst has this many times the usual rate, and at least `burstWritesMin` writes. */
 export const burstFactor = 4;
 export const burstWritesMin = 20;
-/** Chance gives this much evidence about once in 500 million tries. */
+/** A burst needs at least this score. Ordinary traffic reaches it about once in 500 million tries. */
 const evidenceMin = 20;
 /** An edge moves outward until there is this much evidence against it, since a lost write is worse than a spare one. */
 const edgeEvidence = 9;

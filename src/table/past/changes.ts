@@ -37,7 +37,7 @@ export function isSameValue(a: PastRecord | undefined, b: PastRecord | undefined
 }
 
 /** Compares the states of rows at two cuts, and counts the differences. */
-export class Changes {
+export class RowDifferences {
   readonly counts: Record<ChangeKind, number> = { changed: 0, added: 0, deleted: 0, unknown: 0 };
   /** The number of added rows that have no earlier record, so that they may have had a value that is gone. */
   unproven = 0;

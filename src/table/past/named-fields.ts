@@ -69,7 +69,7 @@ export class NamedFields implements RecordFollower {
   /** The turns of the batch that is being read. */
   readonly #unsettled = new Map<Trail, Turn[]>();
 
-  /** The names that `sight` has found in no row. It is undefined before the first row. */
+  /** The field names that `sight` has not found in any row yet. It is undefined before the first row. */
   #unseen: readonly string[] | undefined;
 
   /** Throws `parameter_invalid`. */
@@ -141,7 +141,7 @@ export class NamedFields implements RecordFollower {
     return this.#trails.get(row)?.isOverrun === true;
   }
 
-  /** Notes which of the named fields a changed row has, at either cut. */
+  /** Notes which of the named fields a changed row has. `records` are its records at the two compared moments. */
   async sight(...records: readonly (PastRecord | undefined)[]): Promise<void> {
     for (const record of records) {
       if (record === undefined || this.#unseen?.length === 0) continue;

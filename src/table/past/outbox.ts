@@ -15,7 +15,7 @@ const patienceMs = 1_000;
 const lookEveryMs = 100;
 
 /** Sends the output of one diff or undo in its order, so that reading the log and writing never wait for the client. */
-export class Outbox {
+export class PastOutbox {
   /** The memory of the output that waits. */
   bytes = 0;
   readonly #client: OutputClient;

@@ -13,7 +13,7 @@ import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
 import { Cut, type Moment } from './cut.ts';
 import { Histogram } from './histogram.ts';
-import type { Outbox } from './outbox.ts';
+import type { PastOutbox } from './outbox.ts';
 import { PastReader, type ReadListener } from './reader.ts';
 import { PastRows, type RecordFollower, type Stage, stages, type Writers } from './rows.ts';
 import { States } from './states.ts';
@@ -23,7 +23,7 @@ export interface PastParts {
   readonly limits: LogLimits;
   readonly memory: Reservation;
   readonly listener: ReadListener;
-  readonly outbox: Outbox;
+  readonly outbox: PastOutbox;
   /** The keys whose history the client may see. */
   readonly view: View;
   readonly follower?: RecordFollower | undefined;
@@ -68,8 +68,7 @@ export class Past {
     const meter = new Meter(parts.limits, parts.listener.signal);
     const log = meter.limited(parts.table.log);
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot tell yet how keys are spelled.');
-    // Only other nodes of a divided table may have keys with a schema. Their answer about any key shows that.
-    if (keys.finder?.isPlain) await keys.finder.gather?.([], [Buffer.from('0')], timed(local, parts.table));
+    await keys.learnFromHolders(Buffer.from('0'), timed(local, parts.table));
     await keys.whole();
     const topic = await describeTopic(log);
     const known = { log, ends: await log.ends(), nowMs: clock.nowMs() };

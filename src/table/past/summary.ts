@@ -2,7 +2,7 @@ import { keptPastMs, keptPastText } from '../../kafka/follow/kept-past.ts';
 import { isCompacted } from '../../kafka/follow/retention.ts';
 import type { CutJson, DiffSummary, PastNote } from '../../query/past.ts';
 import { counted } from '../../runtime/with-commas.ts';
-import type { Changes } from './changes.ts';
+import type { RowDifferences } from './changes.ts';
 import type { Cut } from './cut.ts';
 import type { Past } from './read-past.ts';
 import type { States } from './states.ts';
@@ -25,7 +25,7 @@ export function contradictionOf(name: string, { earliest, latest }: CutJson): st
   return `Back-dated or future records contradict the time in "${name}". Its position lies between ${earliest} and ${latest}.`;
 }
 
-export function summaryOf(past: Past, before: States, changes: Changes, textOf: PositionText): DiffSummary {
+export function summaryOf(past: Past, before: States, changes: RowDifferences, textOf: PositionText): DiffSummary {
   const { counts, unproven, traceless, rewritten, fields, authors } = changes;
   const cuts = { since: cutJson(past.since, textOf), until: cutJson(past.until, textOf) };
   const hasLostRecords = past.hasLost([], past.since.offsets);

@@ -42,8 +42,8 @@ export interface AgreedHomes {
 type ReservedRecord = Appended & { readonly key: Buffer; readonly value: Buffer | undefined };
 
 /**
- * An owner's record. It is a copy if another producer has written it, such as MirrorMaker. It then names no owner of
- * this topic, and is kept only so that `bitacora rehome` can remove it.
+ * The record that names a partition's owner. `isCopy` is set if another producer, such as MirrorMaker, has written it.
+ * Such a record names no owner of this topic, and is kept only so that `bitacora rehome` can remove it.
  */
 type ReadFence = Fence & { readonly isCopy?: true };
 
@@ -71,8 +71,8 @@ export class OldRecords {
   }
 
   /**
-   * Applies a record. `partitions` is the topic's partition count. It ignores records that no node would write, because
-   * any producer may write to the topic. `batch` has the record.
+   * Applies a record. `partitions` is the topic's partition count, and `batch` is the batch that contains the record.
+   * It ignores records that no node would write, because any producer may write to the topic.
    */
   applied(record: ReservedRecord, partitions: number, batch: Producer = {}): void {
     const { partition, offset, key, value } = record;
@@ -126,7 +126,7 @@ export class OldRecords {
 
 type Producer = Pick<RecordSlices, 'producerId' | 'producerEpoch'>;
 
-/** Whether the owner that a record names has written the record's batch. */
+/** Whether `owner` is the producer that has written the batch. */
 function isBy(batch: Producer, owner: Fence): boolean {
   const { producerId = owner.producerId, producerEpoch = owner.producerEpoch } = batch;
   return producerId === owner.producerId && (producerEpoch === owner.producerEpoch || owner.node === undefined);

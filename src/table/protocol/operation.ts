@@ -20,7 +20,7 @@ export interface Operation<Args = never, Result = unknown> {
   bytesOf?(args: Args): number;
   /** Returns true if `run` reads no key. The operation then need not wait until the owner has read the partition. */
   isBlind?(args: Args): boolean;
-  /** Returns whether the operation is blind, and deletes nothing. */
+  /** Returns whether the operation reads no key and deletes nothing. */
   onlyPuts?(args: Args): boolean;
   /**
    * Returns whether `run` may write a record that keeps the Kafka headers of the key's current value. If so, the owner
@@ -61,6 +61,8 @@ export interface Transaction {
   readonly nowMs: number;
   /** The id of the topic that the owner has read. */
   readonly topicId?: string | undefined;
+  /** Whether the table has `maxAge`. If so, Kafka may still have an old value of a key that counts as absent. */
+  readonly hasMaxAge?: boolean;
   /** For each partition, the offset below which `last` may miss a tombstone. */
   readonly droppedTo: readonly number[];
   /**
@@ -130,7 +132,10 @@ export interface KeyWrite {
  */
 export type Condition = 'absent' | 'present' | ClientVersion;
 
-/** A version as a client has sent it. The optional members tell its record from another at the same offset. */
+/**
+ * A version as a client has sent it. The optional members distinguish its record from another one at the same offset,
+ * as in a recreated topic.
+ */
 export interface ClientVersion extends Version {
   readonly recordTimestampMs?: number | undefined;
   readonly topicId?: string | undefined;

@@ -248,7 +248,7 @@ export function idRecord(id: string, { instance, isTaken }: IdCheck): SideRecord
   return recordOf(`id/${id}`, { instance, taken: isTaken });
 }
 
-/** Returns the value of a record that is written to the side topic `topic`. */
+/** Returns a side record's value with the member `origin`, which identifies the side topic that it is written to. */
 export function withOrigin(value: Buffer, topic: Origin | undefined): Buffer {
   return Buffer.from(JSON.stringify({ ...parseObject(value), origin: topic && originOf(topic) }));
 }

@@ -11,7 +11,7 @@ export type Measured = Consistency & { readonly age: AnswerAge };
  */
 export class AnswerAge implements AgeNotes {
   readonly #replica: Replica;
-  /** Whether memory counts at whatever age it has, because the read does not ask Kafka. */
+  /** Whether the age of this node's memory counts toward the answer's age. It does unless the read is linearizable. */
   readonly #takesMemory: boolean;
   readonly #wasFromSnapshot: boolean;
   #ms: number;
@@ -31,7 +31,10 @@ export class AnswerAge implements AgeNotes {
     this.#ms = Math.max(this.#ms, ageMs);
   }
 
-  /** The age of the oldest data. Memory counts again, because it may have been dropped since the request came. */
+  /**
+   * The age of the answer's oldest data. It checks the age of this node's memory again, because the memory may have
+   * been dropped since the request came.
+   */
   get ms(): number {
     return Math.max(this.#ms, this.#ownMs);
   }

@@ -25,7 +25,7 @@ export class ConsistentReads {
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   /** The ends of the partitions, from the last time that a session read asked Kafka. */
   #ends: { readonly askedAtMs: number; readonly answer: Promise<readonly number[] | undefined> } | undefined;
-  /** Asks Kafka for the topic's present id and ends. Concurrent refusals share the requests. */
+  /** Asks Kafka for the topic's current id and ends. Concurrent calls of `refuseOtherTopic` share the requests. */
   readonly #present: FreshAnswer<readonly [TopicDescription | undefined, readonly number[]]>;
 
   constructor(options: ConsistentReadsOptions) {
@@ -41,8 +41,8 @@ export class ConsistentReads {
 
   /**
    * Waits until memory meets the consistency level. Rejects with `position_not_reached`, `log_unavailable` or
-   * `quota_exceeded` if that takes too long, or with `too_stale` for a bound. If `only` is set, a linearizable read
-   * waits for that partition alone.
+   * `quota_exceeded` if that takes too long, or with `too_stale` if the read has `maxStaleMs`. If `only` is set, a
+   * linearizable read waits for that partition alone.
    */
   async reach(consistency: Consistency, only?: number): Promise<void> {
     if (consistency.level === 'local') return;
@@ -52,7 +52,10 @@ export class ConsistentReads {
       : this.#reachBound(consistency, consistency.bound, only);
   }
 
-  /** Asks Kafka only if memory is older than the bound. Rejects with `too_stale` if that does not make it younger. */
+  /**
+   * Ensures that memory is no older than `maxStaleMs`. If it is older, this asks Kafka for the ends and waits for them,
+   * and rejects with `too_stale` if that fails.
+   */
   async #reachBound(asked: Consistency, { maxStaleMs, positions }: AgeBound, only?: number): Promise<void> {
     const { replica, placement } = this.#options;
     const isHeld = (partition: number): boolean => placement.holds(partition);
@@ -75,13 +78,13 @@ export class ConsistentReads {
     }
   }
 
-  /** Waits until memory has reached the ends that Kafka names now, which also makes the copy younger. */
+  /** Asks Kafka for the partitions' ends, and waits until memory has reached them. This also resets the data's age. */
   async #askKafka(consistency: Consistency, only?: number): Promise<void> {
     const { replica, clock } = this.#options;
     const { lineage } = replica;
     const askedAt = momentNow(clock);
     const targets = await this.#waitFor(consistency, only);
-    // A node that may have missed deletions reaches the ends too, but holds keys that the topic has lost.
+    // Refuse the read if the node may have missed deletions. Even at the ends, it may still hold deleted keys.
     if (lineage === undefined || lineage !== replica.lineage || lineage.mayBeWrong) {
       replica.follower.look();
       const detail = 'The node may have missed deletions, so it is checking the topic. Try again later.';
@@ -101,7 +104,7 @@ export class ConsistentReads {
     const patienceMs = isSession ? Math.min(checkPositionEveryMs, readTimeoutMs / 2) : readTimeoutMs;
     const topicId = isSession ? topicIdOf(replica.topic) : undefined;
     for (;;) {
-      // The node may have found another topic during the wait. The session's offsets mean nothing there.
+      // Refuse the read if the node has changed to another topic during the wait, where the offsets mean nothing.
       if (topicId !== undefined && topicId !== (topicIdOf(replica.topic) ?? topicId)) {
         return this.refuseOtherTopic(leftMs());
       }
@@ -133,9 +136,10 @@ export class ConsistentReads {
   }
 
   /**
-   * Refuses a read whose client has named another topic than the one in memory. Rejects with `position_unknown` and the
-   * ends of all partitions, from which the client can continue. The client may also be the one that is right, so Kafka
-   * decides: unless it confirms the node's topic, the error is `log_unavailable`, and the client keeps its session.
+   * Refuses a read whose client has named another topic than the one in memory. It first asks Kafka, because the client
+   * may be right. If Kafka confirms the node's topic, it rejects with `position_unknown` and the ends of all
+   * partitions, from which the client can continue. Otherwise it rejects with `log_unavailable`, and the client keeps
+   * its session.
    */
   async refuseOtherTopic(timeoutMs = this.#options.readTimeoutMs): Promise<never> {
     const { replica, clock } = this.#options;

@@ -7,7 +7,7 @@ import { changesOfMatches, WatchFilter, type WatchRequest } from '../watch/watch
 import { formatWatchPosition, inPartitions, parseWatchPosition, type WatchPosition } from '../watch/watch-position.ts';
 import { reachWatcher, type WatchedTable, watchStoredKeys } from './stored-keys.ts';
 
-/** An idle watcher asks again after a minute at most. */
+/** How long an unused filter is kept. This is enough for an idle watcher, which asks again after a minute at most. */
 const filterKeptMs = 90_000;
 
 export interface ChangesForNode {
@@ -15,7 +15,10 @@ export interface ChangesForNode {
   readonly facts: HeldChanges;
 }
 
-/** Gives another node the changes in some partitions, for a watch of a whole divided table. It never waits for one. */
+/**
+ * Gives another node the changes in some partitions, for a watch of a whole divided table. It never waits for new
+ * changes.
+ */
 export class HeldWatches {
   readonly #table: WatchedTable;
   readonly #filters: KeptFilters;
@@ -39,12 +42,14 @@ export class HeldWatches {
     const { keys, limit, isExact } = watch;
     const { changes: source } = this.#table.replica;
     const asked = new Set(partitions);
-    // If a key may lie in several partitions, a change in any of them may uncover its record in an asked one.
+    // Selects the changes to send. If a key may lie in several partitions, changes in the other partitions count too,
+    // except during the first listing, because they may uncover the key's record in a requested partition.
     const isAsked = ({ record, position: { walk } }: Change): boolean =>
       asked.has(record.partition) || !(isExact || (walk !== undefined && walk.since === undefined));
     let after = await this.#ownPosition(watch, partitions);
     let page = await watchStoredKeys(this.#table, { keys, after, query, limit, waitMs: 0 });
-    // The answer has only the asked partitions' offsets. Unless one has moved, the next question would be the same.
+    // Read on until there is a change to send, or a requested partition's offset has moved. The answer has only those
+    // offsets, so the other node would otherwise repeat the same question.
     while (!page.isCurrent && !page.changes.some(isAsked) && standsStill(after, page.position, partitions)) {
       after = page.position;
       await nextTurn();
@@ -59,8 +64,9 @@ export class HeldWatches {
   }
 
   /**
-   * Returns the position in this node's terms. Without `isExact`, the first walk is followed by a second one, which has
-   * all that has changed meanwhile: the sender may show a key's value before this node's walk has come to that key.
+   * Converts the watcher's position into a position of this node. Without `isExact`, the first walk through the keys is
+   * followed by a second one, which sends all keys that have changed meanwhile. That is needed because the asking node
+   * may show a key's value before this node's walk has come to that key.
    */
   async #ownPosition({ after, isExact }: HolderWatch, partitions: readonly number[]): Promise<WatchRequest['after']> {
     const { changes } = this.#table.replica;

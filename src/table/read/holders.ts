@@ -2,16 +2,18 @@ import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
-import { bounded, type Consistency, local, sessionOf } from '../consistency.ts';
-import type { Holder, HolderAnswer, Peers, SentQuestion } from '../peers.ts';
+import { bounded, type Consistency, linearizable, local, sessionOf } from '../consistency.ts';
+import type { Holder, HolderAnswer, HolderSubject, Peers, SentQuestion } from '../peers.ts';
 import type { Shard } from '../placement.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
 import { sliceEnd } from '../slices.ts';
 import { topicIdOf } from '../topic-id.ts';
+import { Arrivals } from './arrivals.ts';
 import { KnownStrays } from './known-strays.ts';
 import { ValueRoom } from './value-room.ts';
 
 export interface HoldersOptions extends Pick<ReplicaParts, 'replica' | 'homes' | 'readTimeoutMs' | 'clock'> {
+  readonly maxAgeMs?: number | undefined;
   readonly placement: Shard;
   readonly peers: Pick<Peers, 'ownId' | 'timeoutMs' | 'holders' | 'recheck'>;
 }
@@ -31,7 +33,7 @@ interface Share<T> {
  * Sends a request to one holder. `what` has the members that are specific to the request, such as keys or a range. The
  * function adds the topic, the partitions and the consistency.
  */
-export type Send = (what: Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
+export type Send = (what: HolderSubject & Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
 type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>;
 
 interface How {
@@ -83,11 +85,12 @@ export class Holders {
   self: Holder | undefined;
   readonly #options: HoldersOptions;
   /**
-   * The positions in one topic. `required` has what later reads at this node must include, such as the last write that
-   * was made through it. `heard` has the highest that any holder has answered from.
+   * Two positions for each partition of `topic`. `required` is the position that later reads at this node must include,
+   * such as that of the last write through this node. `heard` is the highest position in any holder's answer.
    */
   #positions: { topic?: object | undefined; required: Map<number, number>; heard: Map<number, number> } | undefined;
   readonly #strays: KnownStrays;
+  readonly #arrivals: Arrivals;
   /**
    * The owner of each partition, as other nodes last reported it. This node does not read the owner records of
    * partitions that it does not keep.
@@ -96,6 +99,7 @@ export class Holders {
 
   constructor(options: HoldersOptions) {
     this.#options = options;
+    this.#arrivals = new Arrivals((...asked) => this.#reachAll(...asked), options.clock);
     this.#strays = new KnownStrays({
       homes: options.homes,
       partitions: () => options.replica.partitions ?? 0,
@@ -123,8 +127,8 @@ export class Holders {
   }
 
   /**
-   * Whether these keys can only be in their homes. The lists of stray keys may be two seconds old, and a producer that
-   * has written one may write another. So with `isStrict`, no key counts as at home while any is a stray one.
+   * Whether these keys can only be in their home partitions. With `isStrict`, it returns false if the table has any
+   * stray key. The lists of stray keys may be two seconds old, and a producer that wrote one stray key may write more.
    */
   areAtHome(keys: readonly Buffer[], isStrict: boolean): boolean {
     const strays = this.#strays.keys;
@@ -136,13 +140,13 @@ export class Holders {
     const { replica, peers } = this.#options;
     const topic = { topic: replica.memoryName ?? '', topicId: topicIdOf(replica.topic) };
     const empty = { ...topic, partitions: [], consistency: local, keys: [], withValues: false };
-    const asked = holder.hold({ ...empty, listsStrays: true, timeoutMs: Math.max(peers.timeoutMs, probeTimeoutMsMin) });
+    const asked = holder.hold({ ...empty, kind: 'strays', timeoutMs: Math.max(peers.timeoutMs, probeTimeoutMsMin) });
     const answer = await asked.catch(() => undefined);
     if (answer instanceof BitacoraError || answer?.strayMark === undefined) return undefined;
     return { mark: answer.strayMark, keys: answer.keys };
   }
 
-  /** Returns the other node that a read of this partition alone asks first. */
+  /** Returns the peer to ask first for a read of only this partition. */
   preferred(partition: number): Holder | undefined {
     return this.#others.find((each) => each.placement.holds(partition) && !each.isLeftAlone && this.#isFresh(each));
   }
@@ -164,7 +168,10 @@ export class Holders {
     return this.#positions;
   }
 
-  /** Waits until holders of the other partitions meet `consistency`. Local reads at this node then meet it too. */
+  /**
+   * Waits until holders of the partitions that this node does not keep meet `consistency`. Later local reads of those
+   * partitions through this node then meet it too.
+   */
   async reach(consistency: Consistency, count = this.#options.replica.partitions ?? 0): Promise<void> {
     if (consistency.level === 'local') return;
     const { required } = this.#known;
@@ -173,7 +180,7 @@ export class Holders {
     const partitions = (late ?? firstPartitions(count)).filter((partition) => !this.holds(partition));
     if (partitions.length === 0) return;
     let reported = count;
-    for (const share of await this.ask(partitions, { consistency }, (send) => send({}))) {
+    for (const share of await this.ask(partitions, { consistency }, (send) => send({ kind: 'keys' }))) {
       const answer = orThrow(share.answer);
       reported = Math.max(reported, answer.partitions);
       for (const [i, each] of share.partitions.entries()) {
@@ -216,7 +223,7 @@ export class Holders {
 
   /** Asks a holder for the partition's current owner, which `ownerOf` then returns. */
   async findOwner(partition: number, timeoutMs: number): Promise<void> {
-    await this.ask([partition], { consistency: { level: 'linearizable' }, timeoutMs }, (send) => send({}));
+    await this.ask([partition], { consistency: linearizable, timeoutMs }, (send) => send({ kind: 'keys' }));
   }
 
   /**
@@ -224,13 +231,22 @@ export class Holders {
    * node then include that position.
    */
   async reaches(partition: number, position: number, timeoutMs: number): Promise<boolean> {
-    const consistency = { level: 'session', positions: new Map([[partition, position]]) } as const;
+    return this.required(partition) >= position || this.#arrivals.reaches(partition, position, timeoutMs);
+  }
+
+  /** Notes that the partition's owner has applied a write that this node forwarded, so that later reads include it. */
+  noteApplied(partition: number, position: number): void {
+    if (!this.holds(partition)) raisePosition(this.#known.required, partition, position);
+  }
+
+  async #reachAll(positions: ReadonlyMap<number, number>, timeoutMs: number): Promise<boolean> {
+    const how = { consistency: { level: 'session', positions }, timeoutMs } as const;
     const { required } = this.#known;
     // The empty request only waits until a holder has applied a write that Kafka has already acknowledged. An error
     // must not fail that write, so it is ignored.
-    const shares = await this.ask([partition], { consistency, timeoutMs }, (send) => send({})).catch(() => []);
-    if (shares.length === 0 || shares[0]!.answer instanceof BitacoraError) return false;
-    raisePosition(required, partition, position);
+    const shares = await this.ask([...positions.keys()], how, (send) => send({ kind: 'keys' })).catch(() => []);
+    if (shares.length === 0 || shares.some(({ answer }) => answer instanceof BitacoraError)) return false;
+    for (const [partition, position] of positions) raisePosition(required, partition, position);
     return true;
   }
 
@@ -267,7 +283,7 @@ export class Holders {
           done + questionKeysMax,
           sliceEnd(wanted, ({ length }) => length, done, questionBytesMax),
         );
-        const answer = await send({ keys: wanted.slice(done, end), withValues: valueBytesMax > 0 });
+        const answer = await send({ kind: 'keys', keys: wanted.slice(done, end), withValues: valueBytesMax > 0 });
         if (answer === undefined || answer instanceof BitacoraError) return answer;
         answers.push(answer);
         for (const { found } of answer.copies.flat()) refusal ??= room.take(found?.latin1.length ?? 0);
@@ -319,13 +335,13 @@ export class Holders {
       const sendNow = this.#sender(holder, part, consistency, topic, leftMs);
       let isQuery = false;
       const send: Send = (what) => {
-        isQuery ||= what.query !== undefined;
+        isQuery ||= what.kind === 'query';
         return sendNow(what);
       };
       // Do not repeat a slow query at another node, where it would be just as slow. Instead, send this holder an empty
       // request, which shows whether it is alive and has reached the required positions.
       const isAtWork = async (): Promise<boolean> =>
-        isQuery && isAnswer(await withDeadline(send({ timeoutMs: probeMs }), probeMs, clock));
+        isQuery && isAnswer(await withDeadline(send({ kind: 'keys', timeoutMs: probeMs }), probeMs, clock));
       return { answer: ask(send, part), isAtWork };
     };
     const answered: Share<T>[] = [];
@@ -350,7 +366,10 @@ export class Holders {
     return holder && this.#sender(holder, partitions, local, replica.memoryName ?? '', () => readTimeoutMs)(what);
   }
 
-  /** Returns the function that sends a holder questions about these partitions, and learns from its answers. */
+  /**
+   * Returns a function that sends a holder questions about these partitions, and records what its answers report, such
+   * as its positions.
+   */
   #sender(
     holder: Holder,
     partitions: readonly number[],
@@ -366,6 +385,7 @@ export class Holders {
       const answer = await holder.hold({
         topic,
         topicId,
+        maxAgeMs: this.#options.maxAgeMs,
         partitions,
         consistency,
         keys: [],
@@ -462,9 +482,9 @@ export class Holders {
   }
 
   /**
-   * Assigns each partition to a node that keeps it: first to this one, and then greedily to few others. A node that is
-   * building an index that is needed, and after it one whose copy is stale, gets only what no better one keeps.
-   * `lacking` lists the partitions that are left over.
+   * Assigns each partition to a node that keeps it. It prefers this node, and then greedily picks as few others as it
+   * can. A node that is still building a needed index gets only partitions that no better node keeps, and a stale node
+   * comes last. `lacking` lists the partitions that are left over.
    */
   #divide(partitions: readonly number[], tried: readonly string[], needsIndexes: boolean) {
     const own = this.self !== undefined && this.#options.replica.hasCaughtUp ? [this.self] : [];
@@ -505,7 +525,7 @@ export function firstPartitions(count: number): readonly number[] {
   return Array.from({ length: count }, (_, partition) => partition);
 }
 
-/** Returns the version of a record, in the form of an empty value. */
+/** Returns a stored value that has the record's partition, offset and timestamp, but no bytes. */
 export function withoutValue({
   partition,
   offset,

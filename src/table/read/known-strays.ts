@@ -7,18 +7,24 @@ interface KnownStraysOptions {
   readonly homes: Pick<Homes, 'strayMark' | 'strays'>;
   partitions(): number;
   others(): readonly Holder[];
-  /** Asks the holder for its list. Resolves with undefined if it has sent none, and never rejects. */
+  /** Asks the holder for its list of stray keys. Resolves with undefined if no list arrives, and never rejects. */
   fetch(holder: Holder): Promise<{ readonly mark: string; readonly keys: readonly Buffer[] } | undefined>;
 }
 
 const none: ReadonlySet<string> = new Set();
 
-/** Joins the lists of stray keys of all nodes. A node reports only its list's mark, and sends the keys if asked. */
+/**
+ * Joins all nodes' lists of stray keys, which are keys that lie outside their home partitions. A node's health report
+ * has only a *mark*, a short text that identifies its current list. The keys are fetched when the mark changes.
+ */
 export class KnownStrays {
   readonly #options: KnownStraysOptions;
   /** The latest list of each holder, by the holder's id. */
   readonly #lists = new Map<string, { readonly mark: string; readonly keys: readonly string[] }>();
-  /** The marks in the holders' latest answers. Each counts until its holder reports another mark than `reported`. */
+  /**
+   * The mark in each holder's latest answer, by the holder's id. It overrides `reported`, the mark in the holder's
+   * health report at that time, until a health report has a different mark.
+   */
   readonly #heard = new Map<string, { readonly mark: string; readonly reported: string }>();
   readonly #fetching = new Map<string, Promise<void>>();
   #joined: { others: readonly Holder[]; own: string; keys: ReadonlySet<string> | undefined } | undefined;
@@ -48,7 +54,9 @@ export class KnownStrays {
     return this.keys;
   }
 
-  /** Notes the mark in a holder's answer, which may be two seconds newer than its report. */
+  /**
+   * Notes the mark in a holder's answer. It may be up to two seconds newer than the mark in the holder's health report.
+   */
   hear(holder: Holder, mark: string): void {
     if (mark === this.#markOf(holder)) return;
     this.#heard.set(holder.id, { mark, reported: holder.strayMark });
@@ -76,7 +84,7 @@ export class KnownStrays {
     return keys.length === 0 ? none : new Set(keys);
   }
 
-  /** After a failure, the next report of any node leads to another try. */
+  /** Fetches and stores a holder's list. If that fails, it is tried again after the next health report of any node. */
   async #fetch(holder: Holder): Promise<void> {
     const list = await this.#options.fetch(holder);
     this.#fetching.delete(holder.id);

@@ -1,6 +1,6 @@
 import { raisePosition } from '../../runtime/positions.ts';
 import { beats } from '../../store/copies.ts';
-import { hasExpired } from '../../store/expiry.ts';
+import { endMsOf, hasExpired } from '../../store/expiry.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { PeerAnswer } from '../peers.ts';
 
@@ -14,6 +14,7 @@ export interface LocalView {
   readonly isCaughtUp: (partition: number) => boolean;
   /** The time by which values count as expired, in milliseconds since the epoch. */
   readonly nowMs: number;
+  readonly maxAgeMs?: number | undefined;
 }
 
 export type LookupOutcome =
@@ -111,7 +112,7 @@ export class LookupRace {
 
   /**
    * `home` is the key's home partition. If several peers answer "not found", the one that has read furthest in that
-   * partition counts. Only `fork` leaves `here` out.
+   * partition counts. `here` is what this node knows now, and every caller but `fork` must pass it.
    */
   constructor(peers: Iterable<string>, home: number, here?: LocalView) {
     this.#pending = new Set(peers);
@@ -149,7 +150,7 @@ export class LookupRace {
 
   answered(peer: string, answer: PeerAnswer, here: LocalView): void {
     if (this.outcome !== undefined || !this.#pending.delete(peer)) return;
-    const isLive = answer.value !== undefined && !hasExpired(answer.value.expiresAtMs, here.nowMs);
+    const isLive = answer.value !== undefined && !hasExpired(endMsOf(answer.value, here.maxAgeMs), here.nowMs);
     if (isLive || answer.caughtUp) {
       this.#ahead.push({ answer: isLive ? answer : { ...answer, value: undefined }, inquiry: 'none' });
     } else this.dropped.unread += 1;

@@ -1,6 +1,6 @@
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { getOrAdd, groupBy } from '../../runtime/maps.ts';
-import { hasExpired } from '../../store/expiry.ts';
+import { endMsOf, hasExpired } from '../../store/expiry.ts';
 import type { Store } from '../../store/store.ts';
 import { askedKeysMax, type Peer, type Peers, type Reading } from '../peers.ts';
 import type { Replica, ReplicaParts } from '../replica/replica.ts';
@@ -24,40 +24,44 @@ export function readingOf(known: ReturnType<Store['look']>, home: number, replic
   return { partition, position: replica.position(partition), found, source: 'log' };
 }
 
-/** One read asks for this many keys at a time if each may cost a request or bring a value. */
+/**
+ * The most keys that one read asks for at a time, if each key may need its own request or is likely to return a value.
+ */
 const costlyKeysMax = 128;
 
 type Result = Reading | BitacoraError;
 
 /**
- * The look-ups that begin in one turn of the event loop. They share a question to each peer, and a deadline. A key has
- * no object of its own, but a place: its index in `keys`.
+ * The look-ups that begin in one turn of the event loop. They share a question to each peer, and a deadline. Each key
+ * is identified by its *place*, which is its index in `keys`.
  */
 interface Round {
   readonly peers: readonly Peer[];
   /** The keys, with one character for each byte. */
   readonly keys: string[];
   readonly places: Map<string, number>;
-  /** The group of each place. */
+  /** The group of each key, at the key's index in `keys`. */
   readonly groupAt: Group[];
   /** The groups that have no result yet. */
   readonly open: Set<Group>;
-  /** The group that a new key joins, by its home. */
+  /** For each home partition, the group that new keys of that partition join. */
   readonly joined: Map<number, Group>;
   /** The reads that lack a result. */
   readers: Reader[];
   cancelDeadline?: () => void;
 }
 
-/** The keys of one round that have the same home and have had the same events, so that one race decides for all. */
+/**
+ * The keys of one round that have the same home and have had the same events. One `LookupRace` decides for them all.
+ */
 interface Group {
   readonly round: Round;
   readonly home: number;
   readonly race: LookupRace;
   size: number;
-  /** Kafka's coming reply to the race's request for a partition's end. */
+  /** The pending reply from Kafka, while the race is asking for a partition's end. */
   end?: Promise<number | undefined> | undefined;
-  /** The key whose record has arrived from Kafka. The group then has no other. */
+  /** Set when a record of the key has arrived from Kafka. That key is then the only one in the group. */
   arrivedKey?: string;
   result?: Result;
 }
@@ -65,7 +69,7 @@ interface Group {
 /** One call of `findMany`. */
 interface Reader {
   readonly places: readonly number[];
-  /** The results of the first places. */
+  /** The results collected so far, in the order of `places`. */
   readonly results: Result[];
   resolve(results: Result[]): void;
 }
@@ -79,11 +83,11 @@ type RaceEvent = (race: LookupRace, here: LocalView) => void;
 export class Lookups {
   readonly #options: LookupsOptions;
   readonly #here: () => LocalView;
-  /** The rounds that have open groups. */
+  /** The rounds that still have keys without a result. */
   readonly #rounds = new Set<Round>();
   /**
-   * The rounds that ask for each key, and those that are not listed there yet. Most rounds end before any record
-   * arrives, and so are never listed.
+   * Maps each key to the rounds that ask for it. A round waits in `#unlisted`, and its keys are added here only when a
+   * record arrives from Kafka. Most rounds end before that.
    */
   readonly #roundsByKey = new Map<string, Round[]>();
   readonly #unlisted = new Set<Round>();
@@ -105,6 +109,7 @@ export class Lookups {
       end: (partition) => replica.end(partition),
       isCaughtUp: (partition) => replica.isCaughtUp(partition),
       nowMs: clock.nowMs(),
+      maxAgeMs: options.store.maxAgeMs,
     });
     metrics.counter('bitacora_lookup_callers_total', 'Reads that waited for peers.', () => this.#callers);
     metrics.counter(
@@ -180,7 +185,7 @@ export class Lookups {
     return round;
   }
 
-  /** Returns the place of the key in the round. */
+  /** Adds the key to the round, unless it is already waiting there. Returns its index in `round.keys`. */
   #join(round: Round, key: string, home: number): number {
     const earlier = round.places.get(key);
     if (earlier !== undefined && round.groupAt[earlier]!.result === undefined) return earlier;
@@ -246,7 +251,10 @@ export class Lookups {
     }
   }
 
-  /** Reports an event to the races of these places. If they are only a part of a group, they leave the group. */
+  /**
+   * Reports an event to the races of the keys at these indexes. If the event concerns only some keys of a group, those
+   * keys become a new group.
+   */
   #tell(round: Round, places: readonly number[], event: RaceEvent): void {
     if (places.length === round.keys.length) {
       this.#tellAll(round, event);
@@ -276,7 +284,8 @@ export class Lookups {
     const { race } = group;
     if (race.outcome !== undefined) return;
     event(race, this.#here());
-    // A record arrives in the middle of its batch, and the store must be read only after that.
+    // Settle in a microtask, because a record arrives in the middle of its batch, and the store may be read only after
+    // the whole batch is applied.
     if (race.outcome !== undefined && this.#decided.push(group) === 1) queueMicrotask(() => this.#settleDecided());
     const partition = race.wantedEnd;
     if (partition === undefined) return;
@@ -338,7 +347,7 @@ export class Lookups {
         return readingOf(store.look(Buffer.from(arrivedKey!, 'latin1'), clock.nowMs()), home, replica);
       case 'found': {
         const { position, value } = outcome;
-        const found = hasExpired(value.expiresAtMs, clock.nowMs()) ? undefined : value;
+        const found = hasExpired(endMsOf(value, store.maxAgeMs), clock.nowMs()) ? undefined : value;
         return { partition: value.partition, position, found, source: 'peer' };
       }
       case 'absent':
@@ -353,7 +362,7 @@ export class Lookups {
   }
 }
 
-/** Gives the reader the results that there are, and resolves it if those are all. Returns whether they are. */
+/** Collects the reader's available results, and resolves the reader if it has them all. Returns whether it did so. */
 function resolves({ places, results, resolve }: Reader, { groupAt }: Round): boolean {
   while (results.length < places.length) {
     const { result } = groupAt[places[results.length]!]!;

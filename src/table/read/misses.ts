@@ -7,7 +7,7 @@ import type { Replica } from '../replica/replica.ts';
 import type { Lookups } from './lookup.ts';
 import { ValueRoom } from './value-room.ts';
 
-/** Has the peers' reading, or an error, at the index of each key that has one. */
+/** The results of asking peers, by the index of the key: a reading, an error, or undefined if there is no result. */
 export type Asked = (Reading | BitacoraError | undefined)[];
 
 export interface MissesOptions {
@@ -19,7 +19,7 @@ export interface MissesOptions {
   partitionOf(key: Buffer): number;
 }
 
-/** Keys of a run, with one character for each byte, and their indexes. */
+/** The keys that memory does not know, with one character for each byte, and their indexes in `Asked`. */
 interface Unknown {
   readonly keys: string[];
   readonly places: number[];
@@ -27,7 +27,7 @@ interface Unknown {
 
 const ownRun = new KeyRun();
 
-/** Asks peers for the keys of a run that memory does not know. */
+/** Asks peers for those keys of a batch (a `KeyRun`) that are not in this node's memory. */
 export class Misses {
   readonly #options: MissesOptions;
 
@@ -36,8 +36,8 @@ export class Misses {
   }
 
   /**
-   * Fills `asked`, which stands for the keys of the run from the index `from` on. The run has just been looked up. Only
-   * its unknown keys that lack an entry are asked for. The run is free again when this method returns.
+   * Asks peers for the keys that the last look-up of `run` has left unknown. `asked[i]` gets the result for the key at
+   * `from + i`, and keys that already have a result are skipped. The caller may reuse `run` once this method returns.
    */
   async ask(run: KeyRun, from: number, asked: Asked, valueBytesMax: number): Promise<void> {
     const { lookups } = this.#options;
@@ -47,7 +47,7 @@ export class Misses {
     for (let start = 0; start < all.keys.length; ) {
       const end = start + lookups.keysAtOnce;
       const slice = { keys: all.keys.slice(start, end), places: all.places.slice(start, end) };
-      // Records may have arrived while the earlier slices waited.
+      // Look the keys up in memory again, because their records may have arrived during the wait for earlier slices.
       const { keys, places } = start === 0 ? slice : this.#stillUnknown(slice);
       start = end;
       const readings = (keys.length > 0 && (await lookups.findMany(keys, this.#homeOf))) || [];

@@ -32,7 +32,7 @@ export async function watchStoredKeys(table: WatchedTable, request: WatchRequest
   return request.expiries?.next(request, (each) => changes.next(each)) ?? changes.next(request);
 }
 
-/** Waits until memory has reached the watcher's position. Returns undefined if it has. */
+/** Waits until memory has reached the watcher's position. Returns undefined if there is no need to wait. */
 export function reachWatcher({ replica, reads }: WatchedTable, after: WatchPosition): Promise<void> | undefined {
   const reached = after.walk?.reached ?? after.seen;
   const behind = [...reached.keys()].filter((partition) => replica.position(partition) < reached[partition]!);

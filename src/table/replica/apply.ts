@@ -3,7 +3,7 @@ import { isFailure } from '../../formats/kept/row-note.ts';
 import type { SeenSchemas } from '../../formats/versions/seen-schemas.ts';
 import { excessiveHeaders, type RecordHeaders, type RecordSlices } from '../../kafka/log.ts';
 import { FatalError, rootMessage } from '../../runtime/errors.ts';
-import { readTime } from '../../store/expiry.ts';
+import { endMsOf, readTime } from '../../store/expiry.ts';
 import type { RecordView, Store } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import { type KeyRules, keyBytesMax, takesEmptyKey } from '../key-limits.ts';
@@ -11,13 +11,21 @@ import type { Decoding } from '../kind.ts';
 import { readEnding } from '../protocol/ending.ts';
 import { isReserved } from '../protocol/old-records.ts';
 import { type Authorship, contentTypeOf, hasForeignHeaders, recordAt } from '../protocol/records.ts';
+import type { Agings } from '../watch/agings.ts';
 import type { Changes } from '../watch/changes.ts';
 import type { FirstRecords } from './first-records.ts';
 import type { Overruns } from './overruns.ts';
+import type { Tombstones } from './tombstones.ts';
 import type { UnavailableColumns } from './unavailable-columns.ts';
 
 /** A record whose timestamp is more than this far in the future counts as `misdated`: its producer's clock is wrong. */
 const aheadMsMax = 3_600_000;
+
+/**
+ * A value that passed `maxAge` more than this long ago is not stored at all. One that passed it more recently is
+ * stored, because watchers may have got it from another node.
+ */
+const longAgedMs = 60_000;
 
 /** How many records' keys are hashed and prefetched in the store at once. */
 const groupRecords = 256;
@@ -68,7 +76,7 @@ export interface ApplyContext extends Authorship {
    * False if the node does not keep the partition. It then applies only the records that nodes write for each other.
    */
   readonly isKept?: boolean;
-  /** Chooses the keys of a table that holds only a sample of its topic. A `valueBytes` of -1 is a tombstone's. */
+  /** Returns whether to keep a key, if the table holds only a sample of its topic. A tombstone has `valueBytes` -1. */
   readonly isSampled?: ((buffer: Buffer, keyStart: number, keyEnd: number, valueBytes: number) => boolean) | undefined;
   readonly decoding?: Decoding | undefined;
   readonly format?: KeyRules;
@@ -80,6 +88,17 @@ export interface ApplyContext extends Authorship {
   readonly topicId?: string | undefined;
   /** This is undefined while nobody watches the table. */
   readonly changes?: Changes | undefined;
+  readonly agings?: Agings | undefined;
+  /** Says how to treat the rows that `maxAge` or `keepWhere` leaves out. It is undefined without these settings. */
+  readonly leftOut?: LeftOut | undefined;
+}
+
+export interface LeftOut {
+  readonly tombstones: Pick<Tombstones, 'mayHide' | 'omit'>;
+  /** Whether every record that yields no row must be stored as a tombstone, even if it hides nothing. */
+  readonly needsTombstones: boolean;
+  /** Whether the table has `keepWhere`. Most deletions then concern keys that the table does not have. */
+  readonly isFiltered: boolean;
 }
 
 /**
@@ -87,7 +106,7 @@ export interface ApplyContext extends Authorship {
  * the store. `nowMs` is noted as the time at which tombstones were applied.
  */
 export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs: number): void {
-  const { store, homes, partitions, isKept = true, decoding, counters, firstRecords, changes, seen } = context;
+  const { store, homes, partitions, isKept = true, decoding, counters, firstRecords, changes, seen, leftOut } = context;
   const { partition, count, buffer, offsets, timestampsMs, keyStarts, keyLengths, valueStarts, valueLengths } = slices;
   const record = emptyRecord(buffer, partition);
   const keyBytesMin = takesEmptyKey(context.format) ? 0 : 1;
@@ -150,19 +169,30 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     record.valueEnd = record.valueStart + valueLengths[i]!;
     record.contentType = contentType;
     seen?.note(buffer, record.valueStart, record.valueEnd, contentType, record);
-    const row = valueLengths[i]! < 0 ? 'deletion' : decoding === undefined ? 'row' : decoded(context, decoding, record);
+    const endMs = store.maxAgeMs !== undefined && valueLengths[i]! >= 0 ? ageEndOf(record, store) : undefined;
+    const isAged = endMs !== undefined && endMs <= nowMs - longAgedMs;
+    if (isAged) context.agings?.passOver(endMs);
+    const hasValue = valueLengths[i]! >= 0 && !isAged;
+    const row = !hasValue ? 'deletion' : decoding === undefined ? 'row' : decoded(context, decoding, record);
+    const isUnmatched = typeof row === 'object' && row.isLeftOut === true;
     if (typeof row === 'object') keepRow(record, row, counters);
     // Apply a record that holds no row, such as a Debezium heartbeat, as a deletion. Like any record, it makes
     // compaction remove the earlier records of its key, so the store must drop the key's value too.
-    const isDeletion = row === 'deletion' || row === 'other';
+    const isDeletion = row === 'deletion' || row === 'other' || isUnmatched;
+    if (endMs !== undefined && endMs <= nowMs && !isDeletion) context.agings?.addLate(record, endMs);
     if (isFirstWatched) firstRecords.applied(record);
     if (valueLengths[i]! < 0 && headers !== undefined) {
       const ending = readEnding(headers, context.topicId, slices);
       if (ending !== undefined) context.overruns?.applying(buffer.subarray(keyStart, keyEnd), record, ending);
     }
-    const key = changes && buffer.subarray(keyStart, keyEnd);
+    const mayOmit = leftOut?.needsTombstones === false && (isAged || (isDeletion && leftOut.isFiltered));
+    const isOmitted = mayOmit && leftOut.tombstones.omit(record);
+    const key = isOmitted ? undefined : changes && buffer.subarray(keyStart, keyEnd);
     const before = key && changes!.before(key, nowMs);
-    const changed = isDeletion ? store.delete(record, nowMs) : store.put(record);
+    let changed = isOmitted;
+    if (!isDeletion) changed = store.put(record);
+    else if (!isOmitted && !isAged && !isUnmatched) changed = store.delete(record, nowMs);
+    else if (!isOmitted) changed = leaveOut(context, record, isAged, nowMs);
     if (row === 'other') counters.notRows += 1;
     else if (changed) counters.applied += 1;
     else counters.superseded += 1;
@@ -170,6 +200,29 @@ export function applyRecords(context: ApplyContext, slices: RecordSlices, nowMs:
     if (awaitArrivals) store.listeners.arrived(buffer, keyStart, keyEnd);
   }
   store.listeners.endBatch();
+}
+
+/** Returns the time at which the record's value becomes older than `maxAge`. */
+function ageEndOf({ timestampMs }: RecordView, store: Store): number {
+  return endMsOf({ timestampMs, expiresAtMs: undefined }, store.maxAgeMs);
+}
+
+/**
+ * Stores a tombstone in place of a value that is older than `maxAge` or does not match `keepWhere`. The tombstone of an
+ * aged value may be dropped at once, because any value that it hides has aged too. The tombstone of an unmatched value
+ * stays for good if it may hide another value, because Kafka keeps the unmatched record for good.
+ */
+function leaveOut({ store, leftOut }: ApplyContext, record: RecordView, isAged: boolean, nowMs: number): boolean {
+  const { expiresAtMs } = record;
+  let sinceMs = nowMs - store.tombstoneRetentionMs;
+  if (!isAged) sinceMs = leftOut!.tombstones.mayHide(record) ? Number.POSITIVE_INFINITY : nowMs;
+  // Clear the expiry for this call, or the tombstone would count as one that a node has written.
+  record.expiresAtMs = undefined;
+  record.isLeftOut = true;
+  const changed = store.delete(record, sinceMs);
+  record.isLeftOut = false;
+  record.expiresAtMs = expiresAtMs;
+  return changed;
 }
 
 /**
@@ -242,6 +295,7 @@ export function emptyRecord(buffer: Buffer, partition: number): RecordView {
     expiresAtMs: undefined,
     contentType: undefined,
     hasHeaders: false,
+    isLeftOut: false,
     hash: undefined,
   };
 }

@@ -89,7 +89,7 @@ export class Dropper {
     });
   }
 
-  /** Drops the records that a snapshot has brought of partitions that the node no longer keeps. */
+  /** Drops the records of partitions that the node no longer keeps. A snapshot may have contained them. */
   async dropOthers(partitions: number, signal: AbortSignal): Promise<void> {
     const { store, placement } = this.#parts;
     const ends = Array.from({ length: partitions }, (_, each) =>

@@ -11,6 +11,7 @@ const waitMsMax = 10_000;
 
 interface ExpiryTimerParts extends Pick<Basics, 'store' | 'clock'> {
   readonly changes: Changes;
+  onAged(key: Buffer): void;
   /** Whether memory has the whole topic, and the table has not been stopped. */
   isServing(): boolean;
   /** Returns the part that writes tombstones for expired values, if this node does so. */
@@ -49,19 +50,25 @@ export class ExpiryTimer {
   }
 
   async #reportAll(): Promise<void> {
-    const { store, clock, isServing } = this.#parts;
-    if (!isServing() || store.expiries.nextMs > clock.nowMs()) return;
-    for (const _ of store.expiries.report(clock.nowMs(), this.#tell)) await nextTurn();
-    this.#searchedMs = clock.monotonicMs();
+    const { store, clock, changes, isServing } = this.#parts;
+    if (!isServing()) return;
+    const nowMs = clock.nowMs();
+    if (store.expiries.nextMs <= nowMs) {
+      for (const _ of store.expiries.report(nowMs, this.#tell)) await nextTurn();
+      this.#searchedMs = clock.monotonicMs();
+    }
+    changes.publishAgings(nowMs);
   }
 
   readonly #tell = (entry: EntryCursor): void => {
     const { changes, deleter, isServing } = this.#parts;
-    if (!isServing()) return;
-    const { partition, offset, droppableAtMs: expiresAtMs, id } = entry;
+    const { partition, offset, droppableAtMs: expiresAtMs, id, endsByAge } = entry;
     const key = entry.copyKey();
+    if (endsByAge) changes.agings!.add(key.toString('latin1'), entry.copy(false), expiresAtMs);
+    if (!isServing()) return;
     changes.expired(key, id);
-    deleter()?.found(key, { partition, offset, expiresAtMs }, id);
+    if (endsByAge) this.#parts.onAged(key);
+    else deleter()?.found(key, { partition, offset, expiresAtMs }, id);
   };
 
   #plan(): void {

@@ -20,6 +20,9 @@ export interface Overrun extends Version {
   readonly by: number;
 }
 
+/** Restores overruns by writing their records again. */
+export type OverrunRestorer = Pick<ExpiredValues, 'ended'> & { restore(open: readonly Overrun[]): void };
+
 type Saved = readonly [key: string, partition: number, offset: number, by: number];
 
 /**
@@ -35,11 +38,8 @@ const entryBytes = 200;
  * docs/adr/0040-expiry.md.
  */
 export class Overruns {
-  /**
-   * The object that restores overruns by writing their records again. It is undefined if this process never owns
-   * partitions, as on a read-only node.
-   */
-  restorer: (Pick<ExpiredValues, 'ended'> & { restore(open: readonly Overrun[]): void }) | undefined;
+  /** Returns the restorer, or undefined if this process never owns partitions, as on a read-only node. */
+  readonly restorer: () => OverrunRestorer | undefined;
   /** Whether overruns were found since the last `review`. */
   hasNew = false;
   readonly #store: Pick<Store, 'copies'>;
@@ -51,7 +51,13 @@ export class Overruns {
   #keys = new Set<string>();
   readonly #heldKeys: Holding;
 
-  constructor(store: Pick<Store, 'copies'>, logger: Logger, account = new WorkingMemory()) {
+  constructor(
+    store: Pick<Store, 'copies'>,
+    logger: Logger,
+    account = new WorkingMemory(),
+    restorer: Overruns['restorer'] = () => undefined,
+  ) {
+    this.restorer = restorer;
     this.#store = store;
     this.#logger = logger;
     this.#held = account.open('bookkeeping');
@@ -78,7 +84,7 @@ export class Overruns {
   review(): void {
     this.hasNew = false;
     const open = this.#open();
-    if (open.length > 0) this.restorer?.restore(open);
+    if (open.length > 0) this.restorer()?.restore(open);
   }
 
   /**

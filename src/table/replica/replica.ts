@@ -14,6 +14,7 @@ import type { Service } from '../../runtime/lifecycle.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { type Trouble, trouble } from '../../runtime/troubles.ts';
 import { paced, pacedInBackground } from '../../runtime/turns.ts';
+import { WorkingMemory } from '../../runtime/working-memory.ts';
 import type { Share } from '../../store/share.ts';
 import type { ExpiredValues } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
@@ -33,7 +34,7 @@ import { FirstRecords } from './first-records.ts';
 import { registerReplicaMetrics } from './metrics.ts';
 import { dropMissedDeletions } from './missed-deletions.ts';
 import { OffsetWaits } from './offset-waits.ts';
-import { Overruns } from './overruns.ts';
+import { type OverrunRestorer, Overruns } from './overruns.ts';
 import { Overtaking } from './overtaking.ts';
 import { snapshotCoverage } from './resume.ts';
 import { type Skipped, SkippedRecords } from './skipped.ts';
@@ -42,6 +43,18 @@ import { Sweeper } from './sweeper.ts';
 import { Tombstones } from './tombstones.ts';
 import { UnavailableColumns } from './unavailable-columns.ts';
 import { awaitValueSchemas } from './value-schemas.ts';
+
+/** The members of a table that its replica calls. */
+export interface TableHooks {
+  /** Called whenever memory holds the whole topic, or a snapshot that is served until Kafka answers. */
+  onComplete(): void;
+  readonly spellingsToWake: ChangesOptions['spellingsOf'];
+  readonly writes: {
+    /** Writes tombstones for expired values. If it is undefined, expired values are only dropped from memory. */
+    readonly deleter: Pick<ExpiredValues, 'found'> | undefined;
+    readonly restorer: OverrunRestorer | undefined;
+  };
+}
 
 export interface ReplicaOptions
   extends Pick<Basics, 'log' | 'store' | 'memory' | 'placement' | 'peers' | 'clock' | 'logger' | 'metrics'>,
@@ -53,7 +66,11 @@ export interface ReplicaOptions
     Authorship {
   /** Without these options, every start reads the whole topic. */
   readonly snapshots?: SnapshotOptions | undefined;
+  /** Returns the table, which is created after its replica. */
+  readonly table: () => TableHooks | undefined;
   readonly homes: Homes;
+  /** Whether to keep the key of a row that has passed `maxAge`, if a deletion could not find its record otherwise. */
+  readonly keepsAgedKeys?: boolean | undefined;
   /**
    * The rule for a topic from which Kafka deletes old records by age or size. Its `isAllowed` says whether the node
    * serves such a topic. Without a rule, the node refuses it.
@@ -64,7 +81,7 @@ export interface ReplicaOptions
    * start.
    */
   readonly waitsForTopic?: boolean;
-  /** A node that lags behind Kafka or a peer by more than this is not ready. Older answers state their age. */
+  /** The most that a ready node may lag behind Kafka or a peer. An answer from older data states its age. */
   readonly readyLagMaxMs: number;
   /**
    * Whether the node counts as ready while it serves only its snapshot, because Kafka has not answered since the start.
@@ -120,7 +137,7 @@ const sweepEveryMs = 2_000;
  * minutes.
  */
 const sweepsPerRound = 200;
-/** In this many steps, a store packs up to a million values again. */
+/** The most calls of `Store.repack` in one round. That is enough to repack a million values. */
 const repacksPerRound = 2_000;
 
 /**
@@ -132,13 +149,6 @@ export class Replica extends TopicCopy implements Service {
   readonly kind: TableKind;
   readonly changes: Changes;
   readonly sweeper: Sweeper;
-  /** Writes tombstones for expired values. If it is undefined, expired values are only dropped from memory. */
-  expired: Pick<ExpiredValues, 'found'> | undefined;
-  /**
-   * Called whenever memory holds the whole topic after catching up, or holds a snapshot that is served until Kafka
-   * answers.
-   */
-  onComplete: (() => void) | undefined;
   /** Tells users why the node is not reading the topic yet, or is not serving it. */
   delay: string | undefined;
   readonly firstRecords = new FirstRecords();
@@ -174,7 +184,7 @@ export class Replica extends TopicCopy implements Service {
     super();
     this.#options = options;
     this.#overtaking = new Overtaking(this, options);
-    const { store, homes, snapshots, placement, share, window, clock, logger } = options;
+    const { store, homes, snapshots, placement, share, window, table, clock, logger } = options;
     this.kind = kindOf(options.format ?? plain);
     const { kept } = this.kind;
     const decoder = this.kind.decoding?.format;
@@ -182,15 +192,28 @@ export class Replica extends TopicCopy implements Service {
     this.#memoryPrefix = memoryPrefix(kept);
     const { coverage } = placement;
     this.#waits = new OffsetWaits(clock);
-    this.overruns = new Overruns(store, logger, options.memory?.working.account);
+    this.overruns = new Overruns(store, logger, options.memory?.working.account, () => table()?.writes.restorer);
     const lineage = () => this.lineage;
-    this.changes = new Changes({ ...options, lineage, kept, onlyGrows: window !== undefined });
+    const age = store.maxAgeMs === undefined ? [] : [`maxAge=${store.maxAgeMs}ms`];
+    this.changes = new Changes({
+      ...options,
+      lineage,
+      kept: [kept ?? [], age].flat().join(),
+      onlyGrows: window !== undefined,
+      spellingsOf: (key) => (table() === undefined ? [] : table()!.spellingsToWake(key)),
+    });
     const parts = { ...options, lineage, changes: this.changes, overruns: this.overruns, counters: this.#counters };
-    this.sweeper = new Sweeper(parts);
+    const keepsKeys = store.maxAgeMs !== undefined && options.keepsAgedKeys === true;
+    this.sweeper = new Sweeper({
+      ...parts,
+      account: options.memory?.working.account ?? new WorkingMemory(),
+      keepsKey: keepsKeys ? (key, partition) => this.#tombstones.isHardToFind(key, partition) : undefined,
+    });
     this.#expiryTimer = new ExpiryTimer({
       ...parts,
       isServing: () => this.hasCaughtUp && !this.#hasEnded,
-      deleter: () => this.expired,
+      deleter: () => table()?.writes.deleter,
+      onAged: (key) => this.sweeper.noteAged(key),
       fail: (error) => this.#fail(error),
     });
     // A snapshot that is being written has announced in its version that it has all tombstones.
@@ -212,7 +235,7 @@ export class Replica extends TopicCopy implements Service {
         source: () => this.#snapshotSource(),
         skipped: this.skipped,
         unavailable: this.unavailable,
-        coverage: snapshotCoverage(coverage, this.kind.settings),
+        coverage: snapshotCoverage(coverage, [...this.kind.settings, ...age, ...(keepsKeys ? ['keepAgedKeys'] : [])]),
         dropOthers: (partitions, signal) => this.dropper.dropOthers(partitions, signal),
         schemas: decoder?.schemas,
         seen: versions?.seen,
@@ -309,7 +332,7 @@ export class Replica extends TopicCopy implements Service {
   }
 
   #upkeepOfKeys(): Upkeep {
-    const { share, format, clock, logger } = this.#options;
+    const { share, format, table, clock, logger } = this.#options;
     const decoder = this.kind.decoding?.format;
     const onWait = (isWaiting: boolean): void => {
       if (isWaiting && this.#schemaDelay === undefined) logger.warn(waitsForSchema);
@@ -318,7 +341,12 @@ export class Replica extends TopicCopy implements Service {
     const wait = { clock, signal: this.#stopping.signal, onWait };
     const needsTypes = format?.versions?.fills && format.keep !== undefined && decoder?.schemas !== undefined;
     const prepare = decoder && ((records: RecordSlices) => awaitValueSchemas(decoder, records, wait, needsTypes));
-    return { share, prepare, apply: applyRecords, sweep: (lineage) => this.sweeper.step(lineage, this.expired) };
+    return {
+      share,
+      prepare,
+      apply: applyRecords,
+      sweep: (lineage) => this.sweeper.step(lineage, table()?.writes.deleter),
+    };
   }
 
   #upkeepOfRecords(window: RecordWindow): Upkeep {
@@ -402,8 +430,9 @@ export class Replica extends TopicCopy implements Service {
   }
 
   /**
-   * Returns the age that a response states for data of the age `ageMs`. It states one if the data is only a snapshot,
-   * or older than `readyLagMaxMs`. An unknown age is stated as the time since 1970, which exceeds any client's limit.
+   * Returns the value for the response's header `Bitacora-Stale-Ms`, or undefined if the data is current. Data is stale
+   * if it is only a snapshot, or older than `readyLagMaxMs`. An unknown age counts as the time since 1970, which
+   * exceeds any client's limit.
    */
   staleMsOf(ageMs: number, isFromSnapshot = false): number | undefined {
     const { readyLagMaxMs, clock } = this.#options;
@@ -479,7 +508,14 @@ export class Replica extends TopicCopy implements Service {
     const { decoding } = this.kind;
     const { topicId } = lineage.topic;
     const observers = { firstRecords, overruns, changes, unavailable: this.unavailable, seen: format?.versions?.seen };
+    const isFiltered = format?.keep?.where !== undefined;
+    // Store every tombstone while this node lags and has watchers. A watcher may have a row from another node, and
+    // Kafka may have compacted that row away before this node has read it.
+    const needsTombstones = isFiltered && changes !== undefined && this.staleMs !== undefined;
+    const leavesOut = isFiltered || store.maxAgeMs !== undefined;
     const context = {
+      leftOut: leavesOut ? { tombstones: this.#tombstones, needsTombstones, isFiltered } : undefined,
+      agings: this.changes.agings,
       store,
       homes,
       format,
@@ -495,7 +531,7 @@ export class Replica extends TopicCopy implements Service {
     // Readers in other threads see all records of a batch or none, because the batch may be atomic.
     share?.begin();
     try {
-      // A table that keeps rows stores other bytes than those of its records.
+      // Announce the values to the store only if it gets them unchanged. With `keep: rows`, it gets other bytes.
       const storesValues = isKept && format?.keep === undefined && context.isSampled === undefined;
       if (storesValues && !lineage.hasCaughtUp) store.foresee(records);
       this.#upkeep.apply(context, records, clock.nowMs());
@@ -589,7 +625,7 @@ export class Replica extends TopicCopy implements Service {
     const { lineage } = this;
     const { store } = this.#options;
     const { signal } = this.#stopping;
-    if (!signal.aborted) this.onComplete?.();
+    if (!signal.aborted) this.#options.table()?.onComplete();
     const pace = pacedInBackground();
     try {
       while (lineage === this.lineage && !signal.aborted && !store.buildIndex()) await pace();
@@ -613,6 +649,7 @@ export class Replica extends TopicCopy implements Service {
         if (this.hasCaughtUp) this.#options.homes.pruneStrays();
         // Listeners must hear of an expired value before the sweep drops it.
         await this.#expiryTimer.report();
+        while (this.hasCaughtUp && !this.sweeper.dropSomeAged()) await pace();
         for (let left = sweepsPerRound; left > 0 && !this.#hasEnded; left -= 1) {
           if (this.#upkeep.sweep(this.lineage)) break;
           await pace();
@@ -629,7 +666,7 @@ export class Replica extends TopicCopy implements Service {
   #warnOfHomes(): void {
     const { homes, logger } = this.#options;
     // Only a node's writable tables restore overruns.
-    const takesWrites = this.overruns.restorer !== undefined;
+    const takesWrites = this.overruns.restorer() !== undefined;
     if (this.#hasWarnedOfHomes || !takesWrites || !this.hasCaughtUp || !homes.fitsNone(this.partitions!)) return;
     this.#hasWarnedOfHomes = true;
     const { problem, advice } = noPartitionerFault(this.topic!.topic);
@@ -645,7 +682,7 @@ export class Replica extends TopicCopy implements Service {
     }
   }
 
-  /** Trains a model and packs values again while too few records arrive to pay for that work. */
+  /** Trains a packing model and packs values again in the background, for when too few records arrive to drive it. */
   async #repack(): Promise<void> {
     const { store, clock } = this.#options;
     const pace = pacedInBackground();
@@ -657,7 +694,7 @@ export class Replica extends TopicCopy implements Service {
 
   #snapshotSource(): Lineage | undefined {
     const { lineage, refusal } = this.follower;
-    // Memory that may be wrong must not be saved, and that includes the time in which the topic is unusable.
+    // Never save memory that may be wrong. Memory also counts as doubtful while the topic is unusable.
     return lineage?.hasCaughtUp && !lineage.mayBeWrong && refusal === undefined ? lineage : undefined;
   }
 
@@ -707,5 +744,6 @@ export class Replica extends TopicCopy implements Service {
   #endWaits(): void {
     this.#waits.abandon();
     this.changes.clear();
+    this.sweeper.forgetAged();
   }
 }

@@ -111,8 +111,9 @@ export function snapshotCoverage(coverage: string | undefined, settings: readonl
 }
 
 /**
- * Describes a snapshot of another shard as if a node with `placement` had written it. Returns undefined unless it has
- * all partitions of that placement, as after a node was added. The caller must drop the other partitions.
+ * Describes a snapshot of another shard as if a node with `placement` had written it. Returns undefined unless the
+ * snapshot has all partitions of `placement`, as it may after a node was added. The caller must drop the other
+ * partitions.
  */
 export function narrowedTo(placement: Placement, { header, summary }: Described): Described | undefined {
   const [text = '', ...settings] = header.coverage?.split(' and ') ?? [];

@@ -1,5 +1,6 @@
 import type { Lineage } from '../../kafka/follow/lineage.ts';
-import type { ExpiredValues } from '../../store/store.ts';
+import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
+import type { AgedValues, ExpiredValues } from '../../store/store.ts';
 import type { Basics } from '../parts.ts';
 import type { Overruns } from './overruns.ts';
 
@@ -12,9 +13,17 @@ const clocksDifferMsMax = 60_000;
  * keeps memory from filling up while no node can write tombstones.
  */
 const expiredKeptMs = 3_600_000;
+/** A value stays in memory this long after it has passed `maxAge`, so that watchers' filters can still test it. */
+const agedKeptMs = 1_000;
+/** The most aged keys that are listed in one round. The sweep through the store finds any others. */
+const agedKeysMax = 250_000;
+/** The memory that a listed key takes besides its bytes. */
+const agedKeyBytes = 100;
 
 interface SweeperParts extends Pick<Basics, 'store' | 'clock'> {
   readonly overruns: Overruns;
+  readonly account: WorkingMemory;
+  readonly keepsKey: AgedValues['keepsKey'];
 }
 
 /** Drops expired values and old tombstones, in passes through the store. */
@@ -22,11 +31,55 @@ export class Sweeper {
   /** The number of values that will expire, and the sum of their times to live, as of the last whole pass. */
   expiring = { values: 0, ttlMs: 0 };
   readonly #parts: SweeperParts;
+  /** The keys whose values have aged since the last round. */
+  #aged: Buffer[] = [];
+  /** The keys that aged in the previous round. Their values are now due to be dropped. */
+  #due: Buffer[] = [];
+  readonly #held: Holding;
   #startedMs: number | undefined;
   #expiringSoFar = { values: 0, ttlMs: 0 };
 
   constructor(parts: SweeperParts) {
     this.#parts = parts;
+    this.#held = parts.account.open('caches', { giveWay: () => this.forgetAged() });
+  }
+
+  /**
+   * Says which aged values may be dropped now. Only those that ended before `expiries.nextMs` qualify, because
+   * listeners have been told of those.
+   */
+  get #agedValues(): AgedValues {
+    const { store, clock, keepsKey } = this.#parts;
+    return { agedMs: Math.min(clock.nowMs() - agedKeptMs, store.expiries.nextMs - 1), keepsKey };
+  }
+
+  /** Empties the lists of aged keys. The sweep through the store will find and drop their values instead. */
+  forgetAged(): void {
+    this.#aged = [];
+    this.#due = [];
+    this.#held.release();
+  }
+
+  noteAged(key: Buffer): void {
+    if (this.#aged.length >= agedKeysMax) return;
+    this.#aged.push(key);
+    this.#held.add(agedKeyBytes + key.length);
+  }
+
+  /**
+   * Drops some of the aged values that were noted in the previous round. They are dropped by key, because a pass
+   * through a large store would take minutes. Returns true if none is left, and the next round then begins.
+   */
+  dropSomeAged(): boolean {
+    const keys = this.#due.splice(-sweepEntries);
+    if (keys.length === 0) {
+      this.#due = this.#aged;
+      this.#aged = [];
+      return true;
+    }
+    this.#held.add(-keys.reduce((sum, { length }) => sum + agedKeyBytes + length, 0));
+    this.#parts.store.dropAged(keys, this.#agedValues);
+    return false;
   }
 
   /**
@@ -51,7 +104,7 @@ export class Sweeper {
       this.#expiringSoFar.values += 1;
       this.#expiringSoFar.ttlMs += expiresAtMs - nowMs;
     };
-    const expired = { nowMs, givenUpMs, found, pending, ended: overruns.restorer?.ended };
+    const expired = { nowMs, ...this.#agedValues, givenUpMs, found, pending, ended: overruns.restorer()?.ended };
     if (!store.sweep(lineage.caughtUpAtMs - clocksDifferMsMax, sweepEntries, expired)) return false;
     this.expiring = this.#expiringSoFar;
     this.#expiringSoFar = { values: 0, ttlMs: 0 };

@@ -2,6 +2,7 @@ import type { Lineage } from '../../kafka/follow/lineage.ts';
 import type { RecordSlices } from '../../kafka/log.ts';
 import { rankMs } from '../../store/copies.ts';
 import { readTime } from '../../store/expiry.ts';
+import type { RecordView } from '../../store/store.ts';
 import type { Homes } from '../homes.ts';
 import type { Forgettable } from '../memory/memory-budget.ts';
 import type { Basics } from '../parts.ts';
@@ -10,6 +11,7 @@ import type { Overruns } from './overruns.ts';
 interface TombstonesParts extends Pick<Basics, 'store' | 'placement' | 'clock'>, Partial<Pick<Basics, 'format'>> {
   readonly homes: Homes;
   readonly overruns: Overruns;
+  readonly keepsAgedKeys?: boolean | undefined;
   readonly lineage: () => Lineage | undefined;
   /** Called when the store has dropped its first tombstone before its time. */
   readonly onFirstForgotten: () => void;
@@ -60,6 +62,11 @@ export class Tombstones implements Forgettable {
   }
 
   get whyKept(): string | undefined {
+    const why = this.#whatTheyHide;
+    return why && this.#parts.keepsAgedKeys ? `${why}. With keepAgedKeys, those of aged rows stay for good` : why;
+  }
+
+  get #whatTheyHide(): string | undefined {
     if (!this.#parts.placement.isWhole) return 'with SHARD they may hide values at other nodes';
     if (this.#hasMetSpellings || this.#hasSchemaKeys) return 'they may hide values under other spellings of their keys';
     if (this.#hasOnePlace) return undefined;
@@ -90,6 +97,29 @@ export class Tombstones implements Forgettable {
     return true;
   }
 
+  /** Whether the record may hide a value of its key in another partition, or under another spelling. */
+  mayHide({ buffer, keyStart, keyEnd }: RecordView): boolean {
+    return !this.#hasOnePlace || this.#isTextSpelled() || this.#isNeeded(buffer.subarray(keyStart, keyEnd));
+  }
+
+  /**
+   * Whether a deletion could miss the record if the node forgot its key: the key may have other spellings, or the
+   * record lies outside its home.
+   */
+  isHardToFind(key: Buffer, partition: number): boolean {
+    const { homes, lineage } = this.#parts;
+    return this.#maySpell(key, 0, key.length) || partition !== homes.of(key, lineage()?.positions.length ?? 1);
+  }
+
+  /** Skips a record that yields no row, if its key is unknown and it hides no value. Returns whether it did. */
+  omit(record: RecordView): boolean {
+    const { store, placement, onFirstForgotten } = this.#parts;
+    const hadForgotten = store.drops.forgottenMs !== undefined;
+    if (!placement.isWhole || this.mayHide(record) || !store.omit(record)) return false;
+    if (!hadForgotten) onFirstForgotten();
+    return true;
+  }
+
   /**
    * Call this after a batch has been applied. Returns true if a forgotten tombstone might have hidden one of its
    * values, so that the topic has to be read again. That takes a value that is no newer than such a tombstone, after
@@ -105,10 +135,12 @@ export class Tombstones implements Forgettable {
     this.#latest = { partition, nextOffset };
     const { forgottenMs } = this.#parts.store.drops;
     if (forgottenMs === undefined || this.#hasOnePlace) return false;
+    // Count an equal time too with `keepWhere`, because a value that was left out may win a tie, unlike a tombstone.
+    const tieMs = this.#parts.format?.keep?.where === undefined ? 0 : 1;
     for (let i = 0; i < count; i += 1) {
       const own = headers?.get(i);
       const timeMs = (own && readTime(own, 'asOf')) ?? timestampsMs[i]!;
-      this.#wasMisled ||= valueLengths[i]! >= 0 && rankMs(timeMs) < forgottenMs;
+      this.#wasMisled ||= valueLengths[i]! >= 0 && rankMs(timeMs) < forgottenMs + tieMs;
     }
     return this.#wasMisled;
   }

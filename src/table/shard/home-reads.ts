@@ -14,7 +14,10 @@ interface Round {
   readonly results: Promise<readonly Result[]>;
 }
 
-/** A round takes one response. A read whose values do not fit into this part of it asks again by itself. */
+/**
+ * The most bytes of values that a round fetches, so that one response is enough. A read whose values do not fit asks
+ * again in a request of its own.
+ */
 const roundValueBytesMax = 1024 * 1024;
 
 /**
@@ -23,14 +26,17 @@ const roundValueBytesMax = 1024 * 1024;
  */
 export class HomeReads {
   readonly #parts: ShardParts;
-  /** The open round of each holder, by its id. */
+  /** The round that has not been sent yet, for each holder's id. */
   readonly #rounds = new Map<string, Round>();
 
   constructor(parts: ShardParts) {
     this.#parts = parts;
   }
 
-  /** Reads at the level `local` or `session`. `homes` has the home of each key, and no key may be a stray one. */
+  /**
+   * Reads the keys at the level `local` or `session`. `homes` has the home of each key. No key may lie outside its
+   * home.
+   */
   async read(
     keys: readonly Buffer[],
     homes: readonly number[],
@@ -53,7 +59,10 @@ export class HomeReads {
     return results;
   }
 
-  /** A round waits for no session, because one client's wrong position would hold up all. */
+  /**
+   * Reads the keys from the holder `id`, in a shared round if possible. A round does not wait for a session's
+   * positions, because one client's wrong position would delay all. A read whose answer is too old asks again alone.
+   */
   async #readAt(
     id: string | undefined,
     keys: readonly Buffer[],

@@ -11,11 +11,13 @@ import type { WatchPosition } from '../watch/watch-position.ts';
 /** A holder's change, with the watcher's position before and after it. */
 export interface HeardChange extends Change {
   readonly before: WatchPosition;
-  /** Whether it belongs to the first list of all keys, so that the watcher has no earlier state of it. */
+  /**
+   * Whether the change is part of the first listing of all keys, so that the watcher has no earlier state of the key.
+   */
   readonly isListed: boolean;
   /**
    * Set if the record lies in a partition for which another holder was asked. `passed` means that the watcher's
-   * position is beyond it, and `ahead` that the other holder is going to send it.
+   * position is beyond the record, and `ahead` that the other holder is going to send the record.
    */
   readonly elsewhere: 'passed' | 'ahead' | undefined;
 }
@@ -23,15 +25,16 @@ export interface HeardChange extends Change {
 export interface LatestOptions {
   readonly holders: Holders;
   readonly consistency: Consistency;
-  /** This is set if the watcher gets rows, which may have several spellings. */
+  /** Finds all spellings of a key. It is set if the watcher gets rows whose keys may have several spellings. */
   readonly finder: KeyFinder | undefined;
   readonly showsBytes: boolean;
   isWatched(key: Buffer): boolean;
 }
 
 /**
- * Passes on the changes of rows that have records in only one place. A holder's record of any other row may lose to
- * that of another node, so the first of its changes is replaced by its latest state, and the rest are left out.
+ * Turns the holders' changes into the changes for the watcher. If a row has records in only one partition and under one
+ * spelling, its changes pass unaltered. For any other row, another node may have a newer record. So the row's first
+ * change is replaced by its latest state, and its other changes are left out.
  */
 export async function latestChanges(options: LatestOptions, heard: readonly HeardChange[]): Promise<Change[]> {
   const { holders, consistency, finder, showsBytes, isWatched } = options;
@@ -50,7 +53,7 @@ export async function latestChanges(options: LatestOptions, heard: readonly Hear
     const own = orThrow(copies[i]!);
     const hasOneSpelling = (spellings?.[i]?.length ?? 0) <= 1 && current[i]!.equals(change.key);
     const isAlone = hasOneSpelling && own.length === 1 && own[0]!.partition === change.record.partition;
-    // A passed record is news only if retention has uncovered it, and it is then the latest one.
+    // A record that the watcher has passed is sent only if retention may have uncovered it, so that it is the latest.
     const mayBeUncovered = change.elsewhere === 'passed' && own[0]?.offset === change.record.offset;
     if (isAlone && change.elsewhere !== undefined && (!mayBeUncovered || sent.has(i))) return [];
     sent.add(i);
@@ -59,7 +62,7 @@ export async function latestChanges(options: LatestOptions, heard: readonly Hear
     const state = isAlone ? { key: changed, record: written, gone } : stateOf(current[i]!, bestOf(own), change);
     const isShown = isWatched(state.key);
     if (isListed) return isShown && state.gone === undefined ? [{ ...state, position, transition: firstSight }] : [];
-    // The watcher may have the row under another spelling, whose key is shown differently.
+    // The watcher may know the row under another spelling. Report each such key as deleted if it is shown differently.
     const textOf = (key: Buffer): string => (showsBytes ? key.toString('latin1') : finder!.values.textOf(key));
     const others = (spellings?.[i] ?? []).filter(({ key, copy }) => !copy.isTombstone || key.equals(change.key));
     const former = [...others.map(({ key }) => key), ...(others.length === 0 ? [change.key] : [])].filter(

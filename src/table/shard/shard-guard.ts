@@ -3,18 +3,14 @@ import { nextTurn } from '../../runtime/turns.ts';
 import { beats, type Copy } from '../../store/copies.ts';
 import type { DeadCopy, DropGuard, KeyCopy } from '../../store/store.ts';
 import { timed } from '../consistency.ts';
-import type { KeyFinder } from '../keys/key-finder.ts';
+import type { Keys } from '../keys/keys.ts';
 import { versionOf } from '../protocol/operation.ts';
 import type { Holders } from '../read/holders.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
 
 export interface ShardGuardParts extends Pick<ReplicaParts, 'replica' | 'clock' | 'readTimeoutMs'> {
   readonly holders: Holders;
-  /**
-   * Finds the stored spellings of a key. It is undefined if the table's format does not decode keys, so that keys are
-   * compared as bytes.
-   */
-  readonly finder: KeyFinder | undefined;
+  readonly keys: Keys;
 }
 
 const keysPerQuestion = 500;
@@ -67,10 +63,10 @@ export class ShardGuard implements DropGuard {
     const name = versionOf(entry);
     if (this.#offeredBytes >= offeredBytesMax || this.#offered.has(name) || this.#hiding.has(name)) return;
     this.#offered.add(name);
-    const { partition, offset, timestampMs, isTombstone } = entry;
+    const { partition, offset, timestampMs, isTombstone, isLeftOut } = entry;
     const key = entry.copyKey();
     this.#offeredBytes += copyBytes + key.length;
-    this.#waiting.push({ key, partition, offset, timestampMs, isTombstone });
+    this.#waiting.push({ key, partition, offset, timestampMs, isTombstone, isLeftOut });
     if (!this.#isAsking) void this.#askAll();
   }
 
@@ -123,10 +119,10 @@ export class ShardGuard implements DropGuard {
   }
 
   #unanswered(copies: readonly DeadCopy[]): void {
-    const { holders, finder, clock } = this.#parts;
+    const { holders, keys, clock } = this.#parts;
     this.#unansweredSinceMs ??= clock.monotonicMs();
     const isOverdue = clock.monotonicMs() - this.#unansweredSinceMs > unansweredMsMax;
-    const mayGo = isOverdue && !finder?.haveSpellings && holders.strayKeys?.size === 0;
+    const mayGo = isOverdue && !keys.haveSpellings && holders.strayKeys?.size === 0;
     for (const copy of copies) {
       if (mayGo) this.#allowed.push(copy);
       else this.#release(copy);
@@ -138,7 +134,7 @@ export class ShardGuard implements DropGuard {
    * Returns undefined or rejects if the other nodes cannot tell.
    */
   async #whichHide(copies: readonly DeadCopy[]): Promise<boolean[] | undefined> {
-    const { holders, replica, finder } = this.#parts;
+    const { holders, replica, keys: rows } = this.#parts;
     if (holders.orphan !== undefined) return undefined;
     const count = replica.partitions ?? 0;
     const partitions = holders.all.filter((partition) => !holders.holds(partition));
@@ -153,11 +149,8 @@ export class ShardGuard implements DropGuard {
     // request. Without a deadline, it would leave out keys whose schema it lacks, and this node could drop a tombstone
     // that still hides one of them.
     const session = timed({ level: 'session', positions }, this.#parts);
-    // `isPlain` says that this node has seen no key that is encoded with a schema. Other nodes may have such keys, and
-    // these may be other spellings of the keys here. To find out, ask for the spellings of any one key: the keys in the
-    // answers show how the other nodes encode keys.
-    if (finder?.isPlain) await finder.gather!([], keys.slice(0, 1), session);
-    const spellings = finder?.haveSpellings ? await finder.spellingsEverywhere(keys, session) : [];
+    await rows.learnFromHolders(keys[0]!, session);
+    const spellings = rows.haveSpellings ? await rows.finder!.spellingsEverywhere(keys, session) : [];
     return copies.map((copy, i) => {
       const others = held.copies[i] as KeyCopy[];
       // A tombstone must stay if it is newer than a live value at another node. An expired value must stay if another

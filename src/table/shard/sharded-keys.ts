@@ -39,7 +39,8 @@ export async function gatherKeys(
   const needsAllKeys = consistency.level !== 'local' && consistency.deadline !== undefined;
   for (let at = 0; at < Math.max(texts.length, keys.length); at += askedMax) {
     const meant = { texts: texts.slice(at, at + askedMax), keys: keys.slice(at, at + askedMax) };
-    for (const { answer } of await holders.ask(partitions, { consistency }, (send) => send({ meant, needsAllKeys }))) {
+    const question = { kind: 'meant', meant, needsAllKeys } as const;
+    for (const { answer } of await holders.ask(partitions, { consistency }, (send) => send(question))) {
       for (const key of orThrow(answer).keys) named.push(key);
     }
   }

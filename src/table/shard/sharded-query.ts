@@ -20,12 +20,12 @@ import type { HeldMatches } from '../peers.ts';
 import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import { mergePages, type ShardParts } from './sharded-reads.ts';
-import { OlderNodeError, type Question, type Share, ShareQuestions } from './share-questions.ts';
+import { OlderNodeError, type Question, type Share, ShareQuestions, sortOf } from './share-questions.ts';
 
-/** A key whose row may match. A record in another partition than the listed ones may be newer, and not match. */
+/** A key whose row may match. The key may have a newer record that does not match, outside `partitions`. */
 interface Candidate {
   readonly key: Buffer;
-  /** The partitions in which a node has found it to match. It is undefined for a stray key. */
+  /** The partitions that were searched by the node that reported the key. It is undefined for a stray key. */
   readonly partitions?: readonly number[];
 }
 
@@ -35,11 +35,14 @@ type Strays = ReadonlySet<string> | undefined;
 
 /** A grouped query fetches the values of this many matches at a time. */
 const valuesPerRead = 500;
-/** How often a query begins with a list of stray keys. After that, it takes any key for a stray one. */
+/**
+ * How many times a query is tried with the current list of stray keys. After that, it assumes that any key may lie
+ * outside its home.
+ */
 const listsMax = 3;
 const byKey = new Order([]);
 
-/** This is thrown if an answer has shown that there are other stray keys than the query has assumed. */
+/** Thrown to restart a query when an answer reveals stray keys that the query did not know of. */
 const otherStrays = Symbol('other stray keys');
 
 /** Answers a query with the help of nodes that together keep all partitions. */
@@ -56,7 +59,7 @@ export async function queryShards(
       if (query.grouping === undefined) return await (query.isCount ? attempt().count() : attempt().page());
       return await table.working.merging.run(first.deadline, (fits) => attempt().groups(fits), query.user);
     } catch (error) {
-      // An older node cannot leave stray keys out.
+      // An older node cannot leave stray keys out, so try again without the list of stray keys.
       if (error instanceof OlderNodeError && strays?.size) lists = listsMax;
       else if (error !== otherStrays) throw error;
     }
@@ -71,7 +74,10 @@ class ShardedQuery {
   readonly #query: ViewedQuery;
   readonly #deadline: Deadline;
   readonly #questions: ShareQuestions;
-  /** The only keys that may be in several partitions, if they are known. What nodes say of any other key is final. */
+  /**
+   * The only keys that may be in several partitions, or undefined if any key may. For all other keys, a node's answer
+   * needs no check against other nodes.
+   */
   readonly #strays: Strays;
 
   constructor(parts: ShardParts, table: Table, query: ViewedQuery, first: Timed, strays: Strays) {
@@ -91,19 +97,20 @@ class ShardedQuery {
    */
   async page(): Promise<QueryResult> {
     const { order, limit, pinned } = this.#query;
-    const sort = order.fields.map(({ path, isDescending }) => (isDescending ? '-' : '') + path.name);
+    const sort = sortOf(this.#query);
     const entries: QueryEntry[] = [];
     const rowOf = (key: Buffer): string => this.#finder?.index.placeOf(key) ?? key.toString('latin1');
     let rows = new Set<string>();
     let version = this.#finder?.placesVersion;
     let { after } = this.#query;
-    // A candidate beyond the page may not match, so only a further match shows that there is a next page.
+    // If there may be stray keys, look for one match more than the limit, to learn whether there is a next page. A
+    // further candidate does not show that, because it may turn out not to match.
     const wanted = this.#strays?.size === 0 ? limit : limit + 1;
     let asked = Math.min(wanted, queryLimitMax);
     let bytes = 0;
     do {
       const cursor = after && order.format(after);
-      const question = { sort: sort.length === 0 ? undefined : sort, limit: asked, after: cursor };
+      const question = { sort, limit: asked, after: cursor };
       const answer = await this.#candidates(question, this.#strays !== undefined).catch((error: unknown) => {
         // Each pass of this loop asks the nodes for more candidate keys. If the first pass times out, `after` is still
         // the query's own cursor, and the query fails. If a later pass times out, return the rows found so far as a
@@ -177,7 +184,10 @@ class ShardedQuery {
     return sink.result(this.#questions.facts);
   }
 
-  /** Adds each node's groups of all keys but the stray ones. Returns false if they do not fit. */
+  /**
+   * Asks each node to group its rows, except those of stray keys, and merges the groups into `sink`. Returns false if
+   * they do not fit into memory.
+   */
   async #mergeGroups(sink: GroupSink, fits: Fits): Promise<boolean> {
     let heldBytes = 0;
     let isHolding = true;
@@ -263,7 +273,7 @@ class ShardedQuery {
     return entries;
   }
 
-  /** Gives the sink the rows that match, as a whole table does. A row's id is its index in `values`. */
+  /** Tests the rows against the filter, and adds the matches to the sink. A row's id is its index in `values`. */
   async #match(values: readonly [Candidate, StoredValue][], sink: Pick<Sink<unknown>, 'add' | 'paths'>): Promise<void> {
     const { format } = this.#table;
     const { filter } = this.#query;
@@ -298,7 +308,7 @@ class ShardedQuery {
     return mergePages(all, ends, page.limit);
   }
 
-  /** Asks the nodes. Their answers bring the present marks of their stray keys, which the query must have assumed. */
+  /** Asks the nodes. Throws `otherStrays` if their answers reveal stray keys that the query has not allowed for. */
   async #ask(...asked: Parameters<ShareQuestions['ask']>): Promise<Share[]> {
     const shares = await this.#questions.ask(...asked);
     const assumed = this.#strays;
@@ -325,13 +335,16 @@ class ShardedQuery {
   }
 }
 
-/** Whether the latest value is the one that a node has found. Of a key that several nodes report, one thus counts. */
+/**
+ * Whether the key's latest value lies in the partitions of the node that reported the candidate. This makes a key count
+ * only once if several nodes report it.
+ */
 function isWhereFound([{ partitions }, { partition }]: [Candidate, StoredValue]): boolean {
   return partitions?.includes(partition) ?? true;
 }
 
 /** Sorts the entries, and returns the first ones that fit a page. */
-function firstEntries(entries: QueryEntry[], limit: number): QueryEntry[] {
+export function firstEntries(entries: QueryEntry[], limit: number): QueryEntry[] {
   entries.sort((a, b) => (a[2].text < b[2].text ? -1 : 1));
   let count = 0;
   for (let bytes = 0; count < Math.min(limit, entries.length) && bytes < pageBytesMax; count += 1) {
@@ -340,7 +353,9 @@ function firstEntries(entries: QueryEntry[], limit: number): QueryEntry[] {
   return entries.slice(0, count);
 }
 
-/** Takes away a row's key, and replaces a bare value by an empty object, as queries before release 0.5.0 read it. */
+/**
+ * Returns the row as queries before release 0.5.0 saw it: without its key, and as `{}` if its value is not an object.
+ */
 function onlyFields(document: Document): Document {
   const { bytes, start } = rootOf(document);
   return bytes[start] === openBrace ? { ...document, key: undefined } : documentOf('{}');

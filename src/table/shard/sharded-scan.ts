@@ -62,7 +62,7 @@ export class ShardedScan extends Scan {
     const version = finder?.placesVersion;
     const orders = finder?.values.orders.all;
     const shares = await this.#session.ask({ consistency }, (send) =>
-      send({ range, orders, example: finder?.values.example }),
+      send({ kind: 'range', range, orders, example: finder?.values.example }),
     );
     for (const { answer } of shares) finder?.index.learn(answer.orders ?? []);
     const keys = shares.flatMap(({ answer }) => answer.keys);

@@ -18,7 +18,7 @@ import { queryShards } from './sharded-query.ts';
 import { readShards, type ShardParts } from './sharded-reads.ts';
 import { ShardedScan } from './sharded-scan.ts';
 import { ShardedWatch } from './sharded-watch.ts';
-import { OlderNodeError } from './share-questions.ts';
+import { SharedPages } from './shared-pages.ts';
 
 type Session = Extract<Consistency, { level: 'session' }>;
 
@@ -35,6 +35,7 @@ const meetingMs = 10_000;
 export class ShardedTable extends Table {
   readonly #own: TableParts & ShardParts;
   readonly #homeReads: HomeReads;
+  readonly #pages: SharedPages;
   readonly #allParts: ShardedWatch;
   readonly #startedMs: number;
   #hasMet = false;
@@ -45,6 +46,7 @@ export class ShardedTable extends Table {
     super({ ...parts, missLookup: 'never' });
     this.#own = parts;
     this.#homeReads = new HomeReads(parts);
+    this.#pages = new SharedPages(parts, this);
     this.#allParts = new ShardedWatch(parts, this);
     const { holders, peers, clock } = parts;
     this.#startedMs = clock.monotonicMs();
@@ -86,12 +88,18 @@ export class ShardedTable extends Table {
     );
   }
 
-  /** Returns nothing, because its callers would take a key of another node for a missing one. They call `read`. */
+  /**
+   * Always returns undefined, so that callers use `read`. They would otherwise mistake a key that another node keeps
+   * for a missing key.
+   */
   override view(): undefined {
     return undefined;
   }
 
-  /** Finds the keys whose homes this node keeps. The others stay unknown, and stray keys are given up. */
+  /**
+   * Looks up the keys whose homes this node keeps. It marks the other keys as `unknown`, and stray keys as `unusual`,
+   * which leaves those to the slower read.
+   */
   override find(run: KeyRun): void {
     const { holders, homes, replica, placement } = this.#own;
     const strays = replica.hasCaughtUp && !this.keys.haveSpellings ? holders.strayKeys : undefined;
@@ -110,11 +118,11 @@ export class ShardedTable extends Table {
     }
   }
 
-  /** Reads the unknown keys of a run at the holders of their homes. */
+  /** Reads the keys that `find` has left unknown from the holders of their homes. */
   override async askPeers(run: KeyRun, from: number, asked: Asked, valueBytesMax: number): Promise<void> {
     const places = [...asked.keys()].filter((i) => run.states[from + i] === keyStates.unknown && !asked[i]);
     if (places.length === 0) return;
-    // The run's buffer is free again when this method returns.
+    // Copy the keys, because the caller may reuse the buffer of `run` as soon as this method returns.
     const keys = places.map((i) => Buffer.from(run.keyAt(from + i)));
     const homes = keys.map((key) => this.homeOf(key));
     const room = new ValueRoom(valueBytesMax);
@@ -144,7 +152,9 @@ export class ShardedTable extends Table {
     return homes.map((home) => (home instanceof BitacoraError ? home : room.admit(found[at++]!)));
   }
 
-  /** Returns undefined if partitions were added meanwhile. */
+  /**
+   * Reads each key from its home partition, here or at a holder. Returns undefined if partitions were added meanwhile.
+   */
   async #readAtHomes(
     keys: readonly Buffer[],
     homes: readonly number[],
@@ -176,7 +186,10 @@ export class ShardedTable extends Table {
     return replica.hasCaughtUp && holders.areAtHome(keys, level === 'linearizable');
   }
 
-  /** Counts only the partitions that this node keeps, because `find` answers for no others. */
+  /**
+   * Whether this node has reached the session's positions in the partitions that it keeps. The others do not matter,
+   * because `find` does not answer for them.
+   */
   override isReached(session: Session): boolean {
     return super.isReached(narrowed(session, (partition) => this.placement.holds(partition)));
   }
@@ -202,25 +215,26 @@ export class ShardedTable extends Table {
 
   override async query(query: ViewedQuery, consistency: Consistency): Promise<QueryResult> {
     if (this.replica.partitions === undefined) throw notCaughtUp('A query would leave keys out.');
-    return queryShards(this.#own, this, query, timed(consistency, this));
+    const first = timed(consistency, this);
+    return (await this.#pages.page(query, first)) ?? queryShards(this.#own, this, query, first);
   }
 
   /**
-   * Watches all partitions with `hasAllParts`, and otherwise those that this node keeps. It then rejects with
-   * `partition_unavailable` for a single key whose home this node does not keep.
+   * Watches all partitions if the request has `hasAllParts`. Otherwise it watches only those that this node keeps, and
+   * rejects with `partition_unavailable` for a single key whose home is not among them.
    */
   override watch(request: WatchRequest, rows?: WatchedRows): Promise<ChangePage> {
     const { keys, after } = request;
     const { placement, replica } = this.#own;
     const home = 'key' in keys ? this.#homesOf(keys.key).find((each) => !placement.holds(each)) : undefined;
-    // Earlier releases let the Avro port watch a key at a holder of its home. Such watches go on, and still begin where
-    // one of all parts cannot.
+    // Earlier releases let the Avro port watch a key locally, at a holder of its home. Such a local watch continues
+    // from its position. A new one still begins if a watch of all partitions is not possible.
     const isOwnKey = 'key' in keys && rows === undefined && home === undefined && this.isPartitionerFollowed;
     const isOwnWatch = isOwnKey && typeof after !== 'string' && replica.changes.positions.isOwnName(after.topic);
     if (request.hasAllParts && !isOwnWatch) {
       if ('key' in keys) this.check(keys.key);
       return this.#allParts.next(request, rows).catch((error: unknown) => {
-        const isImpossible = hasCode(error, 'watch_partial') || error instanceof OlderNodeError;
+        const isImpossible = hasCode(error, 'watch_partial') || hasCode(error, 'partition_unavailable');
         if (!isImpossible || !isOwnKey || typeof after !== 'string') throw error;
         return super.watch(request, rows);
       });
@@ -276,7 +290,7 @@ function firstOf(readings: Readings): Reading {
   return orThrow(readings[0]!);
 }
 
-/** Leaves a session only the positions of the chosen partitions. */
+/** Removes the positions of all but the chosen partitions from a session. Other levels are returned unchanged. */
 function narrowed<T extends Consistency>(consistency: T, isChosen: (partition: number) => boolean): T {
   if (consistency.level !== 'session') return consistency;
   return { ...consistency, positions: new Map([...consistency.positions].filter(([each]) => isChosen(each))) };

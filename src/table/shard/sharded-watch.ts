@@ -1,4 +1,4 @@
-import { BitacoraError, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { type Consistency, local } from '../consistency.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
@@ -15,26 +15,32 @@ import {
   type WatchPart,
   type WatchPosition,
 } from '../watch/watch-position.ts';
+import { readingOf } from '../write/view-write.ts';
 import { type HeardChange, latestChanges } from './latest-changes.ts';
 import { PositionPoll } from './position-poll.ts';
 import type { ShardParts } from './sharded-reads.ts';
 import { OlderNodeError } from './share-questions.ts';
 import { narrowedTo, partsOf, positionOf } from './watch-parts.ts';
 
-/** A new watcher has no position yet. */
+/** Some partitions and the watcher's position in them. A new watcher has no position yet. */
 type Unbegun = Pick<WatchPart, 'partitions'> & { readonly position?: WatchPosition | undefined };
 
 /** One holder's page for some partitions. `before` is where the watcher was in them. */
 interface Share {
   readonly before: Unbegun;
-  readonly answer: HolderAnswer & Required<Pick<HolderAnswer, 'changes'>>;
+  readonly answer: Required<Pick<HolderAnswer, 'keys' | 'copies' | 'changes'>>;
 }
 
 const noPrefix = { prefix: Buffer.alloc(0) };
+/**
+ * A watcher of a table with `maxAge` asks the holders again after this time, because no offset moves when a row
+ * expires.
+ */
+const agedEveryMs = 1_000;
 
 /**
- * Watches all partitions of a divided table, by asking one holder of each for its changes. The position has all that a
- * watch needs, so it continues at any node. See docs/adr/0085-divided-like-whole.md.
+ * Watches all partitions of a divided table, by asking one holder of each for its changes. The watcher's position
+ * contains the whole state of the watch, so any node can continue it. See docs/adr/0085-divided-like-whole.md.
  */
 export class ShardedWatch {
   readonly #parts: ShardParts;
@@ -47,7 +53,10 @@ export class ShardedWatch {
     this.#poll = new PositionPoll(parts.holders, parts.clock);
   }
 
-  /** Rejects at once if the table leaves its topic, as in a swap, because no holder's position would show that. */
+  /**
+   * Waits for the next page of changes. Rejects at once if the table leaves its topic, as in a swap, because no
+   * holder's position would show that.
+   */
   async next(request: WatchRequest, rows: WatchedRows | undefined): Promise<ChangePage> {
     const { store, replica } = this.#table;
     const ended = new AbortController();
@@ -83,12 +92,16 @@ export class ShardedWatch {
       const leftMs = untilMs - clock.monotonicMs();
       if (page.changes.length > 0 || after === 'now' || leftMs <= 0 || signal?.aborted) return page;
       after = page.position;
-      if (page.isCurrent) await this.#poll.beyond(after, leftMs, signal);
+      const waitMs = after.aged === undefined ? leftMs : Math.min(leftMs, agedEveryMs);
+      if (page.isCurrent) await this.#poll.beyond(after, () => this.#onlyHome(request, rows), waitMs, signal);
       if (signal?.aborted) return page;
     }
   }
 
-  /** Returns undefined if what the request has assumed about the keys has changed, so that it has to be repeated. */
+  /**
+   * Fetches one page of changes from the holders. Returns undefined if stray keys or new spellings have appeared
+   * meanwhile; the caller must then try again.
+   */
   async #page(request: WatchRequest, rows: WatchedRows | undefined): Promise<ChangePage | undefined> {
     const { holders } = this.#parts;
     const { query, limit } = request;
@@ -98,7 +111,8 @@ export class ShardedWatch {
     const [finder, isExact] = [finderNow(), isExactNow()];
     const keys = await this.#storedKeys(request, finder, rows);
     const where = isExact ? query?.filter.json : undefined;
-    const shares = await this.#ask(request.after, { keys, where, isExact, limit }, finder !== undefined);
+    const asked = { keys, where, isExact, limit, reading: readingOf(this.#table.format) };
+    const shares = await this.#ask(request.after, asked, finder !== undefined, this.#onlyHome(request, rows));
     const heard = heardChanges(shares, limit);
     if (isExact) {
       if (!isExactNow()) return undefined;
@@ -117,13 +131,24 @@ export class ShardedWatch {
     return { ...heard, changes: query === undefined ? latest : await changesOfMatches(query, latest) };
   }
 
-  /** The positions of all answers so far. No later state of a key is older than one that this node has sent. */
+  /** Returns the home of the watched key, if the watch is of one key and no other partition can have a change of it. */
+  #onlyHome({ keys }: WatchRequest, rows: WatchedRows | undefined): number | undefined {
+    const isOneKey = 'key' in keys && (rows === undefined || !this.#table.keys.haveSpellings);
+    return isOneKey && this.#parts.holders.areAtHome([keys.key], false) ? this.#table.homeOf(keys.key) : undefined;
+  }
+
+  /**
+   * A session with the highest positions in the holders' answers so far. A read with it cannot return an older state of
+   * a key than this node has already sent.
+   */
   get #heard(): Consistency {
     const { holders } = this.#parts;
     return { level: 'session', positions: new Map(holders.all.map((each) => [each, holders.position(each)])) };
   }
 
-  /** Adds to a watched key the spellings of all rows that its text may mean. */
+  /**
+   * Returns the stored keys to watch. For a single key, they include every spelling of each row that its text may mean.
+   */
   async #storedKeys({ keys }: WatchRequest, finder: KeyFinder | undefined, rows: WatchedRows | undefined) {
     if ('prefix' in keys) return { prefix: keys.prefix };
     if (finder === undefined || rows?.text === undefined) return { key: keys.key, others: [] };
@@ -137,22 +162,32 @@ export class ShardedWatch {
     after: WatchRequest['after'],
     asked: Omit<HolderWatch, 'after'>,
     haveSpellings: boolean,
+    onlyHome: number | undefined,
   ): Promise<Share[]> {
     const { holders } = this.#parts;
     const parts = typeof after === 'string' ? [{ partitions: holders.all }] : partsOf(after, holders.all.length);
     const askPart = async (part: Unbegun): Promise<Share[]> => {
       const isListing = part.position === undefined || isFirstWalk(part.position);
-      // A row leaves a prefix when it is written under a spelling outside of it, perhaps at another node.
+      // If keys have several spellings, ask for the changes of all keys after the first listing. A row leaves the
+      // prefix when it is written under a spelling outside the prefix, perhaps at another node.
       const keys = haveSpellings && !isListing && 'prefix' in asked.keys ? noPrefix : asked.keys;
       const how = { consistency: local, needsIndexes: true };
       const shares = await holders.ask<HolderAnswer>(part.partitions, how, (send, some) => {
         const from = typeof after === 'string' ? after : formatWatchPosition(narrowedTo(part as WatchPart, some));
-        return send({ watch: { ...asked, keys, after: from } });
+        return send({ kind: 'watch', watch: { ...asked, keys, after: from } });
       });
       return shares.map(({ partitions, answer }) => {
-        const sound = orThrow(answer);
         const before = { partitions, position: part.position && narrowedTo(part as WatchPart, partitions) };
-        if (sound.changes !== undefined) return { before, answer: { ...sound, changes: sound.changes } };
+        if (!(answer instanceof BitacoraError) && answer.changes !== undefined) {
+          return { before, answer: { ...answer, changes: answer.changes } };
+        }
+        // A watch of one key continues even if other partitions are unavailable. Its position in those stays the same.
+        const isNeeded = onlyHome === undefined || partitions.includes(onlyHome);
+        if (!isNeeded && before.position !== undefined && !hasCode(answer, 'position_gone')) {
+          const changes = { items: [], position: formatWatchPosition(before.position), isCurrent: true };
+          return { before, answer: { keys: [], copies: [], changes } };
+        }
+        orThrow(answer);
         const detail = `The node with partition ${partitions[0]} is too old for a watch of all parts. Upgrade it.`;
         throw new OlderNodeError('partition_unavailable', detail);
       });
@@ -162,7 +197,8 @@ export class ShardedWatch {
 }
 
 /**
- * Puts the holders' pages one after the other. Each gets an equal part of `limit`, so that none waits for a busy one.
+ * Concatenates the holders' pages. Each holder with changes gets an equal part of `limit`, so that a busy holder does
+ * not delay the others.
  */
 function heardChanges(shares: readonly Share[], limit: number): ChangePage & { changes: HeardChange[] } {
   const parts = shares.map(({ before, answer }) => ({ ...before, position: before.position ?? beginningOf(answer) }));
@@ -194,7 +230,7 @@ function heardChanges(shares: readonly Share[], limit: number): ChangePage & { c
   return { changes, position: positionOf(parts), isCurrent };
 }
 
-/** Returns the position at which a holder has begun its first walk, before any key. */
+/** Returns the position at which a holder began to list its keys, which is before the first key. */
 function beginningOf({ changes }: Share['answer']): WatchPosition {
   const first = parseWatchPosition(changes!.items[0]?.position ?? changes!.position);
   if (changes!.items.length === 0) return first;
@@ -210,7 +246,10 @@ function isFirstWalk({ walk }: WatchPosition): boolean {
   return walk !== undefined && walk.since === undefined;
 }
 
-/** Such a watch has to follow spellings that its client may not see, and its position could name one. */
+/**
+ * Returns the error for a client that may read only some rows of a table whose keys have several spellings. Its watch
+ * would have to follow spellings that the client may not see, and the position could reveal one.
+ */
 function mayShowHiddenKeys(): BitacoraError {
   const detail =
     'Keys of this divided table have several spellings, so a watch of all parts needs the right to read all of them. Use a live query.';

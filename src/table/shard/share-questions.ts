@@ -17,7 +17,9 @@ export interface Share extends HeldMatches, Pick<HolderAnswer, 'keys' | 'copies'
   readonly partitions: readonly number[];
 }
 
-/** Takes each answer with groups as it arrives, and returns false to have its groups discarded for lack of memory. */
+/**
+ * Called for each answer with groups as it arrives. Returns false if memory is short and the groups must be discarded.
+ */
 type Holds = (matches: HeldMatches) => boolean;
 
 /** A node has answered, but has ignored a part of the question that its release does not know. */
@@ -84,20 +86,19 @@ export class ShareQuestions {
     const where = JSON.stringify({ $or: [...names].map((name) => ({ [name]: { $exists: true } })) });
     const types = comparingText(this.#format, paths, false);
     const query = { where, limit: 1, types, prefixes: this.#query.view.prefixes };
-    const shares = await this.session.ask(this.#how, (send) => send({ query }));
+    const shares = await this.session.ask(this.#how, (send) => send({ kind: 'query', query }));
     return shares.some(({ answer }) => answer.keys.length > 0);
   }
 
-  /** Each node must confirm `types`, which is a result of `comparingText`. */
+  /**
+   * Asks the nodes, and checks that each understood the question. `types` names the settings by which fields are
+   * compared (see `comparingText`), and each node must confirm it.
+   */
   async #askWith(types: string | undefined, { withValues = false, ...question }: Question, holds?: Holds) {
-    const { filter, view } = this.#query;
-    const nowMs = filter.isRelative ? filter.nowMs : undefined;
-    // The holder joins the two filters again, because only the view's own may see hidden fields.
-    const { prefixes, view: named } = narrowingOf(view);
-    const where = named === undefined ? filter.json : filter === view.filter ? '{}' : filter.second!.json;
-    const query = { ...question, types, where, nowMs, prefixes, view: named };
+    const query = { ...question, ...rowsOf(this.#query), types };
+    const { nowMs, view: named } = query;
     const shares = await this.session.ask(this.#how, async (send) => {
-      const answer = await send({ query, withValues });
+      const answer = await send({ kind: 'query', query, withValues });
       if (answer instanceof BitacoraError) return named === undefined ? answer : discreet(answer);
       if (!answer?.matches?.groups1 || holds?.(answer.matches)) return answer;
       return { ...answer, matches: { ...answer.matches, groups1: [] } };
@@ -118,7 +119,23 @@ export class ShareQuestions {
   }
 }
 
-/** Replaces a holder's error that may name a field which a named view hides. */
+/** Returns the members of a query for a holder that say which rows to select. */
+export function rowsOf({ filter, view }: ViewedQuery): Pick<HolderQuery, 'where' | 'nowMs' | 'prefixes' | 'view'> {
+  // Send the client's filter and the view's filter separately, because only the view's filter may see hidden fields.
+  // The holder joins them again.
+  const { prefixes, view: named } = narrowingOf(view);
+  const where = named === undefined ? filter.json : filter === view.filter ? '{}' : filter.second!.json;
+  return { where, nowMs: filter.isRelative ? filter.nowMs : undefined, prefixes, view: named };
+}
+
+/** Returns a query's sort as a client spells it, or undefined if it has none. */
+export function sortOf({ order: { fields } }: ViewedQuery): string[] | undefined {
+  return fields.length === 0
+    ? undefined
+    : fields.map(({ path, isDescending }) => (isDescending ? '-' : '') + path.name);
+}
+
+/** Replaces a holder's `topic_unusable` error by a general one, because it may name a field that a named view hides. */
 function discreet(error: BitacoraError): BitacoraError {
   if (error.code !== 'topic_unusable') return error;
   return new BitacoraError(error.code, 'The nodes of this table differ in its settings. Give all nodes the same.');

@@ -1,9 +1,10 @@
-// A watcher of a whole divided table is at one point for each group of partitions, because each holder lists its keys
-// by itself. Once no group is in a walk, they are joined into the position that a whole table would give.
+// A watcher of a whole divided table has a separate position for each group of partitions, called a part, because each
+// holder lists its keys independently. Once no part is listing keys any more, the parts are joined into one position,
+// like that of an undivided table.
 
-import { inPartitions, type WatchPart, type WatchPosition } from '../watch/watch-position.ts';
+import { type AgeCursor, inPartitions, type WatchPart, type WatchPosition } from '../watch/watch-position.ts';
 
-/** Returns the parts of a position. Partitions that were added since join the first part, with nothing seen. */
+/** Splits a position into its parts. Partitions that were added to the topic later join the first part, at offset 0. */
 export function partsOf(position: WatchPosition, count: number): WatchPart[] {
   const known = Math.max(count, position.seen.findLastIndex((offset) => offset > 0) + 1);
   const all = Array.from({ length: known }, (_, partition) => partition);
@@ -31,7 +32,12 @@ export function positionOf(parts: readonly WatchPart[]): WatchPosition {
   const positions = settled.map(({ position }) => position);
   const starts = positions.flatMap((each) => each.seen.map((_, i) => each.starts?.[i] ?? 0));
   const seen = positions.flatMap((each) => each.seen);
-  const joined = { topic, timeMs, seen, starts: starts.some((start) => start > 0) ? starts : undefined };
+  const cursors = (name: keyof AgeCursor): number[] =>
+    positions.flatMap((each) => each.seen.map((_, i) => each.aged?.[name][i] ?? 0));
+  const aged = positions.some((each) => each.aged) && {
+    aged: { timesMs: cursors('timesMs'), offsets: cursors('offsets') },
+  };
+  const joined = { topic, timeMs, seen, starts: starts.some((start) => start > 0) ? starts : undefined, ...aged };
   const others = parts.filter((part) => !isSettled(part));
   if (others.length > 0) {
     return {

@@ -5,6 +5,7 @@ import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { KeyState, StoredValue } from '../../store/store.ts';
 import type { MemoryBudget } from '../memory/memory-budget.ts';
 import type { Version } from '../protocol/operation.ts';
+import { Agings } from './agings.ts';
 import { type ChangePage, matcher, namesOf } from './change.ts';
 import { Decoded, type Transition } from './decoded.ts';
 import { Interests } from './interests.ts';
@@ -20,6 +21,8 @@ export interface ChangesOptions extends PositionsOptions {
   /** How many bytes of recent changes to keep, for all watchers together. */
   readonly recentBytesMax?: number | undefined;
   readonly memory?: Pick<MemoryBudget, 'working'> | undefined;
+  /** Returns the spellings of a changed key, so that their watchers are woken too. Undefined wakes all watchers. */
+  readonly spellingsOf: (key: Buffer) => readonly { readonly key: Buffer }[] | undefined;
 }
 
 interface SharedPage {
@@ -43,6 +46,8 @@ const sharedPagesMax = 32;
  * each usually has just one change to send.
  */
 const interestedPerTurn = 256;
+/** If more rows than this have aged at once, all watchers are woken. */
+const agedWakesMax = 1_000;
 
 /**
  * The changes of a table, for any number of watchers. It keeps no state for them: a watcher brings its position and
@@ -50,12 +55,9 @@ const interestedPerTurn = 256;
  * of the store and returns the latest state of each that has changed. See docs/adr/0017-watches-without-state.md.
  */
 export class Changes {
-  /**
-   * Returns all spellings of a changed key, so that their watchers are woken too. If it returns undefined, all watchers
-   * are woken.
-   */
-  spellingsOf: ((key: Buffer) => readonly { readonly key: Buffer }[] | undefined) | undefined;
   readonly positions: Positions;
+  /** The rows that have recently become older than `maxAge`. It is undefined if the table has no `maxAge`. */
+  readonly agings: Agings | undefined;
   readonly #options: ChangesOptions;
   readonly #recent = new RecentChanges();
   readonly #heldRecent: Holding;
@@ -82,6 +84,7 @@ export class Changes {
     this.positions = new Positions(options);
     const account = options.memory?.working.account ?? new WorkingMemory();
     this.#removals = new Removals(undefined, account);
+    this.agings = options.store.maxAgeMs === undefined ? undefined : new Agings(options, account);
     const giveWay = (): void => {
       while (this.#recent.bytes > 0) this.#recent.trim();
       this.#dropped();
@@ -130,12 +133,7 @@ export class Changes {
     if (!isSame) this.#tell(name, state.record);
     if (!this.#isKept) return;
     const base = this.#base(lineage()!);
-    if (this.#waits.size > 0) {
-      this.#waits.wake(name, this.#beforeNext());
-      const spellings = this.spellingsOf === undefined ? [] : this.spellingsOf(key);
-      if (spellings === undefined) this.#waits.wakeAll(this.#beforeNext());
-      for (const each of spellings ?? []) this.#waits.wake(each.key.toString('latin1'), this.#beforeNext());
-    }
+    if (this.#waits.size > 0) this.#wake(key, name, this.#beforeNext());
     let transition: Transition | undefined;
     if (this.#interests.size > 0) {
       // If memory had already dropped the expired value before its tombstone came, the former value is unknown, and so
@@ -156,7 +154,28 @@ export class Changes {
 
   /** The position right before the change that is being recorded. */
   #beforeNext(): WatchPosition {
-    return this.#recent.last?.position ?? { ...this.#lastBase!, seen: this.#recent.since };
+    const position = this.#recent.last?.position ?? { ...this.#lastBase!, seen: this.#recent.since };
+    return this.agings?.told(position) ?? position;
+  }
+
+  #wake(key: Buffer, name: string, before: WatchPosition): void {
+    this.#waits.wake(name, before);
+    const spellings = this.#options.spellingsOf(key);
+    if (spellings === undefined) this.#waits.wakeAll(before);
+    for (const each of spellings ?? []) this.#waits.wake(each.key.toString('latin1'), before);
+  }
+
+  /** Wakes the watchers of rows that have aged. Call it once `agings` has all rows that had aged by `timeMs`. */
+  publishAgings(timeMs: number): void {
+    const { agings } = this;
+    if (agings === undefined) return;
+    const lineage = this.#options.lineage();
+    const before = lineage && agings.told(this.positions.now(lineage));
+    const names = agings.publish(timeMs);
+    if (before === undefined || !this.#isWaitedFor || names?.length === 0) return;
+    this.#interested.wakeAll(before);
+    if (names === undefined || names.length > agedWakesMax) this.#waits.wakeAll(before);
+    else for (const name of names) this.#wake(Buffer.from(name, 'latin1'), name, before);
   }
 
   #wakeAll(outcome: WatchPosition | 'cleared'): void {
@@ -227,6 +246,7 @@ export class Changes {
     this.positions.clearedAtMs = this.#options.clock.nowMs();
     this.#forget();
     this.#removals.clear();
+    this.agings?.clear();
     this.#wakeAll('cleared');
   }
 
@@ -255,14 +275,18 @@ export class Changes {
       const waits = interest === undefined ? this.#waits : this.#interested;
       const outcome = await waits.wait(interest ?? keys, clock, leftMs, signal);
       if (outcome === 'unchanged') position = 'now';
-      else if (outcome !== 'cleared') position = withStarts(outcome, position.starts);
+      else if (outcome !== 'cleared') {
+        const { starts, aged } = position;
+        position = withStarts(outcome, starts);
+        if (aged !== undefined) position = { ...position, aged: outcome.aged ?? aged };
+      }
     }
   }
 
   /**
-   * Turns another node's position in some partitions into one of this node. In the other partitions, it takes the
-   * watcher to be where this node was when it passed that position, so that the changes come in their order. Throws
-   * `position_gone`.
+   * Converts a position from another node, which covers only `partitions`, into a position of this node. For the other
+   * partitions, it uses the offsets that this node had when it passed `given`, so that the changes come in their order.
+   * Throws `position_gone`.
    */
   ownPosition(given: WatchPosition, partitions: readonly number[]): WatchPosition {
     const { positions } = this;
@@ -279,7 +303,8 @@ export class Changes {
     const isRecent = this.#isKept && this.#recent.hasAllSince(atEnd.seen);
     const seen = among((isRecent && this.#recent.before(atEnd.seen)) || now.seen)(given.seen);
     const starts = (now.starts ?? given.starts) && among(now.starts ?? [])(given.starts ?? []);
-    return { ...atEnd, topic: now.topic, seen, starts };
+    const aged = given.aged && withOffsets(given, among([])).aged;
+    return { ...atEnd, topic: now.topic, seen, starts, ...(aged && { aged }) };
   }
 
   /**
@@ -301,9 +326,11 @@ export class Changes {
     this.#usedAtMs = this.#options.clock.monotonicMs();
     if (!this.#isKept) this.#recent.since = now.seen;
     this.#isKept = true;
-    const page = this.#recordsPage(after, now, selection);
-    if (now.starts === undefined || this.#options.onlyGrows) return page;
-    return withRemovals(this.#options, this.#removals, page, after, now, selection);
+    let page = this.#recordsPage(after, now, selection);
+    if (now.starts !== undefined && !this.#options.onlyGrows) {
+      page = withRemovals(this.#options, this.#removals, page, after, now, selection);
+    }
+    return this.agings?.extend(page, typeof after === 'string' ? undefined : after.aged, selection) ?? page;
   }
 
   /** Returns the next page of the changes that records have made, without the removals by Kafka's retention. */

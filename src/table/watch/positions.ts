@@ -17,7 +17,7 @@ export interface PositionsOptions extends Pick<Basics, 'store' | 'placement' | '
   /** Returns the topic and positions of the data in memory, or undefined while they are unknown. */
   readonly lineage: () => Lineage | undefined;
   /**
-   * The settings that decide which fields rows keep (`Keeper.settings`). A watch cannot continue at a node with other
+   * The settings that decide which rows and fields the table keeps. A watch cannot continue at a node with other
    * settings, because its rows differ.
    */
   readonly kept?: string | undefined;
@@ -56,7 +56,7 @@ export class Positions {
     return logStarts.some((start) => start > 0) ? withStarts(now, logStarts) : now;
   }
 
-  /** The name of the topic in the positions of a node that keeps all of it. */
+  /** The name by which watch positions identify the topic at a node that keeps the whole table. */
   get wholeName(): string {
     return this.#namesOf(this.caughtUp().topic).whole;
   }
@@ -69,8 +69,9 @@ export class Positions {
   recognize({ topic, timeMs, parts }: WatchPosition): void {
     if (parts !== undefined) throw gone('only nodes of a divided table continue this list of keys, with parts=all');
     if (this.isOwnName(topic) && timeMs >= this.clearedAtMs) return;
-    const setting = this.#options.placement.isWhole ? this.#options.kept && 'KEEP' : 'SHARD';
-    const other = setting === undefined ? '' : `, or the position is from a node with another ${setting}`;
+    const { placement, store, kept } = this.#options;
+    const setting = !placement.isWhole ? 'SHARD' : store.maxAgeMs === undefined ? kept && 'KEEP' : 'maxAge or KEEP';
+    const other = setting ? `, or the position is from a node with another ${setting}` : '';
     throw gone(`the topic was recreated or has lost records${other}`);
   }
 

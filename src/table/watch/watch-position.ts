@@ -16,16 +16,30 @@ export interface WatchPosition {
    * earlier records. Undefined means 0 for all partitions.
    */
   readonly starts?: readonly number[] | undefined;
+  /** How far the watcher has been told of rows that have passed `maxAge`. It is undefined without `maxAge`. */
+  readonly aged?: AgeCursor | undefined;
   /**
    * Set during a *walk*, in which the node goes through the keys in order and sends them to the watcher.
    * Until the walk ends, the offsets in `seen` describe only the keys that it has passed, up to `walk.after`.
    */
   readonly walk?: Walk | undefined;
-  /** Set instead of `seen` while the holders of a divided table list their keys, each at its own pace. */
+  /**
+   * A position for each part of a divided table. It replaces `seen` while the holders list their keys, because each
+   * does so at its own pace.
+   */
   readonly parts?: readonly WatchPart[] | undefined;
 }
 
-/** Where a watcher is in some partitions. The offsets of `position` are in the order of `partitions`. */
+/**
+ * Says how far a watcher has been told of rows that have passed `maxAge`. In partition p, it knows of the rows that
+ * aged before `timesMs[p]`, and of those that aged at exactly that time and lie below `offsets[p]`.
+ */
+export interface AgeCursor {
+  readonly timesMs: readonly number[];
+  readonly offsets: readonly number[];
+}
+
+/** A watcher's position in some partitions. The offsets of `position` are in the order of `partitions`. */
 export interface WatchPart {
   readonly partitions: readonly number[];
   readonly position: WatchPosition;
@@ -55,6 +69,7 @@ export interface Walk {
 const partitionsMax = 100_000;
 const separator = '~';
 const partSeparator = '!';
+const ageSeparator = '*';
 /**
  * Stands for the key without bytes, because an empty field means that a walk has sent no key. It decodes to no bytes.
  */
@@ -65,7 +80,7 @@ const emptyKey = '-';
  * The partitions' first offsets (`starts`) are appended to the field with the time, so that nodes of older releases can
  * still parse the text. Those nodes do not know `starts`, and ignore extra numbers in that field.
  */
-export function formatWatchPosition({ topic, timeMs, seen, starts, walk, parts }: WatchPosition): string {
+export function formatWatchPosition({ topic, timeMs, seen, starts, aged, walk, parts }: WatchPosition): string {
   if (parts !== undefined) {
     return parts
       .flatMap((part) => [vectorText(part.partitions), formatWatchPosition(part.position)])
@@ -78,12 +93,16 @@ export function formatWatchPosition({ topic, timeMs, seen, starts, walk, parts }
     fields.push(after, vectorText(walk.since ?? []));
   }
   if (walk?.reached !== undefined) fields.push(vectorText(walk.reached));
-  return fields.join(separator);
+  if (aged === undefined) return fields.join(separator);
+  const firstMs = aged.timesMs.reduce((a, b) => Math.min(a, b), aged.timesMs[0] ?? 0);
+  const times = vectorText([firstMs, ...aged.timesMs.map((ms) => ms - firstMs)]);
+  return [fields.join(separator), times, vectorText(aged.offsets)].join(ageSeparator);
 }
 
 /** Parses the text that `formatWatchPosition` makes. Throws `parameter_invalid` if it is malformed. */
 export function parseWatchPosition(text: string): WatchPosition {
   if (text.includes(partSeparator)) return parseParts(text.split(partSeparator));
+  if (text.includes(ageSeparator)) return parseAged(text.split(ageSeparator, 4));
   const [topic = '', time = '', seen = '', after, since = '', reached, ...rest] = text.split(separator, 7);
   const isSound = /^[\w-]{1,64}$/.test(topic) && /^[\w-]*$/.test(after ?? '') && rest.length === 0;
   const [timeMs, ...starts] = vectorOf(time);
@@ -98,6 +117,13 @@ export function parseWatchPosition(text: string): WatchPosition {
   return { ...position, walk };
 }
 
+function parseAged([rest = '', times = '', offsets = '', ...more]: readonly string[]): WatchPosition {
+  if (more.length > 0) throw invalid();
+  const [firstMs, ...later] = vectorOf(times);
+  const aged = { timesMs: later.map((ms) => firstMs! + ms), offsets: vectorOf(offsets) };
+  return { ...parseWatchPosition(rest), aged };
+}
+
 function parseParts(fields: readonly string[]): WatchPosition {
   const parts: WatchPart[] = [];
   for (let at = 0; at < fields.length; at += 2) {
@@ -109,14 +135,14 @@ function parseParts(fields: readonly string[]): WatchPosition {
   return { topic: parts[0]!.position.topic, timeMs: parts[0]!.position.timeMs, seen: [], parts };
 }
 
-/** Returns the position with only the offsets at these places, in their order. */
+/** Returns the position with only the offsets at the indexes `places`, in that order. */
 export function inPartitions(position: WatchPosition, places: readonly number[]): WatchPosition {
   return withOffsets(position, (offsets) => places.map((place) => offsets[place] ?? 0));
 }
 
-/** Returns the position with each of its lists of offsets replaced. */
+/** Returns the position with `change` applied to each of its lists of offsets. */
 export function withOffsets(
-  { topic, timeMs, seen, starts, walk }: WatchPosition,
+  { topic, timeMs, seen, starts, aged, walk }: WatchPosition,
   change: (offsets: readonly number[]) => number[],
 ): WatchPosition {
   const cut = walk && {
@@ -124,7 +150,8 @@ export function withOffsets(
     since: walk.since && change(walk.since),
     reached: walk.reached && change(walk.reached),
   };
-  return { topic, timeMs, seen: change(seen), starts: starts && change(starts), walk: cut };
+  const changed = { topic, timeMs, seen: change(seen), starts: starts && change(starts), walk: cut };
+  return aged ? { ...changed, aged: { timesMs: change(aged.timesMs), offsets: change(aged.offsets) } } : changed;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { rankMs } from '../../store/copies.ts';
+import type { KeyCopy } from '../../store/store.ts';
 import type { Outcome, WrittenRecord } from '../protocol/operation.ts';
 import { headersOf } from '../protocol/records.ts';
 import type { WriteParts } from './parts.ts';
@@ -94,8 +95,11 @@ async function cleanUp(parts: WriteParts, tombstone: WrittenRecord, author: stri
   const { log, store, replica, holders, clock } = parts;
   if (replica.partitions === 1) return;
   const [elsewhere = []] = (await holders?.elsewhere([key]).catch(notAllDeleted)) ?? [];
+  // Also delete a value that is older than `maxAge`, because nobody else writes a tombstone for it.
+  const hasValue = ({ isLive, isTombstone, isLeftOut }: KeyCopy): boolean =>
+    isLive || (store.maxAgeMs !== undefined && (!isTombstone || isLeftOut === true));
   const live = [...store.copies(key, clock.nowMs()), ...elsewhere].filter(
-    (copy) => copy.isLive && copy.partition !== home && rankMs(copy.timestampMs) < deletedAtMs,
+    (copy) => hasValue(copy) && copy.partition !== home && rankMs(copy.timestampMs) < deletedAtMs,
   );
   const outcomes = await Promise.allSettled(
     live.map(({ partition, timestampMs }) => {

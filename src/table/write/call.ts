@@ -22,7 +22,7 @@ export type Reject = (error: unknown) => void;
 export type CallSettings = Pick<NamedCall, 'author' | 'rows'>;
 
 /** An operation with its arguments, on its way to the owner. */
-export class Call {
+export class OperationCall {
   readonly operation: Operation;
   readonly args: never;
   readonly declared: OperationKeys;
@@ -102,9 +102,9 @@ function bytesIn(data: unknown): number {
 }
 
 /** A call in the queue of a partition that this node owns, or will take over. */
-export class Job implements QueuedWrite {
+export class QueuedCall implements QueuedWrite {
   readonly composer: Composer;
-  readonly call: Call;
+  readonly call: OperationCall;
   readonly bytes: number;
   readonly deadlineMs: number;
   state: QueuedWrite['state'] = 'queued';
@@ -138,8 +138,8 @@ export class Job implements QueuedWrite {
 
   constructor(
     composer: Composer,
-    call: Call,
-    { terms, elsewhere }: Pick<Job, 'terms' | 'elsewhere'>,
+    call: OperationCall,
+    { terms, elsewhere }: Pick<QueuedCall, 'terms' | 'elsewhere'>,
     resolve: Resolve,
     reject: Reject,
   ) {

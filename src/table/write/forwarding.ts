@@ -1,25 +1,27 @@
 import { Backoff, pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
-import { type CallOutcome, type Peer, topicName } from '../peers.ts';
+import { type CallOutcome, endOf, type Peer, topicName } from '../peers.ts';
 import type { ClientVersion } from '../protocol/operation.ts';
 import { isLaterEpoch, NewTicket, NoOutcome, type ShownTicket, type Ticket } from '../protocol/tickets.ts';
 import { sliceEnd } from '../slices.ts';
 import type { OwnerParts } from './agreement.ts';
-import type { Call } from './call.ts';
+import type { OperationCall } from './call.ts';
+import type { DirectWrites } from './direct-writes.ts';
 import { argsForOlderOwner, type OldOwner } from './old-owners.ts';
 
 export interface ForwardingOptions extends OwnerParts {
   /** Whether the peer can still own the partition. */
   readonly isCandidate: (peer: Peer, partition: number) => boolean;
   readonly read: OldOwner['read'];
+  readonly direct: DirectWrites;
 }
 
 /** The outcome of a forwarded call. `unsent` means that the peer has written nothing. */
 type Forwarded = CallOutcome | 'unsent';
 
 interface Waiting {
-  readonly call: Call;
+  readonly call: OperationCall;
   /** The arguments to send, if they differ from the call's. */
   args?: unknown;
   settle(outcome: Forwarded): void;
@@ -57,7 +59,7 @@ export class Forwarding {
     this.#options = options;
   }
 
-  async send(peer: Peer, partition: number, call: Call): Promise<Forwarded> {
+  async send(peer: Peer, partition: number, call: OperationCall): Promise<Forwarded> {
     if (this.#bytes + call.bytes > waitingBytesMax) return tooLate();
     this.#bytes += call.bytes;
     const route = `${partition} ${peer.id}`;
@@ -70,7 +72,9 @@ export class Forwarding {
   }
 
   async #sendAll(route: string, peer: Peer, partition: number): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, direct } = this.#options;
+    const earlier = direct.ended(partition);
+    if (earlier !== undefined) await earlier;
     for (const waiting = this.#routes.get(route)!; waiting.length > 0; ) {
       let taken = takeRequest(waiting);
       if (!peer.judgesTopics && taken.some(({ call }) => hasVersions(call))) taken = await this.#forOlderOwner(taken);
@@ -116,7 +120,7 @@ export class Forwarding {
    * the owner can no longer run the call. Otherwise the call could overwrite the client's next write.
    */
   async #request(peer: Peer, partition: number, sent: readonly Waiting[], nowMs: number): Promise<Forwarded[]> {
-    const { isCandidate, replica } = this.#options;
+    const { isCandidate, replica, holders } = this.#options;
     // `replica.topic` is undefined for a moment during a rebuild. The calls then count as not sent.
     const topic = replica.topic && topicName(replica.topic);
     if (topic === undefined || !isCandidate(peer, partition)) return sent.map(() => 'unsent');
@@ -128,8 +132,15 @@ export class Forwarding {
       rows: call.rows,
     }));
     const ticket = this.#ticketFor(partition, peer.id, deadlineMs);
-    const told = await peer.write({ topic, partition, calls, ticket, timeoutMs: Math.ceil(deadlineMs - nowMs) });
+    const before = replica.topic;
+    let isApplied = false;
+    const onApplied = (): void => {
+      isApplied = true;
+    };
+    const timeoutMs = Math.ceil(deadlineMs - nowMs);
+    const told = await peer.write({ topic, partition, calls, ticket, timeoutMs, onApplied });
     const outcomes = sent.map((_, i) => (told === 'unsent' ? told : (told[i] ?? new NoOutcome())));
+    if (isApplied && told !== 'unsent' && replica.topic === before) holders?.noteApplied(partition, endOf(told));
     if (ticket !== null && outcomes.some((outcome) => outcome instanceof NoOutcome)) {
       await this.#revoke(partition, ticket, deadlineMs);
     }
@@ -168,8 +179,8 @@ export class Forwarding {
   }
 }
 
-/** Whether a call has a condition with more than a partition and an offset. */
-function hasVersions({ args }: Call): boolean {
+/** Whether a call has a condition whose version includes a timestamp or a topic id. */
+function hasVersions({ args }: OperationCall): boolean {
   return ([args].flat() as ({ onlyIf?: Partial<ClientVersion> } | undefined)[]).some(
     (write) => (write?.onlyIf?.recordTimestampMs ?? write?.onlyIf?.topicId) !== undefined,
   );

@@ -2,12 +2,12 @@ import { Backoff, type Clock, pause } from '../../runtime/clock.ts';
 import { hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { Outcome } from '../protocol/operation.ts';
-import type { Call, Reject, Resolve } from './call.ts';
+import type { OperationCall, Reject, Resolve } from './call.ts';
 
 /** One attempt to run a call at a certain node. Attempts at the same node keep their order. */
 export interface Try {
   readonly node: unknown;
-  run(call: Call, resolve: Resolve, reject: Reject): void;
+  run(call: OperationCall, resolve: Resolve, reject: Reject): void;
 }
 
 export interface LaneOptions {
@@ -15,7 +15,7 @@ export interface LaneOptions {
    * Chooses the node that is to run the call. Returns undefined if no agreement is in force, so that `recover` has to
    * run first.
    */
-  plan(call: Call): Try | undefined;
+  plan(call: OperationCall): Try | undefined;
   /**
    * Whether the call can run only at the partition's owner. It is false for a plain write that is queued just to keep
    * its order.
@@ -23,22 +23,22 @@ export interface LaneOptions {
    * If `recover` fails, such a write fails at once, so that its sender can write it straight to Kafka. It stays queued
    * only if an earlier call for the same key does.
    */
-  needsOwner(call: Call): boolean;
+  needsOwner(call: OperationCall): boolean;
   /** Whether to try the call again after this error. `failingSinceMs` is the time of the call's first error. */
-  mayRetry(call: Call, error: unknown, failingSinceMs: number): boolean;
+  mayRetry(call: OperationCall, error: unknown, failingSinceMs: number): boolean;
   /**
    * Prepares for sending the queued calls again: it gets an agreement into force and, after a change of owner, finds
    * out who owns the partition now. `errors` has the errors of the failed attempts. Rejects if the deadline of `call`
    * passes first.
    */
-  recover(call: Call, errors: readonly unknown[]): Promise<void>;
+  recover(call: OperationCall, errors: readonly unknown[]): Promise<void>;
   /** Handles a call that the lane has given up after an error. The returned promise becomes the call's outcome. */
-  fail(call: Call, error: unknown): Promise<Outcome>;
+  fail(call: OperationCall, error: unknown): Promise<Outcome>;
   readonly clock: Clock;
 }
 
 interface Turn {
-  readonly call: Call;
+  readonly call: OperationCall;
   readonly number: number;
   readonly resolve: Resolve;
   readonly reject: Reject;
@@ -75,7 +75,7 @@ export class Lane {
     this.#options = options;
   }
 
-  run(call: Call, resolve: Resolve, reject: Reject): void {
+  run(call: OperationCall, resolve: Resolve, reject: Reject): void {
     this.#count += 1;
     this.#try({ call, number: this.#count, resolve, reject });
   }

@@ -3,11 +3,11 @@ import type { StoredValue } from '../../store/store.ts';
 import { impossible, type Outcome, type OwnedWrite, type Transaction, type WriteGroup } from '../protocol/operation.ts';
 import { topicIdOf } from '../topic-id.ts';
 import type { OwnerParts } from './agreement.ts';
-import { Call } from './call.ts';
+import { OperationCall } from './call.ts';
 import { isOfOtherTopic, isVersion, writeOperation } from './operations.ts';
 
 /** Whether a node of release 0.1.0 understands the call. */
-export function suitsOldOwner({ operation, args }: Call): boolean {
+export function suitsOldOwner({ operation, args }: OperationCall): boolean {
   return (
     operation === writeOperation && (args as WriteGroup).every(({ headers, keepsHeaders }) => !headers && !keepsHeaders)
   );
@@ -19,7 +19,7 @@ export function suitsOldOwner({ operation, args }: Call): boolean {
  * at an offset never changes, so the result still holds when the owner runs the call.
  */
 export async function argsForOlderOwner(
-  { operation, args }: Call,
+  { operation, args }: OperationCall,
   { store, replica, clock }: Pick<OwnerParts, 'store' | 'replica' | 'clock'>,
   read: OldOwner['read'],
 ): Promise<unknown> {
@@ -37,8 +37,8 @@ export async function argsForOlderOwner(
 export interface OldOwner {
   /** Returns the key's value, by a linearizable read. */
   read(key: Buffer): Promise<StoredValue | undefined>;
-  write(call: Call): Promise<Outcome>;
-  isLate(call: Call): boolean;
+  write(call: OperationCall): Promise<Outcome>;
+  isLate(call: OperationCall): boolean;
 }
 
 /**
@@ -49,7 +49,7 @@ export interface OldOwner {
  * A changed value normally keeps the Kafka headers of its previous record. Here it loses them, because release 0.1.0
  * cannot keep headers.
  */
-export async function runForOldOwner(call: Call, owner: OldOwner, topicId?: string): Promise<Outcome> {
+export async function runForOldOwner(call: OperationCall, owner: OldOwner, topicId?: string): Promise<Outcome> {
   for (;;) {
     const values = await Promise.all(call.keys.map((key) => owner.read(key)));
     await call.prepare(values);
@@ -80,7 +80,10 @@ export async function runForOldOwner(call: Call, owner: OldOwner, topicId?: stri
     }
     if (writes.length === 0) return { result, records: [] };
     try {
-      return { result, records: (await owner.write(new Call(writeOperation, writes, call.deadlineMs))).records };
+      return {
+        result,
+        records: (await owner.write(new OperationCall(writeOperation, writes, call.deadlineMs))).records,
+      };
     } catch (error) {
       if (!hasCode(error, 'condition_failed')) throw error;
     }

@@ -11,7 +11,7 @@ import { asLongWork, isResting } from '../../runtime/long-work.ts';
 import type { WrittenRecord } from '../protocol/operation.ts';
 import type { HomeRecord } from '../protocol/records.ts';
 import { KeyWatch } from '../replica/first-records.ts';
-import type { Job } from './call.ts';
+import type { QueuedCall } from './call.ts';
 import { PendingState } from './pending-state.ts';
 import type { Claim } from './size-limit.ts';
 import type { PartitionParts, Tenure } from './tenure.ts';
@@ -29,7 +29,7 @@ export const readBackMsMax = 1_000;
  * the position up to which this node had read, nobody wrote in between. Otherwise the node reads the records in
  * between, and checks their keys.
  */
-export class OperationBatch implements Batch<Job> {
+export class OperationBatch implements Batch<QueuedCall> {
   readonly records: HomeRecord[] = [];
   readonly sender: Tenure;
   readonly #options: PartitionParts;
@@ -59,7 +59,7 @@ export class OperationBatch implements Batch<Job> {
     this.#claim = options.sizeLimit?.claim(options.partition);
   }
 
-  add(job: Job): 'added' | 'later' | 'full' {
+  add(job: QueuedCall): 'added' | 'later' | 'full' {
     const state = this.#state;
     if (job.terms !== this.sender.terms) {
       job.refusal = ownerChanged();
@@ -95,7 +95,10 @@ export class OperationBatch implements Batch<Job> {
     return 'added';
   }
 
-  finish(jobs: readonly Job[], appended: AppendedBatch | undefined): Exceptions<Job> | Promise<Exceptions<Job>> {
+  finish(
+    jobs: readonly QueuedCall[],
+    appended: AppendedBatch | undefined,
+  ): Exceptions<QueuedCall> | Promise<Exceptions<QueuedCall>> {
     if (appended !== undefined) this.#noteRecords(jobs, appended);
     const isSure = appended?.baseOffset === this.#state.from && this.#options.replica.topic === this.sender.topic;
     if (this.#watch !== undefined && !isSure) return this.#check(jobs, appended).finally(() => this.discard());
@@ -110,7 +113,7 @@ export class OperationBatch implements Batch<Job> {
     this.#claim?.release();
   }
 
-  #refuse(job: Job, refusal: BitacoraError): void {
+  #refuse(job: QueuedCall, refusal: BitacoraError): void {
     this.#state.undo(job);
     job.count = 0;
     job.refusal = refusal;
@@ -120,7 +123,7 @@ export class OperationBatch implements Batch<Job> {
    * Adds the job's records to the batch's size, and returns whether they fit. A batch must be small enough for nodes to
    * apply it in one step, so that no reader sees part of an operation.
    */
-  #fits({ first }: Job): boolean {
+  #fits({ first }: QueuedCall): boolean {
     const { writes } = this.#state;
     for (let i = first; i < writes.length; i += 1) {
       const { record } = writes[i]!;
@@ -134,7 +137,7 @@ export class OperationBatch implements Batch<Job> {
     return first === 0 || !isOver;
   }
 
-  #watchKeys(job: Job): void {
+  #watchKeys(job: QueuedCall): void {
     const { replica, partition, keyIndex } = this.#options;
     if (this.#watch === undefined) {
       this.#watch = new KeyWatch((key) => keyIndex()?.rowNameOf(key));
@@ -143,7 +146,7 @@ export class OperationBatch implements Batch<Job> {
     for (const [at, name] of job.call.names.entries()) this.#watch.add(name, watchedRowOf(job, at));
   }
 
-  #noteRecords(jobs: readonly Job[], { baseOffset, logAppendTimeMs }: AppendedBatch): void {
+  #noteRecords(jobs: readonly QueuedCall[], { baseOffset, logAppendTimeMs }: AppendedBatch): void {
     const { partition } = this.#options;
     const tenure = this.sender;
     tenure.end = baseOffset + this.records.length;
@@ -167,7 +170,7 @@ export class OperationBatch implements Batch<Job> {
    * Checks whether other producers wrote the jobs' keys before the batch landed. If the jobs wrote nothing, it checks
    * up to the end of the partition.
    */
-  async #check(jobs: readonly Job[], appended: AppendedBatch | undefined): Promise<Exceptions<Job>> {
+  async #check(jobs: readonly QueuedCall[], appended: AppendedBatch | undefined): Promise<Exceptions<QueuedCall>> {
     const { partition, replica, clock } = this.#options;
     let to = appended?.baseOffset;
     try {
@@ -216,11 +219,11 @@ export class OperationBatch implements Batch<Job> {
    * offset up to which the node has checked the partition for other producers' records. It is undefined if that check
    * failed, so that all reads are in doubt.
    */
-  #judge(jobs: readonly Job[], gapEnd: number | undefined): Exceptions<Job> {
+  #judge(jobs: readonly QueuedCall[], gapEnd: number | undefined): Exceptions<QueuedCall> {
     const watch = this.#watch!;
     const { replica, partition } = this.#options;
     const transaction = gapEnd === undefined ? replica.follower.transactionAt(partition) : undefined;
-    const exceptions = new Map<Job, BitacoraError | 'again'>(refusalsOf(jobs));
+    const exceptions = new Map<QueuedCall, BitacoraError | 'again'>(refusalsOf(jobs));
     for (const job of jobs) {
       if (job.isBlind || job.terms !== this.sender.terms) continue;
       const isDoubtful =
@@ -242,11 +245,11 @@ export class OperationBatch implements Batch<Job> {
 /**
  * Returns the name of the row whose spellings the job depends on, or undefined if it depends only on the key's bytes.
  */
-function watchedRowOf({ call, rowNames }: Job, at: number): string | undefined {
+function watchedRowOf({ call, rowNames }: QueuedCall, at: number): string | undefined {
   return call.rows?.isBurial ? undefined : rowNames?.[at];
 }
 
-function refusalsOf(jobs: readonly Job[]): Map<Job, BitacoraError> | undefined {
+function refusalsOf(jobs: readonly QueuedCall[]): Map<QueuedCall, BitacoraError> | undefined {
   const refused = jobs.filter(({ refusal }) => refusal !== undefined);
   return refused.length === 0 ? undefined : new Map(refused.map((job) => [job, job.refusal!]));
 }

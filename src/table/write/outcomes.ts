@@ -2,9 +2,9 @@ import { asError } from '../../runtime/errors.ts';
 import type { Written } from './after-append.ts';
 
 /**
- * Receives the outcomes of the writes of one call, possibly before that call returns. The outcome is that of `count`
- * writes from the index `place` on. Only the writes of a `RecordRun` share one, which then describes the last of them.
- * It must not throw, because the partition's queue calls it.
+ * Receives the outcomes of the writes of one call, possibly before that call returns. `outcome` applies to `count`
+ * writes from the index `place` on. Only the writes of a `RecordRun` share an outcome, which then describes the last of
+ * them. The callback must not throw, because the partition's queue calls it.
  */
 export type OnEnded = (outcome: Written | Error, place: number, count: number) => void;
 
@@ -23,7 +23,7 @@ export function reportTo(onEnded: OnEnded, count: number, written: Promise<reado
   );
 }
 
-/** Returns the outcomes of `count` writes that succeed or fail together, which `submit` starts from a list. */
+/** Calls `submit` to start a list of `count` writes that succeed or fail together, and returns their outcomes. */
 export function allWritten(count: number, submit: (onEnded: OnEnded) => void): Promise<readonly Written[]> {
   return new Promise((resolve, reject) => {
     const written = new Array<Written>(count);

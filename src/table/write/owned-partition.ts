@@ -2,7 +2,7 @@ import type { BatchRoom, Composer, QueuedWrite } from '../../kafka/log.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { afterRest, isResting } from '../../runtime/long-work.ts';
-import { type Call, Job, type Reject, type Resolve } from './call.ts';
+import { type OperationCall, QueuedCall, type Reject, type Resolve } from './call.ts';
 import { OperationBatch, readBackMsMax, uncheckedText } from './operation-batch.ts';
 import { type PartitionParts, Tenure } from './tenure.ts';
 
@@ -14,7 +14,7 @@ const restMsMin = 100;
 const restMsMax = 1_000;
 
 /** Runs operations in one partition as its only writer among the nodes, until another node takes it over. */
-export class OwnedPartition implements Composer<Job> {
+export class OwnedPartition implements Composer<QueuedCall> {
   readonly #options: PartitionParts;
   #tenure: Tenure | undefined;
   #restUntilMs = 0;
@@ -33,10 +33,10 @@ export class OwnedPartition implements Composer<Job> {
    * taken it over, and with `condition_unconfirmed` if another producer wrote a key at the same moment. It can also
    * reject with a `NewTicket`, with the operation's own error, or as `Log.append` does.
    */
-  run(call: Call, known: Pick<Job, 'terms' | 'elsewhere'>, resolve: Resolve, reject: Reject): void {
+  run(call: OperationCall, known: Pick<QueuedCall, 'terms' | 'elsewhere'>, resolve: Resolve, reject: Reject): void {
     const { log, partition } = this.#options;
     const newTicket = this.#tenure?.admit(call);
-    if (newTicket === undefined) log.submit(partition, new Job(this, call, known, resolve, reject));
+    if (newTicket === undefined) log.submit(partition, new QueuedCall(this, call, known, resolve, reject));
     else reject(newTicket);
   }
 
@@ -51,11 +51,11 @@ export class OwnedPartition implements Composer<Job> {
     return new OperationBatch(this.#options, this.#tenure!, room);
   }
 
-  refusalOf({ call }: Job): BitacoraError | undefined {
+  refusalOf({ call }: QueuedCall): BitacoraError | undefined {
     return this.#tenure!.checkTicket(call);
   }
 
-  whyLate(job: Job): BitacoraError | undefined {
+  whyLate(job: QueuedCall): BitacoraError | undefined {
     const { partition, replica } = this.#options;
     const transaction = this.#tenure?.isRead === false ? replica.follower.transactionAt(partition) : undefined;
     if (transaction === undefined) return undefined;
@@ -108,6 +108,6 @@ function anyReads(waiting: readonly QueuedWrite[]): boolean {
   return waiting.some((write) => isOpen(write) && !write.isBlind);
 }
 
-function isOpen(write: QueuedWrite): write is Job {
-  return write instanceof Job && write.state !== 'settled';
+function isOpen(write: QueuedWrite): write is QueuedCall {
+  return write instanceof QueuedCall && write.state !== 'settled';
 }

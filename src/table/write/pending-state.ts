@@ -14,7 +14,7 @@ import {
 } from '../protocol/records.ts';
 import { topicIdOf } from '../topic-id.ts';
 import { beginsWith } from '../view.ts';
-import type { Job } from './call.ts';
+import type { QueuedCall } from './call.ts';
 import { type Latest, PendingRows } from './pending-rows.ts';
 import type { PartitionParts, Tenure } from './tenure.ts';
 import { checkSchema, checkValueSize, outsidePrefixes } from './write-checks.ts';
@@ -89,7 +89,7 @@ export class PendingState implements Transaction {
   #indexed = 0;
   /** Finds the other spellings of a key. It is undefined if the table identifies keys by their bytes. */
   readonly #rows: PendingRows<PendingValue> | undefined;
-  #job!: Job;
+  #job!: QueuedCall;
   readonly #now = (): number => this.nowMs;
 
   constructor(options: PartitionParts, tenure: Tenure) {
@@ -103,7 +103,7 @@ export class PendingState implements Transaction {
   }
 
   /** Returns whether the record headers that the job needs are at hand, and starts to fetch the missing ones. */
-  hasHeadersFor(job: Job): boolean {
+  hasHeadersFor(job: QueuedCall): boolean {
     const { operation, args, declared } = job.call;
     if (!operation.keepsHeaders?.(args)) return true;
     this.#begin(job);
@@ -111,7 +111,7 @@ export class PendingState implements Transaction {
   }
 
   /** Runs the job's operation, stores the result or the refusal in the job, and adds its writes to the batch. */
-  run(job: Job): void {
+  run(job: QueuedCall): void {
     this.#begin(job);
     job.first = this.writes.length;
     job.hasReadPending = false;
@@ -128,7 +128,7 @@ export class PendingState implements Transaction {
   }
 
   /** Takes back the writes of the last job. */
-  undo({ first }: Job): void {
+  undo({ first }: QueuedCall): void {
     this.writes.length = first;
     this.#rows?.undone();
     if (this.#indexed <= first) return;
@@ -154,6 +154,10 @@ export class PendingState implements Transaction {
 
   get topicId(): string | undefined {
     return topicIdOf(this.#options.replica.topic);
+  }
+
+  get hasMaxAge(): boolean {
+    return this.#options.store.maxAgeMs !== undefined;
   }
 
   get droppedTo(): readonly number[] {
@@ -212,7 +216,7 @@ export class PendingState implements Transaction {
     return this.#options.keyIndex()?.rowNameOf(key) ?? key.toString('latin1');
   }
 
-  #begin(job: Job): void {
+  #begin(job: QueuedCall): void {
     const { rows, keys } = job.call;
     const index = rows && this.#options.keyIndex();
     this.#job = job;

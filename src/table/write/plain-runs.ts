@@ -4,7 +4,10 @@ import { keyBytesMax } from '../key-limits.ts';
 import { isReserved } from '../protocol/old-records.ts';
 import type { WriteParts } from './parts.ts';
 
-/** The records of a run that go to one partition. `places` has their indexes in the run, unless they are all. */
+/**
+ * The records of a `RecordRun` that go to one partition. `places` has their indexes in the original run, or is
+ * undefined if they are the whole run.
+ */
 export interface HomeRun {
   readonly records: RecordRun;
   readonly places: readonly number[] | undefined;
@@ -39,7 +42,7 @@ function divided(run: RecordRun, { store, homes, replica }: WriteParts): readonl
     for (let i = 0; i < keys.count; i += 1) {
       const key = keys.keyAt(i);
       const home = homes.of(key, replica.partitions!);
-      // A key with a record in another partition needs a header with a time that beats it.
+      // Give up if the key has a record in another partition. The write then needs a header with a time to beat it.
       const isElsewhere = keys.references[i] !== 0 && keys.entry(i).partition !== home;
       if (isElsewhere || (hasSplitKeys && store.copies(key, run.timestampMs).length > 1)) return undefined;
       const places = byHome.get(home);

@@ -7,7 +7,8 @@ import type { Outcome } from '../protocol/operation.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { topicIdOf } from '../topic-id.ts';
 import type { OwnerParts } from './agreement.ts';
-import type { Call, Job, Reject, Resolve } from './call.ts';
+import type { OperationCall, QueuedCall, Reject, Resolve } from './call.ts';
+import type { DirectWrites } from './direct-writes.ts';
 import { Forwarding, tooLate } from './forwarding.ts';
 import { Lane, type Try } from './lane.ts';
 import { type OldOwner, runForOldOwner, suitsOldOwner } from './old-owners.ts';
@@ -51,11 +52,11 @@ export class Router {
    */
   readonly #asking = new Map<number, Promise<unknown>>();
 
-  constructor(options: OwnerParts, read: OldOwner['read']) {
+  constructor(options: OwnerParts, read: OldOwner['read'], direct: DirectWrites) {
     this.#options = options;
     this.#read = read;
     const isCandidate = (peer: Peer, partition: number): boolean => this.candidates(partition).includes(peer);
-    this.#forwarding = new Forwarding({ ...options, isCandidate, read });
+    this.#forwarding = new Forwarding({ ...options, isCandidate, read, direct });
   }
 
   /** Whether this node is the one to expire or restore the key, whose record is in this partition. */
@@ -72,7 +73,7 @@ export class Router {
    * Runs the call at the owner of its keys' partition. Calls for the same key take effect in order. Rejects as
    * `Log.append` does, with the operation's own error, or with `condition_unconfirmed` or `partitions_differ`.
    */
-  run(call: Call): Promise<Outcome> {
+  run(call: OperationCall): Promise<Outcome> {
     const { homes, replica } = this.#options;
     const home = homes.of(call.anchor, replica.partitions ?? 1);
     return new Promise((resolve, reject) => this.begin(call, home, resolve, reject));
@@ -82,7 +83,7 @@ export class Router {
    * Runs the call at the owner of its keys' partition, and passes the outcome to a callback. `home` is the home of the
    * call's anchor.
    */
-  begin(call: Call, home: number, resolve: Resolve, reject: Reject): void {
+  begin(call: OperationCall, home: number, resolve: Resolve, reject: Reject): void {
     getOrAdd(this.#lanes, home, this.#newLane).run(call, resolve, reject);
   }
 
@@ -97,7 +98,10 @@ export class Router {
     });
 
   /** Runs a call that another node has forwarded to this one as the owner of the partition. */
-  async runForwarded(call: Call, { partition, ticket }: Pick<OwnerCall, 'partition' | 'ticket'>): Promise<Outcome> {
+  async runForwarded(
+    call: OperationCall,
+    { partition, ticket }: Pick<OwnerCall, 'partition' | 'ticket'>,
+  ): Promise<Outcome> {
     call.ticket = ticket;
     if (this.isRetiring) {
       throw new BitacoraError('shutting_down', 'The node is shutting down. Another one has to write.');
@@ -140,7 +144,7 @@ export class Router {
     return owner !== undefined && Math.abs(clock.nowMs() - owner.timestampMs) < ownerMsMax ? owner.node : undefined;
   }
 
-  #plan(call: Call): Try | undefined {
+  #plan(call: OperationCall): Try | undefined {
     const { agreement, holders, replica } = this.#options;
     const { terms } = agreement;
     if (terms === undefined) return undefined;
@@ -156,7 +160,7 @@ export class Router {
     return { node: candidates[0], run };
   }
 
-  #mayRetry({ deadlineMs }: Call, error: unknown, failingSinceMs: number): boolean {
+  #mayRetry({ deadlineMs }: OperationCall, error: unknown, failingSinceMs: number): boolean {
     const { peers, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     if (hasCode(error, 'owner_changed')) return nowMs < deadlineMs;
@@ -167,7 +171,7 @@ export class Router {
     return nowMs < Math.min(failingSinceMs + holderWaitMs, deadlineMs - holderWaitMs);
   }
 
-  async #recover(call: Call, errors: readonly unknown[]): Promise<void> {
+  async #recover(call: OperationCall, errors: readonly unknown[]): Promise<void> {
     if (errors.some((error) => hasCode(error, 'partition_unavailable'))) this.#options.peers?.recheck?.();
     if (errors.some((error) => hasCode(error, 'owner_changed'))) {
       await this.#withinDeadline(call, this.#learnOwner(call));
@@ -175,7 +179,7 @@ export class Router {
     await this.#agree(call);
   }
 
-  async #fail(call: Call, error: unknown): Promise<Outcome> {
+  async #fail(call: OperationCall, error: unknown): Promise<Outcome> {
     const { log, clock } = this.#options;
     if (error !== onlyOldOwners) throw blameQuota(log, error);
     const isLate = (): boolean => clock.monotonicMs() >= call.deadlineMs;
@@ -186,7 +190,7 @@ export class Router {
     );
   }
 
-  async #agree(call: Call): Promise<void> {
+  async #agree(call: OperationCall): Promise<void> {
     const { agreement, clock } = this.#options;
     for (let attempts = 0; agreement.terms === undefined; attempts += 1) {
       if (attempts > 0) await pause(clock, Math.min(100, 5 * attempts));
@@ -198,7 +202,7 @@ export class Router {
   }
 
   /** Finds out which node owns the call's partition now, after a call has failed with `owner_changed`. */
-  async #learnOwner(call: Call): Promise<void> {
+  async #learnOwner(call: OperationCall): Promise<void> {
     const { log, replica, homes, holders, agreement, clock } = this.#options;
     await agreement.refresh();
     if (agreement.whyOldRecords === undefined) return;
@@ -208,7 +212,7 @@ export class Router {
     await replica.reaches(partition, (await log.latestEnds(partition))[partition]!, leftMs);
   }
 
-  async #withinDeadline(call: Call, work: Promise<void>): Promise<void> {
+  async #withinDeadline(call: OperationCall, work: Promise<void>): Promise<void> {
     const { clock } = this.#options;
     const leftMs = call.deadlineMs - clock.monotonicMs();
     const done = work.then(() => true);
@@ -218,7 +222,7 @@ export class Router {
     throw new BitacoraError('log_unavailable', detail);
   }
 
-  async #attempt(call: Call, partition: number, all: readonly (Peer | 'self')[]): Promise<Outcome> {
+  async #attempt(call: OperationCall, partition: number, all: readonly (Peer | 'self')[]): Promise<Outcome> {
     const { holders, clock } = this.#options;
     const able = all.filter((node) => node === 'self' || !node.isOld || suitsOldOwner(call));
     let outdated: Peer | undefined;
@@ -238,14 +242,14 @@ export class Router {
     throw new BitacoraError('partition_unavailable', detail);
   }
 
-  async #runHere(call: Call, partition: number): Promise<Outcome> {
+  async #runHere(call: OperationCall, partition: number): Promise<Outcome> {
     const { agreement, holders, replica, store, keyIndex, clock } = this.#options;
     // A node that has not caught up cannot run operations. Refuse here, so that it does not take the partition away
     // from a node that can.
     if (!replica.hasCaughtUp) throw notCaughtUp('Another node has to write.');
     const { terms } = agreement;
     if (terms === undefined || this.#homeOf(call) !== partition) throw ownerChanged();
-    let elsewhere: Job['elsewhere'];
+    let elsewhere: QueuedCall['elsewhere'];
     if (holders !== undefined) {
       const withValues = !call.operation.isBlind?.(call.args);
       const onlyPuts = call.operation.onlyPuts?.(call.args);
@@ -270,7 +274,7 @@ export class Router {
   }
 
   /** The partition to which all nodes write the keys of the call. */
-  #homeOf({ keys, rows, anchor }: Call): number {
+  #homeOf({ keys, rows, anchor }: OperationCall): number {
     const { replica, homes } = this.#options;
     const partitions = replica.partitions ?? 1;
     const home = homes.of(anchor, partitions);

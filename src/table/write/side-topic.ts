@@ -44,7 +44,7 @@ export class SideTopic {
   readonly #waits: OffsetWaits;
   readonly #stopping = new AbortController();
   #follower: Follower | undefined;
-  /** The side topic as it was first found, before the follower has opened it. */
+  /** Identifies the side topic until the follower has opened it. It is set when the node first finds the topic. */
   #found: Origin | undefined;
   #refusal: { readonly why: string; readonly atMs: number } | undefined;
   readonly #finding = new SharedWork();

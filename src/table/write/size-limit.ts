@@ -29,15 +29,15 @@ interface SizeParts {
   keyIndex(): KeyIndex | undefined;
 }
 
-/** One partition of a divided table, and the limit of that table. */
+/** Says which partition of a divided table a limit is for. `whole` is the limit of the whole table. */
 interface Share {
   readonly partition: number;
   readonly whole: SizeLimit;
 }
 
 /**
- * The setting `sizeMax`, which limits how far this node's writes may grow a table. No node knows the size of a divided
- * table, so each partition has a limit of its own there, with an equal share.
+ * Enforces the setting `sizeMax`, which limits how far this node's writes may grow a table. No node knows the size of a
+ * divided table, so each partition of such a table has its own limit, an equal share of `sizeMax`.
  */
 export class SizeLimit {
   /**
@@ -75,7 +75,7 @@ export class SizeLimit {
     return this.#share === undefined ? store.size : store.partitionSizes!.of(this.#share.partition);
   }
 
-  /** The part of the store's memory that counts for this limit. It goes by the number of records. */
+  /** The fraction of the store's memory that counts for this limit. It is estimated from the number of records. */
   get #fraction(): number {
     const count = ({ values, tombstones }: PartitionSize): number => values + tombstones;
     return this.#share === undefined ? 1 : count(this.#size) / Math.max(1, count(this.#parts.store.size));
@@ -151,8 +151,8 @@ export class SizeLimit {
   }
 
   /**
-   * Begins to count the growth of one batch. An owner names its `partition`. Returns undefined if the table has no
-   * limit, or if it is divided and the batch is yet to reach its owners.
+   * Begins to count the growth of one batch. An owner passes its `partition`. Returns undefined if the table has no
+   * limit, or if the table is divided and the batch has not reached its owners yet.
    */
   claim(partition?: number): Claim | undefined {
     if (this.bytesMax === undefined) return undefined;

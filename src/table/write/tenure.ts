@@ -3,7 +3,7 @@ import type { BatchSender, Epoch, KeyedRecord, SendOutcome, TopicDescription } f
 import { hasCode, ownerChanged } from '../../runtime/errors.ts';
 import { isLaterEpoch, isSameEpoch, isStale, NewTicket } from '../protocol/tickets.ts';
 import type { OwnerParts } from './agreement.ts';
-import type { Call } from './call.ts';
+import type { OperationCall } from './call.ts';
 import { RecordHeaders } from './record-headers.ts';
 import { Streaks } from './streaks.ts';
 
@@ -95,7 +95,7 @@ export class Tenure implements BatchSender {
    * Returns a new ticket if the sender must send the call again, so that the call does not wait in the queue only to be
    * refused.
    */
-  admit(call: Call): NewTicket | undefined {
+  admit(call: OperationCall): NewTicket | undefined {
     const { ticket } = call;
     if (ticket === undefined) return undefined;
     if (ticket === null || !isSameEpoch(ticket, this.#epoch)) return this.isUsable ? this.#newTicket() : undefined;
@@ -108,7 +108,7 @@ export class Tenure implements BatchSender {
    * Checks that a forwarded call's ticket is from the current epoch. If not, returns the error that gives the sender a
    * new ticket. A call that needs no ticket always passes.
    */
-  checkTicket({ ticket }: Call): NewTicket | undefined {
+  checkTicket({ ticket }: OperationCall): NewTicket | undefined {
     const isValid = ticket === undefined || (ticket !== null && isSameEpoch(ticket, this.#epoch));
     return isValid ? undefined : this.#newTicket();
   }

@@ -57,6 +57,11 @@ export function checkSchema({ value }: KeyWrite, terms: RowTerms | undefined, fo
   throw new BitacoraError('access_denied', detail);
 }
 
+export function checkTtl(ttlMs: number): void {
+  if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= ttlMsMax) return;
+  throw new BitacoraError('parameter_invalid', `ttlMs must be from 1 to ${ttlMsMax}.`);
+}
+
 /** Throws if no client may make these writes together. */
 export function checkGroup(group: WriteGroup, rules: WriteRules): void {
   // Compute the size of a write's headers. The owner may add a header with a timestamp (`asOf`), and only the owner

@@ -16,7 +16,6 @@ import {
 } from '../protocol/operation.ts';
 import { type HomeRecord, homeRecord, noCopies } from '../protocol/records.ts';
 import type { LoadMark } from '../protocol/side-records.ts';
-import { errorAsAnswer } from '../slices.ts';
 import { Admission } from './admission.ts';
 import {
   afterAppend,
@@ -29,7 +28,8 @@ import {
   writtenOf,
 } from './after-append.ts';
 import { Agreement, type OwnerParts } from './agreement.ts';
-import { Call, type CallSettings } from './call.ts';
+import { type CallSettings, OperationCall } from './call.ts';
+import { DirectWrites } from './direct-writes.ts';
 import { Expiry } from './expiry.ts';
 import type { OldOwner } from './old-owners.ts';
 import { readBackMsMax } from './operation-batch.ts';
@@ -121,6 +121,7 @@ export class Writes {
   readonly viewChange: ReturnType<typeof viewChangeOperation>;
   readonly viewInsert: ReturnType<typeof viewInsertOperation>;
   readonly #side: SideTopic;
+  readonly #direct = new DirectWrites();
   readonly agreement: Agreement;
   readonly #ownerParts: OwnerParts;
   readonly #router: Router;
@@ -161,7 +162,7 @@ export class Writes {
     this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates, onLook, timeoutMs, clock, logger });
     this.agreement = new Agreement(options, this.#side);
     this.#ownerParts = { ...options, agreement: this.agreement, keyIndex };
-    this.#router = new Router(this.#ownerParts, read);
+    this.#router = new Router(this.#ownerParts, read, this.#direct);
     const { isInCharge } = this.#router;
     this.#expiry = new Expiry({ ...options, expire, isInCharge });
     this.#restorer = new Restorer({ ...options, keyIndex, isInCharge, runHere: this.#runHere.bind(this) });
@@ -185,9 +186,15 @@ export class Writes {
   set isReadOnly(isReadOnly: boolean) {
     const { replica } = this.#options;
     this.admission.isReadOnly = isReadOnly || replica.kind.whyReadOnly !== undefined;
-    replica.expired = this.#mayOwn ? this.#expiry : undefined;
-    replica.overruns.restorer = this.#mayOwn ? this.#restorer : undefined;
     if (this.#isRunning) this.run();
+  }
+
+  get deleter(): Expiry | undefined {
+    return this.#mayOwn ? this.#expiry : undefined;
+  }
+
+  get restorer(): Restorer | undefined {
+    return this.#mayOwn ? this.#restorer : undefined;
   }
 
   get #mayOwn(): boolean {
@@ -263,8 +270,8 @@ export class Writes {
   }
 
   /**
-   * Starts writes with one shared deadline. An item of the list that is an error is its own outcome, or with `isAtomic`
-   * that of all. The partitions' queues join the writes with those of other calls.
+   * Starts writes with one shared deadline. If an item of the list is an error, that write fails with it. With
+   * `isAtomic`, all writes then fail. The partitions' queues batch the writes with those of other calls.
    */
   submit(
     writes: readonly (OwnedWrite | BitacoraError)[] | RecordRun,
@@ -285,8 +292,8 @@ export class Writes {
   }
 
   /**
-   * Sends a run straight to Kafka as bytes, if none of its writes has to wait or to be judged by itself. Otherwise it
-   * returns false, and has done nothing.
+   * Sends the records of `run` straight to Kafka as bytes. Returns false, and does nothing, if any of the writes has to
+   * wait or to be checked by itself.
    */
   #sendRun(run: RecordRun, caller: Caller): boolean {
     const { admission } = this;
@@ -295,7 +302,9 @@ export class Writes {
     const runs = deadlineMs instanceof Error || admission.isHeld ? undefined : homeRunsOf(run, this.#options);
     for (const { records, places } of runs ?? []) {
       const start = startAt(this.#options, records.partition, deadlineMs as number);
+      this.#direct.begin(records.partition, records.length);
       this.#options.log.beginAppend(records, start.deadlineMs, (outcome, from, count) => {
+        this.#direct.end(records.partition, count);
         const onEnded: OnEnded = (ended) => {
           if (places === undefined) caller.onEnded(ended, from, count);
           else for (let i = from; i < from + count; i += 1) caller.onEnded(ended, places[i]!, 1);
@@ -303,7 +312,7 @@ export class Writes {
         if (outcome instanceof Error) return onEnded(outcome, from, count);
         const { partition, offset, timestampMs } = outcome;
         const last = { partition, offset, timestampMs, key: records.keyAt(from + count - 1), isDeletion: false };
-        // Only the last record is judged, and it lies `count - 1` offsets behind the first.
+        // Only the last record is checked against the start position, so add the `count - 1` records before it.
         this.#complete(last, { ...start, position: start.position + count - 1 }, { wait: caller.wait, onEnded }, from);
       });
     }
@@ -398,13 +407,15 @@ export class Writes {
         replica.partitions === 1 ? noCopies : store.copies(write.key, nowMs),
         nowMs,
       );
+      this.#direct.begin(home, 1);
       log.beginAppend(record, deadlineMs, (outcome) => {
+        this.#direct.end(home, 1);
         if (outcome instanceof Error) caller.onEnded(outcome, place, 1);
         else this.#complete(writtenRecordOf(record, outcome), start, caller, place);
       });
       return;
     }
-    const call = new Call(writeOperation, [write], deadlineMs, write);
+    const call = new OperationCall(writeOperation, [write], deadlineMs, write);
     call.onlyFollows = !needsOwner;
     // While a table has no owners yet, a plain write goes straight to Kafka, but normally waits for queued calls on the
     // same key. It need not wait for the conditional tombstone of an expired value, because the write makes that
@@ -426,7 +437,12 @@ export class Writes {
   }
 
   /** Passes a call to the router, within a span if the request is traced. */
-  #toOwner(call: Call, home: number, resolve: (outcome: Outcome) => void, reject: (error: unknown) => void): void {
+  #toOwner(
+    call: OperationCall,
+    home: number,
+    resolve: (outcome: Outcome) => void,
+    reject: (error: unknown) => void,
+  ): void {
     const span = startCall('CLIENT', ownerSpan, {});
     if (span === undefined) {
       this.#router.begin(call, home, resolve, reject);
@@ -468,7 +484,7 @@ export class Writes {
     } else caller.onEnded(writtenOf(record, seen), place, 1);
   }
 
-  /** Atomic writes are one operation, because only an owner can keep them in one batch. */
+  /** Runs atomic writes as one operation, because only an owner can keep them in one batch. */
   async #together(writes: readonly (OwnedWrite | BitacoraError)[], wait: Wait): Promise<readonly Written[]> {
     const group = writes.map(orThrow<OwnedWrite>);
     this.admission.begin();
@@ -490,7 +506,7 @@ export class Writes {
     notAfterMs?: number,
   ): Promise<Executed<Result>> {
     const deadlineMs = this.admission.begin(notAfterMs);
-    const call = new Call(operation, args, deadlineMs, settings);
+    const call = new OperationCall(operation, args, deadlineMs, settings);
     for (const key of call.keys) checkWrittenKey(key, this.#options.format);
     const { homes, replica } = this.#options;
     const held = this.admission.hold(deadlineMs);
@@ -519,13 +535,13 @@ export class Writes {
     }
     const calls = request.calls.map(({ name, args, author, rows }) => {
       const operation = this.#operations.get(name);
-      if (operation?.accepts(args)) return new Call(operation, args, deadlineMs, { author, rows });
+      if (operation?.accepts(args)) return new OperationCall(operation, args, deadlineMs, { author, rows });
       return new BitacoraError('message_unknown', 'This node has no operation with this name and these arguments.');
     });
-    for (const call of calls) if (call instanceof Call) guard?.(call.declared);
+    for (const call of calls) if (call instanceof OperationCall) guard?.(call.declared);
     const schemas = this.#fetchKeySchemas(calls);
     if (schemas !== undefined) await withDeadline(schemas, readBackMsMax, clock);
-    const run = (call: Call | BitacoraError): Promise<Outcome> => {
+    const run = async (call: OperationCall | BitacoraError): Promise<Outcome> => {
       if (call instanceof BitacoraError) throw call;
       // Check a forwarded call like any client's write. The endpoint for forwarding is meant for nodes, but any client
       // with the right to write can call it.
@@ -533,7 +549,12 @@ export class Writes {
       if (call.operation === writeOperation) checkGroup(call.args, this.#options);
       return this.#router.runForwarded(call, request);
     };
-    return Promise.all(calls.map((call) => errorAsAnswer(() => run(call))));
+    // Return a `BitacoraError` as the call's outcome. The sender would take a rejection to mean that no call has run.
+    const asOutcome = (error: unknown): BitacoraError => {
+      if (error instanceof BitacoraError) return error;
+      throw error;
+    };
+    return Promise.all(calls.map((call) => run(call).catch(asOutcome)));
   }
 
   /**
@@ -548,9 +569,9 @@ export class Writes {
    * Fetches the schemas that this node needs to find the rows of forwarded calls. Returns undefined if it has them all.
    * A key whose schema does not come is taken by its bytes.
    */
-  #fetchKeySchemas(calls: readonly (Call | BitacoraError)[]): Promise<unknown> | undefined {
+  #fetchKeySchemas(calls: readonly (OperationCall | BitacoraError)[]): Promise<unknown> | undefined {
     const values = this.#options.format?.keyValues;
-    const keys = calls.flatMap((call) => (call instanceof Call && call.rows !== undefined ? call.keys : []));
+    const keys = calls.flatMap((call) => (call instanceof OperationCall && call.rows !== undefined ? call.keys : []));
     const fetches = keys.flatMap((key) => values?.prepare(key) ?? []);
     return fetches.length === 0 ? undefined : Promise.allSettled(fetches);
   }
@@ -566,11 +587,11 @@ export class Writes {
    */
   #runHere(operation: Operation<undefined>, partition: number): Promise<Outcome> {
     return this.admission.admit((deadlineMs) =>
-      this.#router.runForwarded(new Call(operation, undefined, deadlineMs), { partition }),
+      this.#router.runForwarded(new OperationCall(operation, undefined, deadlineMs), { partition }),
     );
   }
 
-  #route(call: Call): Promise<Outcome> {
+  #route(call: OperationCall): Promise<Outcome> {
     const outcome = traced('CLIENT', ownerSpan, {}, () => this.#router.run(call));
     if (this.#options.homes.agreed !== undefined || call.mayBeOvertaken) return outcome;
     for (const name of call.names) addToCount(this.#firstCalls, name, 1);

@@ -14,7 +14,7 @@ import { NodeProcess } from '../../support/nodes/node-process.ts';
 const downloadTimeoutMs = 300_000;
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
-describe(`the examples in docs/CLIENTS.md and docs/reference/AVRO.md, on ${kafkaName}`, () => {
+describe(`the examples in docs/CLIENTS.md and schemas/README.md, on ${kafkaName}`, () => {
   let node: NodeProcess | undefined;
   let folder: string;
 

@@ -43,6 +43,10 @@ describe(`bitacora load with ${kafkaName}`, function () {
     'flaky',
     'guarded',
     'many',
+    'repeats',
+    'ranges',
+    'expiring',
+    'binary',
   ] as const;
   const tables = Object.fromEntries(names.map((name) => [name, freshTopicName(name)])) as Record<
     (typeof names)[number],
@@ -59,7 +63,7 @@ describe(`bitacora load with ${kafkaName}`, function () {
     node = await NodeProcess.start({
       BROKER_LIST: kafka.brokerList,
       KAFKA_TOPIC: Object.values(tables).join(),
-      KEY_FORMAT: `auto,${tables.longs}:long,${tables.pairs}:json,${tables.ids}:connect,${tables.texts}:connect`,
+      KEY_FORMAT: `auto,${tables.repeats}:json,${tables.longs}:long,${tables.pairs}:json,${tables.ids}:connect,${tables.texts}:connect`,
       VALUE_FORMAT: `json,${tables.avro}:auto`,
       VALUE_BYTES_MAX: '1100000',
       SCHEMA_REGISTRY_URL: registry.url,
@@ -94,6 +98,56 @@ describe(`bitacora load with ${kafkaName}`, function () {
   }
 
   const exists = async (topic: string) => (await withAdmin(kafka, (admin) => admin.listTopics())).includes(topic);
+
+  it('gives the rows an expiry, through a node and with --topic', async () => {
+    for (const [id, target] of Object.entries({ a: '--table', b: '--topic' })) {
+      const startMs = Date.now();
+      const { code, said } = await load(lines([{ id }]), ['--key', 'id', '--ttl', '1h', target, tables.expiring]);
+      expect(code, said).to.equal(0);
+      const response = await node.fetch(`/rpc?table=${tables.expiring}&key=${id}&consistency=linearizable`);
+      const { expiresAt } = (await response.json()) as { expiresAt: number };
+      expect(expiresAt - 3_600_000, target).to.be.within(startMs, Date.now());
+    }
+  });
+
+  it('leaves out rows whose keys are equal only in the format of the table', async () => {
+    const argv = ['--key', 'id', '--table', tables.repeats, '--skip-missing-keys', '--sync'];
+    const input = lines(['1', '', '1', '2', '1.0'].map((id, n) => ({ id, n })));
+    await load(lines([{ id: '1' }, { id: '9' }]), argv);
+    const { said } = await load(input, [...argv, '--repeated-keys', 'last']);
+    expect(said).to.match(/Wrote 2 rows .* deleted 1 key, leaving out 2 rows with a repeated key and 1 row without/);
+    expect(Object.values(await contentOf(tables.repeats))).to.deep.equal([
+      { id: '1.0', n: 4 },
+      { id: '2', n: 3 },
+    ]);
+  });
+
+  it('warns that number keys sort as text, as a scan of a range does', async () => {
+    const { said } = await load('id\n90\n850\n', ['--key', 'id', '--table', tables.ranges]);
+    expect(said).to.include('KEY_FORMAT=TABLE:json');
+    const scan = async (...argv: string[]) =>
+      (await runCli(kafka, ['scan', '--table', tables.ranges, '--node', node.url, ...argv])).stderr;
+    expect(await scan('--from', '87', '--to', '100')).to.include('KEY_FORMAT=TABLE:json');
+    expect(await scan('--from', '87', '--order', 'bytes')).to.equal('');
+  });
+
+  it('has commands that name a binary key in base64', async () => {
+    const flags = ['--key-encoding', 'base64', '--table', tables.binary, '--node', node.url];
+    const run = async (...argv: string[]) => (await runCli(kafka, [...argv, ...flags])).stdout.toString();
+    await run('set', '+/8=', '7');
+    expect(await contentOf(tables.binary)).to.deep.equal({ '+/8=': 7 });
+    const [got, past, history, scan] = await Promise.all([
+      run('get', '+/8='),
+      run('get', '+/8=', '--as-of', '0:1'),
+      run('history', '+/8='),
+      run('scan', '+w==', '--json'),
+    ]);
+    expect([got, past]).to.deep.equal(['7', '7']);
+    expect(history).to.include('current\t7');
+    expect(scan).to.include('"key":"+/8="');
+    await run('delete', '+/8=');
+    expect(await contentOf(tables.binary)).to.deep.equal({});
+  });
 
   describe('through a node', () => {
     it('writes every row, after a dry run that writes none', async () => {

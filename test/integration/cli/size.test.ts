@@ -95,6 +95,11 @@ describe(`bitacora size, on ${kafkaName}`, () => {
     expect((2 * bytes) / nodes).to.be.below((memoryMax * 2) / 3);
   });
 
+  it('prints the indexes among the settings for the node', async () => {
+    const { stdout } = await runCli(kafka, ['size', orders, '--sample', '1MiB', '--indexes', 'trace,id+trace']);
+    expect(String(stdout)).to.include(' INDEXES=trace,id+trace, with');
+  });
+
   it('says what "defaults" reserves for SQL, and how to free it', async () => {
     const { stdout } = await runCli(kafka, ['size', small, '--memory', '2GiB', '--defaults', '0.5'], '', {
       BITACORA_LOG_THREADS: '1',

@@ -51,7 +51,7 @@ describe(`tables of a CONFIG_FILE that changes, on ${kafkaName}`, function () {
   const waitsFor = (node: RunningNode, reason: RegExp) =>
     until(async () => reason.test((await node.status()).reason ?? ''), { what: `${reason}` });
 
-  it('are swapped and swapped back under reads, also with reader threads [nightly]', async () => {
+  it('are swapped and swapped back under reads, also with reader threads [release]', async () => {
     await swapUnderReads(kafka, 5_000, [{}, { READ_THREADS: '1' }, {}]);
   });
 

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { expect } from 'chai';
-import { Connection } from '../../../src/cluster/membership/zookeeper/connection.ts';
+import { ZooKeeperConnection } from '../../../src/cluster/membership/zookeeper/connection.ts';
 import { ZookeeperMembership } from '../../../src/cluster/membership/zookeeper/zookeeper-membership.ts';
 import { type Clock, systemClock } from '../../../src/runtime/clock.ts';
 import type { FatalError } from '../../../src/runtime/errors.ts';
@@ -35,7 +35,7 @@ describe('ZooKeeper membership', () => {
 
   /** Lets the session behind a cut proxy expire soon: resumes it with a short timeout, and vanishes. */
   async function shortenSession(proxy: CuttableProxy, timeoutMs = 400): Promise<void> {
-    const opening = Connection.open({
+    const opening = ZooKeeperConnection.open({
       server: zookeeper.hosts[0]!,
       session: { ...proxy.session, timeoutMs },
       sessionTimeoutMs: timeoutMs,

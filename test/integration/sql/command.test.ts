@@ -115,7 +115,7 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
     }
   });
 
-  it('listens on no port, and ends at once when its reader stops, or at Ctrl-C [nightly]', async () => {
+  it('listens on no port, and ends at once when its reader stops, or at Ctrl-C [release]', async () => {
     const many = 'select a, b from prices, generate_series(1, 1000) a, generate_series(1, 1000) b';
     for (const end of ['pipe', 'signal']) {
       const program = new CliProcess(kafka, ['sql', '--csv', many]);

@@ -17,10 +17,10 @@ type Translate = (table: object, columns: object[], filter: string, zone: string
 
 /** Returns the function behind "Open in SQL". It is bundled, because the console's source needs the browser's types. */
 async function consoleTranslation(): Promise<Translate> {
-  const contents = `import { readAddress } from './base/address.ts'; import { Zone } from './base/time.ts';
+  const contents = `import { readAddress } from './base/address.ts'; import { DisplayZone } from './base/time.ts';
     import { translations } from './sql/translate.ts';
     export default (table, columns, filter, zone) => translations(
-      readAddress('#/sql/' + table.table + '?q=' + encodeURIComponent(filter)).place, columns, { table, zone: new Zone(zone) })[0];`;
+      readAddress('#/sql/' + table.table + '?q=' + encodeURIComponent(filter)).place, columns, { table, zone: new DisplayZone(zone) })[0];`;
   const resolveDir = fileURLToPath(new URL('../../../src/console', import.meta.url));
   const { outputFiles } = await build({ stdin: { contents, resolveDir }, bundle: true, format: 'esm', write: false });
   return (await import(`data:text/javascript,${encodeURIComponent(outputFiles[0]!.text)}`)).default;

@@ -548,7 +548,7 @@ describe('the guards of SQL', function () {
     await until(() => sqlProcessesOf(process.pid).length === 0);
   });
 
-  it('end an idle process to make room [nightly]', async () => {
+  it('end an idle process to make room [release]', async () => {
     await rows('select 0 + 1');
     const [first] = sqlProcessesOf(process.pid);
     const other = clientWith(() => 'other');
@@ -577,7 +577,7 @@ describe('the guards of SQL', function () {
     expect(await rows('select 0 + 2')).to.deep.equal([['2']]);
   });
 
-  it('close idle results whose sorted rows leave no memory for another statement [nightly]', async () => {
+  it('close idle results whose sorted rows leave no memory for another statement [release]', async () => {
     await sql.stop();
     sql = serviceWith({ bytesMax: processBytesMin });
     const text = 'select a._key || b._key from t a, t b order by 1';
@@ -593,7 +593,7 @@ describe('the guards of SQL', function () {
     expect(await failure(readAll())).to.match(/^40001 .* another statement needed its memory/);
   });
 
-  it('name the setting if DuckDB takes too much memory [nightly]', async () => {
+  it('name the setting if DuckDB takes too much memory [release]', async () => {
     await sql.stop();
     sql = serviceWith({ bytesMax: processBytesMin });
     expect(await rows('select count(*) from t')).to.deep.equal([['1000']]);

@@ -35,7 +35,7 @@ describe('an open result from a kept read of the log', function () {
     await stage?.stop();
   });
 
-  it('leaves the memory of the rows and columns that it does not need to other statements [nightly]', async () => {
+  it('leaves the memory of the rows and columns that it does not need to other statements [release]', async () => {
     const whole = (table: string): string => `(select max(n + length(pad)) from ${table})`;
     await client.query(`set bitacora.records = 'complete'; select ${whole('a')}; begin`);
     await client.query('declare narrow cursor for select n from a; fetch narrow');

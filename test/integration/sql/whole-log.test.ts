@@ -224,7 +224,7 @@ describe('SQL over the whole log', function () {
     expect(await rows('select count(*) from huge where _offset < $1', [10])).to.deep.equal([['30']]);
   });
 
-  it('gives those results for further and for generated statements [nightly]', async () => {
+  it('gives those results for further and for generated statements [release]', async () => {
     const random = new Random(testSeed);
     const test = (t: string): string =>
       random.pick([
@@ -514,7 +514,7 @@ describe('SQL over the whole log', function () {
     });
   });
 
-  it('answers over three large topics in a command [nightly]', async () => {
+  it('answers over three large topics in a command [release]', async () => {
     await Promise.all(['huge2', 'huge3'].map((topic) => fill(topic, 3 * count)));
     const total = (topic: string): string => `(select count(*) from ${topic}) as ${topic}`;
     const script = `select ${['huge', 'huge2', 'huge3', 'events', 'whole', 'customers'].map(total)}`;

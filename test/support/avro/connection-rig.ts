@@ -3,7 +3,7 @@ import { Duplex } from 'node:stream';
 import { Slab } from '../../../src/client/wire/outbox.ts';
 import { ownProtocol } from '../../../src/client/wire/protocol.ts';
 import { CallMemory } from '../../../src/doors/avro/call-memory.ts';
-import { Connection, type ConnectionLimits } from '../../../src/doors/avro/connection.ts';
+import { AvroConnection, type ConnectionLimits } from '../../../src/doors/avro/connection.ts';
 import { CallMetrics } from '../../../src/doors/avro/metrics.ts';
 import type { Handler, ServedProtocol } from '../../../src/doors/avro/protocols.ts';
 import { Handshakes } from '../../../src/doors/avro/protocols.ts';
@@ -117,7 +117,7 @@ export class ConnectionRig {
   readonly #slab = new Slab();
   readonly #metrics = new Metrics({ process: false });
   readonly #callMetrics: CallMetrics;
-  readonly #open = new Set<Connection>();
+  readonly #open = new Set<AvroConnection>();
   readonly #tables: ClientTables;
 
   constructor({
@@ -145,9 +145,9 @@ export class ConnectionRig {
     return this.memory.bytesOf('connections') - this.calls.bytes;
   }
 
-  open(handshakes = this.handshakes, access?: Access): { socket: ScriptedSocket; connection: Connection } {
+  open(handshakes = this.handshakes, access?: Access): { socket: ScriptedSocket; connection: AvroConnection } {
     const socket = new ScriptedSocket();
-    const connection = new Connection({
+    const connection = new AvroConnection({
       socket: socket as unknown as Socket,
       tables: this.#tables,
       access,

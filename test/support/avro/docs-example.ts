@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-const avroPage = new URL('../../../docs/reference/AVRO.md', import.meta.url);
+const avroPage = new URL('../../../schemas/README.md', import.meta.url);
 const clientPage = new URL('../../../docs/CLIENTS.md', import.meta.url);
 /** The default Avro port. */
 const documentedPort = '8182';
@@ -13,7 +13,7 @@ export interface DocsExample {
 }
 
 /**
- * The example in one language, and its output. docs/CLIENTS.md has the one in TypeScript, docs/reference/AVRO.md the
+ * The example in one language, and its output. docs/CLIENTS.md has the one in TypeScript, schemas/README.md the
  * others.
  */
 export function docsExample(language: 'ts' | 'java' | 'python', avroPort: number): DocsExample {
@@ -24,7 +24,7 @@ export function docsExample(language: 'ts' | 'java' | 'python', avroPort: number
   return { source: source!.replaceAll(documentedPort, String(avroPort)), output: output! };
 }
 
-/** The version of a package that docs/reference/AVRO.md says to install, as `<prefix><version>`. */
+/** The version of a package that schemas/README.md says to install, as `<prefix><version>`. */
 export function documentedVersion(prefix: string): string {
   const text = readFileSync(avroPage, 'utf8');
   const at = text.indexOf(prefix);

@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import type { ReadingData } from '../../../src/client/wire/database-data.ts';
-import { FrameReader, frameOverheadBytes, writeFrameHead } from '../../../src/client/wire/frames.ts';
+import { AvroFrameReader, frameOverheadBytes, writeFrameHead } from '../../../src/client/wire/frames.ts';
 import { callMetadata, handshakeRequests, handshakeResponses, ownProtocol } from '../../../src/client/wire/protocol.ts';
 import { Walk } from '../../../src/formats/avro/bounds.ts';
 import { CheckedType } from '../../../src/formats/avro/checked-type.ts';
@@ -41,7 +41,7 @@ const readings = new CheckedType<ReadingData>(get.responseType);
 
 class HeldConnection {
   readonly #socket: Socket;
-  readonly #reader = new FrameReader(1_048_576);
+  readonly #reader = new AvroFrameReader(1_048_576);
   isLost = false;
   #resolve: (walk: Walk) => void = () => {};
   #reject: (error: Error) => void = () => {};

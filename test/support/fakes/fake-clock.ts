@@ -1,4 +1,5 @@
 import type { Clock } from '../../../src/runtime/clock.ts';
+import { isTurnDue } from '../../../src/runtime/turns.ts';
 
 interface Timer {
   readonly atMs: number;
@@ -42,12 +43,12 @@ export class FakeClock implements Clock {
   /** Time passes: what is due is called in order, and what it sets off has settled before the next call. */
   async pass(durationMs: number): Promise<void> {
     const untilMs = this.#monotonicMs + durationMs;
-    await settled();
+    await idle();
     for (let timer = this.#next(untilMs); timer !== undefined; timer = this.#next(untilMs)) {
       this.#timers.delete(timer);
       this.#moveTo(timer.atMs);
       timer.callback();
-      await settled();
+      await idle();
     }
     this.#moveTo(untilMs);
   }
@@ -70,6 +71,17 @@ export class FakeClock implements Clock {
     const passedMs = Math.max(0, monotonicMs - this.#monotonicMs);
     this.#monotonicMs += passedMs;
     this.#wallMs += passedMs;
+  }
+}
+
+/**
+ * Resolves when no task has waited for a turn for a while. Paced loops yield more often on a busy machine, so a fixed
+ * number of turns would let them finish only on an idle one. Some tests keep a task spinning, hence the upper limit.
+ */
+async function idle(): Promise<void> {
+  for (let turns = 0, quietTurns = 0; quietTurns < 3 && turns < 100; turns += 1) {
+    await new Promise((resolve) => setImmediate(resolve));
+    quietTurns = isTurnDue() ? 0 : quietTurns + 1;
   }
 }
 

@@ -291,8 +291,9 @@ export class MemoryLog implements Log {
       const position = next[partition] ?? 0;
       const fresh = log.records.slice(log.records.findLastIndex((record) => record.offset < position) + 1);
       if (position < (log.compactedTo ?? 0)) handler.onHoles?.(partition, log.end);
-      while (fresh.length > 0) {
-        const batch = fresh.splice(0, this.batchRecords);
+      for (let taken = 0; taken < fresh.length; ) {
+        const batch = fresh.slice(taken, taken + this.batchRecords);
+        taken += batch.length;
         const copies = Buffer.concat(batch.flatMap(({ key, value }) => [key ?? nothing, value ?? nothing]));
         builder.start(partition, copies);
         let at = 0;

@@ -11,6 +11,7 @@ import { rowNodeReaders } from './row-nodes.ts';
 import { note, type Value } from './value-kinds.ts';
 import { readViews } from './view-readers.ts';
 import { colors, type Library, type World } from './world.ts';
+import { prefixed } from './writers.ts';
 
 interface Reading {
   readonly world: World;
@@ -244,6 +245,19 @@ const nodeReaders: Readonly<Record<string, NodeReader>> = {
   },
   'Redis GET': byBytes((doors, keys) => Promise.all(keys.map((key) => doors.redis.getBuffer(key)))),
   'Redis MGET': byBytes((doors, keys) => doors.redis.mgetBuffer(keys)),
+  'Redis with prefixes': async (reading) => {
+    const { world, compare, doors, number } = reading;
+    if (world.redisPrefix === '') return;
+    const link = world.scenario.include ? 'links:red' : 'absent';
+    await byBytes(async ({ redis }, keys) => {
+      const [first, ...values] = await redis.mgetBuffer(link, ...keys.map((key) => prefixed(world, key)));
+      if ((first !== null) !== world.scenario.include) throw new Error(`MGET gives ${first} for ${link}`);
+      return values;
+    })(reading);
+    const entryOf = async (key: Buffer) =>
+      [key.subarray(world.redisPrefix.length), world.decodeAt(number, (await doors.redis.getBuffer(key))!)] as const;
+    compare.spellings(await Promise.all((await doors.redis.keysBuffer(`${world.redisPrefix}*`)).map(entryOf)));
+  },
   'Redis KEYS': async ({ world, compare, doors: { redis }, number }) => {
     const entryOf = async (key: Buffer) => [key, world.decodeAt(number, (await redis.getBuffer(key))!)] as const;
     compare.spellings(await Promise.all((await redis.keysBuffer('*')).map(entryOf)));

@@ -90,6 +90,10 @@ export interface RightsCase {
   readonly crowd: number;
   /** Whether the table has `keep: rows` and `keepFields`, and so is read-only. */
   readonly keep?: boolean;
+  /** Whether the table has `maxAge`, and so refuses an undo. */
+  readonly maxAge?: boolean;
+  /** Whether the table has `keepWhere`, and so refuses to show its past. It needs `keep`. */
+  readonly keepWhere?: boolean;
   /** Whether the token with the prefixes is a JWT, whose claims give them. The keys must be `plain`. */
   readonly claims?: boolean;
   /** Whether the nodes have the setting `defaults`. */
@@ -101,11 +105,15 @@ export const rightsCases: readonly RightsCase[] = [
     (['plain', 'json', 'connect', 'registry'] as const).map((keys) => ({ keys, shard, crowd: 0 })),
   ),
   { keys: 'json', shard: false, crowd: 64_100 },
-  { keys: 'connect', shard: false, crowd: 0, keep: true },
+  { keys: 'connect', shard: false, crowd: 0, keep: true, maxAge: true },
   { keys: 'json', shard: true, crowd: 0, keep: true },
   { keys: 'msgpack', values: 'gzip', shard: false, crowd: 0 },
   { keys: 'msgpack', values: 'cbor', shard: true, crowd: 0, keep: true },
   { keys: 'plain', shard: false, crowd: 0, claims: true, defaults: true },
   { keys: 'plain', shard: true, crowd: 0, claims: true },
   { keys: 'glue', values: 'gzip', shard: false, crowd: 0 },
+  { keys: 'plain', shard: false, crowd: 0, keep: true, keepWhere: true },
+  { keys: 'json', shard: true, crowd: 0, keep: true, keepWhere: true },
+  { keys: 'json', shard: true, crowd: 0, maxAge: true },
+  { keys: 'msgpack', values: 'gzip', shard: false, crowd: 0, maxAge: true },
 ];

@@ -16,7 +16,7 @@ export async function undoFieldsOfTwins(
   keys: KeySpace,
   rightsCase: RightsCase,
 ): Promise<string[]> {
-  if (rightsCase.keep) return [];
+  if (rightsCase.keep || rightsCase.maxAge) return [];
   const faults: string[] = [];
   const texts: string[] = [];
   for (const [i, twin] of twins.entries()) {

@@ -1,7 +1,7 @@
 import type { KeySpace, RightsCase } from './rights-cases.ts';
 import { expecting, http, type Probe, paged } from './rights-probes.ts';
 import type { Response } from './rights-responses.ts';
-import { items, linkedKeys } from './rights-tables.ts';
+import { linkedKeys, storedCount } from './rights-tables.ts';
 
 interface Entry {
   readonly included: Readonly<Record<string, unknown>>;
@@ -39,7 +39,8 @@ function entriesOf(pages: readonly Response[]): Entry[] {
 }
 
 /** Look-ups and queries with includes. `isUnchanged`: nobody has written since the start. */
-export function includes(keys: KeySpace, { crowd }: RightsCase, isUnchanged: boolean): Probe[] {
+export function includes(keys: KeySpace, rightsCase: RightsCase, isUnchanged: boolean): Probe[] {
+  const { crowd } = rightsCase;
   const [ofLinks, ofPeople] = [includesOfLinks, includesOfPeople].map((make) => JSON.stringify(make(crowd === 0)));
   const inLinks = (include: object) => ({ table: 'links', include: JSON.stringify(include) });
   const consistency = 'linearizable';
@@ -50,7 +51,7 @@ export function includes(keys: KeySpace, { crowd }: RightsCase, isUnchanged: boo
     return (
       found.join() ===
       linkedKeys(keys)
-        .map((_, i) => i < items.stored.length)
+        .map((_, i) => i < storedCount(rightsCase))
         .join()
     );
   };

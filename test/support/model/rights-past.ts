@@ -21,26 +21,34 @@ async function fromStart(doors: Doors, what: 'diff' | 'undo', body: object) {
   return lawful(await pastAt(doors, what, { since: result?.since.position ?? '1d', ...body }));
 }
 
-export function pastReads(keys: KeySpace, { keep }: RightsCase): Probe[] {
+export function pastReads(keys: KeySpace, { keep, maxAge, keepWhere }: RightsCase): Probe[] {
   const diff = (body: object): Probe => ({
     name: `a diff with ${JSON.stringify(body)}`,
     send: (doors) => fromStart(doors, 'diff', body),
   });
   type Lawful = ReturnType<typeof lawful>;
   const plan: Probe = { name: 'the plan of an undo', send: (doors) => fromStart(doors, 'undo', {}) };
+  const refused = (probe: Probe) => expecting(probe, 'a refusal', ({ code }: Lawful) => code === 'parameter_invalid');
+  if (keepWhere) {
+    return [refused(diff({})), http('GET', '/rpc/past', { query: { key: keys.own(1).text, asOf: '0s' } }, 400)];
+  }
   return [
     expecting(diff({}), 'its own rows', ({ counts }: Lawful) => counts?.added === items.stored.length),
     ...[{ $search: 'secret' }, { salary: { $gt: 0 } }].map((where) => diff({ where })),
     ...[{ fields: ['city'], only: ['added'] }, { fields: ['salary'] }, { only: ['changed', 'deleted', 'unknown'] }].map(
       diff,
     ),
-    expecting(plan, 'its own rows', ({ actions, code }: Lawful) => (keep ? code === 'read_only' : actions!.added > 0)),
+    maxAge && !keep
+      ? refused(plan)
+      : expecting(plan, 'its own rows', ({ actions, code }: Lawful) =>
+          keep ? code === 'read_only' : actions!.added > 0,
+        ),
     http('GET', '/rpc/past', { query: { key: keys.foreign(1)[0]!.text, asOf: '0s' } }, 403),
   ];
 }
 
 /** Deletes all that the token has ever written, and undoes that. */
-export function undos({ keep }: RightsCase): Probe[] {
+export function undos({ keep, maxAge }: RightsCase): Probe[] {
   const send = async (doors: Doors) => {
     const { result: all } = await pastAt(doors, 'diff', { since: '1970-01-01', limit: 0 });
     const range = { since: all.since.position, until: all.until.position, write: true };
@@ -50,5 +58,5 @@ export function undos({ keep }: RightsCase): Probe[] {
     return [first.result.actions.delete, second.result.actions.restore];
   };
   const holds = ([deleted, restored]: number[]): boolean => deleted! > 0 && restored === deleted;
-  return keep ? [] : [expecting({ name: 'an undo, and its undo', send }, 'all rows back', holds)];
+  return keep || maxAge ? [] : [expecting({ name: 'an undo, and its undo', send }, 'all rows back', holds)];
 }

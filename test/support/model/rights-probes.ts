@@ -85,22 +85,24 @@ function hinted(where: object, isExpected: boolean): Probe {
 }
 
 /** Reads of one key each. */
-export function keyReads(keys: KeySpace): Probe[] {
+export function keyReads(keys: KeySpace, keepWhere = false): Probe[] {
   const get = (key: string, status?: number): Probe => http('GET', '/rpc', { query: { key } }, status);
   const own = keys.own(1);
   const taken = keys.own(items.taken.at(-1)!);
+  const unused = keys.own(items.unused.at(-1)!);
   const foreign = keys.foreign(1)[0]!;
   const shorts = keys.collisions.slice(-1).map(({ short }) => short);
   return [
     get(own.text, 200),
-    ...[taken.text, keys.own(items.unused.at(-1)!).text, ...shorts].map((text) => get(text, 404)),
+    ...[taken.text, unused.text, ...shorts].map((text) => get(text, 404)),
     ...foreignItems.slice(0, 3).map((item) => get(keys.foreign(item)[0]!.text, 403)),
     ...['no key', '{"id":42}', '7', '{"shop":"north"}'].map((text) => get(text)),
     http('GET', '/rpc', { query: { key: own.text, headers: true, consistency: 'linearizable' } }, 200),
     http('GET', '/rpc', { query: { key: own.text, maxStaleMs: 1 } }, 200),
     http('GET', '/rpc', { query: { key: foreign.text, maxStaleMs: 60_000 } }, 403),
-    http('GET', '/rpc/history', { query: { key: foreign.text } }, 403),
-    ...[own, taken].map(({ text }, i) =>
+    http('GET', '/rpc/history', { query: { key: foreign.text } }, keepWhere ? 400 : 403),
+    ...(keepWhere ? [http('GET', '/rpc/history', { query: { key: unused.text } }, 400)] : []),
+    ...(keepWhere ? [] : [own, taken]).map(({ text }, i) =>
       expecting(
         {
           name: `the history of ${text}`,
@@ -111,7 +113,7 @@ export function keyReads(keys: KeySpace): Probe[] {
       ),
     ),
     http('GET', '/rpc/cluster', { query: { key: taken.text } }),
-    ...[own, taken, foreign].flatMap(({ text, bytes }) => [
+    ...[own, taken, unused, foreign].flatMap(({ text, bytes }) => [
       redis('GET', bytes),
       redis('TYPE', bytes),
       redis('HGETALL', text),
@@ -384,7 +386,7 @@ export function conditionalWrites(keys: KeySpace): Probe[] {
   ];
   return [
     ...each(keys.own(3).text, 200, 200, 412),
-    ...each(keys.own(25).text, 404, 412, 412),
+    ...[25, 26].flatMap((item) => each(keys.own(item).text, 404, 412, 412)),
     ...[1, 2].flatMap((item) => each(keys.foreign(item)[0]!.text, 403, 403, 403)),
   ];
 }

@@ -21,14 +21,17 @@ import {
   writes,
   writesToTakenRow,
 } from './rights-probes.ts';
+import { prefixedRequests } from './rights-redis-prefixes.ts';
 import { comparable, difference, pages } from './rights-responses.ts';
 import { refusedStatements, statements, statementsOnLinks } from './rights-sql.ts';
 import {
   cities,
   foreignItems,
   items,
+  leftOutRecords,
   linksOfTwins,
   recordsOfTwins,
+  storedCount,
   Twin,
   unkept,
   visitsOfTwins,
@@ -49,7 +52,7 @@ const settleWithinMs = 5_000;
 export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: number): Promise<readonly string[]> {
   const random = new Random(seed);
   const keys: KeySpace = keySpaces[rightsCase.keys];
-  const { shard, crowd, keep = false } = rightsCase;
+  const { shard, crowd, keep = false, maxAge, keepWhere } = rightsCase;
   const records = recordsOfTwins(random, keys, crowd);
   const links = linksOfTwins(keys, crowd);
   const visits = visitsOfTwins();
@@ -59,23 +62,26 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
   const run = new RightsRun(random, keys, twins, keep);
   try {
     await Promise.all(twins.map((twin, i) => twin.start(records[i]!, links[i]!, visits[i]!, shard)));
-    const rows = items.stored.length;
+    const rows = storedCount(rightsCase);
     const reads = [
-      ...keyReads(keys),
+      ...keyReads(keys, keepWhere),
       ...batchReads(keys),
       ...listings(random, keys, rows, keep),
-      ...groupings(random, rows - 1),
+      ...groupings(random, items.stored.length - 1),
       ...includes(keys, rightsCase, true),
-      ...logQueries(random, keep),
-      ...pastReads(keys, rightsCase),
     ];
+    const ofLog = [...logQueries(random, keep), ...pastReads(keys, rightsCase)];
     await run.groupForeignRows();
+    if (keepWhere) await run.leaveOut(rightsCase);
+    await run.send('part', ofLog);
+    // The log still shows aged records, so these are written after the token has read it.
+    if (maxAge) await run.leaveOut(rightsCase);
     // With SHARD, /tables counts what the node keeps.
     await run.send('part', [...reads, ...statusPages(shard ? undefined : rows)]);
     await run.send('links', [...refusedIncludes(), ...statementsOnLinks()]);
     const inSql = statements(keys, rightsCase, true);
     // The administrator asks first, so that the nodes might share its copies.
-    if (keep) await run.readAsAdministrator([...reads, ...inSql]);
+    if (keep) await run.readAsAdministrator([...reads, ...ofLog, ...inSql]);
     await run.send('part', inSql);
     await run.send('reader', refusedStatements);
     if (crowd === 0) {
@@ -102,7 +108,18 @@ export async function runRightsCase(stage: Stage, rightsCase: RightsCase, seed: 
       await run.keepingForeignRows(undos(rightsCase));
       run.faults.push(...(await undoFieldsOfTwins(twins, keys, rightsCase)));
     }
+    for (const token of rightsCase.defaults ? [] : (['part', 'links'] as const)) {
+      await run.send(token, prefixedRequests());
+    }
     if (keep) await run.searchSnapshots();
+    if (maxAge || keepWhere) {
+      await Promise.all(twins.map(({ cluster }) => cluster.stop().then(() => cluster.start(shard ? [0, 1] : [0]))));
+      // A peer's look-up shows records by their bytes, and the twins now differ in a record within the token's prefix.
+      await run.send(
+        'part',
+        batchReads(keys).filter(({ name }) => !name.includes('peer')),
+      );
+    }
   } catch (error) {
     run.faults.push(`FAULT the run has stopped: ${(error as Error).stack}`);
   } finally {
@@ -150,6 +167,12 @@ class RightsRun {
       // A node reads its own writes, so one node needs no wait.
       if (changes && this.#twins[0]!.cluster.numbers.length > 1) await this.#catchUp();
     }
+  }
+
+  /** Writes records that `maxAge` or `keepWhere` leaves out to one table, so that any trace of them is a difference. */
+  async leaveOut(rightsCase: RightsCase): Promise<void> {
+    await this.#twins[1]!.produce(leftOutRecords(this.#keys, rightsCase));
+    await this.#catchUp();
   }
 
   /**

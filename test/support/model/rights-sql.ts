@@ -40,16 +40,17 @@ const catalogue = [
  */
 export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boolean): Probe[] {
   if (shard && isShortForm && keys.format !== 'auto') return [];
-  /** Checks the statement's line, and that a node with the whole table answers it itself. */
-  const inNode = (text: string, line: RegExp): Probe[] => [
+  /** Checks the statement's line, and that the node answers it itself, as it does for some with SHARD too. */
+  const inNode = (text: string, line: RegExp, withShard = false): Probe[] => [
     onPort(text, line),
-    onPort(`EXPLAIN ${text}`, shard ? /^D Way: DuckDB/ : /^D Way: the node/),
+    onPort(`EXPLAIN ${text}`, shard && !withShard ? /^D Way: DuckDB/ : /^D Way: the node/),
   ];
   const lookUp = 'SELECT _key, email FROM people WHERE _key = $1';
   const paidAt = "SELECT n FROM visits WHERE paid <> '' AND paid = ANY ($1) ORDER BY n";
   const hidden = [
     keys.own(items.taken.at(-1)!).text,
     keys.foreign(1)[0]!.text,
+    keys.own(items.unused.at(-1)!).text,
     ...keys.collisions.map(({ bytes }) => `${bytes}`),
   ];
   // One row is no JSON, so the notice of undecodable rows has something to count.
@@ -88,10 +89,10 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
     // A foreign row has the same number, and a time with a zone.
     ...inNode('SELECT count(*) FROM strict WHERE n = 7 AND 1=1', /^D 1$/),
     ...inNode("SELECT EXISTS (SELECT 1 FROM strict WHERE _key = 'a/0')", /^D f$/),
-    ...inNode('SELECT came FROM strict WHERE NOT n <> 7', /^D 2026-03-01$/),
+    ...inNode('SELECT came FROM strict WHERE NOT n <> 7', /^D 2026-03-01$/, true),
     ...inNode('SELECT paid FROM strict WHERE n = 7', /^D 2026-03-01 10:00:00$/),
-    ...inNode('SELECT n FROM strict WHERE n < 9 ORDER BY n DESC LIMIT 1', /^D 8$/),
-    ...inNode('SELECT m FROM strict WHERE n < 9 ORDER BY n DESC LIMIT 1', /^D -8$/),
+    ...inNode('SELECT n FROM strict WHERE n < 9 ORDER BY n DESC LIMIT 1', /^D 8$/, true),
+    ...inNode('SELECT m FROM strict WHERE n < 9 ORDER BY n DESC LIMIT 1', /^D -8$/, true),
     withRows(2, 'SELECT FROM people LIMIT 2'),
     onPort(`SET bitacora.records = 'complete'; EXPLAIN ${all}; EXPLAIN SELECT bonus FROM people`, /^E ERROR 42703/),
     onPort('COPY people (bonus) TO STDOUT', /^E ERROR 42703/),

@@ -17,7 +17,7 @@ export const items = {
   stored: [1, 2, 3, 4, 5, 6],
   /** One table lacks these rows, and the other has them outside the prefix. */
   taken: [11, 12, 13, 14],
-  /** Neither table has these rows. */
+  /** Neither table has these rows. With `maxAge` or `keepWhere`, one table has records of them that it leaves out. */
   unused: [21, 22, 23, 24, 25, 26],
 } as const;
 
@@ -93,6 +93,24 @@ export function recordsOfTwins(random: Random, keys: KeySpace, crowd: number): [
     [...crowded, ...dated([tagged, ...older, ...own, ...shuffled(random, many).map(foreignRecord)])],
   ];
 }
+
+/**
+ * Returns records within the token's prefix that have aged, or else do not match `keepWhere`. Each follows a record
+ * that counts, which must not be uncovered. They aged a day ago, so that no response depends on when a node sweeps.
+ */
+export function leftOutRecords(keys: KeySpace, { maxAge }: RightsCase): Message[] {
+  const row = { email: 'a@secret.com', city: cities[0], age: 4 };
+  const leftOut = maxAge
+    ? { value: JSON.stringify(row), timestamp: String(Date.now() - 2 * 86_400_000) }
+    : { value: JSON.stringify({ ...row, email: unkept, pin: 'unmatched' }) };
+  return items.unused.map(keys.own).flatMap(({ bytes: key }) => [
+    { key, value: JSON.stringify(row) },
+    { key, ...leftOut },
+  ]);
+}
+
+/** Returns how many rows the token has at the start. `keepWhere` leaves out the row that is no JSON. */
+export const storedCount = ({ keepWhere }: RightsCase): number => items.stored.length - (keepWhere ? 1 : 0);
 
 /**
  * The foreign keys of the token's links: its own rows first, and then rows that at most one table has, outside the
@@ -175,7 +193,7 @@ export class Twin {
     stage: Stage,
     name: string,
     keys: KeySpace,
-    { values, shard, crowd, keep, claims, defaults }: RightsCase,
+    { values, shard, crowd, keep, maxAge, keepWhere, claims, defaults }: RightsCase,
   ): Promise<Twin> {
     stage.register(`${name}-key`, keys.subject);
     const prefixes = claims ? claimedPrefixes : keys.prefixes.map(encodeBytes);
@@ -188,6 +206,7 @@ export class Twin {
       BROKER_LIST: stage.broker.brokerList,
       ...(defaults && { BITACORA_DEFAULTS: '0.5' }),
       ...(!keep && { SNAPSHOT_INTERVAL_MS: '0' }),
+      BITACORA_REDIS_PREFIXES: String(!defaults),
       ...(keys.subject && { SCHEMA_REGISTRY_URL: stage.registry.url }),
       ...(keys.isOfGlue && glueVariables(stage.registry.url)),
     };
@@ -212,6 +231,8 @@ export class Twin {
       types: { age: 'number', salary: 'epoch_s', email: 'text' },
       ...(crowd === 0 && { indexes: ['email', 'city', ['city', 'age']] }),
       ...(keep && { keep: 'rows', keepFields: keptFields }),
+      ...(maxAge && { maxAge: '24h' }),
+      ...(keepWhere && { keepWhere: { pin: { $ne: 'unmatched' } } }),
     };
     const tables = {
       people,

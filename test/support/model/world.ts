@@ -75,6 +75,8 @@ export class World {
    */
   moreTables: Record<string, object> = {};
   moreRelations: object | undefined;
+  /** The prefix by which Redis keys may name the model's table. It is empty if the nodes take no prefixes. */
+  readonly redisPrefix: string;
   readonly #name: string;
   readonly #topics: Topic[] = [];
   readonly #sideTopics: Topic[] = [];
@@ -87,6 +89,7 @@ export class World {
     this.scenario = scenario;
     this.random = new Random(seed);
     this.#name = `model-${seed}`;
+    this.redisPrefix = scenario.include || (scenario.file && seed % 2 === 1) ? 'rows:' : '';
     this.keys = keyKinds[scenario.keys](scenario.versions);
     // `keepFields` drops the field that the second version adds.
     this.values = valueKinds[scenario.values](scenario.keep ? 2 : scenario.versions);
@@ -101,6 +104,7 @@ export class World {
       VALUE_FORMAT: this.values.format,
       ...(`${scenario.keys}${scenario.values}`.includes('/') && { BITACORA_SCHEMA_PATH: schemaPath }),
       ALLOW_RETENTION: String(scenario.retention),
+      ...(this.redisPrefix && { BITACORA_REDIS_PREFIXES: 'true' }),
       ...(scenario.types && {
         BITACORA_TYPES: scenario.file ? 'rows:color=timestamptz,rows:n=integer' : 'color=time,n=integer',
       }),

@@ -46,7 +46,14 @@ export async function sendBatch(world: World, body: object, atomic: boolean): Pr
   return true;
 }
 
-export function redisCommand(world: World, key: Buffer, { value, ttlMs }: Write): [string, ...(string | Buffer)[]] {
+/** Returns the key with the name of its table, if the nodes take that. */
+export function prefixed({ redisPrefix }: World, key: Buffer): Buffer {
+  return Buffer.concat([Buffer.from(redisPrefix), key]);
+}
+
+export function redisCommand(world: World, bytes: Buffer, { value, ttlMs }: Write): [string, ...(string | Buffer)[]] {
+  // Only some writes have the prefix, so that pipelines name a row in both ways.
+  const key = (value?.n ?? 0) % 2 === 0 ? prefixed(world, bytes) : bytes;
   if (value === undefined) return ['del', key];
   return ['set', key, world.values.encode(value), ...(ttlMs === undefined ? [] : ['PX', String(ttlMs)])];
 }

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
-import { Fields, message } from '../../../src/doors/postgres/messages.ts';
+import { MessageFields, message } from '../../../src/doors/postgres/messages.ts';
 import { until } from '../until.ts';
 
 const int16 = (value: number): Buffer => Buffer.of(value >> 8, value);
@@ -99,7 +99,7 @@ export class WireClient {
   }
 
   #wordsOf(kind: string, body: Buffer): unknown[] {
-    const fields = new Fields(body);
+    const fields = new MessageFields(body);
     if (kind === 'K') this.key = body;
     if (kind === 'H' || kind === 'd') return [JSON.stringify(body.toString('latin1'))];
     if (kind === 'R') return [fields.int32()];

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
-import { Client } from '../../../src/doors/threads/client.ts';
+import { ThreadClient } from '../../../src/doors/threads/client.ts';
 import { Tunnel } from '../../../src/doors/threads/tunnel.ts';
 import { ServerTls } from '../../../src/doors/tls.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
@@ -56,7 +56,7 @@ export function useTransport(
   /** Runs both ends of a reader thread's tunnel in this thread, and returns the port for one client. */
   async function threadPort(idleTimeoutMs = 60_000): Promise<number> {
     const place = { path: join(folder, 'tunnels'), protocol: 'http', thread: 0, client: 1 } as const;
-    let client: Client;
+    let client: ThreadClient;
     const tunnels = createServer({ allowHalfOpen: true }, async (socket) => {
       const [bytes] = (await once(socket, 'data')) as [Buffer];
       const end = bytes.indexOf('\n') + 1;
@@ -67,7 +67,7 @@ export function useTransport(
     }).listen(place.path);
     const accept = (socket: Socket): void => {
       socket.allowHalfOpen = true;
-      client = new Client({ ...place, socket, idleTimeoutMs, respond: (bytes) => bytes });
+      client = new ThreadClient({ ...place, socket, idleTimeoutMs, respond: (bytes) => bytes });
     };
     const front = tls?.serve((options) => createTlsServer(options, accept)) ?? createServer(accept);
     servers.push(tunnels, front);

@@ -49,6 +49,7 @@ export class OwnerNode {
       ...common,
       settings,
       readyLagMaxMs: 10_000,
+      table: () => this.table,
       onFatal: () => {},
     });
     const limits = { valueBytesMax: 1_000_000, readTimeoutMs: 10_000, writeTimeoutMs };

@@ -16,8 +16,9 @@ export interface RecordMeta {
  * which the next record overwrites: a store that keeps a reference to it is found out.
  */
 export class PlainStore {
-  readonly #run = new KeyRun();
   readonly #store: Store;
+  /** The first read creates this run, because it costs more than many writes. */
+  #run: KeyRun | undefined;
   #buffer = Buffer.alloc(4096);
   #start = 0;
 
@@ -35,6 +36,7 @@ export class PlainStore {
 
   /** Also checks that the store gives the same value without a copy of its own. */
   get(key: Buffer, nowMs: number): StoredValue | undefined {
+    this.#run ??= new KeyRun();
     const run = this.#run;
     run.beginWith([Buffer.from('another key'), key]);
     this.#store.find(run, () => nowMs);

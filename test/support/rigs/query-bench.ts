@@ -79,7 +79,9 @@ export class QueryBench {
     const paging = new PagingIndex({ ...shared, indexes, memory: this.memory });
     const index = this.keys;
     const keys = {
-      haveSpellings: true,
+      get lacksKeys() {
+        return !this.isWhole;
+      },
       get isWhole() {
         return index.isBuilt && index.working === undefined;
       },

@@ -11,7 +11,7 @@ import { Homes, type PartitionerChoice } from '../../../src/table/homes.ts';
 import type { Peers } from '../../../src/table/peers.ts';
 import { wholeTable } from '../../../src/table/placement.ts';
 import { RecordWindow, type WindowLimits } from '../../../src/table/records/record-window.ts';
-import { Replica } from '../../../src/table/replica/replica.ts';
+import { Replica, type TableHooks } from '../../../src/table/replica/replica.ts';
 import { Table, type TableParts } from '../../../src/table/table.ts';
 import { FakeClock, settled } from '../fakes/fake-clock.ts';
 import { MemoryLog } from '../fakes/memory-log.ts';
@@ -58,6 +58,8 @@ export class ReplicaRig {
   readonly lines: string[] = [];
   readonly fatal: FatalError[] = [];
   readonly replica: Replica;
+  /** The table that the replica calls. `table` sets it. */
+  hooks: TableHooks | undefined;
   readonly #partitions: number;
   readonly #ofRecords: Pick<TableParts, 'window' | 'format'> | undefined;
 
@@ -99,6 +101,7 @@ export class ReplicaRig {
       clock: this.clock,
       logger: keepingLogger(this.lines),
       metrics: this.metrics,
+      table: () => this.hooks,
       onFatal: (error) => this.fatal.push(error),
     });
   }
@@ -107,7 +110,7 @@ export class ReplicaRig {
   table(limits: Pick<TableParts, 'valueBytesMax' | 'readTimeoutMs' | 'writeTimeoutMs' | 'readOnly' | 'name'>): Table {
     const { log, store, replica, clock } = this;
     const metrics = new Metrics({ process: false });
-    return new Table({
+    const table = new Table({
       placement: wholeTable,
       topic: 'test',
       log,
@@ -121,6 +124,8 @@ export class ReplicaRig {
       metrics,
       ...limits,
     });
+    this.hooks = table;
+    return table;
   }
 
   /** Makes the topic, so that there may be records before the replica starts. */

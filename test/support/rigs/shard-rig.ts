@@ -144,6 +144,7 @@ export async function shardNodes(
     partitioner = 'murmur2' as PartitionerChoice,
     format = (): TableFormat => plain,
     clock = new SkippingClock(factor) as Clock,
+    topicId = undefined as string | undefined,
   } = {},
 ): Promise<{ topic: MemoryLog; nodes: ShardNode[]; clock: Clock }> {
   const topic = new MemoryLog('topic');
@@ -152,6 +153,7 @@ export async function shardNodes(
   for (let i = 0; i < count; i += 1) {
     nodes.push(new ShardNode(new Shard(i, count, replicas), topic, nodes, partitioner, clock, format()));
   }
+  if (topicId !== undefined) for (const { log } of nodes) log.describedAs = { topicId };
   await Promise.all(nodes.map(({ table }) => table.run().then(() => table.replica.caughtUp)));
   return { topic, nodes, clock };
 }

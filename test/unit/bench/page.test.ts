@@ -1,9 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { barChart } from '../../../bench/bar-chart.ts';
 import { benchmarks as allBenchmarks } from '../../../bench/benchmarks/all.ts';
 import { type Figure, inDigits, type Result } from '../../../bench/figures.ts';
-import { barsOf, pageWith, readResults, rowsOf } from '../../../bench/page.ts';
+import { filesOf, pageWith, readResults, rowsOf } from '../../../bench/page.ts';
 import { pageUrl } from '../../../tools/write-docs.ts';
 
 const reads: Figure = {
@@ -51,12 +50,11 @@ describe('the page of the benchmarks', () => {
     expect(text).to.include('no figures yet: `b`.').and.include('earlier').and.not.include('old');
   });
 
-  it('puts a large benchmark into its own part, and not into the picture', () => {
+  it('puts a large benchmark into its own part', () => {
     const results = { large: resultOf(reads) };
     const [main, large] = pageWith(page, benchmarks, results).split('<!-- End. -->');
     expect(main).not.to.include('Reads');
     expect(large).to.include('Reads').and.not.include('earlier');
-    expect(barsOf(benchmarks, results)).to.deep.equal([]);
   });
 
   it('compares with each program in a table of its own, and takes no baseline for the fastest peer', () => {
@@ -68,21 +66,16 @@ describe('the page of the benchmarks', () => {
     expect(text).to.include('| Reads | 200 a second | 250 a second (**0.80**) | 100 a second (**2.00**) |');
   });
 
-  it('names each build that it has figures from, and adds the times up', () => {
-    const text = pageWith(page, benchmarks, { a: resultOf(reads), b: resultOf(reads, { build: '1.1' }) });
-    expect(text).to.include('bitacora 1.0 for `a`; on 2027-01-01 with bitacora 1.1 for `b`, in 3 minutes.');
+  it('names the version and machine of each benchmark if they differ, and no date or commit', () => {
+    const other = resultOf(reads, { build: '1.1 (sources of commit abc)', machine: 'another' });
+    expect(pageWith(page, benchmarks, { a: resultOf(reads), b: other }))
+      .to.include('Measured with bitacora 1.0 on two processors: `a`.\nMeasured with bitacora 1.1 on another: `b`.')
+      .and.not.match(/2027|abc/);
   });
 
-  it('names the machine of each benchmark if they differ', () => {
-    const text = pageWith(page, benchmarks, { a: resultOf(reads), b: resultOf(reads, { machine: 'another' }) });
-    expect(text).to.include('The machine of `a` has').and.include('The machine of `b` has another.');
-  });
-
-  it('has the figures of results.json, as its picture does', () => {
-    const [text, picture] = ['BENCHMARKS.md', 'benchmarks.svg'].map((name) =>
-      readFileSync(pageUrl(`docs/${name}`), 'utf8'),
-    );
-    expect(text).to.equal(pageWith(text!, allBenchmarks, readResults()));
-    expect(picture).to.equal(barChart(barsOf(allBenchmarks, readResults())));
-  });
+  for (const [path, text] of Object.entries(filesOf(allBenchmarks, readResults()))) {
+    it(`has the figures of results.json in ${path}`, () => {
+      expect(readFileSync(pageUrl(path), 'utf8')).to.equal(text);
+    });
+  }
 });

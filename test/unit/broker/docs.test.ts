@@ -18,11 +18,11 @@ import { Metrics } from '../../../src/runtime/metrics.ts';
 import { flagOf } from '../../../src/runtime/options/read-options.ts';
 import { isRequest, servedMessages } from '../../support/protocol/served.ts';
 
-const page = ['BROKER.md', 'reference/BROKER.md']
+const page = ['BROKER.md', 'contributors/BROKER.md']
   .map((name) => readFileSync(new URL(`../../../docs/${name}`, import.meta.url), 'utf8'))
   .join('\n');
 
-describe('docs/BROKER.md and docs/reference/BROKER.md', () => {
+describe('docs/BROKER.md and docs/contributors/BROKER.md', () => {
   let folder: string;
   let broker: Broker;
   const metrics = new Metrics({ process: false });

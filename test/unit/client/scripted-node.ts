@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { createServer, type Server, type Socket } from 'node:net';
 import avsc, { type Type } from 'avsc';
-import { FrameReader } from '../../../src/client/wire/frames.ts';
+import { AvroFrameReader } from '../../../src/client/wire/frames.ts';
 import {
   callMetadata,
   foreignProtocol,
@@ -177,7 +177,7 @@ export class ScriptedNode {
     socket.on('error', () => {});
     socket.on('close', () => this.#open.delete(socket));
     if (!this.onConnection(socket)) return void socket.resume();
-    const reader = new FrameReader(256 * 1024 * 1024);
+    const reader = new AvroFrameReader(256 * 1024 * 1024);
     let client: Protocol | undefined;
     socket.on('data', (chunk: Buffer) => {
       reader.feed(chunk);

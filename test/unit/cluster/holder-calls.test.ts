@@ -5,6 +5,7 @@ import type { HolderAnswer, HolderQuestion } from '../../../src/table/peers.ts';
 
 const key = Buffer.from([0, 0xff, 0x0a]);
 const question: HolderQuestion = {
+  kind: 'range',
   topic: 'c/t',
   partitions: [1, 4],
   keys: [key, Buffer.from('b')],
@@ -43,7 +44,7 @@ const jsonOf = (bytes: Buffer) => JSON.parse(bytes.toString()) as Record<string,
 describe('what nodes ask each other about keys', () => {
   it('arrives as it was sent', () => {
     expect(parseQuestion(jsonOf(encodeQuestion(question)))).to.deep.equal(question);
-    const plain = { ...question, consistency: { level: 'local' } as const, range: undefined };
+    const plain = { ...question, kind: 'keys', consistency: { level: 'local' }, range: undefined } as const;
     const { range: _, ...expected } = plain;
     expect(parseQuestion(jsonOf(encodeQuestion(plain)))).to.deep.equal(expected);
     const parsed = parseHeld({ status: 200, headers, body: encodeHeld(answer) }, question) as HolderAnswer;
@@ -135,7 +136,7 @@ describe('what nodes ask each other about keys', () => {
   it('says that a node is too old if it refuses a filter', () => {
     const body = Buffer.from('{"code":"parameter_invalid","detail":"There is no operator \\"$search\\"."}');
     const query = { where: '{"$search":"a"}', prefixes: [] };
-    const error = parseHeld({ status: 400, headers, body }, { ...question, query }) as BitacoraError;
+    const error = parseHeld({ status: 400, headers, body }, { ...question, kind: 'query', query }) as BitacoraError;
     expect(error.code).to.equal('partition_unavailable');
     expect(error.detail).to.match(/too old.*Upgrade it.*\$search/);
   });

@@ -12,6 +12,7 @@ import { until } from '../../support/until.ts';
 
 const connections = 32;
 const lookup: SentQuestion = {
+  kind: 'keys',
   topic: 'c/t',
   partitions: [0],
   keys: [Buffer.from('k')],
@@ -19,7 +20,7 @@ const lookup: SentQuestion = {
   timeoutMs: 5_000,
   consistency: { level: 'local' },
 };
-const query: SentQuestion = { ...lookup, keys: [], query: { where: '{}', prefixes: [] } };
+const query: SentQuestion = { ...lookup, kind: 'query', keys: [], query: { where: '{}', prefixes: [] } };
 const held = encodeHeld({
   partitions: 1,
   positions: [0],
@@ -78,9 +79,9 @@ describe('a peer whose connections are all taken by slow requests', () => {
     return { sent: answers[0]! };
   }
 
-  for (const [kind, question] of Object.entries({
+  for (const [kind, question] of Object.entries<SentQuestion>({
     queries: query,
-    scans: { ...lookup, keys: [], range: { limit: 1 } },
+    scans: { ...lookup, kind: 'range', keys: [], range: { limit: 1 } },
     batches: { ...lookup, keys: Array(100).fill(Buffer.from('k')) },
   })) {
     it(`gets look-ups, writes and health checks while ${kind} wait`, async () => {

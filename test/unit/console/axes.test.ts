@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { durationTick, numberTick, timeTicks, valueTicks } from '../../../src/console/base/axes.ts';
-import { dayMs, utc, Zone } from '../../../src/console/base/time.ts';
+import { DisplayZone, dayMs, utc } from '../../../src/console/base/time.ts';
 import { tickFormat } from '../../../src/console/sql/chart.ts';
 
 describe("the axes of the console's charts", () => {
-  const madrid = new Zone('Europe/Madrid');
-  const labels = (from: string, to: string, zone: Zone, widthPx: number) =>
+  const madrid = new DisplayZone('Europe/Madrid');
+  const labels = (from: string, to: string, zone: DisplayZone, widthPx: number) =>
     timeTicks([Date.parse(from), Date.parse(to)], zone, widthPx).map(({ text }) => text);
 
   it('have round values that include zero', () => {

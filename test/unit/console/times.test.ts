@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import { readAddress } from '../../../src/console/base/address.ts';
 import type { Host } from '../../../src/console/base/host.ts';
-import { timeOf, utc, Zone } from '../../../src/console/base/time.ts';
+import { DisplayZone, timeOf, utc } from '../../../src/console/base/time.ts';
 import { coverageNote } from '../../../src/console/rows/about.ts';
 import { edgesOf, stepFor } from '../../../src/console/rows/timeline/time-counts.ts';
 import { loadTimeline, seriesOf, Timeline } from '../../../src/console/rows/timeline/timeline.ts';
 import { plainTable } from './samples.ts';
 
-const madrid = new Zone('Europe/Madrid');
+const madrid = new DisplayZone('Europe/Madrid');
 const hourMs = 3_600_000;
 
 describe("the console's times", () => {
@@ -15,13 +15,15 @@ describe("the console's times", () => {
     const twice = ['2026-10-25T00:30:00Z', '2026-10-25T01:30:00Z'].map(Date.parse);
     expect(twice.map((ms) => madrid.text(ms))).to.eql(['2026-10-25 02:30:00+02:00', '2026-10-25 02:30:00+01:00']);
     for (const name of ['UTC', 'America/St_Johns', 'Asia/Kathmandu', 'Europe/Madrid']) {
-      for (const ms of [...twice, -3e12]) expect(madrid.read(new Zone(name).text(ms))!.ms, name).to.equal(ms);
+      for (const ms of [...twice, -3e12]) expect(madrid.read(new DisplayZone(name).text(ms))!.ms, name).to.equal(ms);
     }
   });
 
   it('are read in the zone if they have no offset, and refused if they do not exist', () => {
     expect(madrid.read('2026-07-01 12:00')!.ms).to.equal(Date.parse('2026-07-01T10:00Z'));
-    expect([madrid.read('2026-02-30'), madrid.read('noon'), Zone.named('Mars/Olympus')].filter(Boolean)).to.eql([]);
+    expect([madrid.read('2026-02-30'), madrid.read('noon'), DisplayZone.named('Mars/Olympus')].filter(Boolean)).to.eql(
+      [],
+    );
     expect(utc.moment('now-1mo', Date.parse('2026-03-31T10:00Z'))).to.equal(Date.parse('2026-02-28T10:00Z'));
   });
 

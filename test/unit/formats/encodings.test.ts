@@ -35,6 +35,7 @@ const twenty = Array.from({ length: 20 }, (_, i) => i);
 const expected: Record<EncodingName, Record<string, unknown>> = {
   float: numbers,
   double: numbers,
+  uuid: { id: 'f00dcafe-0000-4000-8000-ffeeddccbbaa' },
   msgpack: {
     ...common,
     extension: { extension: 5, data: 'YWI=' },

@@ -5,7 +5,7 @@ import { documentOf } from '../../../src/formats/json/bytes.ts';
 import { KeptFields, keptFieldsProblem, snapshotSettings, unkeptField } from '../../../src/formats/kept/kept-fields.ts';
 import { Filter } from '../../../src/query/filter.ts';
 import { Grouping } from '../../../src/query/groups/grouping.ts';
-import { Groups } from '../../../src/query/groups/groups.ts';
+import { QueryGroups } from '../../../src/query/groups/groups.ts';
 import { Order } from '../../../src/query/order.ts';
 import { snapshotCoverage } from '../../../src/table/replica/resume.ts';
 import { testCount } from '../../support/generators/counts.ts';
@@ -23,7 +23,7 @@ function resultsOf(json: string, paths: readonly string[], filters: readonly Fil
       .flatMap((path) => ['$min', '$sum'].map((op) => [op + path, { [op]: path }]))
       .map(([, value], i) => [`v${i}`, value]),
   );
-  const groups = new Groups(new Grouping(JSON.stringify({ by: paths, values })));
+  const groups = new QueryGroups(new Grouping(JSON.stringify({ by: paths, values })));
   groups.add(document);
   return {
     matches: filters.map((filter) => filter.matches(document)),

@@ -3,7 +3,7 @@ import { Projection } from '../../../src/formats/documents/projection.ts';
 import { documentOf } from '../../../src/formats/json/bytes.ts';
 import { Filter } from '../../../src/query/filter.ts';
 import { Grouping } from '../../../src/query/groups/grouping.ts';
-import { Groups } from '../../../src/query/groups/groups.ts';
+import { QueryGroups } from '../../../src/query/groups/groups.ts';
 import { Order } from '../../../src/query/order.ts';
 import { sortTextsOf } from '../../../src/query/sort-values.ts';
 import { fc } from '../../support/generators/fast-check.ts';
@@ -12,7 +12,7 @@ const J = JSON.stringify;
 const matches = (where: object, json: string): boolean => Filter.parse(J(where)).matches(documentOf(json));
 
 function groupsOf(field: string, json: string): unknown[] {
-  const groups = new Groups(new Grouping(J({ by: [field] })));
+  const groups = new QueryGroups(new Grouping(J({ by: [field] })));
   groups.add(documentOf(json));
   return groups.counts.map((_, group) => JSON.parse(groups.jsonOf(group))[field]);
 }

@@ -3,12 +3,15 @@ import { documentOf } from '../../../src/formats/json/bytes.ts';
 import { comparableTimeJson, parseTime } from '../../../src/formats/times/time.ts';
 import { Filter } from '../../../src/query/filter.ts';
 import { Grouping } from '../../../src/query/groups/grouping.ts';
-import { Groups } from '../../../src/query/groups/groups.ts';
+import { QueryGroups } from '../../../src/query/groups/groups.ts';
 import { parseQuery } from '../../../src/query/query.ts';
 
 /** Half of the rows come as another node's groups. */
 function grouped(group: object, rows: readonly string[], isTyped = false): string[] {
-  const [here, there] = [0, 1].map(() => new Groups(new Grouping(JSON.stringify(group)))) as [Groups, Groups];
+  const [here, there] = [0, 1].map(() => new QueryGroups(new Grouping(JSON.stringify(group)))) as [
+    QueryGroups,
+    QueryGroups,
+  ];
   for (const [i, row] of rows.entries()) (i % 2 === 0 ? here : there).add(documentOf(row, isTyped));
   for (const each of there.counts.keys()) here.merge(there.stateOf(each));
   return [...here.counts.keys()].map((each) => here.jsonOf(each)).sort();
@@ -44,7 +47,7 @@ describe('groups', () => {
     });
 
     it('take back all items of a row', () => {
-      const groups = new Groups(new Grouping(JSON.stringify({ values })), true);
+      const groups = new QueryGroups(new Grouping(JSON.stringify({ values })), true);
       const leaving = documentOf('{"a":[{"n":2.5},{"n":3}]}');
       for (const row of [...rows.map((each) => documentOf(each)), leaving]) groups.add(row);
       expect(groups.remove(leaving)).to.deep.equal([0]);

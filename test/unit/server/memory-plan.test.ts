@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readOptions } from '../../../src/runtime/options/read-options.ts';
 import { nodeConfig } from '../../../src/server/config/config.ts';
 import { options } from '../../../src/server/config/options.ts';
-import { MemoryPlan, type MemoryPlanOptions, memoryLimitsOf } from '../../../src/server/memory-plan.ts';
+import { MemoryPlan, type MemoryPlanOptions, memoryLimitsOf, sqlReserveNote } from '../../../src/server/memory-plan.ts';
 import { roomFor } from '../../../src/sql/parent/room.ts';
 
 const MiB = 2 ** 20;
@@ -90,6 +90,23 @@ describe('the memory plan of a node', () => {
       const advice = /MEMORY_MAX=(\d+)MiB \w+=(\d+) \w+=(\d+)MiB/.exec(warningWith(containerMiB * 0.75, 4)!)!;
       const [tablesMiB, processes, sqlMiB] = advice.slice(1).map(Number);
       expect(warningWith(tablesMiB!, processes!, sqlMiB), `${containerMiB}`).to.equal(undefined);
+    }
+  });
+});
+
+describe("the start's note about memory", () => {
+  const unset = { memoryMax: undefined, sqlMemoryMax: undefined, sqlProcessesMax: undefined };
+  const settings = { ...unset, fitMemory: true, logThreads: 1, readThreads: 0, mayHostBroker: false };
+
+  it('says what SQL takes from the tables, and which setting frees it', () => {
+    expect(sqlReserveNote(settings, 2_048 * MiB)).to.match(
+      /^tables may take 613 of 2048 MiB, because 912 MiB are reserved for SQL; .*BITACORA_SQL_PROCESSES_MAX=0 gives them 1\d{3} MiB$/,
+    );
+  });
+
+  it('is left out if SQL takes nothing from the tables', () => {
+    for (const other of [{ fitMemory: false }, { sqlProcessesMax: 0 }, { memoryMax: 100 * MiB }]) {
+      expect(sqlReserveNote({ ...settings, ...other }, 2_048 * MiB)).to.equal(undefined);
     }
   });
 });

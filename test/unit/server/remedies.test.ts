@@ -433,9 +433,26 @@ describe('following a remedy', () => {
     });
   }
 
+  it('ends the hint keys_as_text of a scan', async () => {
+    async function scanWith(key: string): Promise<{ entries: { key: string }[]; hints?: Hint[] }> {
+      const log = new HeldLog('test');
+      await log.create({ partitions: 1, maxMessageBytes: 1_000_000 });
+      for (const text of ['90', '850', '999']) log.appendForeign(0, Buffer.from(text), Buffer.from('1'), 1);
+      const options = { topic: 'test', key, value: 'json', registry: undefined } as TableFormatOptions;
+      const node = await startReadyNode({ log, format: tableFormat(options) });
+      ends.push(() => node.stop());
+      return JSON.parse((await ask(node, 'GET', '/rpc/scan?from=860')).text);
+    }
+    const [hint] = (await scanWith('auto')).hints ?? [];
+    expect(hint?.code).to.equal('keys_as_text');
+    const { entries, hints } = await scanWith(taken(hint!.message, /KEY_FORMAT=TABLE:(\w+)/));
+    expect([entries.map(({ key }) => key), hints]).to.deep.equal([['999'], undefined]);
+  });
+
   it('is tried for each code of a hint', () => {
     // An include needs two tables, and only the database can supply a value that Debezium lacks.
-    const others = ['include_unmatched', 'value_unavailable'];
+    // The hint of scans has its own test.
+    const others = ['include_unmatched', 'value_unavailable', 'keys_as_text'];
     expect([...new Set(hintCases.map(([code]) => code)), ...others]).to.have.members([...hintCodes]);
   });
 

@@ -83,7 +83,7 @@ describe('the copy of a table for SQL', () => {
     const options = { ...given, isSlow: true };
     for (const [label, steps] of [
       ['', 12],
-      [' [nightly]', testCount(200)],
+      [' [release]', testCount(200)],
     ] as const) {
       it(`equals the table at its positions under random changes, with ${kind}${label}`, async () => {
         const random = new Random(testSeed + steps);
@@ -347,7 +347,7 @@ describe('the copy of a table for SQL', () => {
     expect(seen.notices.join()).to.match(/"t" lacks records from before .* memory.*--memory-max/);
   });
 
-  it('makes room for a table by dropping the copies of others [nightly]', async () => {
+  it('makes room for a table by dropping the copies of others [release]', async () => {
     await rig.stop();
     rig = await CopyRig.start({ memory_limit: '64MB', temp_directory: '' });
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];
@@ -369,7 +369,7 @@ describe('the copy of a table for SQL', () => {
     expect(sizes.getRows()[0]![0]).to.be.within(5, 40);
   });
 
-  it('is made again if its deleted rows fill the memory, and is refused only if its own rows do [nightly]', async () => {
+  it('is made again if its deleted rows fill the memory, and is refused only if its own rows do [release]', async () => {
     await rig.stop();
     rig = await CopyRig.start({ memory_limit: '64MB', temp_directory: '' });
     const topic = await rig.add();

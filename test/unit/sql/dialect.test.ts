@@ -202,19 +202,19 @@ describe('the dialect of SQL', function () {
     expect(fault).to.deep.equal({ state: '22P02', message: 'invalid input syntax for type uuid: "a b"' });
   });
 
-  it('[nightly] fails, and does not end early, if a row fails after many have been read', async () => {
+  it('[release] fails, and does not end early, if a row fails after many have been read', async () => {
     const text = `select 1 / (i - 900000), md5(i::text) from generate_series(1, 1000000) i`;
     expect(await faultOf({ text })).to.include({ state: '22012' });
   });
 
-  it('[nightly] knows the same offsets as PostgreSQL in each time zone', async function () {
+  it('[release] knows the same offsets as PostgreSQL in each time zone', async function () {
     this.timeout(600_000);
     const zones = judge.postgres.rows({ text: `select name from pg_timezone_names where name ~ '/'` }).flat();
     const text = 'select to_timestamp(315600000 + i * 2000003.0) from bools, generate_series(0, 900) i where id = 0';
     await expectEqual(zones.map((zone) => ({ text, settings: { timezone: zone as string } })));
   });
 
-  describe('[nightly] each native', () => {
+  describe('[release] each native', () => {
     for (const signature of natives.keys()) {
       it(`gives PostgreSQL's results for ${signature}`, async () => {
         expect((await nativeDifferences(judge, signature)).join('\n')).to.equal('');

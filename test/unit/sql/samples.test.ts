@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { tableFormat } from '../../../src/formats/formats.ts';
 import type { Task } from '../../../src/sql/child/duck.ts';
 import { checkListedTypes, listedTypesOf } from '../../../src/sql/child/listed-types.ts';
-import { Samples } from '../../../src/sql/child/samples.ts';
+import { TopicSamples } from '../../../src/sql/child/samples.ts';
 import { tableSample } from '../../../src/table/api/table-api.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
 
@@ -22,7 +22,7 @@ describe('the samples of topics that are not open', () => {
 
   it('are limited in number and time, say what they lack, and are kept for a while', async () => {
     const clock = new FakeClock();
-    const samples = new Samples(clock);
+    const samples = new TopicSamples(clock);
     const names = Array.from({ length: 202 }, (_, i) => `t${i}`);
     const { notices } = await samples.of(names, task);
     expect(notices.map(({ message }) => message.replace(/\. .*/, ''))).to.deep.equal([
@@ -38,7 +38,7 @@ describe('the samples of topics that are not open', () => {
   });
 
   it('give a numeric no scale to which a client could round, and any numeric fits it', async () => {
-    const { shapes } = await new Samples(new FakeClock()).of(['t'], task);
+    const { shapes } = await new TopicSamples(new FakeClock()).of(['t'], task);
     expect(shapes[0]!.columns[1]).to.deep.equal({ name: 'price', type: 'numeric' });
     const columns = ['n', 'price'].map((name) => ({ name, type: 'numeric(9,4)' as const }));
     const check = (name: string) => () =>

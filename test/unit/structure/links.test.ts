@@ -9,7 +9,10 @@ const pagesIn = (folder: string): string[] =>
 const examples = readdirSync(join(root, 'examples'))
   .map((name) => join('examples', name, 'README.md'))
   .filter((page) => existsSync(join(root, page)));
-const pages = [...['.', 'docs', 'docs/adr', 'docs/contributors', 'docs/reference'].flatMap(pagesIn), ...examples];
+const pages = [
+  ...['.', 'docs', 'docs/adr', 'docs/contributors', 'docs/reference', 'docker', 'schemas'].flatMap(pagesIn),
+  ...examples,
+];
 
 /** As GitHub makes them of headings. */
 function anchorsOf(path: string): string[] {
@@ -37,6 +40,27 @@ describe('the links and pictures of', () => {
       }
     });
   }
+});
+
+describe('the pages that released programs and alerts name', () => {
+  const named = `
+    ACCESS.md AGENTS.md API.md#open-transactions API.md#status-pages AVRO.md CLI.md#bitacora-doctor
+    CLUSTER.md#see-what-is-wrong CLUSTER.md#tables-larger-than-one-node CONFIGURATION.md DEFAULTS.md EMBED.md EXPLORE.md
+    FILES.md FORMATS.md HISTORY.md HOWTO.md#a-query-is-slow INCLUDES.md LOG.md MONITORING.md#metrics
+    OPERATIONS.md#errors OPERATIONS.md#troubles PRODUCTION.md#checklist PRODUCTION.md#health PRODUCTION.md#kubernetes
+    PRODUCTION.md#memory-for-sql PRODUCTION.md#monitoring PRODUCTION.md#snapshots QUERIES.md#a-query-is-slow
+    QUICKSTART.md RECIPES.md REDIS.md SNAPSHOT.md#writing SQL.md TABLES.md UNDO.md UPGRADING.md VIEWS.md#writes WEB.md
+    YOUR-KAFKA.md reference/AVRO.md reference/LOGINS.md reference/OPERATIONS.md#errors reference/OPERATIONS.md#troubles`;
+
+  it('exist, with their headings', () => {
+    for (const [page, anchor] of named
+      .trim()
+      .split(/\s+/)
+      .map((each) => each.split('#'))) {
+      const anchors = anchorsOf(join(root, 'docs', page!));
+      if (anchor !== undefined) expect(anchors, page).to.include(anchor);
+    }
+  });
 });
 
 for (const folder of ['docs/contributors', 'docs/reference']) {

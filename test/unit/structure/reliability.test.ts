@@ -4,10 +4,20 @@ import { faultTable } from '../../nightly/fault-table.ts';
 
 const text = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 
-describe('docs/reference/RELIABILITY.md', () => {
+/** The page ends its table with these faults, which `npm run faults` does not cause. */
+const otherFaults = [
+  'A node fails',
+  'The schema registry is down',
+  'The identity provider is down',
+  'A SQL process is killed',
+];
+
+describe('the table of faults in docs/CONCEPTS.md', () => {
   it('has every fault of the table, in its order', () => {
-    const documented = text('docs/reference/RELIABILITY.md').matchAll(/^\| ([A-Z0-9][^|]+) \|/gm);
-    expect([...documented].map(([, fault]) => fault)).to.deep.equal(faultTable.map(({ fault }) => fault));
+    const sections = text('docs/CONCEPTS.md').split(/^## /m);
+    const section = sections.find((each) => each.startsWith('When something fails\n'))!;
+    const documented = [...section.matchAll(/^\| ([A-Z0-9][^|]+) \|/gm)].map(([, fault]) => fault);
+    expect(documented).to.deep.equal([...faultTable.map(({ fault }) => fault), ...otherFaults]);
   });
 
   it('is about tests that exist', () => {

@@ -8,6 +8,7 @@ import { changedSince, isDue } from '../../support/runner/changes.ts';
 import { runSuites } from '../../support/runner/run-suites.ts';
 import type { Suite } from '../../support/runner/suite-run.ts';
 import { inherited } from '../../support/runner/surroundings.ts';
+import { named } from '../../support/runner/test-files.ts';
 
 describe('the runner of the suites', () => {
   let folder: string;
@@ -93,6 +94,12 @@ describe('the suites', () => {
   it('run every test file before a release', () => {
     const all = readdirSync('test', { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.test.ts'));
     expect([...filesOf('release')]).to.have.members(all.map((name) => `test/${name.replaceAll('\\', '/')}`));
+  });
+
+  it('run each unit file once on every change, apart from its tests that need Java', () => {
+    const { java: _, ...suites } = { ...groups.quick, ...groups.full } as Record<string, Suite>;
+    const files = Object.values(suites).flatMap((suite) => suite.files ?? []);
+    expect(files.filter((file) => file.startsWith('test/unit/'))).to.have.members(named('unit', '*'));
   });
 
   it('leave out the suites of brokers, upgrades and installation unless their inputs have changed', () => {

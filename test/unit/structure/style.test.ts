@@ -30,6 +30,12 @@ describe('style', () => {
     expect(findIn(everything, /^export\s+default\b|\bas\s+default\b|^export\s*=/m)).to.deep.equal([]);
   });
 
+  it('gives each exported class its own name, except where the package has released the name', () => {
+    const code = everything.filter(({ path }) => path.startsWith('src/'));
+    const names = code.flatMap(({ text }) => text.match(/(?<=^export (abstract )?class )\w+/gm) ?? []);
+    expect(names.filter((name, i) => names.indexOf(name) < i)).to.have.members(['DatabaseError', 'Table']);
+  });
+
   it('leaves no reminders behind: what is to be done stands in the tracker', () => {
     const found = everything.filter(({ text }) => reminders.test(text));
     expect(namesOf(found)).to.deep.equal([]);

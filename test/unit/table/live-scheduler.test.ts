@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { Clock } from '../../../src/runtime/clock.ts';
 import { nextTurn } from '../../../src/runtime/turns.ts';
-import { Job, Scheduler } from '../../../src/table/live/scheduler.ts';
+import { ScheduledJob, Scheduler } from '../../../src/table/live/scheduler.ts';
 import { settled } from '../../support/fakes/fake-clock.ts';
 import { until } from '../../support/until.ts';
 
@@ -32,7 +32,7 @@ class Thread implements Clock {
   /** Adds a job that is outdated as soon as it begins. Returns the times at which it began. */
   restless(costMs: number, isRemote = false, user?: string): number[] {
     const startsMs: number[] = [];
-    const job = new Job(async () => {
+    const job = new ScheduledJob(async () => {
       startsMs.push(this.timeMs);
       if (this.timeMs < this.#endMs) this.scheduler.request(job);
       this.timeMs += costMs;
@@ -126,7 +126,7 @@ describe('the scheduler of live queries', () => {
     const { scheduler } = new Thread();
     const steps: string[] = [];
     for (const name of ['a', 'b']) {
-      const job: Job = new Job(async () => {
+      const job: ScheduledJob = new ScheduledJob(async () => {
         steps.push(`${name} begins`);
         await scheduler.letOthersRun(job);
         steps.push(`${name} ends`);
@@ -134,7 +134,7 @@ describe('the scheduler of live queries', () => {
       });
       scheduler.request(job);
     }
-    scheduler.request(new Job(() => new Promise(() => steps.push('c waits'))));
+    scheduler.request(new ScheduledJob(() => new Promise(() => steps.push('c waits'))));
     await until(() => steps.length === 5, { what: 'all steps' });
     expect(steps).to.deep.equal(['a begins', 'b begins', 'c waits', 'a ends', 'b ends']);
   });
@@ -164,7 +164,7 @@ describe('the scheduler of live queries', () => {
 
   it("does not make a user wait for each of another user's waiting jobs", async () => {
     const thread = new Thread();
-    for (let i = 0; i < 96; i += 1) thread.scheduler.request(new Job(() => new Promise(() => {}), 'large'));
+    for (let i = 0; i < 96; i += 1) thread.scheduler.request(new ScheduledJob(() => new Promise(() => {}), 'large'));
     await thread.runFor(2_000);
     const askedMs = thread.timeMs;
     const other = thread.restless(1, false, 'small');
@@ -174,7 +174,7 @@ describe('the scheduler of live queries', () => {
 
   it('goes on with a lane in which a job waits', async () => {
     const thread = new Thread();
-    thread.scheduler.request(new Job(() => new Promise(() => {})));
+    thread.scheduler.request(new ScheduledJob(() => new Promise(() => {})));
     const other = thread.restless(1);
     await thread.runFor(100);
     expect(other[0]).to.equal(20);
@@ -183,7 +183,7 @@ describe('the scheduler of live queries', () => {
   it('does not rest for long after one long wait for another node', async () => {
     const thread = new Thread();
     const startsMs: number[] = [];
-    const job = new Job(async () => {
+    const job = new ScheduledJob(async () => {
       startsMs.push(thread.timeMs);
       if (startsMs.length === 4) await new Promise<void>((resolve) => thread.after(3_000, resolve));
       if (startsMs.length < 5) thread.scheduler.request(job);
@@ -198,7 +198,7 @@ describe('the scheduler of live queries', () => {
   it('charges jobs that overlap with the busy time once', async () => {
     const thread = new Thread();
     const jobs = [1, 2, 3].map((number) => {
-      const job: Job = new Job(async () => {
+      const job: ScheduledJob = new ScheduledJob(async () => {
         if (job.runs === 0) thread.scheduler.request(job);
         else await new Promise<void>((resolve) => thread.after(500 - thread.timeMs + number, resolve));
         return false;

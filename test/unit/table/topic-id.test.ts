@@ -83,6 +83,7 @@ describe('the answer of a holder', () => {
     });
     const consistency = { level: 'local' } as const;
     const question = {
+      kind: 'keys' as const,
       topic: 't',
       topicId: 'new',
       partitions: [0],

@@ -46,13 +46,13 @@ const int32Max = 0x7fff_ffff;
  * closes.
  */
 export class FetchSessions {
-  readonly #sessions = new WeakMap<AbortSignal, FetchSession | undefined>();
+  readonly #sessions = new WeakMap<AbortSignal, ServedFetchSession | undefined>();
 
   /**
    * Returns the session that the request opens or continues, or undefined if it uses none. Throws a `KafkaError` if the
    * client must open a new session.
    */
-  of({ signal, version }: RequestContext, request: FetchRequest): FetchSession | undefined {
+  of({ signal, version }: RequestContext, request: FetchRequest): ServedFetchSession | undefined {
     const { sessionId, sessionEpoch } = request;
     let session = this.#sessions.get(signal);
     if (sessionEpoch > 0) {
@@ -64,7 +64,7 @@ export class FetchSessions {
       if (sessionEpoch === 0 || sessionId === session?.id) this.#end(signal);
       if (sessionEpoch !== 0 || signal.aborted) return undefined;
       if (!this.#sessions.has(signal)) signal.addEventListener('abort', () => this.#end(signal));
-      session = new FetchSession(version);
+      session = new ServedFetchSession(version);
       this.#sessions.set(signal, session);
     }
     session.update(request);
@@ -86,7 +86,7 @@ export class FetchSessions {
  * A fetch session, which remembers the partitions that one client reads. It listens for appends, so that a fetch can
  * skip idle partitions.
  */
-export class FetchSession {
+export class ServedFetchSession {
   readonly id = randomInt(1, int32Max);
   readonly version: number;
   nextEpoch = 0;

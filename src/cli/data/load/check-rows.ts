@@ -1,7 +1,9 @@
 import { BitacoraError } from '../../../runtime/errors.ts';
 import { keyProblem } from '../../../server/key-problem.ts';
 import { NodeError } from '../../node-request.ts';
+import { repeatedKeyCure } from '../row-files/row.ts';
 import { type Row, RowError, type RowFile } from '../row-files/row-file.ts';
+import { RowSieve, type SieveRules } from '../row-files/row-sieve.ts';
 import type { LoadTarget } from './target.ts';
 import { chunksOf } from './write-rows.ts';
 
@@ -17,18 +19,24 @@ const smallBytes = 65_536;
 /**
  * Checks all rows, and throws a `RowError` about the first one that the target would refuse. With --sync, `stale` comes
  * in with all stored keys. This function removes the file's keys from it, which leaves the keys to delete.
+ *
+ * Returns the rows to write. If the target treats several keys as the same, --repeated-keys keeps only one such row.
  */
 export async function checkRows(
   file: RowFile,
   target: LoadTarget,
   stale: Set<string>,
+  rules: SieveRules,
   onProgress: (rows: number) => void,
-): Promise<void> {
+): Promise<RowFile> {
   const { hasKeyFormat, hasValueFormat } = target;
   const asksTarget = hasKeyFormat || hasValueFormat || stale.size > 0;
-  if (!asksTarget && (file.bytesMax ?? Number.POSITIVE_INFINITY) <= Math.min(smallBytes, target.valueBytesMax)) return;
+  if (!asksTarget && (file.bytesMax ?? Number.POSITIVE_INFINITY) <= Math.min(smallBytes, target.valueBytesMax)) {
+    return file;
+  }
   const { jsonKeyValue } = await import('../../../formats/formats.ts');
   const lines = new Map<string, number>();
+  const sieve = hasKeyFormat && rules.repeatedKeys ? new RowSieve(rules, false, file.leftOut) : undefined;
   let checked = 0;
   for await (const rows of chunksOf(file.rows())) {
     for (const row of rows) checkSizes(row, target);
@@ -39,16 +47,21 @@ export async function checkRows(
         const before = lines.get(value);
         if (before !== undefined) {
           throw new RowError(
-            `line ${line}: in ${target.name}, the key ${JSON.stringify(key)} is the same as that of line ${before}. Remove one of the rows. Nothing was written`,
+            `line ${line}: in ${target.name}, the key ${JSON.stringify(key)} is the same as that of line ${before}: ${repeatedKeyCure}. Nothing was written`,
           );
         }
-        if (hasKeyFormat) lines.set(value, line);
+        if (sieve !== undefined) sieve.add(value);
+        else if (hasKeyFormat) lines.set(value, line);
         stale.delete(id);
       }
     }
     checked += rows.length;
     onProgress(checked);
   }
+  if (sieve === undefined) return file;
+  const { leftOut } = sieve;
+  const count = file.count - leftOut.repeated + (file.leftOut?.repeated ?? 0);
+  return { ...file, count, leftOut, rows: () => sieve.kept(file.rows()), blocks: undefined };
 }
 
 function checkSizes({ line, key, json }: Row, { valueBytesMax, hasValueFormat }: LoadTarget): void {

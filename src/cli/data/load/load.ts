@@ -1,14 +1,18 @@
 import type { ReadStream } from 'node:tty';
+import { numberKeysAdvice } from '../../../query/hints/number-keys.ts';
 import { BitacoraError, FatalError } from '../../../runtime/errors.ts';
 import { integer } from '../../../runtime/options/option-types.ts';
 import { UsageError } from '../../../runtime/options/read-options.ts';
 import { counted, withCommas } from '../../../runtime/with-commas.ts';
+import { ttlMsMax } from '../../../server/key-problem.ts';
 import type { CliContext, CommandInput } from '../../command.ts';
 import { NodeError, nodeFlags } from '../../node-request.ts';
 import { plainCommand } from '../../plain-command.ts';
 import { printableJson } from '../../print/escapes.ts';
 import { type Output, progressTo, textTable } from '../../print/output.ts';
+import { duration } from '../../value-types.ts';
 import { checkRowFile, type RowFile, rowFlags, rowOptionsOf } from '../row-files/row-file.ts';
+import type { SieveRules } from '../row-files/row-sieve.ts';
 import { checkRows } from './check-rows.ts';
 import { confirmDeletions } from './confirm-deletions.ts';
 import { NodeTarget } from './node-target.ts';
@@ -22,6 +26,7 @@ const { node, table, token } = nodeFlags;
 /** The options that apply to a load through a node, and also to one with --topic. */
 export const loadFlags = {
   ...rowFlags,
+  ttl: { type: duration, help: 'Time after which each row expires, from its write, such as 30s, 5m, 12h or 7d.' },
   sync: {
     help: 'Also delete the keys that the file lacks. On a terminal, it asks before it deletes more than a tenth. If the variable CI is set, it goes on after 30 s without an answer.',
   },
@@ -44,7 +49,7 @@ export const loadHead = {
   takes: 'FILE',
 } as const;
 
-/** `load` without the options of --topic, whose code takes longer to load than all the rest. */
+/** The `load` command without --topic and its options. Their code takes longer to import than all the rest. */
 export const nodeLoadCommand = plainCommand({ ...loadHead, flags: loadFlags, run: load });
 
 /** Loads a file into the target that `open` gives, which is the node by default. */
@@ -59,6 +64,7 @@ export async function load(
   if (maxDeletes !== undefined && !sync) {
     throw new UsageError('--max-deletes has no effect without --sync: remove it');
   }
+  if ((flags.ttl ?? 0) > ttlMsMax) throw new UsageError(`--ttl may be up to ${Math.floor(ttlMsMax / 86_400_000)}d`);
   const rowOptions = rowOptionsOf(flags);
   const progress = progressTo(note);
   let target: LoadTarget | undefined;
@@ -75,10 +81,14 @@ export async function load(
       note(`The rows were not compared with a table: ${error.message}`);
       return undefined;
     });
-    if (target === undefined) return await output.line(`The file has ${counted(file.count, 'row')}.`);
+    if (target === undefined) {
+      return await output.line(`The file has ${counted(file.count, 'row')}${leftOutText(file)}.`);
+    }
+    const areNumbers = rowOptions.rowNumbers ? file.count > 9 : hasNumberKeys(file);
+    if (!target.hasKeyFormat && areNumbers) note(`The keys are numbers. ${numberKeysAdvice}`);
     const stale = sync ? await target.storedKeys() : new Set<string>();
     const storedCount = stale.size;
-    await check(file, target, stale, progress);
+    file = await check(file, target, stale, rowOptions, progress);
     const { keyDoubt } = target;
     const hidden =
       keyDoubt && (await (await import('./other-spellings.ts')).keysWithOtherSpellings(file, stale, keyDoubt));
@@ -90,19 +100,32 @@ export async function load(
     }
     const deletions = sync ? ` and delete ${counted(stale.size, 'key')}` : '';
     const plan = `write ${counted(file.count, 'row')} to ${target.name}${deletions}`;
-    if (dryRun) return await output.line(`Without --dry-run, this would ${plan}.`);
+    if (dryRun) return await output.line(`Without --dry-run, this would ${plan}${leftOutText(file)}.`);
     if (maxDeletes === undefined && stale.size * 10 > storedCount) {
       await confirmDeletions(loss, path === '-', context);
     }
     if (sync) note(`Going to ${plan}.`);
     await write(file, stale, hidden, target, context);
     const deleted = sync ? ` and deleted ${counted(stale.size, 'key')}` : '';
-    await output.line(`Wrote ${counted(file.count, 'row')} to ${target.name}${deleted}.`);
+    await output.line(`Wrote ${counted(file.count, 'row')} to ${target.name}${deleted}${leftOutText(file)}.`);
   } catch (error) {
     throw error instanceof BitacoraError ? new FatalError(error.detail, { cause: error }) : error;
   } finally {
     await Promise.all([file?.close(), target?.close()]);
   }
+}
+
+function hasNumberKeys({ columns, keyColumns }: RowFile): boolean {
+  return keyColumns.length === 1 && columns.some(({ name, type }) => name === keyColumns[0] && type === 'number');
+}
+
+/** Returns the end of the summary, which counts the rows that are left out. */
+function leftOutText({ leftOut }: RowFile): string {
+  const parts = [
+    leftOut?.repeated && `${counted(leftOut.repeated, 'row')} with a repeated key`,
+    leftOut?.missing && `${counted(leftOut.missing, 'row')} without a key`,
+  ].filter(Boolean);
+  return parts.length === 0 ? '' : `, leaving out ${parts.join(' and ')}`;
 }
 
 async function preview(file: RowFile, output: Output): Promise<void> {
@@ -121,20 +144,21 @@ async function preview(file: RowFile, output: Output): Promise<void> {
 
 /**
  * Checks that the target accepts all rows. With --sync, `stale` must hold the canonical texts of all stored keys. The
- * file's keys are removed from that set, which leaves the keys to delete.
+ * file's keys are removed from that set, which leaves the keys to delete. Returns the rows to write.
  */
 async function check(
   file: RowFile,
   target: LoadTarget,
   stale: Set<string>,
+  rules: SieveRules,
   progress: (line: string) => void,
-): Promise<void> {
+): Promise<RowFile> {
   if (file.count === 0 && stale.size > 0) {
     throw new FatalError(
       `the file has no rows, so --sync would delete everything in ${target.name}: check the file. Nothing was deleted`,
     );
   }
-  await checkRows(file, target, stale, (rows) => progress(`${counted(rows, 'row')} checked`));
+  return checkRows(file, target, stale, rules, (rows) => progress(`${counted(rows, 'row')} checked`));
 }
 
 /**

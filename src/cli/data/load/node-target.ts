@@ -7,7 +7,7 @@ import type { RowBlock } from '../row-files/row-block.ts';
 import { passingCodes, patiently } from './retries.ts';
 import { type Entry, entriesMax, type Failure, type LoadTarget } from './target.ts';
 
-type NodeFlags = ValuesOf<typeof nodeFlags>;
+type NodeFlags = ValuesOf<typeof nodeFlags> & { readonly ttl?: number | undefined };
 
 interface TableJson {
   readonly table: string;
@@ -126,13 +126,15 @@ export class NodeTarget implements LoadTarget {
   }
 
   async writeBlock({ bytes: body, length }: RowBlock): Promise<readonly Failure[] | undefined> {
-    if (!this.#takesBlocks || body.length > bodyBytesMax) return undefined;
+    // A load with --ttl cannot send a block, because packed rows have no field for an expiry.
+    if (!this.#takesBlocks || this.#flags.ttl !== undefined || body.length > bodyBytesMax) return undefined;
     try {
       return (JSON.parse(await this.#batch(body, packedRowsType)) as PackedRowsAnswer).failed;
     } catch (error) {
       const isRefused = error instanceof NodeError && error.status < 500 && !passingCodes.has(error.code ?? '');
       if (!isRefused) return failuresOf(error, length);
-      // A node before 0.6.0 takes only JSON, and so may a proxy. Any other refusal will come again.
+      // Falls back to JSON, because a node before 0.6.0 or a proxy may take nothing else. If the refusal had another
+      // cause, the JSON request will meet it again.
       this.#takesBlocks = false;
       return undefined;
     }
@@ -214,7 +216,7 @@ export class NodeTarget implements LoadTarget {
     const format = this.#format.value;
     return JSON.stringify(
       entries.map(({ key, json }) =>
-        json === null ? { key, delete: true } : { key, value: textOfJson(json, format) },
+        json === null ? { key, delete: true } : { key, value: textOfJson(json, format), ttlMs: this.#flags.ttl },
       ),
     );
   }
@@ -226,7 +228,7 @@ export class NodeTarget implements LoadTarget {
 
   async #put({ key, json }: Entry): Promise<readonly Failure[]> {
     const body = Buffer.from(textOfJson(json!, this.#format.value));
-    await askNode(this.#flags, { method: 'PUT', query: { key }, body });
+    await askNode(this.#flags, { method: 'PUT', query: { key, ttlMs: this.#flags.ttl?.toString() }, body });
     return [];
   }
 }

@@ -69,8 +69,8 @@ export interface LoadTarget {
   begin(): Promise<void>;
   write(entries: readonly Entry[]): Promise<readonly Failure[]>;
   /**
-   * Writes rows whose values are not JSON strings. Returns undefined if it has written nothing, and the rows have to go
-   * to `write`.
+   * Writes a block of rows in which no value is a JSON string. Returns undefined if it has written nothing. The caller
+   * must then pass the rows to `write`.
    */
   writeBlock(block: RowBlock): Promise<readonly Failure[] | undefined>;
   /** Completes the load. Call it after all entries have been written. */

@@ -28,7 +28,11 @@ export const topicFlags = {
   ...registryOptions,
 } as const;
 
-type Flags = ValuesOf<typeof topicFlags> & { readonly table: string | undefined; readonly sync: boolean };
+type Flags = ValuesOf<typeof topicFlags> & {
+  readonly table: string | undefined;
+  readonly sync: boolean;
+  readonly ttl: number | undefined;
+};
 
 export async function openTopic(
   topic: string,
@@ -63,11 +67,19 @@ export async function openTopic(
   }
   const schemaFiles = schemaFilesOf(flags);
   for (const format of [keyFormat, valueFormat].filter(isFileFormatName)) fileTypeOf(format, schemaFiles);
-  // A load through a node needs no client of Kafka.
+  // These modules are imported only here, because a load through a node needs no Kafka client.
   const { checkLogin } = await import('../../kafka/with-brokers.ts');
   const { TopicLoad } = await import('../../../server/topic-load.ts');
   await checkLogin(kafka, `write to topic "${topic}"`);
-  const load = await TopicLoad.open({ ...settings, topic, kafka, schemaRegistry, schemaFiles, listsKeys: flags.sync });
+  const load = await TopicLoad.open({
+    ...settings,
+    topic,
+    kafka,
+    schemaRegistry,
+    schemaFiles,
+    listsKeys: flags.sync,
+    ttlMs: flags.ttl,
+  });
   if (load.warning !== undefined) note(load.warning);
   return load;
 }

@@ -57,7 +57,7 @@ export const undoCommand = plainCommand({
     'bitacora undo --since 0:2000 --until 0:7100 --yes',
   ],
   async run({ flags: given }, cli) {
-    // The positions of the plan hold only in the topic that it was made for.
+    // `sameTopic` ties all requests to one topic, because the plan's positions are valid only in that topic.
     const context = { ...cli, sameTopic: {} };
     const { note } = context;
     const flags = await inUtc(given, note);

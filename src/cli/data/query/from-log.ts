@@ -6,7 +6,7 @@ import type { LogMatch, LogResult, LogTexts } from '../../../server/explore/loca
 import type { CliContext } from '../../command.ts';
 import { printableJson } from '../../print/escapes.ts';
 import type { LogFlags } from '../search/flags.ts';
-import { type LogReading, withLog } from '../search/log-reading.ts';
+import { type CommandReading, withLog } from '../search/log-reading.ts';
 import type { QueryFlags } from './flags.ts';
 import { printKept } from './once.ts';
 import { type Question, questionOf } from './question.ts';
@@ -38,7 +38,7 @@ export async function printFromLog(flags: Flags, context: CliContext): Promise<v
 async function printPages(
   flags: Flags,
   question: Question,
-  log: LogReading,
+  log: CommandReading,
   context: CliContext,
   hasSeveral: boolean,
   spool: AddEntry | undefined,

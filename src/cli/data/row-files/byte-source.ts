@@ -7,7 +7,7 @@ import { createGunzip } from 'node:zlib';
 import { RowError } from './row.ts';
 
 const chunkBytes = 64 * 1024;
-/** One read of a file brings several chunks, because each read is a trip to another thread. */
+/** The size of one read of a file. It spans several chunks, because each read is a trip to another thread. */
 const readBytes = 8 * chunkBytes;
 /** A stream stays in memory up to this size. */
 const smallBytesMax = 4 * 2 ** 20;
@@ -44,7 +44,7 @@ export async function openBytes(source: string | AsyncIterable<Buffer | string>)
 }
 
 async function* chunksOf(bytes: Buffer): AsyncIterable<Buffer> {
-  // A reader gets a copy, as from a file, because it may change the bytes.
+  // Each chunk is a copy, as it would be from a file, because the caller may change its bytes.
   for (let at = 0; at < bytes.length; at += chunkBytes) yield Buffer.from(bytes.subarray(at, at + chunkBytes));
 }
 
@@ -52,7 +52,7 @@ async function fileChunks(file: FileHandle): Promise<() => AsyncIterable<Buffer>
   const { size, mtimeMs } = await file.stat();
   const readAt = (position: number) => {
     const reading = Promise.all([file.read(Buffer.allocUnsafe(readBytes), 0, readBytes, position), file.stat()]);
-    // A reader that stops early never asks for the result.
+    // Prevents an unhandled rejection, because a caller that stops early never awaits this read.
     reading.catch(() => {});
     return reading;
   };

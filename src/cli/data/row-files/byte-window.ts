@@ -2,10 +2,13 @@ import type { FileText } from './file-text.ts';
 import { RowError } from './row.ts';
 import { overrunBytes, viewOf } from './row-block.ts';
 
-/** A file with a longer row is unusual. It would be slow, because it is parsed again for each piece. */
+/** A file with a longer row is read as text instead. As bytes, the row would be parsed again for each new piece. */
 const rowBytesMax = 512 * 1024;
 
-/** Ends the reading of a file as bytes. The reader of text then reads it, and decides whether it has a fault. */
+/**
+ * Thrown when the fast parser, which works on bytes, cannot handle a file. The slower parser, which works on decoded
+ * text, then reads the file and decides whether it has a fault.
+ */
 export class UnusualFile extends RowError {
   constructor() {
     super('the file changed while it was read: load it again when it is complete');
@@ -13,8 +16,8 @@ export class UnusualFile extends RowError {
 }
 
 /**
- * Returns the result of checking a file as bytes, or undefined if the reader of text must check it. Only that reader
- * reports faults, so that a file has the same first fault whatever its form.
+ * Returns the result of checking a file as bytes, or undefined if the file must be checked again as decoded text. Only
+ * that second check reports faults, so that a file has the same first fault whatever its form.
  */
 export function unlessUnusual<T>(checking: Promise<T>): Promise<T | undefined> {
   return checking.catch((error: unknown) => {
@@ -36,7 +39,7 @@ export class ByteWindow {
     this.at = start;
   }
 
-  /** Yields whenever the window has more lines. It keeps the bytes that the reader has not taken. */
+  /** Moves the window through `text`, and yields whenever it has more lines. Unread bytes stay in the window. */
   async *moves(text: FileText, isChecked: boolean): AsyncIterable<void> {
     for await (const piece of text.utf8Pieces()) {
       this.#add(piece);

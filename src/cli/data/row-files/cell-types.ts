@@ -65,8 +65,8 @@ function survivesDouble(json: string): boolean {
 }
 
 /**
- * Has a 1 for each byte that belongs neither to a number nor to white space. Beyond ASCII, these are the first bytes of
- * most letters.
+ * Has a 1 for each byte that can be part of neither a number nor white space. Beyond ASCII, it has a 1 for the first
+ * bytes of most letters.
  */
 const wordBytes = new Uint8Array(256).fill(1, 0x21, 0x7f).fill(1, 0xc3, 0xe1).fill(1, 0xe4, 0xef).fill(1, 0xf0);
 for (const byte of Buffer.from("0123456789+-.,'eE")) wordBytes[byte] = 0;
@@ -80,7 +80,7 @@ function isDigit(byte: number): boolean {
   return byte >= 0x30 && byte <= 0x39;
 }
 
-/** Tells from the bytes of most cells that they are no null marker. */
+/** A quick test on a cell's bytes that shows, for most cells, that the cell is not a marker for null. */
 export class MarkerSieve {
   readonly #isFirstByte = new Uint8Array(256);
   readonly #bytesMax: number;
@@ -243,7 +243,7 @@ export class ColumnEvidence {
     if (this.#kind !== 'text' || this.word === undefined) return false;
     for (let at = start; at < end; at += 1) {
       const byte = bytes[at]!;
-      // No number has a minus after a digit, but dates do.
+      // A minus after a digit also counts as text, because dates have one and numbers do not.
       if (wordBytes[byte] === 0 && !(byte === 0x2d && at > start && isDigit(bytes[at - 1]!))) continue;
       this.#wordCount += 1;
       return true;

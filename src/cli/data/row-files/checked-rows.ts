@@ -1,6 +1,7 @@
 import type { KeySet } from './key-set.ts';
 import type { FileColumn, Row } from './row.ts';
 import type { RowBlock } from './row-block.ts';
+import type { LeftOut } from './row-sieve.ts';
 
 /** The result of checking a file of rows, in any format. */
 export interface CheckedRows {
@@ -16,8 +17,9 @@ export interface CheckedRows {
    */
   readonly bytesMax?: number | undefined;
   readonly keys: KeySet;
+  readonly leftOut?: LeftOut | undefined;
   /** Reads the file again. Throws a `RowError` if it has changed since the check. */
   rows(): AsyncIterable<readonly Row[]>;
-  /** Reads the same rows as bytes. An unusual file lacks this function. */
+  /** Reads the same rows as blocks of bytes. It is absent if the file can only be parsed as decoded text. */
   readonly blocks?: (() => AsyncIterable<RowBlock>) | undefined;
 }

@@ -5,11 +5,11 @@ import { type CsvCursor, hasDoubledQuotes, hasEscapes } from './csv-cursor.ts';
 import type { FileText } from './file-text.ts';
 import { BlockWriter, copyWords, overrunBytes, type RowBlock, viewOf } from './row-block.ts';
 
-/** How the reader of text converts a row. The reader of bytes asks it about each cell that it cannot simply copy. */
+/** The rules for converting a row's decoded text. `csvBlocks` uses them for each cell that it cannot simply copy. */
 export interface RowRules {
   readonly keyColumns: readonly TypedColumn[];
   readonly valueColumns: readonly TypedColumn[];
-  /** Returns the key of the cursor's row, which is the row with this number. */
+  /** Returns the key of the cursor's current row. `number` is that row's number in the file. */
   keyOf(cursor: CsvCursor, number: number): string;
   jsonOf(column: TypedColumn, cell: string, line: number): string;
 }
@@ -26,7 +26,7 @@ interface Member {
   readonly nulls: MarkerSieve | undefined;
 }
 
-/** The escape in JSON of each byte up to the backslash, or undefined if it needs none. */
+/** Maps each byte up to the backslash to its JSON escape, or to undefined if the byte needs none. */
 const escapes = Array.from({ length: 0x5d }, (_, byte) => {
   const json = JSON.stringify(String.fromCharCode(byte)).slice(1, -1);
   return json.length > 1 ? Buffer.from(json) : undefined;

@@ -1,16 +1,19 @@
 import { ByteWindow, UnusualFile } from './byte-window.ts';
 import type { CsvRecord, Header } from './csv-records.ts';
 
-/** The bits of `CsvCursor.flags`. A cell has a byte that JSON escapes, a byte beyond ASCII, or `""` for a quote. */
+/**
+ * The bits of `CsvCursor.flags`. They say that a cell has a byte that JSON escapes, a byte beyond ASCII, or `""` for a
+ * quote.
+ */
 export const hasEscapes = 1;
 export const hasHighBytes = 2;
 export const hasDoubledQuotes = 4;
 const endsCell = 8;
 
-/** Describes the rows below the header, so that the cursor finds the same rows as the reader of text. */
+/** Describes the rows below the header, so that `CsvCursor` finds the same rows as the parser of decoded text. */
 export interface BodyRules {
   readonly header: Header;
-  /** The position in the UTF-8 of the text at which the header begins, or the first row if there is no header. */
+  /** The byte offset of the header in the UTF-8 text, or of the first row if there is no header. */
   readonly startByte: number;
   readonly width: number;
   /** Returns whether a record is a row, and not blank or a header. Throws if it has too few or too many cells. */
@@ -22,7 +25,7 @@ export function isOrdinary({ delimiter, quotes, isSpaced }: Header): boolean {
   return delimiter.charCodeAt(0) < 0x80 && quotes !== 'backslash' && !isSpaced;
 }
 
-/** Finds the cells of CSV in its bytes, one row at a time. Throws an `UnusualFile` where it cannot be sure. */
+/** Finds the cells in the bytes of a CSV file, one row at a time. Throws an `UnusualFile` if it is unsure. */
 export class CsvCursor {
   readonly window: ByteWindow;
   /** The line on which the current row begins. */
@@ -35,14 +38,14 @@ export class CsvCursor {
   readonly #delimiter: number;
   readonly #quote: number;
   readonly #byteFlags: Uint8Array;
-  /** The second cell of the header, by which a repeated header is noticed. */
+  /** The second cell of the header. The cursor compares rows with it to notice a repeated header. */
   readonly #secondName: Buffer;
   #nextLine: number;
 
   constructor(rules: BodyRules) {
     const { header, startByte, width } = rules;
     this.window = new ByteWindow(startByte);
-    // A row may end with further cells that are blank.
+    // Leaves room for 64 extra cells, because a row may end with blank cells beyond the last column.
     const cellsMax = width + 64;
     this.starts = new Int32Array(cellsMax);
     this.ends = new Int32Array(cellsMax);
@@ -129,7 +132,7 @@ export class CsvCursor {
           seen |= byteFlags[byte]!;
         }
         ends[count] = at++;
-        // In TSV, a cell with several lines may show that quotes are ordinary characters.
+        // Gives up if text follows the closing quote, or if a TSV cell spans lines: its quotes may be plain characters.
         if (!(byteFlags[bytes[at]!]! & endsCell) || (lines > 1 && this.#delimiter === 0x09)) throw new UnusualFile();
       } else {
         starts[count] = at;
@@ -160,7 +163,8 @@ export class CsvCursor {
 function nextFlagged(view: DataView, start: number, delimiters: number): number {
   for (let at = start; ; at += 4) {
     const word = view.getInt32(at, true);
-    // The subtractions set the top bit of each byte that is sought. A borrow may mark later bytes too.
+    // The subtractions set the top bit of each control character, quote, backslash and delimiter. A borrow may set it
+    // in later bytes too, so only the first marked byte counts.
     const low = (word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101);
     const marks = (word | low | ((word ^ delimiters) - 0x01010101)) & 0x80808080;
     if (marks !== 0) return at + ((31 - Math.clz32(marks & -marks)) >>> 3);

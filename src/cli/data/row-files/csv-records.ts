@@ -2,6 +2,7 @@ import { parserFor, type QuoteStyle } from './csv-parsers.ts';
 import { headingOf, keyColumn } from './dump-cells.ts';
 import type { FileText } from './file-text.ts';
 import {
+  columnSuggestion,
   indexOfColumn,
   lineFeedsIn,
   RowError,
@@ -117,9 +118,21 @@ export async function findHeader(start: string, options: RowOptions): Promise<He
       readings.some(({ delimiter, cells }) => delimiter === header.delimiter && cells.length >= header.cells.length);
     if (above.length < 2 || header.cells.length === 1 || !above.every(isWide)) return header;
   }
-  const widest = lines.slice(0, 10).flat();
-  const { cells, line } = widest.reduce((a, b) => (filledCount(b.cells) > filledCount(a.cells) ? b : a));
+  const { cells, line } = likelyHeader(lines, keys);
   throw missingKey(keys, cells, line);
+}
+
+/** Finds the line that an error shows as the header, when no line names the key columns. */
+function likelyHeader(lines: readonly (readonly Header[])[], keys: readonly string[]): Header {
+  const uncommented = lines.filter(([best]) => best!.cells.length > 0 && !/^(#|\/\/)/.test(best!.cells[0]!));
+  const usual = headerByShape(uncommented.length > 0 ? uncommented : lines);
+  // Lines that look like comments are candidates too, because a header such as `#id,name` looks like one.
+  const isNear = ({ line, delimiter, width, cells }: Header): boolean =>
+    line <= usual.line &&
+    delimiter === usual.delimiter &&
+    width === usual.width &&
+    keys.some((key) => columnSuggestion(key, cells) !== '');
+  return lines.flat().findLast(isNear) ?? usual;
 }
 
 function withoutBlankEnd(cells: readonly string[]): readonly string[] {
@@ -151,13 +164,14 @@ function headerByShape(lines: readonly (readonly Header[])[]): Header {
 
 export function missingKey(keys: readonly string[], names: readonly string[], line?: number): RowError {
   const missing = keys.find((key) => indexOfColumn(names, key) < 0) ?? keys[0];
+  const near = missing === undefined || names.includes(missing) ? '' : columnSuggestion(missing, names);
   const fault =
     missing === undefined
-      ? 'add --key with the column that has the keys, or --row-numbers'
-      : `--key names ${shown(missing)}, but the header has no such column`;
-  if (line === undefined) return new RowError(`${fault}. --columns has ${shownList(names)}`);
+      ? 'add --key with the column that has the keys, or --row-numbers.'
+      : `--key names ${shown(missing)}, but the header has no such column${near || '.'}`;
+  if (line === undefined) return new RowError(`${fault} --columns has ${shownList(names)}`);
   const advice = 'If the file has no header, name its columns, as in --columns key,value';
-  return new RowError(`${fault}. Line ${line} has ${shownList(names)}. ${advice}`);
+  return new RowError(`${fault} Line ${line} has ${shownList(names)}. ${advice}`);
 }
 
 /** Yields the records from the header on, and leaves out blank ones. */

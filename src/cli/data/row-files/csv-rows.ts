@@ -20,9 +20,10 @@ import {
 import { type Heading, headingOf, unguarded, valueColumn } from './dump-cells.ts';
 import type { FileText } from './file-text.ts';
 import { KeySet } from './key-set.ts';
-import { columnsMax, indexOfColumn, type Row, RowError, ShapeError, shown, shownList } from './row.ts';
+import { columnsMax, indexOfColumn, type Row, RowError, rowWithoutKey, ShapeError, shown, shownList } from './row.ts';
 import { rowsOfBlocks } from './row-block.ts';
 import type { RowOptions } from './row-flags.ts';
+import { leavesRowsOut, RowSieve } from './row-sieve.ts';
 
 /** The columns of a file, as its header and the flags describe them. */
 interface Layout {
@@ -51,7 +52,8 @@ interface Reading {
  */
 export async function checkCsv(text: FileText, start: string, options: RowOptions): Promise<CheckedRows> {
   const layout = layoutOf(await findHeader(start, options), options);
-  if (isOrdinary(layout.header) && !layout.isDump && !layout.isKeyValue && !options.isReadAsText) {
+  const needsText = layout.isDump || layout.isKeyValue || options.isReadAsText || leavesRowsOut(options);
+  if (isOrdinary(layout.header) && !needsText) {
     const ordinary = await unlessUnusual(read(text, start, layout, options, bodyRulesOf(start, layout)));
     if (ordinary !== undefined) return ordinary.rows;
   }
@@ -124,8 +126,21 @@ async function read(
     return { name, type, isOptional, index, isKey, markers, evidence };
   });
   const survey = new Survey(layout, surveyed, options.decimal);
+  let body = (): AsyncIterable<CsvRecord[]> => bodyOf(text, layout);
+  let sieve: RowSieve | undefined;
+  // Rows are left out before the survey, so that they do not decide the types of columns.
+  if (leavesRowsOut(options)) {
+    sieve = new RowSieve(options, false);
+    body = await sieve.sift(body, (record) => {
+      survey.noteJoinedLines(record);
+      const { cells } = record;
+      return blankKeyIndex(cells, layout) === undefined
+        ? JSON.stringify(keyIndexes.map((index) => textOf(cells[index]!, isDump)))
+        : undefined;
+    });
+  }
   if (inBytes === undefined) {
-    for await (const records of bodyOf(text, layout)) {
+    for await (const records of body()) {
       for (const record of records) survey.add(record);
       options.onProgress?.(survey.count);
     }
@@ -154,8 +169,12 @@ async function read(
   // of such keys depends on the column types, which were not known during the first reading.
   if (keyOf !== undefined && (isComposite || (keyColumns[0]!.type === 'number' && !keyColumns[0]!.evidence!.isPlain))) {
     keys = new KeySet(isComposite);
+    if (options.repeatedKeys !== undefined) {
+      sieve = new RowSieve(options, isComposite, sieve?.leftOut);
+      body = await sieve.sift(body, keyOf);
+    }
     if (inBytes === undefined) {
-      for await (const records of bodyOf(text, layout)) {
+      for await (const records of body()) {
         for (const record of records) keys.add(keyOf(record), record.line);
       }
     } else {
@@ -190,9 +209,10 @@ async function read(
     // member.
     bytesMax: 6 * headings.reduce((sum, { name }) => sum + name.length + 2, lengthMax),
     keys,
+    leftOut: sieve?.leftOut,
     async *rows(): AsyncIterable<readonly Row[]> {
       let number = 0;
-      for await (const records of bodyOf(text, layout)) {
+      for await (const records of body()) {
         if (records.length === 0) continue;
         yield records.map((record) => ({
           line: record.line,
@@ -217,7 +237,7 @@ async function read(
 class Survey {
   readonly keys: KeySet;
   count = 0;
-  /** No row has more characters. It is Infinity if a key has a zero byte. */
+  /** An upper bound on the characters in a row. It is Infinity if a key has a zero byte. */
   lengthMax = 0;
   joinedLine: number | undefined;
   readonly #layout: Layout;
@@ -245,6 +265,10 @@ class Survey {
     }
     if (length > this.lengthMax) this.lengthMax = length;
     for (const column of this.#toVerify) verify(column, cells[column.index]!, line, this.#decimal);
+    this.noteJoinedLines(record);
+  }
+
+  noteJoinedLines({ line, cells }: CsvRecord): void {
     if (this.#layout.header.delimiter === '\t' && cells.some((cell) => cell.includes('\n'))) this.joinedLine ??= line;
   }
 
@@ -280,14 +304,17 @@ class Survey {
 
   #addKey({ line, cells }: CsvRecord): void {
     const { keyIndexes, headings, isDump } = this.#layout;
-    for (const index of keyIndexes) {
-      if (!isBlankCell(cells[index]!) && !(isDump && cells[index] === "'")) continue;
-      throw new RowError(`line ${line} has no key: fill in its ${shown(headings[index]!.name)}, or remove the row`);
-    }
+    const blank = blankKeyIndex(cells, this.#layout);
+    if (blank !== undefined) throw rowWithoutKey(line, headings[blank]!.name);
     const key = keyIndexes.length === 0 ? String(this.count) : textOf(cells[keyIndexes[0]!]!, isDump);
     if (keyIndexes.length <= 1) this.keys.add(key, line);
     if (key.includes('\0')) this.lengthMax = Number.POSITIVE_INFINITY;
   }
+}
+
+/** Returns the index of the first key column that is empty in a row. */
+function blankKeyIndex(cells: readonly string[], { keyIndexes, isDump }: Layout): number | undefined {
+  return keyIndexes.find((index) => isBlankCell(cells[index]!) || (isDump && cells[index] === "'"));
 }
 
 function layoutOf(header: Header, options: RowOptions): Layout {

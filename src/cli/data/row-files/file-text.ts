@@ -71,8 +71,8 @@ export class FileText {
   }
 
   /**
-   * Yields the text of `pieces` in UTF-8, and decodes only the pieces that have to change. It counts no lines, so its
-   * errors are not for the user.
+   * Yields the same text as `pieces`, but as UTF-8 bytes. It decodes only the pieces that have to change. Its errors
+   * are not meant for the user, because it does not count lines.
    */
   async *utf8Pieces(): AsyncIterable<Buffer> {
     for await (const piece of this.#pieces(true)) yield typeof piece === 'string' ? Buffer.from(piece) : piece;

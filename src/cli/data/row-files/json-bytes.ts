@@ -21,7 +21,7 @@ import type { RowOptions } from './row-flags.ts';
 interface Spelling {
   readonly bytes: Buffer;
   readonly name: string;
-  /** The kinds of values with this name that `JsonSurvey` is known to have seen, as bits of `kindBits`. */
+  /** A bit set of the kinds of values (see `kindBits`) that `JsonSurvey` has already seen under this name. */
   kinds: number;
   readonly isKey: boolean;
   readonly isValue: boolean;
@@ -29,15 +29,15 @@ interface Spelling {
 
 const valueName = Buffer.from('value');
 
-/** Has a bit for the kind of the JSON value that begins with each byte: number, string, boolean, null or nested. */
+/** Maps the first byte of a JSON value to the bit for its kind: number, string, boolean, null or nested. */
 const kindBits = new Uint8Array(256).fill(1);
 for (const [i, firsts] of ['"', 'tf', 'n', '[{'].entries()) {
   for (const byte of Buffer.from(firsts)) kindBits[byte] = 2 << i;
 }
 
 /**
- * Checks JSON lines as bytes, unless their keys are composite. `JsonSurvey` gets each line that has
- * something new, such as a column, or that is unusual.
+ * Checks a file of JSON lines as bytes. Its keys must not be composite. Only a line that is unusual or has something
+ * new, such as a column, is decoded and passed to `JsonSurvey`.
  */
 export async function checkJsonBytes(text: FileText, options: RowOptions): Promise<CheckedRows> {
   const survey = new JsonSurvey(options);
@@ -52,7 +52,7 @@ export async function checkJsonBytes(text: FileText, options: RowOptions): Promi
   return { ...survey.findings, bytesMax, blocks, rows: () => rowsOfBlocks(blocks()) };
 }
 
-/** The lines of a window. The current one is the document. */
+/** Steps through the lines of a `ByteWindow`. As a `Document`, it stands for the current line. */
 class Lines implements Document {
   readonly window = new ByteWindow();
   readonly isTyped = false;
@@ -77,7 +77,7 @@ class Lines implements Document {
     return this.bytes[this.start] === 0x7b && this.bytes[this.end - 1] === 0x7d;
   }
 
-  /** Returns the line as the reader of text has it, or undefined if it is blank. */
+  /** Returns the current line as decoded and trimmed text, or undefined if it is blank. */
   record(): JsonRecord | undefined {
     const text = this.bytes.toString('utf8', this.start, this.end).trim();
     return text === '' ? undefined : { line: this.line, text };
@@ -87,7 +87,7 @@ class Lines implements Document {
 class LineChecker {
   readonly lines = new Lines();
   bytesMax = 0;
-  /** Whether every line that `isBare` is known to be its own compact form. */
+  /** Whether all lines for which `isBare` is true are known to be compact JSON already. */
   isCompact = true;
   readonly #survey: JsonSurvey;
   readonly #members = new MemberPlaces();
@@ -102,7 +102,7 @@ class LineChecker {
   checkAll(): void {
     const { lines } = this;
     const members = this.#members;
-    // One search for a backslash serves many lines.
+    // The position of the next backslash. It is kept so that one search serves many lines.
     let backslashAt = -1;
     while (lines.next()) {
       const { bytes, start, end } = lines;
@@ -133,7 +133,7 @@ class LineChecker {
       if ((spelling.kinds & kindBits[bytes[places[4 * i + 2]!]!]!) === 0) isKnown = false;
       if (spelling.isValue) values += 1;
       if (!spelling.isKey) continue;
-      // `JSON.parse` takes the last of several keys, and `findMember` the first.
+      // Gives up if the key column appears twice, because `JSON.parse` takes the last one and `findMember` the first.
       if (key !== missing) throw new UnusualFile();
       key = 4 * i + 2;
     }
@@ -208,7 +208,7 @@ async function* jsonBlocks(text: FileText, survey: JsonSurvey, isCompact: boolea
   const lines = new Lines();
   const out = new BlockWriter();
   const [keyName] = survey.keyColumns ?? [];
-  // A name with half of a surrogate pair has no bytes by which it could be found.
+  // The key column's name in UTF-8. A name with half of a surrogate pair has no such bytes to search for.
   const name = keyName === undefined || /\p{Surrogate}/u.test(keyName) ? undefined : Buffer.from(keyName);
   let count = 0;
 

@@ -4,8 +4,19 @@ import { memberOf } from '../../print/entry-text.ts';
 import type { CheckedRows } from './checked-rows.ts';
 import type { JsonRecord } from './json-records.ts';
 import { KeySet } from './key-set.ts';
-import { type ColumnType, columnsMax, indexOfColumn, type Row, RowError, shown, shownList } from './row.ts';
+import {
+  type ColumnType,
+  columnSuggestion,
+  columnsMax,
+  indexOfColumn,
+  type Row,
+  RowError,
+  rowWithoutKey,
+  shown,
+  shownList,
+} from './row.ts';
 import type { RowOptions } from './row-flags.ts';
+import { leavesRowsOut, RowSieve } from './row-sieve.ts';
 
 type Members = Readonly<Record<string, unknown>>;
 
@@ -17,14 +28,17 @@ const types: Readonly<Record<string, ColumnType>> = { string: 'text', number: 'n
  * Validates a file whose rows are JSON objects. Without --key or --row-numbers, each row must have the form
  * `{"key":...,"value":...}`.
  */
-export async function checkJson(read: () => AsyncIterable<JsonRecord[]>, options: RowOptions): Promise<CheckedRows> {
+export async function checkJson(readAll: () => AsyncIterable<JsonRecord[]>, options: RowOptions): Promise<CheckedRows> {
   const survey = new JsonSurvey(options);
+  const sieve = leavesRowsOut(options) ? new RowSieve(options, options.keys.length > 1) : undefined;
+  const read = sieve === undefined ? readAll : await sifted(readAll, sieve, survey, options);
   for await (const records of read()) {
     for (const record of records) survey.add(record);
     options.onProgress?.(survey.keys.size);
   }
   return {
     ...survey.findings,
+    leftOut: sieve?.leftOut,
     async *rows(): AsyncIterable<readonly Row[]> {
       let count = 0;
       for await (const records of read()) {
@@ -32,6 +46,33 @@ export async function checkJson(read: () => AsyncIterable<JsonRecord[]>, options
       }
     },
   };
+}
+
+/**
+ * Returns a function that reads the rows that the sieve keeps. The first row that has all key columns sets their
+ * spelling in `survey.keyColumns`.
+ */
+async function sifted(
+  read: () => AsyncIterable<JsonRecord[]>,
+  sieve: RowSieve,
+  survey: JsonSurvey,
+  options: RowOptions,
+): Promise<() => AsyncIterable<JsonRecord[]>> {
+  let first: JsonRecord | undefined;
+  const kept = await sieve.sift(read, (record) => {
+    const members = parsed(record);
+    first ??= record;
+    if (survey.keyColumns === undefined) {
+      if (options.keys.some((key) => indexOfColumn(Object.keys(members), key) < 0)) return undefined;
+      survey.keyColumns = keyColumnsOf(members, record.line, options);
+    }
+    if (survey.isEntries) checkEntry('value' in members ? { key: null, ...members } : members, record.line);
+    const names = survey.keyColumns;
+    return names.some((name) => lacksKey(members, name)) ? undefined : keyOf(record, members, names);
+  });
+  // If no row has the key columns, --key is wrong, and this call throws.
+  if (first !== undefined) survey.keyColumns ??= keyColumnsOf(parsed(first), first.line, options);
+  return kept;
 }
 
 /** Checks the rows of a JSON file, and collects their keys and columns. */
@@ -66,7 +107,7 @@ export class JsonSurvey {
     return key;
   }
 
-  /** Converts a checked record, which is the row with this number. */
+  /** Converts a checked record to a row. `number` is that row's number in the file. */
   rowOf(record: JsonRecord, number: number): Row {
     return {
       line: record.line,
@@ -99,14 +140,21 @@ function parsed({ line, text }: JsonRecord): Members {
   throw new RowError(`line ${line} has ${shown(text)}: each row must be a JSON object`);
 }
 
-function keyColumnsOf(first: Members, line: number, { keys: wanted, rowNumbers }: RowOptions): string[] {
+function keyColumnsOf(
+  first: Members,
+  line: number,
+  { keys: wanted, rowNumbers, skipMissingKeys }: RowOptions,
+): string[] {
   if (first.format === 'bitacora-export') throw new RowError('the file is an export: read it with "bitacora import"');
   if (wanted.length === 0) return rowNumbers ? [] : ['key'];
   const names = Object.keys(first);
   const found = wanted.map((key) => {
     const name = names[indexOfColumn(names, key)];
     if (name !== undefined) return name;
-    const advice = 'key' in first && 'value' in first ? '. To load keys and values as they are, leave out --key' : '';
+    const advice =
+      'key' in first && 'value' in first
+        ? '. To load keys and values as they are, leave out --key'
+        : columnSuggestion(key, names) || (skipMissingKeys ? '' : '. If later rows have it, add --skip-missing-keys');
     throw new RowError(`line ${line} has no key: --key names ${shown(key)}, but it has ${shownList(names)}${advice}`);
   });
   if (new Set(found).size < found.length) throw new RowError('--key names a column twice: remove one');
@@ -130,11 +178,13 @@ function keyOf(record: JsonRecord, members: Members, names: readonly string[]): 
   throw new RowError(`the key on line ${record.line} has half of a surrogate pair, which is not text: correct it`);
 }
 
+function lacksKey(members: Members, name: string): boolean {
+  return !Object.hasOwn(members, name) || members[name] === null || members[name] === '';
+}
+
 function keyJson({ line, text }: JsonRecord, members: Members, name: string): string {
-  const value = Object.hasOwn(members, name) ? members[name] : null;
-  if (value === null || value === '') {
-    throw new RowError(`line ${line} has no key: fill in its ${shown(name)}, or remove the row`);
-  }
+  if (lacksKey(members, name)) throw rowWithoutKey(line, name);
+  const value = members[name];
   if (typeof value === 'object') return compact(memberOf(text, name));
   if (typeof value !== 'number') return JSON.stringify(value);
   // Take a number with many digits from the JSON text, because parsing may have rounded it.

@@ -1,7 +1,7 @@
 import { membersOf } from '../../../formats/json/text.ts';
 import { plainNumber } from '../../../formats/numbers.ts';
 import { UnusualFile } from './byte-window.ts';
-import { RowError, shown } from './row.ts';
+import { RowError, repeatedKeyCure, shown } from './row.ts';
 
 const keyBytesMax = 65_536;
 const keysMax = 100_000_000;
@@ -10,7 +10,7 @@ const keysMax = 100_000_000;
  * free slot.
  */
 const slotWords = 4;
-/** A smaller table grows fourfold, which saves time and costs little memory. */
+/** A hash table with fewer words than this grows fourfold, which saves time and costs little memory. */
 const quickGrowthWords = 2 ** 22;
 
 const seedA = 0x811c9dc5 | 0;
@@ -29,7 +29,7 @@ export class KeySet {
   #slots = new Int32Array(1024 * slotWords);
   #size = 0;
   readonly #hash = new Int32Array(3);
-  /** The keys of `addAscii` that are not checked yet, each in the form of a slot. */
+  /** The keys from `addAscii` that are not yet checked for duplicates. Each is laid out like a hash table slot. */
   readonly #waiting = new Int32Array(64 * slotWords);
   #waitingEnd = 0;
 
@@ -53,15 +53,24 @@ export class KeySet {
     const at = this.#slotOfKey(key);
     const slots = this.#slots;
     if (slots[at + 3] !== 0) {
-      const advice = 'remove one of the rows, add another --key column that tells them apart, or use --row-numbers';
+      const advice = `${repeatedKeyCure}, add another --key column that tells the rows apart, or use --row-numbers`;
       throw new RowError(`line ${line} repeats the key ${shown(key)} of line ${slots[at + 3]}: ${advice}`);
     }
     this.#fill(at, line);
   }
 
+  /** Stores `number` for a key that may be repeated. Returns the key's previous number, or 0 if the key is new. */
+  put(key: string, number: number): number {
+    const at = this.#slotOfKey(key);
+    const earlier = this.#slots[at + 3]!;
+    if (earlier === 0) this.#fill(at, number);
+    else this.#slots[at + 3] = number;
+    return earlier;
+  }
+
   /**
-   * Adds a key that is not composite and has only ASCII. The key is checked together with the next ones, at the latest
-   * by `settle`. A fault is then reported as an `UnusualFile`.
+   * Adds an ASCII key that is not composite. Such keys are checked for duplicates in batches, at the latest by
+   * `settle`. A duplicate or a key that is too long throws an `UnusualFile`.
    */
   addAscii(bytes: Buffer, start: number, end: number, line: number): void {
     if (end - start > keyBytesMax) throw new UnusualFile();
@@ -84,7 +93,10 @@ export class KeySet {
     if (this.#waitingEnd === waiting.length) this.settle();
   }
 
-  /** Checks the keys that wait. Their slots are read first, so that the cache misses overlap. */
+  /**
+   * Adds the keys that `addAscii` has queued, and throws an `UnusualFile` on a duplicate. It first reads all their
+   * slots, so that the cache misses overlap.
+   */
   settle(): void {
     const waiting = this.#waiting;
     const end = this.#waitingEnd;
@@ -101,7 +113,7 @@ export class KeySet {
     }
   }
 
-  /** Puts the last hash into a free slot. */
+  /** Stores `#hash` and the line number in the free slot at `at`. */
   #fill(at: number, line: number): void {
     const slots = this.#slots;
     if (this.#size === keysMax) throw new RowError(`the file has more than ${keysMax} rows: split it`);

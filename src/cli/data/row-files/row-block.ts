@@ -98,7 +98,7 @@ export class BlockWriter {
     return this.endRow(line);
   }
 
-  /** Returns the rows that no block has yet, if there are any. */
+  /** Returns the rows collected since the last block as a new block, or undefined if there are none. */
   take(): RowBlock | undefined {
     if (this.at === 0) return undefined;
     const block = new RowBlock(Buffer.from(this.bytes.subarray(0, this.at)), this.#lines, this.#hasStrings);

@@ -10,6 +10,7 @@ import { jsonLines, jsonObjects } from './json-records.ts';
 import { checkJson } from './json-rows.ts';
 import { RowError } from './row.ts';
 import type { RowOptions } from './row-flags.ts';
+import { leavesRowsOut } from './row-sieve.ts';
 
 export { type ColumnType, type FileColumn, type Row, RowError } from './row.ts';
 export { type RowOptions, rowFlags, rowOptionsOf } from './row-flags.ts';
@@ -36,7 +37,7 @@ export async function checkRowFile(source: string | Readable, options: RowOption
   const bytes = await openBytes(source);
   try {
     const text = new FileText(bytes, options.encoding);
-    const { columns, keyColumns, notes, bytesMax, keys, rows, blocks } = await check(text, options);
+    const { columns, keyColumns, notes, bytesMax, keys, leftOut, rows, blocks } = await check(text, options);
     const encodingNote = 'The file is not UTF-8, and is read as Windows-1252. If letters look wrong, set --encoding.';
     return {
       columns,
@@ -44,6 +45,7 @@ export async function checkRowFile(source: string | Readable, options: RowOption
       notes: text.isWindows1252 ? [...notes, encodingNote] : notes,
       bytesMax,
       count: keys.size,
+      leftOut,
       hasKey: (key) => keys.has(key),
       rows,
       blocks,
@@ -77,7 +79,7 @@ async function check(text: FileText, options: RowOptions): Promise<CheckedRows> 
   const [flag] = csvOnly.find(([, value]) => value !== undefined) ?? [];
   if (flag !== undefined) throw new UsageError(`--${flag} is for CSV, and the file is JSON: leave it out`);
   const isLines = /^\s*\{.*\}[ \t]*\n/.test(start);
-  const mayStayInBytes = isLines && options.keys.length <= 1 && !options.isReadAsText;
+  const mayStayInBytes = isLines && options.keys.length <= 1 && !options.isReadAsText && !leavesRowsOut(options);
   const ordinary = mayStayInBytes ? await unlessUnusual(checkJsonBytes(text, options)) : undefined;
   return ordinary ?? checkJson(() => (isLines ? jsonLines(text) : jsonObjects(text)), options);
 }

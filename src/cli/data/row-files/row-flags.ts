@@ -39,6 +39,11 @@ export const rowFlags = {
     help: 'Column that has the key. Several make a composite key. A dump needs none.',
   },
   rowNumbers: { help: 'Take the numbers of the rows for keys, from 1, if no column has keys.' },
+  repeatedKeys: {
+    type: oneOf('first', 'last'),
+    help: 'Which of several rows with the same key to keep. Default: refuse the file.',
+  },
+  skipMissingKeys: { help: 'Leave out the rows that have no key. Default: refuse the file.' },
   type: { type: columnAndType, many: true, help: 'Type of a column of CSV: text, number, boolean or json.' },
   nullValue: {
     type: text(/^.{0,100}$/, 'text of up to 100 characters', 'TEXT'),
@@ -68,6 +73,9 @@ export interface RowOptions {
   readonly keys: readonly string[];
   /** Whether the keys are the numbers of the rows, from 1. */
   readonly rowNumbers?: boolean | undefined;
+  /** Says which of several rows with the same key is kept. If it is unset, a repeated key is an error. */
+  readonly repeatedKeys?: 'first' | 'last' | undefined;
+  readonly skipMissingKeys?: boolean | undefined;
   /** The texts that stand for null. They replace the usual null markers, such as NA. */
   readonly nullValues?: readonly string[] | undefined;
   readonly quotes?: QuoteStyle | undefined;
@@ -77,7 +85,7 @@ export interface RowOptions {
   readonly decimal?: 'point' | 'comma' | undefined;
   readonly encoding?: string | undefined;
   readonly columns?: readonly string[] | undefined;
-  /** Whether even an ordinary file is read as text. Tests compare that reading with the faster one in bytes. */
+  /** Forces the file to be parsed as decoded text. Tests compare the result with that of the faster byte parser. */
   readonly isReadAsText?: boolean | undefined;
   /** Called to report progress, with the number of rows that have been checked so far. */
   readonly onProgress?: ((rows: number) => void) | undefined;
@@ -86,8 +94,26 @@ export interface RowOptions {
 export function rowOptionsOf(flags: ValuesOf<typeof rowFlags>): RowOptions {
   const { key: keys, rowNumbers, nullValue, format, delimiter, quotes, decimal, encoding } = flags;
   if (rowNumbers && keys.length > 0) throw new UsageError('--row-numbers and --key both choose the keys: remove one');
+  const { repeatedKeys, skipMissingKeys } = flags;
+  if (rowNumbers && (repeatedKeys || skipMissingKeys)) {
+    const flag = repeatedKeys ? '--repeated-keys' : '--skip-missing-keys';
+    throw new UsageError(`${flag} has no effect with --row-numbers: remove it`);
+  }
   const nullValues = nullValue.length > 0 ? nullValue : undefined;
   const types = new Map(flags.type);
   const columns = flags.columns?.split(',');
-  return { keys, rowNumbers, nullValues, types, format, delimiter, quotes, decimal, encoding, columns };
+  return {
+    keys,
+    rowNumbers,
+    repeatedKeys,
+    skipMissingKeys,
+    nullValues,
+    types,
+    format,
+    delimiter,
+    quotes,
+    decimal,
+    encoding,
+    columns,
+  };
 }

@@ -1,4 +1,5 @@
 import { FatalError } from '../../../runtime/errors.ts';
+import { didYouMean, nearestNames } from '../../../runtime/options/read-options.ts';
 
 export const columnTypes = ['text', 'number', 'boolean', 'json'] as const;
 export type ColumnType = (typeof columnTypes)[number];
@@ -47,6 +48,19 @@ export function shown(text: string): string {
 
 export function shownList(names: readonly string[]): string {
   return `${names.slice(0, 20).map(shown).join(', ')}${names.length > 20 ? ', ...' : ''}`;
+}
+
+export const repeatedKeyCure = 'keep one row with --repeated-keys first or --repeated-keys last';
+
+export function rowWithoutKey(line: number, column: string): RowError {
+  return new RowError(`line ${line} has no key: fill in its ${shown(column)}, or add --skip-missing-keys`);
+}
+
+/** Returns a question that suggests the columns whose names are near `wanted`, or '' if there are none. */
+export function columnSuggestion(wanted: string, names: readonly string[]): string {
+  const spellings = names.map((name) => name.trim().toLowerCase().replaceAll('_', '-'));
+  const nearest = nearestNames(wanted, spellings);
+  return didYouMean(names.filter((_, index) => nearest.includes(spellings[index]!)).map(shown));
 }
 
 export function tooLong(line: number): RowError {

@@ -42,10 +42,10 @@ export async function withLog(
   flags: Flags,
   names: readonly string[],
   context: CliContext,
-  use: (log: LogReading) => Promise<void>,
+  use: (log: CommandReading) => Promise<void>,
 ): Promise<void> {
   checkTimeFlags(flags);
-  const log = new LogReading(flags, names, context);
+  const log = new CommandReading(flags, names, context);
   try {
     await keepingAlive(use(log));
   } catch (error) {
@@ -56,7 +56,7 @@ export async function withLog(
 }
 
 /** Runs a command's queries over the log, and tells on stderr how they advance and what they have missed. */
-export class LogReading {
+export class CommandReading {
   readonly #flags: Flags;
   readonly #context: CliContext;
   readonly #log: ReturnType<typeof localLog>;

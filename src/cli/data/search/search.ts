@@ -14,7 +14,7 @@ import { type AddEntry, printSpooledCsv } from '../query/spooled-csv.ts';
 import { filterInZone } from '../query/zoned.ts';
 import { filterOf } from '../where.ts';
 import type { SearchFlags } from './flags.ts';
-import { fatalGaps, type LogReading, withLog } from './log-reading.ts';
+import { type CommandReading, fatalGaps, withLog } from './log-reading.ts';
 import { replayLine } from './replay.ts';
 
 const orAccept = 'To replay the other records, add --accept-gaps';
@@ -42,7 +42,7 @@ export async function search(flags: SearchFlags, words: readonly string[], conte
 async function printMatches(
   flags: SearchFlags,
   words: readonly string[],
-  log: LogReading,
+  log: CommandReading,
   { output }: CliContext,
 ): Promise<void> {
   const { count, json, csv, replay, limit = replay ? Number.POSITIVE_INFINITY : defaultLimit } = flags;

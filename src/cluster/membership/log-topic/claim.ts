@@ -15,7 +15,7 @@ export type ClaimState = 'waiting' | 'claimed' | 'taken';
  * keeps the id. The other node gives up once it has seen two heartbeats of that rival. One is not enough, because a
  * single late or forged record must not stop a live node.
  */
-export class Claim {
+export class IdClaim {
   state: ClaimState = 'waiting';
   readonly #instance: string;
   readonly #waitMs: number;

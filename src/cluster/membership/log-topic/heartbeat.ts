@@ -23,8 +23,8 @@ export interface Signing {
 const valueLengthMax = 4_096;
 
 /**
- * Serializes a heartbeat. A signed one includes `read`, the position up to which the node has read the topic. Readers
- * use that position to detect a replayed heartbeat without relying on clocks. The heartbeat is written to `topic`.
+ * Serializes a heartbeat that will be written to `topic`. A signed one includes `read`, the position up to which the
+ * node has read the topic. Readers use that position to detect a replayed heartbeat without relying on clocks.
  */
 export function formatHeartbeat(
   { id, instance, socket }: Self,

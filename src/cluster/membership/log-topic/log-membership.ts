@@ -9,7 +9,7 @@ import type { Logger } from '../../../runtime/logger.ts';
 import { topicName } from '../../../table/peers.ts';
 import { MemberSet } from '../member-set.ts';
 import { type Membership, type Self, takenMessage } from '../membership.ts';
-import { Claim } from './claim.ts';
+import { IdClaim } from './claim.ts';
 import { formatHeartbeat, type Heartbeat, parseHeartbeat, type Signing } from './heartbeat.ts';
 import { Roster } from './roster.ts';
 
@@ -90,7 +90,7 @@ export class LogMembership implements Membership {
   readonly #withdrawing = new AbortController();
   readonly #stopping = new AbortController();
   #self: Self | undefined;
-  #claim: Claim | undefined;
+  #claim: IdClaim | undefined;
   /**
    * When the last heartbeat of any node arrived, and when this node's own last one did. Both are times of the monotonic
    * clock.
@@ -142,7 +142,7 @@ export class LogMembership implements Membership {
 
   async join(self: Self): Promise<void> {
     this.#self = self;
-    this.#claim = new Claim(self.instance, claimWaitMs);
+    this.#claim = new IdClaim(self.instance, claimWaitMs);
     await this.#options.log.run();
     await this.#follower.run();
     this.#watching = this.#watch(self, this.#claim);
@@ -230,7 +230,7 @@ export class LogMembership implements Membership {
     if (this.#follower.lineage?.hasCaughtUp) this.#observe(this.#self, this.#claim!, 0);
   }
 
-  async #watch(self: Self, claim: Claim): Promise<void> {
+  async #watch(self: Self, claim: IdClaim): Promise<void> {
     const { clock } = this.#options;
     const { signal } = this.#stopping;
     let lookedAtMs = clock.monotonicMs();
@@ -255,13 +255,13 @@ export class LogMembership implements Membership {
     }
   }
 
-  #observe(self: Self, claim: Claim, elapsedMs: number): void {
+  #observe(self: Self, claim: IdClaim, elapsedMs: number): void {
     const before = claim.state;
     claim.observe(this.#own, elapsedMs);
     if (claim.state === 'taken' && before !== 'taken') this.#options.onFatal(new FatalError(takenMessage(self.id)));
   }
 
-  async #beat(self: Self, claim: Claim): Promise<void> {
+  async #beat(self: Self, claim: IdClaim): Promise<void> {
     const { clock, logger } = this.#options;
     const { signal } = this.#withdrawing;
     while (!signal.aborted && claim.state !== 'taken') {
@@ -285,7 +285,7 @@ export class LogMembership implements Membership {
     }
   }
 
-  #heartbeat(self: Self, { since }: Claim): Buffer {
+  #heartbeat(self: Self, { since }: IdClaim): Buffer {
     const { lineage } = this.#follower;
     const signing = lineage && this.#signing(lineage);
     return formatHeartbeat(self, since, signing && { ...signing, read: lineage.positions[0]! }, lineage?.topic);

@@ -81,7 +81,7 @@ interface Request {
 }
 
 /** One connection to one server, with a session over it. Every request rejects when the connection ends. */
-export class Connection {
+export class ZooKeeperConnection {
   readonly #socket: Socket;
   readonly #clock: Clock;
   readonly #over = new AbortController();
@@ -124,10 +124,10 @@ export class Connection {
   }
 
   /** Connects, and starts or resumes a session. Resolves to undefined if the session to resume has expired. */
-  static async open(options: ConnectionOptions): Promise<Connection | undefined> {
+  static async open(options: ConnectionOptions): Promise<ZooKeeperConnection | undefined> {
     const { session, signal } = options;
     signal.throwIfAborted();
-    const connection = new Connection(options);
+    const connection = new ZooKeeperConnection(options);
     const giveUp = () => connection.#end(new Error('given up'));
     signal.addEventListener('abort', giveUp);
     await new Promise<void>((resolve) => {

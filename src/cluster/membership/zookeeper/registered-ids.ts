@@ -1,12 +1,12 @@
 import { systemClock as clock } from '../../../runtime/clock.ts';
 import { rootMessage } from '../../../runtime/errors.ts';
 import { MemberSet } from '../member-set.ts';
-import { Connection, isRefusal, refusals } from './connection.ts';
+import { isRefusal, refusals, ZooKeeperConnection } from './connection.ts';
 import type { ZookeeperMembershipOptions } from './zookeeper-membership.ts';
 
 /**
- * Returns the ids of the nodes that ZooKeeper lists, and creates no znode. It tries each server for `timeoutMs`, and
- * returns the reason as a string if none tells.
+ * Returns the ids of the nodes that ZooKeeper lists, and creates no znode. It tries each server for `timeoutMs`. If no
+ * server returns the list, it returns the reason as a string.
  */
 export async function registeredIds(
   { hosts, chroot }: ZookeeperMembershipOptions['connect'],
@@ -14,10 +14,10 @@ export async function registeredIds(
 ): Promise<readonly string[] | string> {
   let failure: unknown;
   for (const server of hosts) {
-    let connection: Connection | undefined;
+    let connection: ZooKeeperConnection | undefined;
     try {
       const signal = AbortSignal.timeout(timeoutMs);
-      connection = await Connection.open({
+      connection = await ZooKeeperConnection.open({
         server,
         sessionTimeoutMs: timeoutMs,
         openTimeoutMs: timeoutMs,

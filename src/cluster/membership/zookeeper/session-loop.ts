@@ -1,7 +1,7 @@
 import { Backoff, type Clock, pause } from '../../../runtime/clock.ts';
 import { rootMessage } from '../../../runtime/errors.ts';
 import type { Logger } from '../../../runtime/logger.ts';
-import { Connection, type Session } from './connection.ts';
+import { type Session, ZooKeeperConnection } from './connection.ts';
 
 const firstRetryMs = 250;
 const retryCapMs = 10_000;
@@ -19,7 +19,7 @@ export interface SessionLoopOptions {
  * expired.
  */
 export class SessionLoop {
-  connection: Connection | undefined;
+  connection: ZooKeeperConnection | undefined;
   readonly #options: SessionLoopOptions;
   #session: Session | undefined;
   #formerId: Buffer | undefined;
@@ -46,7 +46,7 @@ export class SessionLoop {
    * Calls `serve` with each connection. `serve` must resolve when its connection has ended. Resolves after `signal`
    * aborts.
    */
-  async run(serve: (connection: Connection) => Promise<void>, signal: AbortSignal): Promise<void> {
+  async run(serve: (connection: ZooKeeperConnection) => Promise<void>, signal: AbortSignal): Promise<void> {
     const { hosts, sessionTimeoutMs, clock, logger } = this.#options;
     // Leaves time to try every server before the session expires.
     const openTimeoutMs = (sessionTimeoutMs * 2) / 3 / hosts.length;
@@ -61,7 +61,14 @@ export class SessionLoop {
       let failure: unknown;
       try {
         const session = this.#session;
-        const connection = await Connection.open({ server, sessionTimeoutMs, openTimeoutMs, session, clock, signal });
+        const connection = await ZooKeeperConnection.open({
+          server,
+          sessionTimeoutMs,
+          openTimeoutMs,
+          session,
+          clock,
+          signal,
+        });
         if (session !== undefined && !connection?.session.id.equals(session.id)) this.#formerId = session.id;
         this.#session = connection?.session;
         if (connection === undefined) {

@@ -5,7 +5,7 @@ import type { Logger } from '../../../runtime/logger.ts';
 import { entrySignature, isSame } from '../../signature.ts';
 import { MemberSet, membersMax } from '../member-set.ts';
 import { type Membership, type Self, takenMessage } from '../membership.ts';
-import { type Connection, isRefusal, type Node, refusals } from './connection.ts';
+import { isRefusal, type Node, refusals, type ZooKeeperConnection } from './connection.ts';
 import { SessionLoop } from './session-loop.ts';
 
 const leaveTimeoutMs = 1_000;
@@ -43,7 +43,7 @@ interface Entry {
   readonly path: string;
   readonly name: string;
   /** Set if another ZooKeeper session owns the znode. This node waits until `deadlineMs` for that session to end. */
-  other?: { readonly owner: Buffer; readonly connection: Connection; readonly deadlineMs: number };
+  other?: { readonly owner: Buffer; readonly connection: ZooKeeperConnection; readonly deadlineMs: number };
   /**
    * Whether another live node has registered under this path: its session still owned the znode after a killed
    * process's session would have expired. It stays false if that znode lacks a valid signature, because anybody could
@@ -56,7 +56,7 @@ interface Entry {
  * One task of the membership, such as listing the members or registering this node. It returns the most milliseconds to
  * wait before it runs again. It calls `changed` when the data that it has read changes.
  */
-type Step = (connection: Connection, changed: () => void) => Promise<number>;
+type Step = (connection: ZooKeeperConnection, changed: () => void) => Promise<number>;
 
 /**
  * Finds members in ZooKeeper. Each member has an ephemeral znode there, which vanishes when its session ends. With
@@ -72,7 +72,7 @@ export class ZookeeperMembership implements Membership {
   readonly #leaving = new AbortController();
   #running: Promise<void> | undefined;
   /** The connection over which this node was last found registered. */
-  #registeredOver: Connection | undefined;
+  #registeredOver: ZooKeeperConnection | undefined;
   #complaint: string | undefined;
   #hasRemarked = false;
   #withdrawn: Promise<void> | undefined;
@@ -125,7 +125,7 @@ export class ZookeeperMembership implements Membership {
    * Runs the `steps`, which list the members and register this node, until the connection ends. They all run again
    * whenever a ZooKeeper watch fires, when the wait that a step asked for is over, and after a failure.
    */
-  async #serve(connection: Connection, steps: readonly Step[]): Promise<void> {
+  async #serve(connection: ZooKeeperConnection, steps: readonly Step[]): Promise<void> {
     const { clock } = this.#options;
     const backoff = new Backoff(250, 10_000);
     while (!connection.over.aborted) {
@@ -150,7 +150,7 @@ export class ZookeeperMembership implements Membership {
     }
   }
 
-  async #look(connection: Connection, ownId: string, changed: () => void): Promise<number> {
+  async #look(connection: ZooKeeperConnection, ownId: string, changed: () => void): Promise<number> {
     const path = `${this.#folder}/servers`;
     try {
       const names = await connection.children(path, changed);
@@ -168,7 +168,7 @@ export class ZookeeperMembership implements Membership {
   async #lookAtSigned(
     names: readonly string[],
     ownId: string,
-    connection: Connection,
+    connection: ZooKeeperConnection,
     changed: () => void,
   ): Promise<void> {
     const { ids } = this.members;
@@ -209,7 +209,7 @@ export class ZookeeperMembership implements Membership {
    * Creates this node's znode if it is missing. If another session owns the znode, waits for that session to end, and
    * never deletes the znode. Returns the most milliseconds to wait before the next call.
    */
-  async #register(entry: Entry, connection: Connection, changed: () => void): Promise<number> {
+  async #register(entry: Entry, connection: ZooKeeperConnection, changed: () => void): Promise<number> {
     const { secret, clock, logger } = this.#options;
     const { path, name, other } = entry;
     const node = await connection.read(path, changed);
@@ -271,7 +271,7 @@ export class ZookeeperMembership implements Membership {
   }
 }
 
-async function create(connection: Connection, path: string, data: string): Promise<void> {
+async function create(connection: ZooKeeperConnection, path: string, data: string): Promise<void> {
   try {
     await connection.createEphemeral(path, Buffer.from(data));
   } catch (error) {
@@ -284,7 +284,7 @@ async function create(connection: Connection, path: string, data: string): Promi
  * Creates a path in ZooKeeper, with its missing parents. It tries the full path first, because this client may lack the
  * right to create the upper levels.
  */
-async function makePath(connection: Connection, path: string): Promise<void> {
+async function makePath(connection: ZooKeeperConnection, path: string): Promise<void> {
   try {
     await connection.createPersistent(path);
   } catch (error) {

@@ -4,7 +4,7 @@ import { ApiError, type Entry, fromBase64, ifVersion, readEntries, request, vers
 import { button, count, h } from '../../base/dom.ts';
 import { changedNames, fieldsOf } from '../../base/fields.ts';
 import type { Host } from '../../base/host.ts';
-import type { Zone } from '../../base/time.ts';
+import type { DisplayZone } from '../../base/time.ts';
 import { preview } from '../../base/value.ts';
 import { oldRecordsWarning } from '../about.ts';
 
@@ -148,7 +148,7 @@ export function historyView(own: KeyHistory) {
   ];
 }
 
-function heading(version: Version, zone: Zone) {
+function heading(version: Version, zone: DisplayZone) {
   const { timestamp, writtenAt, author, current, lost, spelling, expiresAt, headers } = version;
   return [
     h(

@@ -64,7 +64,9 @@ function valueTab(panel: KeyPanel) {
 function valueDetail(panel: KeyPanel, { entry, forms, headers }: Found) {
   const { host, task } = panel;
   const table = host.table();
-  const { partition, offset, timestamp, expiresAt, contentType, schema, decodeError } = entry;
+  const { partition, offset, timestamp, contentType, schema, decodeError } = entry;
+  const agesAt = table?.maxAgeMs !== undefined && timestamp > 0 ? timestamp + table.maxAgeMs : undefined;
+  const expiresAt = agesAt === undefined ? entry.expiresAt : Math.min(agesAt, entry.expiresAt ?? agesAt);
   const sought = soughtAt(panel.page.place, host.context());
   const isStored = !table?.view;
   const isTombstone =

@@ -147,7 +147,8 @@ export function showTab(panel: KeyPanel) {
 
 export function hasHistory(panel: KeyPanel) {
   const { page, host, key } = panel;
-  return key !== '' && !page.isRecords && !misfitRequest(panel) && may(host.table(), 'history', key);
+  if (page.isRecords || host.table()?.keepWhere) return false;
+  return key !== '' && !misfitRequest(panel) && may(host.table(), 'history', key);
 }
 
 /** @param last the latest change */

@@ -6,7 +6,7 @@ import { parseEntries, request, type Table } from '../../base/api.ts';
 import { count, h, pause, restAfter, rowCount } from '../../base/dom.ts';
 import { fieldsOf, membersOf } from '../../base/fields.ts';
 import type { Host } from '../../base/host.ts';
-import { type Context, cellView, type Zone } from '../../base/time.ts';
+import { type Context, cellView, type DisplayZone } from '../../base/time.ts';
 import { fieldView } from '../../base/value.ts';
 
 /** `rows`, `where` and the parent's `values` are JSON. */
@@ -112,7 +112,7 @@ function searchOf({ relation: { table, key, on, sort }, values = [], where }: Re
   return `q=${encodeURIComponent(filter)}${sort ? `&sort=${encodeURIComponent(sort.join())}` : ''}`;
 }
 
-export function relatedView(all: Related[], tables: Table[], zone: Zone) {
+export function relatedView(all: Related[], tables: Table[], zone: DisplayZone) {
   return h(
     'div',
     { id: 'related' },
@@ -120,7 +120,7 @@ export function relatedView(all: Related[], tables: Table[], zone: Zone) {
   );
 }
 
-function relationView(related: Related, tables: Table[], zone: Zone) {
+function relationView(related: Related, tables: Table[], zone: DisplayZone) {
   const { name, relation, rows, isList, isCut, values, problem } = related;
   const { table } = relation;
   const total = `${isCut ? 'More than ' : ''}${rowCount(rows.length)}`;

@@ -3,7 +3,7 @@
 import { counted } from '../../../runtime/with-commas.ts';
 import type { Place } from '../../base/address.ts';
 import { rowCount } from '../../base/dom.ts';
-import { dayMs, isDate, isoText, shifted, timeOf, unitMs, utc, type Zone } from '../../base/time.ts';
+import { type DisplayZone, dayMs, isDate, isoText, shifted, timeOf, unitMs, utc } from '../../base/time.ts';
 import { type Options, readGroups } from '../query.ts';
 
 export interface Step {
@@ -30,7 +30,7 @@ export interface Extent {
   span: Span | undefined;
   timeless: number;
   distant: number;
-  zone: Zone;
+  zone: DisplayZone;
 }
 
 const steps = stepsOf('1s 5s 15s 30s 1m 5m 15m 30m 1h 3h 6h 12h 1d 1w 1mo 3mo 1y 5y 25y 100y 1000y');
@@ -77,7 +77,7 @@ export function stepsWithin({ from, to }: Span) {
 }
 
 /** Returns the edges of the ranges that cover the span. They are round times in the zone. */
-export function edgesOf({ from, to }: Span, { amount, unit, ms }: Step, zone: Zone) {
+export function edgesOf({ from, to }: Span, { amount, unit, ms }: Step, zone: DisplayZone) {
   const rest = (value: number, size = ms) => ((value % size) + size) % size;
   // Bars of up to an hour ignore clock changes, so the hour that repeats when DST ends has its own bars.
   const isShort = ms <= 3_600_000;
@@ -100,7 +100,7 @@ export function edgesOf({ from, to }: Span, { amount, unit, ms }: Step, zone: Zo
 }
 
 /** Returns the step and the edges of the bars. The step that is named `chosen` applies if it fits the span. */
-export function axisOf(span: Span, zone: Zone, barsMax: number, chosen: string | undefined) {
+export function axisOf(span: Span, zone: DisplayZone, barsMax: number, chosen: string | undefined) {
   const choices = stepsWithin(span);
   const step = choices.find(({ text }) => text === chosen) ?? stepFor(span, barsMax);
   return { choices, step, zone, edges: edgesOf(span, step, zone) };
@@ -119,7 +119,7 @@ async function readCounts(
   }: {
     field: string;
     every: string;
-    zone: Zone;
+    zone: DisplayZone;
     split?: string | undefined;
     also?: string | undefined;
     withEnds?: boolean;
@@ -191,7 +191,15 @@ export async function readBars(
     chosen,
     split,
     values = [],
-  }: { field: string; span: Span; zone: Zone; barsMax: number; chosen?: string; split?: string; values?: string[] },
+  }: {
+    field: string;
+    span: Span;
+    zone: DisplayZone;
+    barsMax: number;
+    chosen?: string;
+    split?: string;
+    values?: string[];
+  },
   options: Options,
 ) {
   const { choices, step, edges } = axisOf(span, zone, barsMax, chosen);

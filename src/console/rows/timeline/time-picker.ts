@@ -3,7 +3,7 @@ import { keyText } from '../../base/api.ts';
 import type { EventAt } from '../../base/dom.ts';
 import { button, h, part, verbatim } from '../../base/dom.ts';
 import type { Host } from '../../base/host.ts';
-import { isoText, utc, type Zone } from '../../base/time.ts';
+import { type DisplayZone, isoText, utc } from '../../base/time.ts';
 import { timeAdvice } from '../query.ts';
 import type { Span } from './time-counts.ts';
 
@@ -48,7 +48,7 @@ export function zoomOut(page: PageWithRange, field: string) {
 }
 
 /** Formats a span so that both ends can be pasted into a filter. */
-export function spanText({ from, to }: Span, zone: Zone) {
+export function spanText({ from, to }: Span, zone: DisplayZone) {
   return [from, to].map((ms) => zone.text(ms).replace(/(:\d\d):00(?=[-+Z])/, '$1')).join(' to ');
 }
 

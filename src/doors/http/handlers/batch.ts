@@ -69,7 +69,10 @@ export function runBatch(call: PlainCall<BatchValues>): void | Promise<void> {
   return writeAndRead(call, consistency);
 }
 
-/** Whether the batch only reads, and a run has the answer for each key. Decoding may be slow, and has to yield. */
+/**
+ * Looks up the keys of a read-only batch in `keyRun`, and returns whether memory has the answer for each. Returns false
+ * if keys or values need decoding, which may be slow and has to yield.
+ */
 function findsAtOnce({ table, body, request }: PlainCall, consistency: Consistency): boolean {
   const { reads, format } = table;
   if (storedFormOf(format) === undefined || body === undefined || body.length > runBytesMax) return false;
@@ -81,7 +84,10 @@ function findsAtOnce({ table, body, request }: PlainCall, consistency: Consisten
   return true;
 }
 
-/** Returns false, and sends nothing, if the values or their JSON are too large for one turn. */
+/**
+ * Sends the results in `keyRun` as the batch's response. Returns false, and sends nothing, if the values or their JSON
+ * are too large for one turn of the event loop.
+ */
 function sendsRun({ api, table, request, response }: PlainCall, { age }: Measured): boolean {
   const { format, reads } = table;
   const topic = namedTopic(table);
@@ -99,7 +105,7 @@ function sendsRun({ api, table, request, response }: PlainCall, { age }: Measure
     last = partition;
     if (entry !== undefined) putEntry(runBody, format, entry.open(), topic, form);
     else {
-      // The key is still the JSON that the client has sent.
+      // Copy the key without escaping it, because its bytes are still the JSON that the client has sent.
       runBody.piece(beforeMissingKey);
       runBody.copy(keys, keyRun.starts[i]!, keyRun.ends[i]!);
       runBody.piece(afterMissingKey);

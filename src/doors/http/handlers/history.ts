@@ -5,10 +5,10 @@ import { namedTopic } from '../../topic-in-positions.ts';
 import { topicMember } from '../json.ts';
 import { LongResponse } from '../long-response.ts';
 import type { TableCall } from '../operation.ts';
+import { keyOf, type NamedKey } from '../parameters.ts';
 import { headersJson } from '../record-headers.ts';
 
-interface HistoryValues {
-  readonly key: Buffer;
+interface HistoryValues extends NamedKey {
   readonly limit: number;
   readonly after: string | undefined;
   readonly bytes: boolean;
@@ -19,7 +19,7 @@ const compactedNote =
 
 /** Serves `GET /rpc/history`, which lists the versions of a key. */
 export async function showHistory(call: TableCall<HistoryValues>): Promise<void> {
-  const { versions, jsonOf, closing } = await historyOf(call.table, { text: call.values.key }, call.values);
+  const { versions, jsonOf, closing } = await historyOf(call.table, keyOf(call.values), call.values);
   const json = new LongResponse(call, '', '{"versions":[');
   await json.add(versions, jsonOf);
   json.send(closing);
@@ -29,7 +29,7 @@ export async function showHistory(call: TableCall<HistoryValues>): Promise<void>
  * Reads a page of a key's versions. In the result, `jsonOf` formats one version, and `closing` is the JSON text that
  * ends the response after the last version.
  */
-export async function historyOf(table: TableApi, asked: Key, values: Omit<HistoryValues, 'key'>) {
+export async function historyOf(table: TableApi, asked: Key, values: Omit<HistoryValues, keyof NamedKey>) {
   const { format } = table;
   const { key, versions, ...rest } = await table.reads.history(asked, {
     limit: values.limit,

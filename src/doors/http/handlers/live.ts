@@ -378,7 +378,7 @@ class ResultStream {
 
 function memberOf(table: TableApi, { page, error }: LiveOutcome): string {
   if (page === undefined) return `"error":${problemOf(error.code, error.detail).body.trimEnd()}`;
-  // A line with versions names their topic's id, because a stream has several tables, and outlasts their topics.
+  // A result with rows names its topic's id, because one stream covers several tables, whose topics may be replaced.
   const hasVersions = page.entries.length > 0 && page.topicId !== undefined;
   return `"result":${liveJson(table, page)}${hasVersions ? `,"topicId":"${page.topicId}"` : ''}`;
 }

@@ -22,7 +22,8 @@ export async function writePacked(call: PlainCall<{ readonly wait: Wait; readonl
   if (table.isOtherTopic(topicIdsOf(request))) throw writeToOtherTopic();
   const { key, value, keyValues } = table.format;
   const needsEncoding = key.bytesOf !== asItIs || value.bytesOf !== asItIs || keyValues !== undefined;
-  // A run begins in one turn, which would keep other requests waiting if each write is costly, as with SHARD.
+  // Submit all rows in one call only if that is cheap. The writes then begin in one turn of the event loop, so costly
+  // ones, as with SHARD, would keep other requests waiting.
   const isRun = !needsEncoding && run.length <= table.writes.atOnceMax;
   const failed = await (isRun ? writeBytes : writeTexts)(table, run, values.wait);
   api.responses.send(request, response, 200, jsonField, `${JSON.stringify({ failed })}\n`);

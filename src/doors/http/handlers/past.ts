@@ -16,6 +16,7 @@ import { namedTopic } from '../../topic-in-positions.ts';
 import { base64, invalid, memberTexts, text } from '../json-members.ts';
 import { LongResponse } from '../long-response.ts';
 import type { TableCall } from '../operation.ts';
+import { keyOf, type NamedKey } from '../parameters.ts';
 import { formatAllPositions, parsePositions } from '../session-position.ts';
 import { membersOf } from './history.ts';
 import { isSet } from './log.ts';
@@ -43,15 +44,13 @@ const headersMax = 20;
 const position = /^0:(0|[1-9]\d*)(@[\w.-]+)?(,\d+:\d+(@[\w.-]+)?)*$/;
 
 /** Serves `GET /rpc/past`, which returns the value that a key had at a moment. */
-export async function showPast(
-  call: TableCall<{ readonly key: Buffer; readonly asOf: string | undefined }>,
-): Promise<void> {
+export async function showPast(call: TableCall<NamedKey & { readonly asOf: string | undefined }>): Promise<void> {
   const { api, table, values } = call;
   const moment = momentOf('asOf', values.asOf, call);
   const past = table.past(limitsOfLog(api.tables));
   const { record, ...rest } = await whileWanted(call, ({ signal }) =>
     past
-      .get(values.key, moment, positionTextOf(table), signal)
+      .get(keyOf(values), moment, positionTextOf(table), signal)
       .catch((error) => Promise.reject(errorOf(error, signal))),
   );
   const members = `${await keyMembers(table.format, record.key)},${await valueMembers(table.format, record)}`;

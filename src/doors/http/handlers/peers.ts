@@ -1,8 +1,10 @@
+import { setImmediate } from 'node:timers/promises';
 import { encodeHeld, parseQuestion } from '../../../cluster/holder-calls.ts';
 import { encodeAnswers, parseKeys } from '../../../cluster/lookup-calls.ts';
-import { encodeOutcomes, parseCalls, sha256 } from '../../../cluster/owner-calls.ts';
+import { encodeOutcomes, isRefusal, parseCalls, parseShared, sha256 } from '../../../cluster/owner-calls.ts';
 import { progressFields } from '../../../cluster/peer-answer.ts';
-import { BitacoraError } from '../../../runtime/errors.ts';
+import { asError, BitacoraError, errorTable } from '../../../runtime/errors.ts';
+import type { CallOutcome, OwnerCall } from '../../../table/peers.ts';
 import type { BodyLimit } from '../body.ts';
 import { parseObject } from '../json.ts';
 import type { PlainCall, TableCall } from '../operation.ts';
@@ -22,10 +24,52 @@ export function groupsLimit(valueBytesMax: number): BodyLimit {
 /** `POST /rpc/cluster`: runs operations that another node has forwarded to the owner of a partition. */
 export async function writeAsOwner(call: TableCall<{ sha256: string }>): Promise<void> {
   const { api, table, request, response } = call;
-  const calls = parsedBody(call, parseCalls);
+  const calls = parsedBody(call, (body) => (body.several === undefined ? parseCalls(body) : parseShared(body)));
+  if (Array.isArray(calls)) return writeShared(call, calls);
   const outcomes = await table.peers.writeAsOwner(calls);
   const fields = 'Content-Type: application/json; charset=utf-8\r\n';
   api.responses.send(request, response, 200, fields, encodeOutcomes(calls, outcomes));
+}
+
+/**
+ * Runs the forwarded calls of several partitions, and streams one line of outcomes for each partition. A line is sent
+ * at the end of the event loop's turn in which that partition's calls have ended.
+ */
+async function writeShared({ api, table, request, response }: TableCall, all: readonly OwnerCall[]): Promise<void> {
+  const fields = 'Content-Type: application/x-ndjson\r\n';
+  const ended: { at: number; outcomes: readonly CallOutcome[] | Error }[] = [];
+  let wake = (): void => {};
+  for (const [at, calls] of all.entries()) {
+    void table.peers
+      .writeAsOwner(calls)
+      .catch(asError)
+      .then((outcomes) => {
+        ended.push({ at, outcomes });
+        wake();
+      });
+  }
+  const lineOf = ({ at, outcomes }: (typeof ended)[number]): string => {
+    const calls = all[at]!;
+    if (!(outcomes instanceof Error)) {
+      return encodeOutcomes(calls, outcomes, { at, isApplied: table.peers.hasApplied(calls.partition, outcomes) });
+    }
+    const isKnown = outcomes instanceof BitacoraError;
+    if (!isKnown) api.logger.error({ err: outcomes }, 'Forwarded writes failed with an unexpected error.');
+    return encodeOutcomes(calls, [], { at, isRefused: isKnown && isRefusal(errorTable[outcomes.code].status) });
+  };
+  for (let left = all.length; left > 0; ) {
+    await new Promise<void>((resolve) => {
+      wake = resolve;
+    });
+    await setImmediate();
+    const isFirst = left === all.length;
+    left -= ended.length;
+    const text = Buffer.from(ended.splice(0).map(lineOf).join(''));
+    if (isFirst && left === 0) return api.responses.send(request, response, 200, fields, text);
+    if (isFirst) api.responses.open(response, 200, fields);
+    if (left > 0) response.write(text);
+    else response.end(text);
+  }
 }
 
 /** `POST /rpc/cluster/keys`: returns this node's records of some keys to a node that keeps other partitions. */

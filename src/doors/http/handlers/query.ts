@@ -128,14 +128,17 @@ function respond(call: PlainCall<QueryValues>, texts: QueryTexts): void | Promis
   const mayBeShort = values.consistency === 'local' && values.maxStaleMs === undefined && !values.types;
   if (mayBeShort && sendOnlyRow(call, texts)) return;
   const query = parseQuery(texts);
-  // `pageAtOnce` logs no refusal, so `page` has to meet its error again.
+  // After an error, `respondLater` runs the query again, because `pageAtOnce` does not log refusals.
   const page = mayBeShort ? orError(() => table.queries.pageAtOnce(query, pageOptions)) : undefined;
   if (page === undefined || page instanceof BitacoraError) return respondLater(call, query);
   const { fields, body } = responseOf(table, page, table.facts.staleMs);
   api.responses.send(request, response, 200, fields, body);
 }
 
-/** Sends the only match of an equality straight from the store. It gives the same bytes as `responseOf`. */
+/**
+ * Answers a query for `field = value` that has one match, straight from the store and with the same bytes as
+ * `responseOf` gives. Returns whether it has sent the response.
+ */
 function sendOnlyRow({ api, table, request, response }: PlainCall<QueryValues>, texts: QueryTexts): boolean {
   const equality = storedFormOf(table.format) && equalityOf(texts);
   if (equality === undefined) return false;

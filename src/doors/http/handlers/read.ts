@@ -13,6 +13,7 @@ import { namedTopic, type TableNames } from '../../topic-in-positions.ts';
 import { includedMembers, positionsMember } from '../included.ts';
 import { hintsMember, jsonEntry, prepareEntries } from '../json.ts';
 import type { ApiContext, PlainCall } from '../operation.ts';
+import { keyOf, type NamedKey } from '../parameters.ts';
 import { problemOf } from '../problem.ts';
 import { type Piece, pieceOf, piecesBy, ReplyBytes } from '../reply-bytes.ts';
 import type { RequestHead } from '../request-head.ts';
@@ -22,9 +23,8 @@ import type { Body, FieldText } from '../transport/response-writer.ts';
 
 export type Representation = 'json' | 'bytes' | 'text';
 
-export interface ReadValues {
+export interface ReadValues extends NamedKey {
   readonly table: string | undefined;
-  readonly key: Buffer;
   readonly consistency: Consistency['level'];
   readonly maxStaleMs: number | undefined;
   readonly headers: boolean;
@@ -33,7 +33,7 @@ export interface ReadValues {
 }
 
 interface Showing {
-  /** Header fields besides those with the position and the version. For a peer, they include those. */
+  /** Further header fields. They include the position and the version only if `isForPeer` is set. */
   readonly fields: FieldText;
   readonly isForPeer?: boolean;
   readonly representation: Representation;
@@ -46,7 +46,7 @@ interface Showing {
   readonly more?: string | undefined;
 }
 
-/** The part of a call that sending a response needs. A reader thread has no more. */
+/** The members of a call that are needed to send a response. A reader thread can provide only these. */
 interface Sending extends Pick<PlainCall, 'request' | 'response'> {
   readonly api: Pick<ApiContext, 'responses'>;
 }
@@ -76,7 +76,7 @@ const afterDash = piecesBy((form: string) => `-${form}`);
  */
 export function readKey(call: PlainCall<ReadValues>): void | Promise<void> {
   const { table, request, values } = call;
-  const { key, headers, include } = values;
+  const { headers, include } = values;
   if (isLocalRead(values) && sendAtOnce(call)) return;
   const consistency = measuredOf(values, request, table);
   if ((headers || include !== undefined) && representationOf(request) !== 'json') {
@@ -84,8 +84,9 @@ export function readKey(call: PlainCall<ReadValues>): void | Promise<void> {
     const detail = `Only JSON has room for ${what}. Send Accept: application/json, or leave out "${name}".`;
     throw new BitacoraError('parameter_invalid', detail);
   }
+  const key = keyOf(values);
   const read = (wanted: Consistency) =>
-    include === undefined ? table.reads.get(key, wanted) : table.reads.getIncluding(key, include, wanted);
+    include === undefined ? table.reads.getRow(key, wanted) : table.reads.getIncluding(key, include, wanted);
   if (headers) return readWithHeaders(call, read, consistency);
   const found = read(consistency);
   return found instanceof Promise
@@ -93,16 +94,24 @@ export function readKey(call: PlainCall<ReadValues>): void | Promise<void> {
     : showReading(call, found, consistency);
 }
 
-/** Whether a read asks only for what the node's memory has. */
-export function isLocalRead({ consistency, maxStaleMs, headers, include, asWritten }: ReadValues): boolean {
+/** Whether a read names its key as text, and asks only for what the node's memory has. */
+export function isLocalRead({
+  keyEncoding,
+  consistency,
+  maxStaleMs,
+  headers,
+  include,
+  asWritten,
+}: ReadValues): boolean {
+  if (keyEncoding !== 'text') return false;
   return consistency === 'local' && maxStaleMs === undefined && !headers && include === undefined && !asWritten;
 }
 
-/** Reads the key as a run of one. Returns false, and has had no effect, if the run cannot answer. */
+/** Answers a read of one key from memory, without waiting. Returns false, and has had no effect, if it cannot. */
 function sendAtOnce(call: PlainCall<ReadValues>): boolean {
   const { table, values } = call;
   const { format, facts, reads } = table;
-  // Such a format may have to fetch a schema.
+  // A format with `prepare` may have to wait for a schema.
   if (format.key.prepare !== undefined || format.value.prepare !== undefined) return false;
   try {
     keyRun.begin(values.key);
@@ -122,14 +131,15 @@ function sendAtOnce(call: PlainCall<ReadValues>): boolean {
   }
 }
 
-/** Sends an entry that a run has found. `position` is that of its partition, and `fields` are further headers. */
+/** Sends an entry straight from the store. `position` is its partition's position, and `fields` are further headers. */
 export function sendEntry(
   call: Sending,
   entry: EntryCursor,
   { format, topic, position, fields }: Pick<Showing, 'format' | 'topic' | 'fields'> & { readonly position: number },
 ): void {
   const representation = representationOf(call.request);
-  // A large value would swell `runBody`, and the ETag of a kept row needs the value as text.
+  // Copy the value out of the store if it is large, because it would make `runBody` grow. Copy it also with
+  // `keep: rows`, because the ETag then needs the value as text.
   const isCopied = entry.valueBytes > runBytesMax || format.keep !== undefined;
   const found = entry.copy(isCopied);
   const reading = { partition: entry.partition, position, found, source: 'log' as const };
@@ -250,7 +260,7 @@ function sendReading(call: Sending, key: Buffer, reading: Reading, showing: Show
   sendValue(call, reading, showing, body);
 }
 
-/** Sends a value with its ETag, or the status 304 if the client has it. */
+/** Sends a value with its ETag, or the status 304 if `If-None-Match` shows that the client has the value. */
 function sendValue({ api, request, response }: Sending, reading: Reading, showing: Showing, body: Body): void {
   head.clear();
   if (!showing.isForPeer) putVersionFields(reading, showing.topic);
@@ -265,7 +275,7 @@ function sendValue({ api, request, response }: Sending, reading: Reading, showin
   api.responses.send(request, response, isKnown ? 304 : 200, head, isKnown ? undefined : body);
 }
 
-/** Appends the same fields as `fieldsOf` gives for a reading with a value. */
+/** Appends the header fields with the position and the version to `head`. They must equal those of `fieldsOf`. */
 function putVersionFields({ partition, position, found }: Reading, topic: string | undefined): void {
   const { offset, timestampMs, expiresAtMs, contentType } = found!;
   putNumber(pieces.partition, partition);

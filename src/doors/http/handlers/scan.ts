@@ -1,4 +1,7 @@
-import { bytesMember } from '../../../formats/format.ts';
+import { base64Member, bytesMember } from '../../../formats/format.ts';
+import type { Hint } from '../../../query/hints/field-check.ts';
+import { numberKeysAdvice } from '../../../query/hints/number-keys.ts';
+import { BitacoraError } from '../../../runtime/errors.ts';
 import { nextTurn } from '../../../runtime/turns.ts';
 import type { PageMemory } from '../../../table/api/table-api.ts';
 import type { Consistency, ScanPage } from '../../../table/table.ts';
@@ -20,6 +23,7 @@ interface ScanValues {
   readonly from: Buffer | undefined;
   readonly to: Buffer | undefined;
   readonly after: Buffer | undefined;
+  readonly keyEncoding: 'text' | 'base64';
   readonly order: 'bytes' | 'key' | undefined;
   readonly where: string | undefined;
   readonly limit: number;
@@ -43,9 +47,13 @@ async function scanAndRespond(call: TableCall<ScanValues>, memory: PageMemory): 
   const format = values.asWritten ? table.formatAsWritten : table.format;
   const topic = namedTopic(table);
   const consistency = measuredOf(values, request, table);
+  const hasEncodedBounds = values.keyEncoding === 'base64' && (values.from ?? values.to) !== undefined;
+  if (hasEncodedBounds && !['auto', 'bytes'].includes(format.names.key)) throw boundsNeedText();
   const scan = await (values.where === undefined
     ? table.scans.rows(values, consistency)
     : table.scans.matches(values, values.where, consistency));
+  const isByBytes = 'range' in scan && !scan.range.byValue;
+  if (hasEncodedBounds && !isByBytes) throw boundsNeedText();
   // Collect all pages first, because a response header has the position, which is known only after the last page.
   const pages: ScanPage[] = [];
   for await (const page of scan.pages()) {
@@ -77,8 +85,28 @@ async function scanAndRespond(call: TableCall<ScanValues>, memory: PageMemory): 
     if (page !== pages.at(-1) && !call.response.headersSent) await memory.reach(json.length);
   }
   // `after` has the key's raw bytes in every format, because the client only sends it back unchanged.
-  const next = after === undefined ? '' : `,${bytesMember('after', after.toString('latin1'))}`;
+  const isEncoded = values.keyEncoding === 'base64';
+  const next =
+    after === undefined
+      ? ''
+      : `,${isEncoded ? base64Member('after', after) : bytesMember('after', after.toString('latin1'))}`;
   const notJson = 'notJson' in scan && scan.notJson > 0 ? `,"notJson":${scan.notJson}` : '';
-  const hints = 'hints' in scan ? hintsMember(scan.hints) : '';
+  const isByText = isByBytes && !format.hasRecords && ['auto', 'bytes', 'string'].includes(format.names.key);
+  const hints = hintsMember('hints' in scan ? scan.hints : isByText ? numberHints(values, pages) : []);
   json.send(`]${next},"position":"${position}"${notJson}${hints}${sinceMember(table.facts)}}\n`);
+}
+
+function boundsNeedText(): BitacoraError {
+  const detail = 'The keys of this table have a format, so send "from" and "to" as text, without "keyEncoding".';
+  return new BitacoraError('parameter_invalid', detail);
+}
+
+/** Warns if the bounds of a range and all keys found are numbers, unless the client asks for the order of bytes. */
+function numberHints({ from, to, order }: ScanValues, pages: readonly ScanPage[]): Hint[] {
+  const isNumber = (key: Buffer): boolean => /^-?(0|[1-9]\d*)(\.\d+)?$/.test(key.toString('latin1'));
+  const bounds = [from, to].filter((bound) => bound !== undefined);
+  if (order === 'bytes' || bounds.length === 0 || !bounds.every(isNumber)) return [];
+  if (!pages.every(({ entries }) => entries.every(([key]) => isNumber(key)))) return [];
+  const message = `The range is given in numbers. ${numberKeysAdvice} If the order of text is right, ask for the order "bytes".`;
+  return [{ code: 'keys_as_text', field: '', message }];
 }

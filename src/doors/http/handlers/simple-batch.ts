@@ -13,8 +13,8 @@ const beforeKeys = tokensOf('{ "keys" : [');
 const afterKeys = tokensOf('] }');
 
 /**
- * Notes in the run where the keys lie in a body that only reads: `{"keys":["K", ...]}`. Returns false for any other
- * body, and if a key has an escape. `parseBatch` then handles it.
+ * Parses a body of the form `{"keys":["K", ...]}`, and adds the place of each key to `run`. Returns false for any other
+ * body, and if a key has an escape. `parseBatch` then handles the body.
  */
 export function simpleKeys(body: Buffer, keysMax: number, run: KeyRun): boolean {
   const reader = new BodyReader(body);
@@ -79,7 +79,7 @@ class BodyReader {
     return true;
   }
 
-  /** Consumes strings without escapes that commas separate, and adds them to the run. Returns false for other input. */
+  /** Consumes comma-separated strings that have no escapes, and adds each to `run`. Returns false for other input. */
   notesKeys(run: KeyRun, keysMax: number): boolean {
     const body = this.#body;
     const { length } = body;

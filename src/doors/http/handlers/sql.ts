@@ -82,7 +82,8 @@ export function runSql(call: Call<SqlValues>): Promise<void> {
       if (topics.length === 1) asked.onlyTable = table;
       if (table.topicId !== undefined) nameTopics(response, [...topicIds.add(table.topicId)].join());
       const wanted = consistencyFor(table, topics);
-      // A session need not know the topic of a table in which it has no position.
+      // Refuse a request that names another topic. Skip the check for a table in which a session has no position,
+      // because the session need not know that table's topic.
       if (wanted.level === values.consistency && table.isOtherTopic(topicIdsOf(request))) {
         throw otherTopic('The request', 'Start a new session, or send the id of each table that the statement reads.');
       }
@@ -116,7 +117,7 @@ async function withSqlClient(call: Call, work: (asked: Asking) => Promise<void>)
   if (api.sql === undefined) throw sqlIsOff();
   const leaving = new AbortController();
   const asked: Asking = { sql: api.sql, client, signal: leaving.signal };
-  // A space may precede the JSON of the next line.
+  // The probe for a client that has left is a space, which JSON allows at the start of the next line.
   const pad = (): void => void (asked.hasSentOnlyProgress && response.write(' '));
   const stopListening = abortWhenClientLeaves(call, leaving, { clock: api.clock, pad });
   try {

@@ -97,7 +97,7 @@ export const pages = {
     },
     { schema: 'Troubles' },
   ),
-  // This page needs no login either. The node does the look-ups itself, and reports only whether they have worked.
+  // This page needs no login, because the node does the look-ups itself, and reports only whether they have worked.
   ...page(
     '/health/copies',
     'copies',
@@ -282,7 +282,8 @@ function partsOf({ tables: { announced }, cluster: { shard } }: ApiContext) {
   });
   const held = Object.fromEntries(announced.map((table) => [table.topic, heldOf(table)]));
   if (shard === undefined) return { held };
-  // Nodes before 0.6.0 know only the rule `modulo`. They take a node with 0 replicas for one that keeps nothing.
+  // With the rule `stable`, report 0 `replicas`, so that nodes before 0.6.0 assume that this node keeps nothing. Those
+  // nodes know only the rule `modulo`.
   const copies =
     shard.rule === 'stable' ? { replicas: 0, stableReplicas: shard.replicas } : { replicas: shard.replicas };
   return { held, shard: String(shard), ...copies, keysAtHome: announced.every((table) => table.areHomesKept) };
@@ -336,6 +337,8 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
       format: table.format.names,
       ...(table.format.hasRecords && { rows: 'records', completeSince: table.completeSince }),
       ...(table.format.keep && { keep: 'rows', keepFields: table.format.keep.fields }),
+      keepWhere: table.format.keep?.where,
+      maxAgeMs: table.store.maxAgeMs,
       types: typeListOf(table.format.value.types),
       strictColumns: table.hasStrictColumns || undefined,
       newestSchema: table.format.versions?.fills || undefined,

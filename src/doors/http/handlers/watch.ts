@@ -32,6 +32,7 @@ import {
 interface WatchValues {
   readonly key: Buffer | undefined;
   readonly prefix: Buffer | undefined;
+  readonly keyEncoding: 'text' | 'base64';
   readonly initial: boolean;
   readonly parts: 'own' | 'all';
   readonly where: string | undefined;
@@ -240,10 +241,15 @@ function jsonChange(
   return `{${format.key.members(key.toString('latin1'))},${version}${topicMember(topic)},"reason":"${isUnmatched ? 'unmatched' : gone}"}`;
 }
 
-function watchOf({ key, prefix }: WatchValues, table: TableApi): Promise<NextChanges> {
+async function watchOf({ key, prefix, keyEncoding }: WatchValues, table: TableApi): Promise<NextChanges> {
   if (key === undefined) return table.watches.rows({ prefix: prefix ?? Buffer.alloc(0) });
-  if (prefix === undefined) return table.watches.rows({ text: key });
-  throw new BitacoraError('parameter_invalid', 'Watch a "key" or a "prefix", not both.');
+  if (prefix !== undefined) throw new BitacoraError('parameter_invalid', 'Watch a "key" or a "prefix", not both.');
+  if (keyEncoding === 'text') return table.watches.rows({ text: key });
+  // If the format can decode the key's bytes, watch the decoded key, so that its other encodings are covered too.
+  const latin1 = key.toString('latin1');
+  await table.format.key.prepare?.(latin1);
+  const shown = JSON.parse(`{${table.format.key.members(latin1)}}`) as { key: string; keyEncoding?: string };
+  return shown.keyEncoding ? table.watches.bytes({ key }) : table.watches.rows({ text: Buffer.from(shown.key) });
 }
 
 /**

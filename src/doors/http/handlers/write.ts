@@ -5,14 +5,14 @@ import { namedTopic } from '../../topic-in-positions.ts';
 import { conditionOf, versionTag } from '../conditions.ts';
 import { isJson, topicMember } from '../json.ts';
 import { type Handled, later, type PlainCall, type TableCall } from '../operation.ts';
+import { keyOf, type NamedKey } from '../parameters.ts';
 import { formatPosition } from '../session-position.ts';
 
 /** curl's default Content-Type. It says nothing about the value, so the node does not store it. */
 const curlDefaultType = 'application/x-www-form-urlencoded';
 const contentTypeLengthMax = 256;
 
-interface DeleteValues {
-  readonly key: Buffer;
+interface DeleteValues extends NamedKey {
   readonly wait: Wait;
   readonly headers: HeaderList | undefined;
   readonly keepHeaders: boolean;
@@ -49,7 +49,7 @@ export function putKey(call: PlainCall<PutValues>): Handled {
   const recordName = call.values.recordName?.toString('utf8');
   if (isRaw(type) && recordName !== undefined) throw noRecordNames();
   const write: Write = {
-    key: { text: call.values.key },
+    key: keyOf(call.values),
     value: isRaw(type) ? given : { text: given, form: isJson(type) ? 'json' : 'text', recordName },
     onlyIf: conditionOf(request, table),
     ttlMs,
@@ -77,11 +77,11 @@ function writeOne(call: PlainCall, write: Write, wait: Wait): Handled {
  * Serves `PATCH /rpc`, which changes a value's fields or its expiry. Without `ttlMs`, a request with a body keeps the
  * expiry, and a request without a body removes it.
  */
-export async function patchKey(call: TableCall<Pick<PutValues, 'key' | 'wait' | 'ttlMs'>>): Promise<void> {
-  const { key: text, wait, ttlMs } = call.values;
+export async function patchKey(call: TableCall<Pick<PutValues, keyof NamedKey | 'wait' | 'ttlMs'>>): Promise<void> {
+  const { wait, ttlMs } = call.values;
   const { table, request, body } = call;
   const patch = body === undefined || body.length === 0 ? undefined : checkedPatch(body, call);
-  const amendment = { key: { text }, patch, ttlMs, onlyIf: conditionOf(request, table) };
+  const amendment = { key: keyOf(call.values), patch, ttlMs, onlyIf: conditionOf(request, table) };
   sendWritten(call, await (table.view ? table.viewWrites.amend(amendment) : table.writes.amend(amendment, wait)));
 }
 
@@ -107,8 +107,14 @@ function checkedPatch(body: Buffer, { request }: TableCall): Buffer {
 
 /** Serves `DELETE /rpc`. */
 export function deleteKey(call: PlainCall<DeleteValues>): Handled {
-  const { key: text, wait, headers, keepHeaders: keepsHeaders } = call.values;
-  const write = { key: { text }, value: null, onlyIf: conditionOf(call.request, call.table), headers, keepsHeaders };
+  const { wait, headers, keepHeaders: keepsHeaders } = call.values;
+  const write = {
+    key: keyOf(call.values),
+    value: null,
+    onlyIf: conditionOf(call.request, call.table),
+    headers,
+    keepsHeaders,
+  };
   const { table } = call;
   if (table.view === undefined) return writeOne(call, write, wait);
   return table.viewWrites.delete(write).then((written) => sendWritten(call, written));

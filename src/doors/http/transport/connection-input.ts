@@ -170,8 +170,9 @@ export class ConnectionInput {
     if (this.#hasPaused) socket.resume();
     this.#hasPaused = false;
     if (this.#tunnel === undefined || !socket.writable) return;
-    // The reader thread is told while the response is still held. On a busy machine, the client's next request would
-    // otherwise come first, again and again. The reader thread waits for the response's bytes anyway.
+    // Tell the reader thread that it may answer again, even if the response has not left yet. Otherwise, on a busy
+    // machine, the client's next request would keep arriving before this message. Telling it early is safe, because the
+    // reader thread waits for the response's bytes anyway.
     this.#tunnel.settled();
     if (socket.writableLength === 0) this.returnToReaderThread();
     else socket.write('', () => this.returnToReaderThread());

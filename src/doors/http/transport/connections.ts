@@ -108,7 +108,7 @@ export class Connections {
     this.#server.emit(this.#connectionEvent, socket);
   }
 
-  /** Closes each connection after its next response, which says so. */
+  /** Closes each connection after its next response, which announces that with `Connection: close`. */
   endKeepAlive(): void {
     this.#draining = true;
     for (const socket of this.#sockets) this.#inputs.get(socket)!.closeShortWay();

@@ -2,9 +2,9 @@ import type { Socket } from 'node:net';
 import { isTurnDue } from '../../../runtime/turns.ts';
 
 const bufferBytes = 64 * 1024;
-/** The largest response that fits. */
+/** The size of the largest response that an `Outbox` takes. */
 export const outboxBytesMax = bufferBytes / 2;
-/** Held responses leave early once there are this many, so that the oldest does not wait long. */
+/** The most responses that wait for the end of the event loop's turn. The limit keeps the oldest from waiting long. */
 const heldMax = 64;
 
 /**
@@ -14,7 +14,7 @@ const heldMax = 64;
  * A response may be held until the end of the turn of the event loop. The turn's requests then run back to back, which
  * keeps their code in the processor's cache, and a client with many connections wakes up once for several responses.
  */
-export class Outbox {
+export class ResponseOutbox {
   bytes = Buffer.allocUnsafeSlow(bufferBytes);
   view = new DataView(this.bytes.buffer);
   /** A socket may still need the bytes before this index. */
@@ -37,7 +37,8 @@ export class Outbox {
   send(socket: Socket, length: number, mayHold: boolean): void {
     const response = this.bytes.subarray(this.#end, this.#end + length);
     this.#end += length;
-    // Long work that is due would run before the end of the turn. And a full socket counts as one whose client is slow.
+    // Hold the response until the end of the turn, with two exceptions. If long work is due, it would delay the
+    // response. If the response would fill the socket's buffer, the client would be taken for a slow one.
     if (mayHold && !isTurnDue() && length < socket.writableHighWaterMark) {
       if (this.#held.length === 0) setImmediate(this.#release);
       socket.cork();

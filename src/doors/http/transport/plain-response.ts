@@ -16,7 +16,7 @@ export class PlainResponse {
   readonly closes: boolean;
   headersSent = false;
   statusCode = 200;
-  /** See `nameTopics`. */
+  /** The value of the header `Bitacora-Topic-Id`. `nameTopics` sets it. */
   topicIds: string | undefined = undefined;
   /** node:http and `refuseMalformed` read these two members. */
   readonly finished = false;

@@ -70,7 +70,7 @@ export class Recognizer {
     if (size < bytes.length || size > requestBytesMax) return undefined;
     const url = line[1]!;
     const path = pathOf(url);
-    // The response to a batch may need chunks, which HTTP/1.0 lacks.
+    // Leave a batch to node:http if the connection closes. Its response may need chunks, which HTTP/1.0 lacks.
     if (closes && path === '/rpc/batch') return undefined;
     const socket = this.#socket;
     const headBytes = text.length;
@@ -80,7 +80,7 @@ export class Recognizer {
       url,
       headers,
       socket,
-      // Another node's signature covers the URL, which the kept fields lack.
+      // Add the URL to a peer's credentials. The signature covers the URL, but the cached header fields lack it.
       credentials:
         credentials !== undefined && 'signature' in credentials ? { ...credentials, path: url } : credentials,
       closes,
@@ -108,7 +108,10 @@ export class Recognizer {
   }
 }
 
-/** Returns the path of a URL that `requestLine` has matched. A constant text is quicker to look up than a part. */
+/**
+ * Returns the path of a URL that `requestLine` has matched. It returns a string constant, because that is quicker to
+ * look up in a map than a substring of the URL.
+ */
 function pathOf(url: string): string {
   if (url[4] !== '/') return '/rpc';
   if (url[5] !== 'c') return url[5] === 'b' ? '/rpc/batch' : '/rpc/query';

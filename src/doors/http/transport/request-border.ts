@@ -62,7 +62,7 @@ export class RequestBorder {
   #last: IncomingMessage | undefined;
   /** How many requests began in the bytes that were last passed to node:http. */
   #begun = 0;
-  /** Whether node:http surely has a part of a request's head. */
+  /** Whether node:http is known to have received an incomplete request head. */
   #isInHead = false;
 
   constructor(socket: Socket) {
@@ -109,8 +109,8 @@ export class RequestBorder {
   }
 
   /**
-   * Passes the end of the input to node:http, which would not notice a cut body in a request with `Upgrade`, or a cut
-   * head after such a request.
+   * Passes the end of the input to node:http, or refuses the request if the input ends inside one. node:http itself
+   * would not notice a truncated body in a request with `Upgrade`, or a truncated head after such a request.
    */
   passEnd(parseEnd: () => void): void {
     if (isRefused(this.#socket)) return;

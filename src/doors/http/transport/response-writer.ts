@@ -7,7 +7,7 @@ import { resetOnDestroy } from '../../socket-reset.ts';
 import { Tunnel } from '../../threads/tunnel.ts';
 import { type Piece, pieceOf, piecesBy, ReplyBytes } from '../reply-bytes.ts';
 import type { RequestHead } from '../request-head.ts';
-import { Outbox, outboxBytesMax } from './outbox.ts';
+import { outboxBytesMax, ResponseOutbox } from './outbox.ts';
 import { PlainResponse, type Reply } from './plain-response.ts';
 
 /**
@@ -58,7 +58,8 @@ const closing = pieceOf('Connection: close\r\n\r\n');
 
 /**
  * Gives the response the header `Bitacora-Topic-Id`, however it is sent. Call this before reading the table. If the
- * topic is replaced meanwhile, new offsets then get the old id, which is refused later. The opposite would be accepted.
+ * topic is replaced in between, the client gets new offsets with the old id, which nodes later refuse. In the other
+ * order, it would get old offsets with the new id, which nodes would wrongly accept.
  */
 export function nameTopics(response: Reply, topicIds: string | undefined): void {
   response.topicIds = topicIds;
@@ -87,7 +88,7 @@ function putTopicId(head: ReplyBytes, { topicIds }: Reply): void {
 export class ResponseWriter {
   readonly #clock: Clock;
   readonly #keepAlive: Piece;
-  readonly #outbox = new Outbox();
+  readonly #outbox = new ResponseOutbox();
   readonly #head = new ReplyBytes();
   #second = Number.NaN;
   #date = pieceOf('');
@@ -191,7 +192,7 @@ export class ResponseWriter {
   }
 }
 
-/** Returns the body in a form that stays valid while a socket waits for its client. */
+/** Copies a `ReplyBytes`, because it is reused while a socket may still need the bytes. Other bodies need no copy. */
 function lasting(body: Body): string | Buffer {
   return body instanceof ReplyBytes ? Buffer.from(body.whole) : body;
 }

@@ -23,7 +23,10 @@ interface StreamCall {
 }
 
 const chunkEnd = Buffer.from('\r\n');
-/** A client that has closed its side is first probed after this time, so that most responses come without a probe. */
+/**
+ * The delay before the first check whether a client that has closed its side is still there. Most responses are sent
+ * sooner, and so need no check.
+ */
 const firstProbeMs = 1_000;
 const probeGapMsMin = 100;
 const probeGapMsMax = 5_000;
@@ -58,8 +61,8 @@ export function openStream(
  * Aborts `stream` when the client disconnects or its JWT expires. For an expiry, the abort reason is the login error.
  * Call the returned function when the stream ends, to remove the listeners.
  *
- * TCP shows a client that has only finished sending like one that has left, until something is sent to it. Without
- * `probing`, both count as gone.
+ * In TCP, a client that has only finished sending looks the same as one that has left, until something is sent to it.
+ * Without `probing`, both count as gone.
  */
 export function abortWhenClientLeaves(call: StreamCall, stream: AbortController, probing?: Probing): () => void {
   const {
@@ -87,7 +90,7 @@ export function abortWhenClientLeaves(call: StreamCall, stream: AbortController,
 /** Holds what is needed to find out whether a client that has closed its side still waits for its response. */
 interface Probing {
   readonly clock: Clock;
-  /** Sends bytes without meaning, if the response has begun and may then be silent for long. */
+  /** Sends filler bytes that the client ignores. It is needed if a response may be silent for long after it begins. */
   readonly pad?: () => void;
 }
 

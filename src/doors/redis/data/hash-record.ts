@@ -5,7 +5,7 @@ import { hashType } from '../../../table/write/write-checks.ts';
 import { ErrorReply } from '../resp.ts';
 import type { Item } from './item.ts';
 
-// A hash is one record with a JSON object. docs/reference/REDIS.md describes the format.
+// A hash is one record with a JSON object. docs/REDIS.md describes the format.
 
 export { hashType };
 export const wrongType = new ErrorReply('WRONGTYPE Operation against a key holding the wrong kind of value');

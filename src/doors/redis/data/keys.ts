@@ -81,11 +81,10 @@ function exists(keys: Keyspace, args: Args): number {
 
 function del(keys: Keyspace, args: Args): number {
   let count = 0;
-  for (const key of args.filter((each) => keys.get(each) !== undefined)) {
+  for (const key of args.filter((each) => keys.get(each) !== undefined || keys.deletesAbsent)) {
     // The key may be named twice, and already be deleted.
-    if (keys.get(key) === undefined) continue;
+    if (keys.get(key) !== undefined) count += 1;
     keys.put(key, undefined);
-    count += 1;
   }
   return count;
 }

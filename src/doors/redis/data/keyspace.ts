@@ -60,7 +60,7 @@ export const valuesBytesMax = 4 * resultBytesMax;
  * of its text.
  */
 const parsedBytesMax = 4 * 1024 * 1024;
-const undeclared = new ErrorReply('ERR The script uses a key that is not in KEYS. Pass all of its keys as KEYS');
+export const undeclared = new ErrorReply('ERR The script uses a key that is not in KEYS. Pass all of its keys as KEYS');
 
 /**
  * Holds the keys that a command or transaction works on. It collects their changes, so that each key gets one record
@@ -73,6 +73,10 @@ export class Keyspace {
    * The deadline of the transaction's scripts, by `performance.now()`. It is undefined until the first script starts.
    */
   endMs: number | undefined;
+  /**
+   * Whether deleting an absent key writes a tombstone. With a maximum age, Kafka may have a value that memory lacks.
+   */
+  deletesAbsent = false;
   readonly #newHashBytesMax: number;
   readonly #slots: readonly Slot[];
   /**
@@ -208,7 +212,7 @@ export class Keyspace {
       if (item !== undefined) {
         const { latin1, expiresAtMs, contentType } = item;
         writes.push({ key, value: Buffer.from(latin1, 'latin1'), expiresAtMs, contentType, keepsHeaders: !isReplaced });
-      } else if (stored !== undefined) writes.push({ key, value: null });
+      } else if (stored !== undefined || this.deletesAbsent) writes.push({ key, value: null });
     }
     return writes;
   }

@@ -1,6 +1,6 @@
-import { type Command, fits, nameOf } from '../command.ts';
+import { type Command, fits, keysOf, nameOf, withKeys } from '../command.ts';
 import { applyRequest, dataCommands } from '../data/data-commands.ts';
-import type { Keyspace } from '../data/keyspace.ts';
+import { type Keyspace, undeclared } from '../data/keyspace.ts';
 import { integerOf } from '../data/numbers.ts';
 import { ErrorReply, type Reply } from '../resp.ts';
 import { runScript } from './interpreter.ts';
@@ -20,7 +20,18 @@ export const evalCommands: readonly [Command, Command] = [
   { name: 'eval_ro', arity: -3, needs: 'read', keys: 'counted', apply: (keys, args) => evaluate(keys, args, false) },
 ];
 
-function evaluate(all: Keyspace, [source, countText, ...rest]: Args, mayWrite: boolean): Reply {
+/**
+ * Internal variants of EVAL for a script whose keys have the prefix `TABLE:`. The usual key arguments are the keys as
+ * the table stores them. The keys as the client has sent them follow the last argument, and the script sees only those.
+ * Clients cannot send these commands.
+ */
+export const prefixedEvalCommands: readonly Command[] = evalCommands.map((command) => ({
+  ...command,
+  name: `prefixed_${command.name}`,
+  apply: (keys, args) => evaluate(keys, args, command.needs === 'write', true),
+}));
+
+function evaluate(all: Keyspace, [source, countText, ...rest]: Args, mayWrite: boolean, isPrefixed = false): Reply {
   const count = Number(integerOf(countText!));
   if (count > rest.length) return new ErrorReply("ERR Number of keys can't be greater than number of args");
   if (count < 0) return new ErrorReply("ERR Number of keys can't be negative");
@@ -28,9 +39,10 @@ function evaluate(all: Keyspace, [source, countText, ...rest]: Args, mayWrite: b
   if (flags instanceof ErrorReply) return flags;
   const isWriter = mayWrite && !flags.includes('no-writes');
   const keys = rest.slice(0, count);
-  const input = { keys, args: rest.slice(count) };
+  const input = { keys: isPrefixed ? rest.splice(-count) : keys, args: rest.slice(count) };
+  const stored = isPrefixed ? new Map(input.keys.map((key, i) => [key.toString('latin1'), keys[i]!])) : undefined;
   return all.limitedTo(keys, () =>
-    runScript({ source: source!, input, limit: all, call: (args) => call(all, args, isWriter) }),
+    runScript({ source: source!, input, limit: all, call: (args) => call(all, args, isWriter, stored) }),
   );
 }
 
@@ -48,7 +60,7 @@ export function flagsOf(source: Buffer): readonly string[] | ErrorReply {
   return flag === undefined ? flags : new ErrorReply(`ERR Unexpected flag in script shebang: ${flag}`);
 }
 
-function call(keys: Keyspace, [name, ...args]: Args, mayWrite: boolean): Reply {
+function call(keys: Keyspace, [name, ...args]: Args, mayWrite: boolean, stored?: ReadonlyMap<string, Buffer>): Reply {
   if (name === undefined) return new ErrorReply('ERR Please specify at least one argument for this redis lib call');
   const command = dataCommands.get(nameOf(name));
   if (command === undefined) return new ErrorReply('ERR Unknown Redis command called from script');
@@ -56,5 +68,8 @@ function call(keys: Keyspace, [name, ...args]: Args, mayWrite: boolean): Reply {
   if (command.needs === 'write' && !mayWrite) {
     return new ErrorReply('ERR Write commands are not allowed from read-only scripts.');
   }
-  return applyRequest(keys, { command, args });
+  const request = { command, args };
+  if (stored === undefined) return applyRequest(keys, request);
+  if (!keysOf(request).every((key) => stored.has(key.toString('latin1')))) return undeclared;
+  return applyRequest(keys, { command, args: withKeys(request, (key) => stored.get(key.toString('latin1'))!) });
 }

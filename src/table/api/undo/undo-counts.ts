@@ -1,7 +1,7 @@
 import { type PastNote, type UndoAction, type UndoSummary, undoActions } from '../../../query/past.ts';
 import { overlap } from '../../../query/write-rule.ts';
 import { counted } from '../../../runtime/with-commas.ts';
-import type { Changes } from '../../past/changes.ts';
+import type { RowDifferences } from '../../past/changes.ts';
 import type { FieldChange } from '../../past/differences.ts';
 import { choosesWriters, type Writers } from '../../past/rows.ts';
 import { Tallies } from '../../past/tallies.ts';
@@ -17,7 +17,7 @@ const samplesMax = 1_000;
 export class UndoCounts {
   readonly #actions = Object.fromEntries(undoActions.map((action) => [action, 0])) as Record<UndoAction, number>;
   readonly #table: Table;
-  readonly #changes: Changes;
+  readonly #changes: RowDifferences;
   /** These count the fields of touched rows that still have the range's value, and those that were changed since. */
   readonly #repairable = new Tallies();
   readonly #changedSince = new Tallies();
@@ -29,7 +29,7 @@ export class UndoCounts {
   #moving = 0;
   #spread = 0;
 
-  constructor(table: Table, changes: Changes, writers: Writers) {
+  constructor(table: Table, changes: RowDifferences, writers: Writers) {
     this.#samplesLeft = choosesWriters(writers) && changes.narrowing.named === undefined ? samplesMax : 0;
     this.#table = table;
     this.#changes = changes;

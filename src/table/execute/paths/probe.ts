@@ -8,17 +8,17 @@ import { type QueryParts, rowOf } from '../search.ts';
 const severalByte = sections.several.charCodeAt(0);
 const unindexedByte = sections.unindexed.charCodeAt(0);
 
-/** The only match of an equality. */
+/** The result of looking up an equality in an index, when at most one row matches. */
 export interface Probed {
   /** The name of the index. */
   readonly index: string;
-  /** It is undefined if no row matches, and valid until the store is used again. */
+  /** The matching row, or undefined if there is none. The cursor is valid until the store is used again. */
   readonly row: EntryCursor | undefined;
 }
 
 /**
  * Answers a plain equality straight from the only index on its field, if at most one row has the value. Otherwise it
- * returns undefined. A `point` takes the place of the filter's constant.
+ * returns undefined. If `point` is given, it is looked up instead of the filter's constant.
  */
 export function probe({ rows, indexes, clock }: QueryParts, query: ViewedQuery, point?: string): Probed | undefined {
   const { filter, order, view } = query;
@@ -44,7 +44,7 @@ export function probe({ rows, indexes, clock }: QueryParts, query: ViewedQuery, 
   return { index: index.name, row };
 }
 
-/** Returns the result that a run would give. */
+/** Converts the result of `probe` into the result that running the query in full would give. */
 export function resultOf({ index, row }: Probed, positions: readonly number[]): QueryResult {
   return {
     entries: row === undefined ? [] : [[row.copyKey(), row.copy(), { text: row.keyText, first: '' }]],

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { isJson } from '../../../formats/documents/documents.ts';
 import type { Path } from '../../../formats/documents/path.ts';
 import type { Document } from '../../../formats/json/bytes.ts';
-import { Groups } from '../../../query/groups/groups.ts';
+import { QueryGroups } from '../../../query/groups/groups.ts';
 import type { Order, Place } from '../../../query/order.ts';
 import type { Query } from '../../../query/query.ts';
 import { textBytesMax } from '../../../query/sort-values.ts';
@@ -17,18 +17,18 @@ import { Best } from './best.ts';
 import type { Sink } from './sink.ts';
 
 /** Turns all groups of a query into its result. */
-export type GroupsEnd = (query: Query, groups: Groups, facts: QueryFacts, clock: Clock) => Promise<QueryResult>;
+export type GroupsEnd = (query: Query, groups: QueryGroups, facts: QueryFacts, clock: Clock) => Promise<QueryResult>;
 
 /** Adds matches to groups. It has no `remove`, because a row's effect on a total such as `$min` cannot be undone. */
 export class GroupSink implements Sink<Promise<QueryResult>> {
-  readonly groups: Groups;
+  readonly groups: QueryGroups;
   readonly paths: readonly Path[];
   readonly result: (facts: QueryFacts) => Promise<QueryResult>;
   #cells: GroupCells | undefined;
 
   /** The query must have a grouping. */
   constructor(query: Query & Pick<ViewedQuery, 'keeper'>, clock: Clock, end: GroupsEnd = groupPage) {
-    this.groups = new Groups(query.grouping!, query.keeper !== undefined);
+    this.groups = new QueryGroups(query.grouping!, query.keeper !== undefined);
     this.paths = query.grouping!.paths;
     this.result = (facts) => end(query, this.groups, facts, clock);
   }
@@ -54,7 +54,7 @@ export class GroupSink implements Sink<Promise<QueryResult>> {
 /** Sorts the groups, and returns the page that the query asks for. Rejects with `too_many_groups`. */
 export async function groupPage(
   { order, limit, after }: Query,
-  groups: Groups,
+  groups: QueryGroups,
   facts: QueryFacts,
   clock: Clock,
 ): Promise<QueryResult> {
@@ -75,7 +75,7 @@ export async function groupPage(
 export type PlacedGroup = readonly [group: number, place: Place] & { json?: string };
 
 /** Returns a function that gives the place of a group in the order. */
-export function groupPlaces(order: Order, groups: Groups): (group: number) => Place {
+export function groupPlaces(order: Order, groups: QueryGroups): (group: number) => Place {
   const { by, names } = groups.grouping;
   const sorted = order.fields.map(({ path }) => names.indexOf(path.name));
   return (group) => {
@@ -86,7 +86,7 @@ export function groupPlaces(order: Order, groups: Groups): (group: number) => Pl
 
 /** Makes a result of as many of the chosen groups as fit into a page. Rejects with `too_many_groups`. */
 export async function resultOfGroups(
-  groups: Groups,
+  groups: QueryGroups,
   chosen: readonly PlacedGroup[],
   hasMore: boolean,
   { index, examined, notJson, undecodedField, positions }: QueryFacts,

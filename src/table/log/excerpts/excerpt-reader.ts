@@ -6,7 +6,7 @@ import {
 } from '../../../kafka/read/partition-reader.ts';
 import { batchIn } from '../../../kafka/read/stretch.ts';
 import type { Cutting, Excerpt } from './excerpt.ts';
-import type { Follower, Leader } from './leader.ts';
+import type { Leader, LeaderWaits } from './leader.ts';
 
 /** A piece from Kafka, or one from an excerpt, which has `cuttings` and lacks the records that cannot match. */
 export interface ScanPiece extends Piece {
@@ -17,7 +17,7 @@ export interface ScanPiece extends Piece {
 export interface Offers {
   readonly topic: string;
   readonly own: Leader;
-  readonly follower: Follower;
+  readonly follower: LeaderWaits;
   /** The excerpts whose subjects fit the query, the sparsest first. */
   readonly excerpts: readonly Excerpt[];
   /** The earlier queries that fill such excerpts. */

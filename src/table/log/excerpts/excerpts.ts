@@ -1,5 +1,5 @@
 import type { PartitionEnds } from '../../../kafka/log.ts';
-import { Lease, type SeenTopic } from '../../../kafka/read/lease.ts';
+import { KeepingLease, type SeenTopic } from '../../../kafka/read/lease.ts';
 import type { Clock } from '../../../runtime/clock.ts';
 import type { Cache, MemoryBudget } from '../../memory/memory-budget.ts';
 import { bytesOf, type Cutting, type Excerpt } from './excerpt.ts';
@@ -8,7 +8,7 @@ import type { Leader } from './leader.ts';
 /** The excerpts of one topic, for as long as its lease holds. */
 export interface Shelf {
   readonly topic: string;
-  readonly lease: Lease;
+  readonly lease: KeepingLease;
   readonly excerpts: Set<Excerpt>;
   /** The queries that read the topic now, the oldest first. */
   readonly readers: Set<Leader>;
@@ -45,7 +45,7 @@ export class Excerpts implements Cache {
     const { topic } = seen.description;
     const known = this.#shelves.get(topic);
     if (known !== undefined && (!known.lease.holdsFor(seen) || reachesBeyond(known, ends))) this.forget(topic);
-    const lease = this.#shelves.get(topic)?.lease ?? Lease.of(seen, this.#clock, () => this.forget(topic));
+    const lease = this.#shelves.get(topic)?.lease ?? KeepingLease.of(seen, this.#clock, () => this.forget(topic));
     if (lease === undefined) return undefined;
     const empty: Shelf = { topic, lease, ends, excerpts: new Set(), readers: new Set(), subjects: new Set() };
     const shelf = this.#shelves.get(topic) ?? empty;

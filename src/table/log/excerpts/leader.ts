@@ -8,7 +8,7 @@ import type { Excerpt } from './excerpt.ts';
 const silenceMsMax = 2_000;
 
 /** One query's waits for earlier ones, in all its topics. */
-export class Follower {
+export class LeaderWaits {
   /** After one such wait, the query begins no other. Otherwise each topic and each leader could cost it as much. */
   hasWaitedInVain = false;
 

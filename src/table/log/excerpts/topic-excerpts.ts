@@ -11,7 +11,7 @@ import { type Cutting, Excerpt, isWithin, type Subject, type TimeBounds } from '
 import type { Offers } from './excerpt-reader.ts';
 import type { Excerpts, Shelf } from './excerpts.ts';
 import { TimeReader } from './field-times.ts';
-import type { Follower, Leader } from './leader.ts';
+import type { Leader, LeaderWaits } from './leader.ts';
 import type { Picks } from './picks.ts';
 
 interface Parts extends Pick<SinkTopic, 'source' | 'query'> {
@@ -19,7 +19,7 @@ interface Parts extends Pick<SinkTopic, 'source' | 'query'> {
   readonly shelf: Shelf;
   /** The query itself, as later ones see it. */
   readonly own: Leader;
-  readonly follower: Follower;
+  readonly follower: LeaderWaits;
   readonly bounds: TimeBounds;
   readonly futureMs: number;
 }
@@ -28,7 +28,7 @@ interface Parts extends Pick<SinkTopic, 'source' | 'query'> {
 export class TopicExcerpts implements Offers {
   readonly topic: string;
   readonly own: Leader;
-  readonly follower: Follower;
+  readonly follower: LeaderWaits;
   /** It is set while the blocks that the query fetches need their times to be read. */
   timeReader: TimeReader | undefined;
   /** The records that exist for the query, but that it has not had to examine. */

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Reading } from '../../../../src/cli/kafka/topic-reader.ts';
+import { TopicsReading } from '../../../../src/cli/kafka/topic-reader.ts';
 import { Brokers } from '../../../../src/kafka/connection/brokers.ts';
 import { kafkaErrors } from '../../../../src/kafka/protocol/errors.ts';
 import { ScriptedCluster, type ScriptedPartition } from '../../../support/fakes/kafka/scripted-cluster.ts';
@@ -36,7 +36,7 @@ describe('a read that has to be whole', function () {
   ): Promise<string[]> {
     let keys = '';
     const gaps: string[] = [];
-    await new Reading(
+    await new TopicsReading(
       brokers,
       {
         topics: [cluster.topic],

@@ -66,7 +66,7 @@ describe('the report of bitacora doctor', () => {
       topics: new Map([['prices', { ...description, cleanupPolicy: 'delete', retentionMs }]]),
     });
     const notice =
-      'Topic "prices" has cleanup.policy=delete, retention.ms=7200000: a value vanishes once nobody has written it for 2 hours.';
+      'Topic "prices" has cleanup.policy=delete, retention.ms=7200000: Kafka may delete a value, though often much later, once nobody has written it for 2 hours.';
     const [fault, ...more] = faultsOf(findings, examined(7_200_000));
     expect(fault?.problem).to.contain(notice);
     expect(fault?.advice).to.match(/cleanup\.policy=compact.*ALLOW_RETENTION=true/);

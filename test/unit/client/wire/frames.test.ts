@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import {
+  AvroFrameReader,
   type Frame,
   FrameError,
-  FrameReader,
   frameOverheadBytes,
   writeFrameHead,
 } from '../../../../src/client/wire/frames.ts';
@@ -29,7 +29,7 @@ const bytesOf = (all: readonly Message[]): Buffer =>
   Buffer.concat(all.map((message) => framed(message.serial, ...message.buffers)));
 
 /** The frames of a chunk, copied before the next one is fed. */
-function read(reader: FrameReader, chunk: Buffer): Frame[] {
+function read(reader: AvroFrameReader, chunk: Buffer): Frame[] {
   const frames: Frame[] = [];
   // Like those of a socket, each chunk has memory of its own.
   reader.feed(Buffer.from(chunk));
@@ -40,7 +40,7 @@ function read(reader: FrameReader, chunk: Buffer): Frame[] {
 }
 
 /** Feeds all bytes in pieces of the given sizes. */
-function readInPieces(reader: FrameReader, bytes: Buffer, sizes: readonly number[]): Frame[] {
+function readInPieces(reader: AvroFrameReader, bytes: Buffer, sizes: readonly number[]): Frame[] {
   const frames: Frame[] = [];
   for (let at = 0, piece = 0; at < bytes.length; piece += 1) {
     const size = sizes[piece % sizes.length]!;
@@ -59,7 +59,7 @@ describe('frames', () => {
     const sizes = fc.array(fc.integer({ min: 1, max: 4_000 }), { minLength: 1, maxLength: 10 });
     fc.assert(
       fc.property(messages, fc.oneof(fc.constant([1]), fc.constant([1_000_000]), sizes), (all, pieces) => {
-        const reader = new FrameReader(bodyBytesMax);
+        const reader = new AvroFrameReader(bodyBytesMax);
         expect(plain(readInPieces(reader, bytesOf(all), pieces))).to.deep.equal(expected(all));
         expect(reader.isWithinFrame).to.equal(false);
         expect(reader.heldBytes).to.equal(0);
@@ -69,7 +69,7 @@ describe('frames', () => {
   });
 
   it('are returned one at a time, so that reading can pause between them', () => {
-    const reader = new FrameReader(bodyBytesMax);
+    const reader = new AvroFrameReader(bodyBytesMax);
     reader.feed(Buffer.concat([framed(1, Buffer.from('a')), framed(2), framed(3, Buffer.from('c'))].slice(0, 1)));
     expect(reader.next()?.body.toString()).to.equal('a');
     reader.feed(Buffer.concat([framed(2, Buffer.from('b')), framed(3, Buffer.from('c'))]));
@@ -81,7 +81,7 @@ describe('frames', () => {
   });
 
   it('are reported as incomplete from their first byte to their last', () => {
-    const reader = new FrameReader(bodyBytesMax);
+    const reader = new AvroFrameReader(bodyBytesMax);
     const bytes = framed(7, Buffer.from('ab'), Buffer.alloc(0), Buffer.from('c'));
     for (const [at, byte] of bytes.entries()) {
       const frames = read(reader, Buffer.of(byte));
@@ -94,14 +94,14 @@ describe('frames', () => {
   it('may be empty, and as large as the limit', () => {
     const whole = Buffer.alloc(bodyBytesMax, 1);
     for (const parts of [[Buffer.alloc(0)], [whole], [whole.subarray(1), whole.subarray(0, 1)]]) {
-      const frames = read(new FrameReader(bodyBytesMax), framed(0, ...parts));
+      const frames = read(new AvroFrameReader(bodyBytesMax), framed(0, ...parts));
       expect(frames.map(({ body }) => body.length)).to.deep.equal([Buffer.concat(parts).length]);
     }
   });
 
   describe('are refused', () => {
     const refusal = (...bytes: Uint8Array[]): FrameError => {
-      const reader = new FrameReader(bodyBytesMax);
+      const reader = new AvroFrameReader(bodyBytesMax);
       try {
         read(reader, Buffer.concat(bytes));
       } catch (error) {
@@ -150,7 +150,7 @@ describe('frames', () => {
       }
       // The same four bytes are a valid serial.
       const [frame] = read(
-        new FrameReader(bodyBytesMax),
+        new AvroFrameReader(bodyBytesMax),
         Buffer.concat([Buffer.from('GET '), framed(0, Buffer.of(1)).subarray(4)]),
       );
       expect(frame?.serial).to.equal(Buffer.from('GET ').readInt32BE());
@@ -159,7 +159,9 @@ describe('frames', () => {
     it('when the first serial is negative', () => {
       expect(refusal(Buffer.from('fffffffc', 'hex')).reason).to.equal('malformed');
       expect(
-        plain(read(new FrameReader(bodyBytesMax), Buffer.concat([framed(0, Buffer.of(1)), framed(-4, Buffer.of(2))]))),
+        plain(
+          read(new AvroFrameReader(bodyBytesMax), Buffer.concat([framed(0, Buffer.of(1)), framed(-4, Buffer.of(2))])),
+        ),
       ).to.deep.equal([
         [0, '01'],
         [-4, '02'],
@@ -169,7 +171,7 @@ describe('frames', () => {
 
   it('need memory for bytes that have arrived, not for announced ones', () => {
     const limit = 64 * 1024 * 1024;
-    const reader = new FrameReader(limit);
+    const reader = new AvroFrameReader(limit);
     read(reader, Buffer.concat([int32(0), int32(1), int32(limit)]));
     expect(reader.heldBytes).to.equal(0);
     let came = 0;
@@ -181,7 +183,7 @@ describe('frames', () => {
   });
 
   it('release their memory once they have been returned', () => {
-    const reader = new FrameReader(bodyBytesMax);
+    const reader = new AvroFrameReader(bodyBytesMax);
     const bytes = framed(1, Buffer.alloc(5_000), Buffer.alloc(100));
     expect(read(reader, bytes.subarray(0, 3_000))).to.have.length(0);
     expect(reader.heldBytes).to.be.greaterThan(0);

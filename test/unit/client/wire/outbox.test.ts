@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import avsc from 'avsc';
 import { expect } from 'chai';
-import { FrameReader } from '../../../../src/client/wire/frames.ts';
+import { AvroFrameReader } from '../../../../src/client/wire/frames.ts';
 import { Outbox, Slab } from '../../../../src/client/wire/outbox.ts';
 import { testCount } from '../../../support/generators/counts.ts';
 import { fc } from '../../../support/generators/fast-check.ts';
@@ -205,7 +205,7 @@ function framed({ serial, prefix, value }: Message): { serial: number; body: Buf
 function received(socket: Socket, count: number): Promise<{ serial: number; body: Buffer }[]> {
   const messages: { serial: number; body: Buffer }[] = [];
   if (count === 0) return Promise.resolve(messages);
-  const reader = new FrameReader(bodyBytesMax);
+  const reader = new AvroFrameReader(bodyBytesMax);
   return new Promise((resolve, reject) => {
     socket.on('data', (chunk: Buffer) => {
       try {

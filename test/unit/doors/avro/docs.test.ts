@@ -10,7 +10,7 @@ import { keyBytesMax, scanLimitMax } from '../../../../src/table/table.ts';
 import { ttlMsMax } from '../../../../src/table/write/write-checks.ts';
 
 const read = (path: string): string => readFileSync(new URL(`../../../../${path}`, import.meta.url), 'utf8');
-const page = read('docs/reference/AVRO.md');
+const page = read('schemas/README.md');
 
 /** A constant that a file of `src` does not export. */
 function constant(file: string, name: string): number {
@@ -26,7 +26,7 @@ function row(section: string, what: string): string[] {
     .split('\n## ')[0]!
     .split('\n')
     .find((each) => each.startsWith(`| ${what} |`));
-  if (line === undefined) throw new Error(`docs/reference/AVRO.md has no row ${what}`);
+  if (line === undefined) throw new Error(`schemas/README.md has no row ${what}`);
   return line.split(' | ').slice(1);
 }
 
@@ -42,7 +42,7 @@ const closeReasons = [...closeReasonsType.matchAll(/'(\w+)'/g)].map(([, reason])
 
 const number = (value: number): string => value.toLocaleString('en-US');
 
-describe('docs/reference/AVRO.md', () => {
+describe('schemas/README.md', () => {
   it('lists the messages of both protocols with their parameters', () => {
     const tables = page.split('| message | parameters | response |\n').slice(1);
     expect(tables).to.have.length(2);

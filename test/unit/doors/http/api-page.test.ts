@@ -10,8 +10,8 @@ import { sourceFiles } from '../../structure/sources.ts';
 
 const page = readFileSync(new URL('../../../../docs/API.md', import.meta.url), 'utf8');
 const nodePage = readFileSync(new URL('../../../../docs/contributors/NODE-API.md', import.meta.url), 'utf8');
-const referencePage = readFileSync(new URL('../../../../docs/reference/API.md', import.meta.url), 'utf8');
-const allPages = page + nodePage + referencePage;
+const wirePage = readFileSync(new URL('../../../../docs/contributors/HTTP.md', import.meta.url), 'utf8');
+const allPages = page + nodePage + wirePage;
 
 describe('docs/API.md', () => {
   it('names no error that the table does not have', () => {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { expect } from 'chai';
-import { Client } from '../../../../src/doors/threads/client.ts';
+import { ThreadClient } from '../../../../src/doors/threads/client.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 import { until } from '../../../support/until.ts';
 
@@ -27,7 +27,7 @@ describe('the client of a reader thread, after the main thread has closed', () =
     const slow = new Duplex({ read() {}, write: (bytes, _, take) => slow.emit('offered', String(bytes), take) });
     const socket = Object.assign(slow, { setTimeout: () => slow }) as unknown as Socket;
     const place = { path: join(folder, 'tunnels'), protocol: 'http', thread: 0, client: 1 } as const;
-    const client = new Client({ ...place, socket, idleTimeoutMs, respond: (bytes) => bytes });
+    const client = new ThreadClient({ ...place, socket, idleTimeoutMs, respond: (bytes) => bytes });
     slow.push('request');
     const [response, take] = await once(slow, 'offered');
     expect(response).to.equal('last');

@@ -49,10 +49,18 @@ describe('topic guard', () => {
     });
 
     const limits: readonly [retentionMs: number, retentionBytes: number, text: string][] = [
-      [604_800_000, -1, 'retention.ms=604800000, so a value vanishes once nobody has written it for 7 days;'],
+      [
+        604_800_000,
+        -1,
+        'retention.ms=604800000, so Kafka may delete a value, though often much later, once nobody has written it for 7 days;',
+      ],
       [5_400_000, -1, 'for 90 minutes;'],
       [0, -1, 'for 0 ms;'],
-      [-1, 2 ** 30, 'retention.bytes=1073741824, so a value vanishes once its partition has 1 GiB of newer records;'],
+      [
+        -1,
+        2 ** 30,
+        'retention.bytes=1073741824, so Kafka may delete a value, though often much later, once its partition has 1 GiB of newer records;',
+      ],
       [3_600_000, 1e9, 'for 1 hour, or once its partition has 953 MiB of newer records;'],
     ];
     for (const [retentionMs, retentionBytes, text] of limits) {

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import type { SendOutcome } from '../../../../src/kafka/write/batch.ts';
-import { Lease, successorWaitMs } from '../../../../src/kafka/write/lease.ts';
+import { OwnerLease, successorWaitMs } from '../../../../src/kafka/write/lease.ts';
 import { BitacoraError, ownerChanged } from '../../../../src/runtime/errors.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 describe('the lease of an owner that Kafka does not fence', () => {
   let clock: FakeClock;
-  let lease: Lease;
+  let lease: OwnerLease;
   let end: number;
   let asked: string[];
   let leaderMs: number;
@@ -20,7 +20,7 @@ describe('the lease of an owner that Kafka does not fence', () => {
     asked = [];
     coordinatorError = undefined;
     leaderMs = 0;
-    lease = new Lease({
+    lease = new OwnerLease({
       sender: {
         send: async () => ({ kind: 'appended', baseOffset: end++, logAppendTimeMs: undefined }),
         forget: () => {},

@@ -100,6 +100,17 @@ describe('writes through a view', () => {
   const insert = (id: string, body: unknown, claims = {}) =>
     send('POST', '/rpc/insert?table=notes', body, { 'Idempotency-Key': id }, claims);
 
+  it('keep the filter and the fields for a key in base64', async () => {
+    await start({ 'a%FF': { ...own, text: 'x' }, 'a%FE': { ...own, company: 'b' } });
+    const [shown, hidden] = ['a\xff', 'a\xfe'].map((key) => `${btoa(key)}&keyEncoding=base64`);
+    const get = (key: string) => send('GET', `/rpc?table=notes&key=${key}`);
+    expect((await patch(shown!, { text: 'y' })).outcome).to.equal(200);
+    expect((await get(shown!)).json.value).to.deep.equal({ text: 'y', status: 'open' });
+    expect((await get(hidden!)).outcome).to.equal('key_not_found');
+    expect((await remove(hidden!)).outcome).to.equal('key_not_found');
+    expect((await remove(shown!)).outcome).to.equal(200);
+  });
+
   it('take no member that poses as a key unless the view lists it', async () => {
     await start({ a1: own });
     for (const body of [{ $record: { key: 'b' } }, { '$record.key': 'b' }, { $record: '{"key":"b"}' }]) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { CatchUp } from '../../../../src/node/swaps/catch-up.ts';
+import { SwapCatchUp } from '../../../../src/node/swaps/catch-up.ts';
 import { abandonedAfterMs, Handover } from '../../../../src/node/swaps/handover.ts';
 import type { TopicChoice } from '../../../../src/table/protocol/side-records.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
@@ -56,7 +56,7 @@ describe('a node that was frozen', () => {
     let nowMs = 0;
     const lessons: (() => void)[] = [];
     const clock = Object.assign(new FakeClock(), { monotonicMs: () => nowMs });
-    const catchUp = new CatchUp(() => new Promise((resolve) => lessons.push(resolve)), clock);
+    const catchUp = new SwapCatchUp(() => new Promise((resolve) => lessons.push(resolve)), clock);
     const first = catchUp.pending();
     lessons[0]!();
     await first;

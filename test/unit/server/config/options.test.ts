@@ -7,7 +7,7 @@ import type { Option } from '../../../../src/runtime/options/option-types.ts';
 import { flagOf } from '../../../../src/runtime/options/read-options.ts';
 import { prefixed } from '../../../../src/runtime/options/variable-names.ts';
 import { options } from '../../../../src/server/config/options.ts';
-import { configurationPage, shortLabel, withoutPointer } from '../../../../tools/configuration-page.ts';
+import { configurationPage, recommended, shortLabel, withoutPointer } from '../../../../tools/configuration-page.ts';
 import { complaintOf, configOf, valuesOf } from '../../../support/nodes/arguments.ts';
 
 type OptionName = keyof typeof options;
@@ -73,6 +73,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   redisPort: { text: '6379', value: 6_379, bad: ['0', '65536', 'on'] },
   redisSplitTransactions: { text: 'true', value: true, bad: ['some'] },
   redisTransactionMaxMs: { text: '5000', value: 5_000, bad: ['0', 'long'] },
+  redisPrefixes: { text: 'true', value: true, bad: ['some'] },
   redisAtomicMset: { text: 'true', value: true, bad: ['some'] },
   redisAllowFlush: { text: 'true', value: true, bad: ['some'] },
   sqlPort: { text: '5432', value: 5_432, bad: ['0', 'on'] },
@@ -317,7 +318,7 @@ describe('--help and the documentation', () => {
       const row = page.split('\n').find((line) => line.startsWith(`| \`${option.env}\``));
       if (!option.secret) expect(row, env).to.include(flag);
       expect(row, env).to.include(shortLabel(option.type.label)).and.include(withoutPointer(option.help));
-      if (fallback !== undefined) expect(row).to.include(fallback);
+      if (fallback !== undefined) expect(row).to.include(recommended[name] ?? fallback);
     }
   });
 

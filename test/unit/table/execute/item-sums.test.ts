@@ -30,9 +30,10 @@ describe('a sum through an array with SHARD', () => {
   it('is refused if an older node has skipped its items', async () => {
     expect(await sumOf('items.n')).to.equal('{"s":30}');
     tables[1]!.hold = async (question) => {
+      if (question.kind !== 'query') return hold(question);
       // An older node treats items as it treats bare numbers.
-      const group = question.query!.group!.replace('items.n', 'bare');
-      const answer = await hold({ ...question, query: { ...question.query!, group } });
+      const group = question.query.group!.replace('items.n', 'bare');
+      const answer = await hold({ ...question, query: { ...question.query, group } });
       return { ...answer, matches: { ...answer.matches!, addsItems: undefined } };
     };
     expect(await sumOf('items.n')).to.include('upgrade all nodes');
@@ -40,7 +41,8 @@ describe('a sum through an array with SHARD', () => {
   });
 
   it('is refused if an older node asks, which would skip its own items', async () => {
-    tables[1]!.hold = (question) => hold({ ...question, query: { ...question.query!, addsItems: undefined } });
+    tables[1]!.hold = (question) =>
+      hold(question.kind === 'query' ? { ...question, query: { ...question.query, addsItems: undefined } } : question);
     expect(await sumOf('items.n')).to.include('upgrade all nodes');
     expect(await sumOf('to.n')).to.equal('{"s":10}');
   });

@@ -114,8 +114,8 @@ describe('groups by time and relative constants with SHARD', () => {
     const table = await start('murmur2');
     const old = nodes[1]!.table;
     const hold = old.hold.bind(old);
-    old.hold = (question) =>
-      hold({ ...question, query: { ...question.query!, nowMs: undefined, rangeGroup: undefined } });
+    const unknown = { nowMs: undefined, rangeGroup: undefined };
+    old.hold = (asked) => hold(asked.kind === 'query' ? { ...asked, query: { ...asked.query, ...unknown } } : asked);
     for (const texts of [{ where: lastHour }, { where: lastHour, count: true }, { group: byHour }]) {
       expect(String(await page(table, texts).catch((error: unknown) => error))).to.include('too old for this query');
     }

@@ -6,7 +6,7 @@ import { recordsFormat } from '../../../../src/formats/records/record-format.ts'
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { VectorDecoder } from '../../../../src/formats/vectors/decoder.ts';
 import type { NewRecord } from '../../../../src/kafka/protocol/record-batch.ts';
-import { Groups } from '../../../../src/query/groups/groups.ts';
+import { QueryGroups } from '../../../../src/query/groups/groups.ts';
 import { parseQuery, type QueryTexts } from '../../../../src/query/query.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
 import { local } from '../../../../src/table/consistency.ts';
@@ -246,7 +246,7 @@ describe('the sink of blocks', () => {
     const query = View.all.ask(parseQuery(texts));
     const seen = { steps: 0, left: 0 };
     const pacer = { goesOn: () => ++seen.steps > 0, yield: async () => {} };
-    const sinks = new BlockSinks(pacer, query.grouping && new Groups(query.grouping), () => true);
+    const sinks = new BlockSinks(pacer, query.grouping && new QueryGroups(query.grouping), () => true);
     const format = recordsFormat({ topic: 't', key: 'auto', value: 'json', registry: undefined });
     const sink = sinks.sinkFor({ query, source: { format } } as SinkTopic)!;
     const slices = spansOf(values.map((value) => JSON.stringify(value)));

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { LogFeed } from '../../../../src/table/api/log-feed.ts';
+import { LogFeed } from '../../../../src/table/feed/log-feed.ts';
 import { ScriptedPartition } from '../../../support/fakes/kafka/scripted-cluster.ts';
 import { logLimits, recordOf, ScriptedTopic, startMs } from '../../../support/rigs/log-rig.ts';
 

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import type { User } from '../../../../src/runtime/working-memory.ts';
-import { FeedApi } from '../../../../src/table/api/feeds.ts';
-import { FollowApi } from '../../../../src/table/api/followed-rows.ts';
+import { FeedApi, FollowApi } from '../../../../src/table/api/feeds.ts';
 import { linearizable } from '../../../../src/table/consistency.ts';
 import { Rights } from '../../../../src/table/rights.ts';
 import { startReadyNode, type TestNode } from '../../../support/nodes/http-node.ts';

@@ -48,6 +48,7 @@ describe('a key that is not in memory', () => {
       ...parts,
       ...limits,
     });
+    rig.hooks = table;
   }
 
   /** The node has read one record of three, none of them under `k` unless told so, and knows where the log ends. */

@@ -59,6 +59,7 @@ describe('whether a value has headers', () => {
     const copies = keys.map((key) => store.copies(key, 0, true));
     const body = encodeHeld({ partitions: 2, positions: [2], owners: [undefined], copies, keys: [], after: undefined });
     const question = {
+      kind: 'keys' as const,
       topic: 't',
       partitions: [0],
       consistency: { level: 'local' } as const,

@@ -91,10 +91,10 @@ describe('a table whose topic loses its oldest records', () => {
 
   it('says when values vanish, and again when the settings change', async () => {
     const { rig } = await start();
-    const said = () => rig.lines.filter((line) => line.includes('vanish'));
+    const said = () => rig.lines.filter((line) => /vanish|Kafka may delete/.test(line));
     await rig.clock.pass(guardMs);
     expect(said()).to.deep.equal([
-      'warn: Topic "topic" has cleanup.policy=delete, retention.ms=86400000: a value vanishes once nobody has written it for 1 day.',
+      'warn: Topic "topic" has cleanup.policy=delete, retention.ms=86400000: Kafka may delete a value, though often much later, once nobody has written it for 1 day.',
     ]);
     rig.log.describedAs = { ...described, retentionMs: -1, retentionBytes: 2 ** 20 };
     await rig.clock.pass(guardMs);

@@ -99,6 +99,7 @@ class Run {
       clock,
       logger: keepingLogger(this.lines),
       metrics: this.metrics,
+      table: () => this.table,
       onFatal,
     });
     this.table = new Table({

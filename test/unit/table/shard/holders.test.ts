@@ -32,10 +32,10 @@ describe('a query for a partition that two other nodes keep', () => {
         isBuilding: false,
         isLeftAlone: false,
         ageMs: 0,
-        hold: async ({ query }) => {
-          if (query !== undefined) asked.push(i);
+        hold: async ({ kind }) => {
+          if (kind === 'query') asked.push(i);
           if (i === 1) return outcome === lost ? lost : empty;
-          if (query === undefined) return clock.monotonicMs() < wellUntilMs ? empty : never;
+          if (kind !== 'query') return clock.monotonicMs() < wellUntilMs ? empty : never;
           return new Promise((resolve) => clock.after(afterMs, () => resolve(outcome)));
         },
       }),
@@ -48,7 +48,9 @@ describe('a query for a partition that two other nodes keep', () => {
       replica: { topic: { topic: 't' }, memoryName: 't', staleMsOf: () => undefined },
     } as unknown as HoldersOptions);
     const query = { where: '{}', prefixes: [] };
-    const shares = holders.ask([0], { consistency }, (send) => send({ query })).catch((answer) => [{ answer }]);
+    const shares = holders
+      .ask([0], { consistency }, (send) => send({ kind: 'query', query }))
+      .catch((answer) => [{ answer }]);
     for (let ms = 0; ms < 6_000; ms += 250) await clock.pass(250);
     return { answer: (await shares)[0]!.answer, asked };
   }

@@ -26,11 +26,12 @@ describe('the path of a key, with SHARD and a node of an earlier release', () =>
       const amongNew = await count();
       const hold = other!.hold.bind(other);
       other!.hold = async (question) => {
+        if (question.kind !== 'query') return hold(question);
         const { query: asked } = question;
-        if (asked?.where.includes('$isKey')) throw new BitacoraError('parameter_invalid', 'No operator "$isKey".');
-        if (comparesTypes && asked?.types) throw new BitacoraError('topic_unusable', `Another has ${asked.types}.`);
-        const where = asked?.where.replace('.key":{"$exists":true', '.key":{"$isKey":false');
-        const answer = await hold(asked && where ? { ...question, query: { ...asked, where } } : question);
+        if (asked.where.includes('$isKey')) throw new BitacoraError('parameter_invalid', 'No operator "$isKey".');
+        if (comparesTypes && asked.types) throw new BitacoraError('topic_unusable', `Another has ${asked.types}.`);
+        const where = asked.where.replace('.key":{"$exists":true', '.key":{"$isKey":false');
+        const answer = await hold({ ...question, query: { ...asked, where } });
         return { ...answer, matches: answer.matches && { ...answer.matches, types: undefined } };
       };
       return [amongNew, await count()];

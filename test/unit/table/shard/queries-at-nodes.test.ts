@@ -57,7 +57,9 @@ describe('queries at nodes that keep a part of the table each', () => {
     const { table } = nodes[0]!;
     const hold = table.hold.bind(table);
     table.hold = (question) =>
-      question.query?.after === undefined ? hold(question) : Promise.reject(new BitacoraError('query_too_slow', ''));
+      question.kind !== 'query' || question.query.after === undefined
+        ? hold(question)
+        : Promise.reject(new BitacoraError('query_too_slow', ''));
     const short = await table.query(View.all.ask(parseQuery({ sort: ['-price'], limit: 30 })), linearizable);
     expect(short.entries.map(([key]) => `${key}`)).to.deep.equal(['k30']);
     expect(short.after).to.deep.equal(short.entries[0]![2]);
@@ -73,7 +75,7 @@ describe('queries at nodes that keep a part of the table each', () => {
     const { table } = nodes[0]!;
     const hold = table.hold.bind(table);
     table.hold = async (question) => {
-      if (question.query?.after !== undefined) {
+      if (question.kind === 'query' && question.query.after !== undefined) {
         table.hold = hold;
         const { offset } = write(0, 0, 95, 3, '{"id": 0}');
         await until(() => table.replica.position(0) > offset);

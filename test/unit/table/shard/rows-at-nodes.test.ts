@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Watches } from '../../../../src/doors/avro/watches.ts';
+import { AvroWatches } from '../../../../src/doors/avro/watches.ts';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { partitioners } from '../../../../src/kafka/partitioner.ts';
@@ -136,7 +136,7 @@ describe('keys by value at nodes that keep a part of the table each', () => {
     const { table } = nodes.find(({ shard }) => shard.holds(partitioners.murmur2(key, partitions)))!;
     await write(table, String(key), 'v', 'absent');
     const parameters = { prefix: Buffer.alloc(0), key, initial: true, position: null, limit: 10, waitMs: 0 };
-    const page = await new Watches(systemClock).next(parameters, new TableApi(table));
+    const page = await new AvroWatches(systemClock).next(parameters, new TableApi(table));
     expect(page).to.have.property('changes').with.length(1);
   });
 

@@ -247,6 +247,24 @@ describe('a table of which each node keeps a part', () => {
     );
   });
 
+  it('watches one key while another partition has no node', async () => {
+    ({ nodes, topic } = await shardNodes(3, { partitions, replicas: 1, topicId: 'A'.repeat(21).concat('w') }));
+    const { table, shard } = nodes[0]!;
+    const key = keys.find((each) => shard.holds(homeOf(each)))!;
+    const watch = { keys: { key }, hasAllParts: true, limit: 10, waitMs: 5_000 };
+    const before = await table.watch({ ...watch, after: 'now' });
+    nodes[2]!.reach = 'away';
+    const during = await table.watch({ ...watch, after: 'now' });
+    const pages = [before, during].map(({ position }) => table.watch({ ...watch, after: position }));
+    await putIn(table, key, Buffer.from('1'), applied);
+    const all = await Promise.all(pages);
+    expect(all.map(({ changes }) => changes.map(({ record }) => record.latin1))).to.deep.equal([['1'], ['1']]);
+    nodes[2]!.reach = 'well';
+    await putIn(table, key, Buffer.from('2'), applied);
+    const { changes } = await nodes[2]!.table.watch({ ...watch, after: all[0]!.position });
+    expect(changes.map(({ record }) => record.latin1)).to.deep.equal(['2']);
+  });
+
   it('does not refuse a scan while a node sorts its keys, but waits for it', async () => {
     const { buildIndex } = ArenaStore.prototype;
     let mayFinish = false;
@@ -260,7 +278,7 @@ describe('a table of which each node keeps a part', () => {
       const answers: Promise<string>[] = [];
       table.hold = (question) => {
         const answer = hold(question);
-        if (question.range !== undefined) answers.push(codeOf(answer));
+        if (question.kind === 'range') answers.push(codeOf(answer));
         mayFinish = true;
         return answer;
       };

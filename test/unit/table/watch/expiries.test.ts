@@ -95,7 +95,7 @@ describe('the expiry of a value', () => {
   it('gets its tombstone on time', async () => {
     await start();
     const found: string[] = [];
-    rig.replica.expired = { found: (key) => void found.push(String(key)) };
+    Object.defineProperty(table.writes, 'deleter', { value: { found: (key: Buffer) => void found.push(String(key)) } });
     append('a', '1', 300);
     await rig.clock.pass(300);
     expect(found).to.deep.equal(['a']);

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { runOperationOf } from '../../../../src/doors/redis/operations.ts';
 import type { WriteGroup } from '../../../../src/table/protocol/operation.ts';
-import { Call } from '../../../../src/table/write/call.ts';
+import { OperationCall } from '../../../../src/table/write/call.ts';
 import { runForOldOwner } from '../../../../src/table/write/old-owners.ts';
 
 describe('an operation for an owner of release 0.1.0', () => {
@@ -11,11 +11,11 @@ describe('an operation for an owner of release 0.1.0', () => {
       .map((line) => line.split(' '))
       .map(([name, ...args]) => [name, args.map((arg) => Buffer.from(arg))]);
     const sent: string[] = [];
-    const write = async ({ args }: Call) => {
+    const write = async ({ args }: OperationCall) => {
       sent.push(...(args as WriteGroup).map(({ key, onlyIf }) => `${key} if ${onlyIf}`));
       return { result: undefined, records: [] };
     };
-    const call = new Call(runOperationOf(), { commands, watched: [], version: 2 }, 0);
+    const call = new OperationCall(runOperationOf(), { commands, watched: [], version: 2 }, 0);
     return runForOldOwner(call, { read: async () => undefined, write, isLate: () => false }).then(() => sent, String);
   }
 

@@ -372,6 +372,40 @@ describe('a file of rows', () => {
     });
   });
 
+  describe('with repeated and missing keys', () => {
+    const files = {
+      CSV: 'id,x\n,none\na,1\nb,2\na,3\na,4\n',
+      'JSON on one line': '[{"x":"none"},{"id":"a","x":1},{"id":"b","x":2},{"id":"a","x":3},{"id":"a","x":4}]',
+      'JSON lines': '{"id":null}\n{"id":"a","x":1}\n{"id":"b","x":2}\n{"id":"a","x":3}\n{"id":"a","x":4}\n',
+    };
+    const row = (id: string, x: number): string => `${id} {"id":"${id}","x":${x}}`;
+    for (const [name, input] of Object.entries(files)) {
+      it(`keeps the first or the last row of ${name}, and counts the others`, async () => {
+        const skipMissingKeys = true;
+        expect(await read(input, { skipMissingKeys, repeatedKeys: 'first' })).to.deep.equal([row('a', 1), row('b', 2)]);
+        expect(await read(input, { skipMissingKeys, repeatedKeys: 'last' })).to.deep.equal([row('b', 2), row('a', 4)]);
+        const file = await open(input, { skipMissingKeys, repeatedKeys: 'last' });
+        await file.close();
+        expect(file).to.deep.include({ count: 2, leftOut: { repeated: 2, missing: 1 } });
+      });
+
+      it(`names the flag that ${name} still needs`, async () => {
+        expect(await refusal(input, { skipMissingKeys: true })).to.include('--repeated-keys');
+        expect(await refusal(input, { repeatedKeys: 'last' })).to.include('--skip-missing-keys');
+      });
+    }
+
+    it('takes two spellings of a number for one key', async () => {
+      const options: Options = { repeatedKeys: 'last', types: new Map([['id', 'number']]) };
+      expect(await read('id,x\n7,a\n7,b\n007,c', options)).to.deep.equal(['7 {"id":7,"x":"c"}']);
+    });
+
+    it('keeps the last rows of a long file', async () => {
+      const input = `id,x\n${Array.from({ length: 5_000 }, (_, n) => `k${n % 2},${n}\n`).join('')}`;
+      expect(await read(input, { repeatedKeys: 'last' })).to.deep.equal([row('k0', 4_998), row('k1', 4_999)]);
+    });
+  });
+
   describe('is refused', () => {
     const faults: ReadonlyArray<readonly [Input, string, Options?]> = [
       ['id,x\n1,"a\nb"\n\n1,c', 'line 5 repeats the key "1" of line 2'],
@@ -382,6 +416,9 @@ describe('a file of rows', () => {
       ['[{"id":1},\n{"id":null}]', 'line 2 has no key'],
       [`id\n${'é'.repeat(32_769)}`, 'the key on line 2 has more than 65536 bytes'],
       ['sku,x\n1,a\n2,id\n', 'the header has no such column. Line 1 has "sku", "x"'],
+      ['# a, b, c, d\n# e\nID_1,x\n1,a\n2,b', 'did you mean "ID_1"? Line 3 has', { keys: ['id1'] }],
+      ['#code,x\n1,a\n2,b', 'did you mean "#code"? Line 1 has', { keys: ['code'] }],
+      ['{"Code":1}', 'did you mean "Code"?', { keys: ['cdoe'], skipMissingKeys: true }],
       ['id,x\n1,a', 'add --key', { keys: [] }],
       ['{"key":"a","value":"AA==","encoding":"base64"}', 'add --key', { keys: [] }],
       ['Id,ID\n1,2', '"id" may mean "Id", "ID"'],

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Claim } from '../../../../../src/cluster/membership/log-topic/claim.ts';
+import { IdClaim } from '../../../../../src/cluster/membership/log-topic/claim.ts';
 import { formatHeartbeat, parseHeartbeat } from '../../../../../src/cluster/membership/log-topic/heartbeat.ts';
 
 const id = 'a.test:8082';
@@ -7,16 +7,16 @@ const beat = (instance: string, offset: number, since?: number) => ({ id, instan
 
 describe('the claim to an id', () => {
   it('is had at once where nothing lies under the id, or this instance itself', () => {
-    const fresh = new Claim('me', 3_000);
+    const fresh = new IdClaim('me', 3_000);
     fresh.observe(undefined, 250);
     expect(fresh.state).to.equal('claimed');
-    const again = new Claim('me', 3_000);
+    const again = new IdClaim('me', 3_000);
     again.observe(beat('me', 7), 250);
     expect(again.state).to.equal('claimed');
   });
 
   it('waits for a former instance to show that it is gone', () => {
-    const claim = new Claim('me', 3_000);
+    const claim = new IdClaim('me', 3_000);
     claim.observe(beat('former', 7), 250);
     for (let waitedMs = 0; waitedMs < 2_750; waitedMs += 250) claim.observe(beat('former', 7), 250);
     expect(claim.state).to.equal('waiting');
@@ -25,7 +25,7 @@ describe('the claim to an id', () => {
   });
 
   it('is lost to an instance that beats twice more; once may have been on its way', () => {
-    const claim = new Claim('me', 3_000);
+    const claim = new IdClaim('me', 3_000);
     claim.observe(beat('other', 7), 250);
     claim.observe(beat('other', 9), 250);
     expect(claim.state).to.equal('waiting');
@@ -34,7 +34,7 @@ describe('the claim to an id', () => {
   });
 
   it('waits anew after a heartbeat that was on its way', () => {
-    const claim = new Claim('me', 1_000);
+    const claim = new IdClaim('me', 1_000);
     claim.observe(beat('former', 7), 250);
     claim.observe(beat('former', 8), 250);
     for (let waitedMs = 0; waitedMs < 750; waitedMs += 250) claim.observe(beat('former', 8), 250);
@@ -43,8 +43,8 @@ describe('the claim to an id', () => {
     expect(claim.state).to.equal('claimed');
   });
 
-  function claimedAt(since: number): Claim {
-    const claim = new Claim('me', 1_000);
+  function claimedAt(since: number): IdClaim {
+    const claim = new IdClaim('me', 1_000);
     claim.observe(undefined, 250);
     claim.since = since;
     return claim;

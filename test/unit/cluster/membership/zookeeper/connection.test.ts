@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { expect } from 'chai';
-import { Connection, ZookeeperError } from '../../../../../src/cluster/membership/zookeeper/connection.ts';
+import { ZooKeeperConnection, ZookeeperError } from '../../../../../src/cluster/membership/zookeeper/connection.ts';
 import { FakeClock } from '../../../../support/fakes/fake-clock.ts';
 import { testCount } from '../../../../support/generators/counts.ts';
 import { fc } from '../../../../support/generators/fast-check.ts';
@@ -25,7 +25,7 @@ describe('a connection to a ZooKeeper', () => {
   let server: ScriptedServer;
   let clock: FakeClock;
   let giveUp: AbortController;
-  const connections: Connection[] = [];
+  const connections: ZooKeeperConnection[] = [];
 
   beforeEach(() => {
     clock = new FakeClock();
@@ -38,10 +38,10 @@ describe('a connection to a ZooKeeper', () => {
     await server.stop();
   });
 
-  const open = async (former?: Parameters<typeof Connection.open>[0]['session']) => {
+  const open = async (former?: Parameters<typeof ZooKeeperConnection.open>[0]['session']) => {
     const { signal } = giveUp;
     const options = { server: server.address, sessionTimeoutMs, openTimeoutMs, session: former, clock, signal };
-    const connection = await Connection.open(options);
+    const connection = await ZooKeeperConnection.open(options);
     if (connection) connections.push(connection);
     return connection;
   };

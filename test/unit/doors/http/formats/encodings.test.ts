@@ -106,6 +106,42 @@ describe('a table whose formats need no schema', () => {
     });
   }
 
+  it('finds a binary UUID by its text in any letter case, and by its bytes', async () => {
+    const id = 'f00dcafe-0000-4000-8000-ffeeddccbbaa';
+    await start([[sample('uuid', 'id'), '1']], 'json', { key: 'uuid' });
+    const inBase64 = `${at(sample('uuid', 'id').toString('base64'))}&keyEncoding=base64`;
+    for (const path of [at(id), at(id.toUpperCase()), inBase64]) {
+      expect(await send('GET', path)).to.include({ key: id, value: 1 });
+    }
+    expect((await send('PUT', at('f00d'), '2')).detail).to.include('must be a UUID');
+  });
+
+  it('continues a scan in base64 from the "after" that it has returned', async () => {
+    const rows = ['user0001', 'user0002'].map((key): [Buffer, string] => [Buffer.from(key), '1']);
+    await start(rows, 'json', { key: 'auto' });
+    const scan = '/rpc/scan?keyEncoding=base64&limit=1';
+    const { after } = await send('GET', scan);
+    expect(keysOf(await send('GET', `${scan}&after=${after}`))).to.deep.equal(['user0002']);
+  });
+
+  for (const key of ['auto', 'bytes', 'uuid', 'json'] as const) {
+    it(`takes back a key that a scan lists in base64, with the format ${key}`, async () => {
+      await start([[Buffer.from([0xfb, 0xff]), '{"n":1}']], 'json', { key });
+      expect(keysOf(await send('GET', '/rpc/scan'))).to.deep.equal(['+/8=']);
+      const query = '?key=+/8=&keyEncoding=base64';
+      await send('PATCH', `/rpc${query}`, '{"n":2}', 'application/merge-patch+json');
+      expect(await send('GET', `/rpc${query}`)).to.deep.include({ value: { n: 2 } });
+      const watch = (await fetch(url(`/rpc/watch${query}&initial=true`))).body!.getReader();
+      expect(Buffer.from((await watch.read()).value!).toString()).to.include('"value":{"n":2}');
+      await watch.cancel();
+      const range = await send('GET', '/rpc/scan?from=+w==&keyEncoding=base64');
+      expect(range.status).to.equal(key === 'auto' || key === 'bytes' ? 200 : 400);
+      await send('DELETE', `/rpc${query}`);
+      expect(keysOf(await send('GET', '/rpc/scan'))).to.deep.equal([]);
+      expect((await send('GET', '/rpc?key=a&keyEncoding=base64')).detail).to.include('must be base64');
+    });
+  }
+
   it('refuses an include that lacks a part of a window', async () => {
     await start([], 'json', { key: 'session-window' });
     const include = { self: { table: 'test', key: { key: 'name', start: 'at' } } };

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { Writable } from 'node:stream';
 import { expect } from 'chai';
-import { Outbox } from '../../../../../src/doors/http/transport/outbox.ts';
+import { ResponseOutbox } from '../../../../../src/doors/http/transport/outbox.ts';
 import { isTurnDue, nextTurn } from '../../../../../src/runtime/turns.ts';
 import { settled } from '../../../../support/fakes/fake-clock.ts';
 import { until } from '../../../../support/until.ts';
@@ -28,7 +28,7 @@ class FakeSocket extends Writable {
 }
 
 describe('the outbox of HTTP responses', () => {
-  const outbox = new Outbox();
+  const outbox = new ResponseOutbox();
   beforeEach(() => until(() => !isTurnDue(), { pause: nextTurn }));
 
   function send(text: string, mayHold: boolean, isFull = false): FakeSocket {

@@ -67,6 +67,13 @@ describe('a value that is read and written again', () => {
       headers: { 'Content-Type': 'application/json' },
     });
 
+  /** Writes in groups, because each of the log's small batches moves all the writes that still wait. */
+  async function storeMany(count: number, storeOne: (i: number) => Promise<unknown>): Promise<void> {
+    for (let from = 0; from < count; from += 500) {
+      await Promise.all(Array.from({ length: Math.min(500, count - from) }, (_, i) => storeOne(from + i)));
+    }
+  }
+
   async function expectKept(key: string, bytes: Buffer): Promise<void> {
     await store(key, bytes);
     const answer = await put(key, (await get(key)).value);
@@ -117,9 +124,7 @@ describe('a value that is read and written again', () => {
       it(`lends its type to a new value among many ${name}, with ${format}`, async () => {
         await start({}, format);
         await store('cat', framed(3, '0241'));
-        await Promise.all(
-          Array.from({ length: stray === null ? 40_000 : 3_000 }, (_, i) => store(`stray-${i}`, stray as Buffer)),
-        );
+        await storeMany(stray === null ? 40_000 : 3_000, (i) => store(`stray-${i}`, stray as Buffer));
         const answer = await put('new', { name: 'B' });
         expect(answer.status, answer.text).to.equal(200);
         expect(stored('new')).to.deep.equal(framed(3, '0242'));
@@ -135,9 +140,7 @@ describe('a value that is read and written again', () => {
     it(`lends its type at once if it is the first with a schema among ${rows + tombstones} keys`, async () => {
       await start({}, format);
       const plain = Buffer.from('{"name":"A"}');
-      await Promise.all(
-        Array.from({ length: rows + tombstones }, (_, i) => store(`old-${i}`, (i < rows ? plain : null) as Buffer)),
-      );
+      await storeMany(rows + tombstones, (i) => store(`old-${i}`, (i < rows ? plain : null) as Buffer));
       let nowMs = 0;
       node.clock.monotonicMs = () => (nowMs += 0.001);
       await put('old-0', { name: 'A' });

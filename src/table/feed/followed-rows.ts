@@ -1,20 +1,17 @@
-import { Path } from '../../formats/documents/path.ts';
 import { parseQuery, type QueryTexts, typedQuery } from '../../query/query.ts';
-import { paced } from '../../runtime/turns.ts';
 import type { User } from '../../runtime/working-memory.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
 import { stretchesOf } from '../execute/paths/stretches.ts';
 import { pageBytesMax, type QueryResult } from '../execute/result.ts';
 import { rowOf } from '../execute/search.ts';
-import { type PageRows, PageWriter, type RowCutter } from '../feed/page-writer.ts';
-import { BatchWriter, type RowBatch, type RowWriter } from '../feed/row-batch.ts';
-import { RowDecoder, type StoredRow } from '../feed/row-decoder.ts';
-import { RowFeed } from '../feed/row-feed.ts';
 import { isIndexFor, type Leading, leadingIds } from '../index/leading-ids.ts';
 import { SavedRows } from '../memory/saved-rows.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
-import { ApiGroup } from './api-group.ts';
+import { type PageRows, PageWriter, type RowCutter } from './page-writer.ts';
+import { BatchWriter, type RowBatch, type RowWriter } from './row-batch.ts';
+import { RowDecoder, type StoredRow } from './row-decoder.ts';
+import { RowFeed } from './row-feed.ts';
 
 /** Some rows of one moment. */
 export interface RowPage<Row> {
@@ -34,6 +31,19 @@ export interface RowChanges {
 
 export const noRowId = -1;
 
+/** The rows among which the node finds the matches of a simple SQL statement. `FollowedRows` describes the members. */
+export interface IndexedRows
+  extends Pick<
+    FollowedRows,
+    'serves' | 'isOpen' | 'hasChanges' | 'close' | 'takeChanges' | 'withKey' | 'leading' | 'matching'
+  > {
+  /**
+   * Set only for a divided table, whose pages do not show a single moment. `staleMs` is the age that a response must
+   * state.
+   */
+  readonly divided?: { readonly staleMs: number | undefined };
+}
+
 /**
  * `FollowedRows` closes itself if more changes or more bytes of replaced values than this wait, because its reader
  * would take too long to catch up.
@@ -43,55 +53,6 @@ const replacedBytesMax = 1024 * 1024;
 /** One call of `takeChanges` ends at the first of these limits. */
 const takenRowsMax = 256;
 const takenBytesMax = 128 * 1024;
-
-/** Serves a reader in the node that looks up a few rows at a time, and has to see every value that is written. */
-export class FollowApi extends ApiGroup {
-  /** Call `FeedApi.reach` first. The caller has to close the result. */
-  open(): FollowedRows {
-    return new FollowedRows(this.table, this.rights.readable, this.rights.user);
-  }
-
-  /** Whether `rows` is open, and has the rows that this client may read. */
-  isServedBy(rows: FollowedRows): boolean {
-    return rows.serves(this.table, this.rights.readable);
-  }
-
-  /**
-   * Whether an index shows that SQL sees all values of a field with a fixed type as queries do. Hidden rows and fields
-   * affect only how long this takes. The caller must already follow the writes, because later ones may be missed.
-   */
-  async isClean(field: string, signal: AbortSignal): Promise<boolean> {
-    const { indexes, format, clock } = this.table;
-    const index = indexes?.all.find(({ isBuilt, fields }) => isBuilt && fields.includes(field));
-    if (index === undefined) return false;
-    const { clearings } = index;
-    const decoder = new RowDecoder(format, this.rights.readable);
-    const pace = paced(clock, this.rights.user);
-    for (const ids of [[...indexes!.backlog.ids], index.doubtfulIds()]) {
-      for (const id of ids) {
-        if (this.#mayBeUnfit(id, field, decoder)) return false;
-        await pace();
-        if (signal.aborted || index.clearings !== clearings) return false;
-      }
-    }
-    return true;
-  }
-
-  #mayBeUnfit(id: number, field: string, decoder: RowDecoder): boolean {
-    const { store, format, clock } = this.table;
-    const entry = rowOf(store.rows!, this.rights.readable, id, clock.nowMs());
-    const decoded = entry && decoder.decode(entry, contentTypeOf(entry));
-    if (!decoded) return false;
-    if (!('form' in decoded) || decoded.form === 'partial' || decoded.document === undefined) return true;
-    const { types } = format.value;
-    const type = types!.get(field)!;
-    return Path.of(field).some({ ...decoded.document, types }, (document, at) => type.differsInSql(document, at));
-  }
-
-  hasIndexOn(fields: readonly string[]): boolean {
-    return this.table.indexes?.all.some((index) => index.fields.some((field) => fields.includes(field))) ?? false;
-  }
-}
 
 /** Finds rows of a view by their key or through an index, and collects their changes. A write only marks its row. */
 export class FollowedRows {
@@ -174,7 +135,7 @@ export class FollowedRows {
     const view = this.#view;
     if (this.#table === undefined || view.hidesRows || view.hidesFields || !view.hasAllRows) return undefined;
     const { indexes, kind, keys, store, format, replica, clock } = this.#table;
-    if (kind.hasRecords || keys.finder?.haveSpellings || indexes?.backlog.size !== 0) return undefined;
+    if (kind.hasRecords || keys.haveSpellings || indexes?.backlog.size !== 0) return undefined;
     const index = indexes.all.find((each) => isIndexFor(each, asked));
     const ids = index && leadingIds(index, asked);
     if (ids === undefined) return undefined;
@@ -246,6 +207,11 @@ function add(writer: RowWriter, id: number, row: StoredRow, contentType: string 
   return typeof writer.add(id, row, contentType) === 'boolean' && writer.byteLength <= 4 * pageBytesMax;
 }
 
-function contentTypeOf({ chunk, hasContentType, contentTypeStart, contentTypeEnd }: EntryCursor): string | undefined {
+export function contentTypeOf({
+  chunk,
+  hasContentType,
+  contentTypeStart,
+  contentTypeEnd,
+}: EntryCursor): string | undefined {
   return hasContentType ? chunk.bytes.toString('latin1', contentTypeStart, contentTypeEnd) : undefined;
 }

@@ -4,10 +4,6 @@ import { Filter } from '../../query/filter.ts';
 import { type Clock, unlessAborted } from '../../runtime/clock.ts';
 import { deferred } from '../../runtime/promises.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
-import { BatchWriter, type RowBatch } from '../feed/row-batch.ts';
-import { type Lacking, RowDecoder } from '../feed/row-decoder.ts';
-import { covers, type FeedNeeds, type VectorBatch } from '../feed/vector-batch.ts';
-import { VectorWriter } from '../feed/vector-writer.ts';
 import type { TopicPlan } from '../log/cursor.ts';
 import {
   type Examined,
@@ -21,6 +17,10 @@ import {
 } from '../log/log-query.ts';
 import { narrowingOf } from '../log/narrowing.ts';
 import type { LogBlock, Taken, VectorSink } from '../log/vector-sink.ts';
+import { BatchWriter, type RowBatch } from './row-batch.ts';
+import { type Lacking, RowDecoder } from './row-decoder.ts';
+import { covers, type FeedNeeds, type VectorBatch } from './vector-batch.ts';
+import { VectorWriter } from './vector-writer.ts';
 
 /** Says which records of a topic a `LogFeed` sends. */
 export interface LogSelection {
