@@ -8,7 +8,7 @@ export interface Figure {
   readonly rounds: Rounds;
   /** The servers' processor time for a key in each round, in microseconds. */
   readonly processorUs?: Rounds;
-  /** Other measurements of bitacora from the same rounds, such as an earlier release. They do not count as peers. */
+  /** Other measurements of bitacora from the same rounds, such as with other settings. They do not count as peers. */
   readonly baselines?: Readonly<Record<string, readonly number[]>>;
 }
 

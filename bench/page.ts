@@ -1,9 +1,10 @@
-// Writes docs/BENCHMARKS.md and its picture from results.json, which holds every round of the published figures.
+// Writes the figures of the manual and their picture from results.json, which holds every round of them.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { pageUrl, withGenerated } from '../tools/write-docs.ts';
 import { type Bar, barChart } from './bar-chart.ts';
 import type { Benchmark } from './benchmarks/all.ts';
 import { amountOf, type Figure, inDigits, median, type Result, withFastestPeer } from './figures.ts';
+import { headlines } from './headlines.ts';
 
 /** The latest result of each benchmark, by its name. */
 export type Results = Readonly<Record<string, Result>>;
@@ -16,17 +17,41 @@ export function readResults(): Results {
   return JSON.parse(readFileSync(resultsUrl, 'utf8'));
 }
 
-/** Replaces one benchmark's result in results.json, on the page and in the picture. */
+/** Replaces one benchmark's result in results.json, on the pages and in the picture. */
 export function publish(benchmarks: readonly Listed[], name: string, result: Result): void {
   writeFileSync(resultsUrl, asJson({ ...readResults(), [name]: result }));
   // The file has rounded numbers, and the page must follow from the file.
-  const results = readResults();
-  const page = pageUrl('docs/BENCHMARKS.md');
-  writeFileSync(page, pageWith(readFileSync(page, 'utf8'), benchmarks, results));
-  writeFileSync(pageUrl('docs/benchmarks.svg'), barChart(barsOf(benchmarks, results)));
+  for (const [path, text] of Object.entries(filesOf(benchmarks, readResults()))) writeFileSync(pageUrl(path), text);
 }
 
-/** Rounds the numbers, and puts each list of them on one line, as the formatter wants it. */
+/** Returns the text of each file that shows figures, by its path. */
+export function filesOf(benchmarks: readonly Listed[], results: Results): Record<string, string> {
+  const textOf = (path: string): string => readFileSync(pageUrl(path), 'utf8');
+  const figures = headlinesOf(results);
+  const table = [
+    '| what | bitacora | peer | its figure | ratio |',
+    '|---|--:|---|--:|--:|',
+    ...figures.map((figure) => `| ${[figure.what, ...cellsOf(figure)].join(' | ')} |`),
+  ].join('\n');
+  const caption = captionOf([...new Set(headlines.map(({ benchmark }) => benchmark))], results);
+  const all = 'docs/contributors/BENCHMARKS.md';
+  return {
+    'README.md': withGenerated(textOf('README.md'), 'Ten figures:', table),
+    'docs/BENCHMARKS.md': withGenerated(textOf('docs/BENCHMARKS.md'), 'Ten figures:', `${table}\n\n${caption}`),
+    'docs/benchmarks.svg': barChart(figures.map(barOf)),
+    [all]: pageWith(textOf(all), benchmarks, results),
+  };
+}
+
+function headlinesOf(results: Results): Figure[] {
+  return headlines.map(({ benchmark, what, title }) => {
+    const figure = results[benchmark]?.figures.find((each) => each.what === what);
+    if (figure === undefined) throw new Error(`${benchmark} has no figure "${what}": correct bench/headlines.ts`);
+    return { ...figure, what: title };
+  });
+}
+
+/** Rounds the numbers, and puts each list of them on one line. */
 function asJson(results: Results): string {
   const rounded = (_: string, value: unknown) => (typeof value === 'number' ? Number(value.toPrecision(4)) : value);
   const text = JSON.stringify(results, rounded, 2);
@@ -102,22 +127,18 @@ function rangeOf(values: readonly number[], format: (value: number) => string): 
   return values.length > 1 ? ` (${format(Math.min(...values))} – ${format(Math.max(...values))})` : '';
 }
 
-/** Says where and when the figures were measured. If they stem from several builds or days, it names each. */
+/** Says with what the figures were measured. If they stem from several versions or machines, it names each. */
 function captionOf(names: readonly string[], results: Results): string {
-  const all = names.map((name) => results[name]!);
-  const runOf = ({ date, build }: Result): string => `on ${date} with bitacora ${build}`;
-  const runs = [...new Set(all.map(runOf))];
-  const namesIn = (run: string): string => inCode(names.filter((name) => runOf(results[name]!) === run));
-  const when = runs.map((run) => (runs.length === 1 ? run : `${run} for ${namesIn(run)}`)).join('; ');
-  const programs = new Set(all.flatMap(({ versions }) => Object.entries(versions).map((pair) => pair.join(' '))));
-  const machines = [...new Set(all.map(({ machine }) => machine))];
-  const minutes = Math.ceil(all.reduce((sum, { seconds }) => sum + seconds, 0) / 60);
+  const setupOf = (name: string): string =>
+    `bitacora ${results[name]!.build.split(' ')[0]} on ${results[name]!.machine}`;
+  const setups = [...new Set(names.map(setupOf))];
+  const programs = new Set(
+    names.flatMap((name) => Object.entries(results[name]!.versions).map((pair) => pair.join(' '))),
+  );
   return [
-    `Measured ${when}, in ${minutes} ${minutes === 1 ? 'minute' : 'minutes'}.`,
-    ...machines.map((machine) => {
-      const own =
-        machines.length === 1 ? '' : ` of ${inCode(names.filter((name) => results[name]!.machine === machine))}`;
-      return `The machine${own} has ${machine}.`;
+    ...setups.map((setup) => {
+      const own = setups.length === 1 ? '' : `: ${inCode(names.filter((name) => setupOf(name) === setup))}`;
+      return `Measured with ${setup}${own}.`;
     }),
     `The other programs are ${[...programs].join(', ')}.`,
   ].join('\n');
@@ -127,13 +148,8 @@ function inCode(names: readonly string[]): string {
   return names.map((name) => `\`${name}\``).join(', ');
 }
 
-/** Returns a bar for each figure of the main table that has a peer. */
-export function barsOf(benchmarks: readonly Listed[], results: Results): Bar[] {
-  const figures = benchmarks.flatMap(({ name, isLarge }) => (isLarge ? [] : (results[name]?.figures ?? [])));
-  return figures.flatMap((figure) => {
-    const comparison = withFastestPeer(figure);
-    if (comparison === undefined) return [];
-    const ratio = median(comparison.ratios);
-    return { name: figure.what.replaceAll('`', ''), peer: comparison.peer, ratio, label: inDigits(ratio) };
-  });
+function barOf(figure: Figure): Bar {
+  const { peer, ratios } = withFastestPeer(figure)!;
+  const ratio = median(ratios);
+  return { name: figure.what.replaceAll('`', ''), peer, ratio, label: inDigits(ratio) };
 }

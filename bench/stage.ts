@@ -69,16 +69,16 @@ export class Stage {
   }
 
   /** Starts `dist/cli.js`, and returns once it is ready. Without `BROKER_PORT`, the node uses the shared Kafka. */
-  async startNode(environment: Record<string, string>, program?: readonly string[]): Promise<NodeProcess> {
+  async startNode(environment: Record<string, string>): Promise<NodeProcess> {
     const broker = 'BROKER_PORT' in environment ? {} : { BROKER_LIST: this.kafka.brokerList };
     const { BITACORA_PACK } = process.env;
     const usual = {
       DATA_DIR: this.file('data'),
       READ_THREADS: '0',
       READ_TIMEOUT_MS: '300000',
-      ...(BITACORA_PACK && program === undefined && { BITACORA_PACK }),
+      ...(BITACORA_PACK && { BITACORA_PACK }),
     };
-    const node = await NodeProcess.start({ ...broker, ...usual, ...environment }, [], { program });
+    const node = await NodeProcess.start({ ...broker, ...usual, ...environment });
     this.defer(() => node.kill());
     const ended = node.exited.then(() => Promise.reject(new Error(`the node has ended:\n${node.output}`)));
     const isReady = (): Promise<boolean> =>

@@ -1,7 +1,6 @@
 import { deepStrictEqual } from 'node:assert/strict';
 import { partitioners } from '../../src/kafka/partitioner.ts';
 import type { NodeProcess } from '../../test/support/nodes/node-process.ts';
-import { buildOf } from '../../test/support/nodes/release.ts';
 import type { Figure, Rounds } from '../figures.ts';
 import type { Load, LoadReport, Stage } from '../stage.ts';
 import { type HttpRequest, send } from '../support/http-request.ts';
@@ -12,30 +11,41 @@ import { childrenOf, perKey, processorUs } from '../support/processor-time.ts';
 import { batchOf, compacted, newTopic, produce } from '../support/topics.ts';
 import { connections, prepareWrk } from '../support/wrk.ts';
 
-const releaseCommit = 'f43fe1c7';
 const partitions = 24;
 const batchRecords = 500;
 const ordersOfCustomer = 50;
 const requestCount = 20_000;
 const statuses = ['open', 'paid', 'shipped'];
-const timing = { warmUpMs: 6_000, roundMs: 1_500, rounds: 3 };
+const timing = { warmUpMs: 500, roundMs: 1_500, rounds: 5 };
+/** Each node compiles its own code, so it gets this many requests before it is measured, unless that takes too long. */
+const warmUp = { requests: 30_000, msMax: 30_000 };
 const json = { 'Content-Type': 'application/json' };
 const requests = nodeRequests({}, json['Content-Type']);
 
 type Nodes = readonly NodeProcess[];
 
-/** Compares the processor time of divided nodes with that of one whole node of 0.5.0, and of this build. */
+/** Compares the processor time of divided nodes with that of one whole node. */
 export async function divided(stage: Stage): Promise<Figure[]> {
   const orders = stage.size(1_000_000);
   const setups = {
     bitacora: await startNodes(stage, orders, 3),
-    'one node of 0.5.0': await startNodes(stage, orders, 1, (await buildOf(releaseCommit)).program),
     'one whole node': await startNodes(stage, orders, 1),
   };
   const figures: Figure[] = [];
   for (const [what, loadOf] of Object.entries(worksOf(stage, orders))) {
     const loads: Record<string, Load> = {};
-    for (const [name, nodes] of Object.entries(setups)) loads[name] = await loadOf(nodes);
+    for (const [name, nodes] of Object.entries(setups)) {
+      loads[name] = await loadOf(nodes);
+      for (
+        let left = warmUp.requests * nodes.length, ms = 0;
+        left > 0 && ms < warmUp.msMax && !stage.isQuick;
+        ms += 2_000
+      ) {
+        const report: LoadReport = {};
+        await loads[name](2_000, report);
+        left -= report.requests!;
+      }
+    }
     const [measured] = await stage.ratesTogether({ [what]: loads }, timing);
     figures.push(figureOf(what, 'µs', measured!.processorUs!));
   }
@@ -81,7 +91,7 @@ function orderAt(id: number, orders: number): string {
 }
 
 /** Each set of nodes gets a topic and a table name of its own, so that it meets no other. */
-async function startNodes(stage: Stage, orders: number, count: number, program?: readonly string[]): Promise<Nodes> {
+async function startNodes(stage: Stage, orders: number, count: number): Promise<Nodes> {
   const topic = await newTopic(stage, { ...compacted, partitions });
   const ids = Array.from({ length: partitions }, (): number[] => []);
   for (let id = 0; id < orders; id += 1) ids[partitioners.murmur2(Buffer.from(keyAt(id)), partitions)]!.push(id);
@@ -106,7 +116,7 @@ async function startNodes(stage: Stage, orders: number, count: number, program?:
   const start = (_: unknown, index: number): Promise<NodeProcess> => {
     const part = count > 1 && { SHARD: `${index}/${count}`, BITACORA_PLACEMENT: 'stable' };
     const own = { DATA_DIR: stage.file(`${topic}-${index}`), SNAPSHOT_INTERVAL_MS: '0' };
-    return stage.startNode({ CONFIG_FILE, ...own, ...part }, program);
+    return stage.startNode({ CONFIG_FILE, ...own, ...part });
   };
   const nodes = await Promise.all(Array.from({ length: count }, start));
   for (const node of nodes) await whenIndexed(node, 1);

@@ -1,7 +1,6 @@
 import { match } from 'node:assert/strict';
 import { makeCertificate } from '../../test/support/broker/certificate.ts';
 import { bearer, TestIssuer } from '../../test/support/fakes/issuer.ts';
-import { buildOf, current } from '../../test/support/nodes/release.ts';
 import type { Figure, Rounds } from '../figures.ts';
 import { inWords, type Load, type Stage } from '../stage.ts';
 import { producer, warmUpKafka } from '../support/broker-load.ts';
@@ -19,8 +18,7 @@ import { newTopic } from '../support/topics.ts';
 
 type ByName<T> = Record<string, T>;
 
-const release = '0.4.0';
-const releaseCommit = '0a158ad7';
+const plain = 'a plain node';
 const copy = 'a second copy';
 /** Many short rounds even out a machine whose speed changes from second to second. */
 const timing = { warmUpMs: 2_000, roundMs: 500, rounds: 9 };
@@ -38,29 +36,32 @@ const titles = {
 export async function http(stage: Stage): Promise<Figure[]> {
   await warmUpKafka(stage, producer, await newTopic(stage, {}));
   const redis = await startRedis(stage, logged);
-  const builds = await startBuilds(stage, {});
-  const nodes = { ...builds, [copy]: await startNodeStore(stage, current) };
+  const bitacora = await startNodeStore(stage);
+  const nodes = { bitacora, [copy]: await startNodeStore(stage) };
   const peers = { Webdis: await startWebdis(stage, redis.port), etcd: await startEtcd(stage) };
   const stores: ByName<HttpStore> = { ...nodes, ...peers };
   await perProgram(stores, (store) => fill(stage, store));
 
-  const loads = await httpLoads(stage, stores, ['put', 'get', 'proxiedGet']);
+  // etcd waits for its disk at each write, and the others do not, so only its reads are compared.
+  const loads = {
+    ...(await httpLoads(stage, { ...nodes, Webdis: peers.Webdis }, ['put'])),
+    ...(await httpLoads(stage, stores, ['get', 'proxiedGet'])),
+  };
   const sets = await perProgram(nodes, ({ redisPort }) => setLoad(stage, redisPort));
   loads[titles.set] = { ...sets, Redis: await setLoad(stage, redis.port) };
   const rates = await stage.ratesTogether(loads, timing);
-  const putTimes = await latencies(stage, { ...builds, ...peers }, 'put');
-  const getTimes = await latencies(stage, { ...builds, ...peers }, 'get');
+  const putTimes = await latencies(stage, { bitacora, Webdis: peers.Webdis }, 'put');
+  const getTimes = await latencies(stage, { bitacora, ...peers }, 'get');
 
-  await perProgram(stores, checkWritten);
+  await perProgram({ ...nodes, Webdis: peers.Webdis }, checkWritten);
   // Webdis passes an error of Redis on with the status 200.
   const statistics = await withRedis(redis.port, (client) => client.info('commandstats'));
   match(statistics, /^cmdstat_get:.*,rejected_calls=0,failed_calls=0/m);
   match(statistics, /^cmdstat_set:.*,rejected_calls=0,failed_calls=0/m);
   const plainGets = rates.find(({ what }) => what === titles.get)!.rounds.bitacora;
   return [...rates, ...putTimes, ...getTimes].map((figure) => {
-    const { [release]: earlier, [copy]: again, ...rounds } = figure.rounds;
+    const { [copy]: again, ...rounds } = figure.rounds;
     const baselines = {
-      [release]: earlier!,
       ...(again && { [copy]: again }),
       ...(figure.what === titles.proxiedGet && { 'a plain GET': plainGets }),
     };
@@ -73,31 +74,34 @@ export async function httpVariants(stage: Stage): Promise<Figure[]> {
   const setups = { 'a JWT': await jwtSetup(stage), TLS: await tlsSetup(stage), '12 partitions': { partitions: 12 } };
   const figures: Figure[] = [];
   for (const [name, setup] of Object.entries<NodeSetup>(setups)) {
-    const rates = await compareBuilds(stage, setup, async (nodes) => ({
+    const rates = await compareWithPlain(stage, setup, async (nodes) => ({
       ...(await httpLoads(stage, nodes, ['put', 'get', 'proxiedGet'])),
-      [titles.set]: await perProgram(nodes, ({ redisPort }) => setLoad(stage, redisPort, setup.redisFlags)),
+      [titles.set]: await perProgram(nodes, (node) =>
+        setLoad(stage, node.redisPort, node === nodes.bitacora ? setup.redisFlags : []),
+      ),
     }));
     figures.push(...rates.map((figure) => ({ ...figure, what: `${figure.what}, with ${name}` })));
   }
   // A conditional write gives its table owners, which changes the other writes. So it has nodes to itself.
-  return [...figures, ...(await compareBuilds(stage, {}, (nodes) => httpLoads(stage, nodes, ['conditionalPut'])))];
+  const conditional = await compareWithPlain(stage, {}, async (nodes) => ({
+    [titles.conditionalPut]: {
+      bitacora: (await httpWork(stage, nodes.bitacora!, 'conditionalPut')).load,
+      [plain]: (await httpWork(stage, nodes[plain]!, 'put')).load,
+    },
+  }));
+  return [...figures, ...conditional];
 }
 
-async function compareBuilds(
+async function compareWithPlain(
   stage: Stage,
   setup: NodeSetup,
   loadsFor: (nodes: ByName<NodeStore>) => Promise<ByName<ByName<Load>>>,
 ): Promise<Figure[]> {
-  const nodes = await startBuilds(stage, setup);
+  const nodes = { bitacora: await startNodeStore(stage, setup), [plain]: await startNodeStore(stage) };
   await perProgram(nodes, (node) => fill(stage, node));
   const figures = await stage.ratesTogether(await loadsFor(nodes), variantTiming);
   await perProgram(nodes, checkWritten);
   return figures;
-}
-
-async function startBuilds(stage: Stage, setup: NodeSetup): Promise<ByName<NodeStore>> {
-  const builds = { bitacora: current, [release]: await buildOf(releaseCommit) };
-  return perProgram(builds, (build) => startNodeStore(stage, build, setup));
 }
 
 async function jwtSetup(stage: Stage): Promise<NodeSetup> {

@@ -1,9 +1,8 @@
-// Compares packed tables with the same ones unpacked, with the last release that could not pack, and with Redis.
+// Compares packed tables with the same ones unpacked, and with Redis.
 import { deepStrictEqual, ok } from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { freePort } from '../../test/support/kafka/ports.ts';
 import type { NodeProcess } from '../../test/support/nodes/node-process.ts';
-import { buildOf } from '../../test/support/nodes/release.ts';
 import type { Figure } from '../figures.ts';
 import { inWords, type Load, type Stage, timed } from '../stage.ts';
 import { nodeRequests } from '../support/http-stores.ts';
@@ -29,12 +28,9 @@ interface Rows {
 
 interface Program {
   readonly environment: Record<string, string>;
-  readonly path?: string[];
 }
 
 const unpacked = '`pack: false`';
-const release = '0.5.0';
-const releaseCommit = 'f43fe1c7';
 const timing = { warmUpMs: 1_000, roundMs: 600, rounds: 7 };
 const checkedKeys = 200;
 
@@ -80,20 +76,19 @@ async function measure(stage: Stage, rows: Rows): Promise<Figure[]> {
   await fillRedis(redis.port, count, valueAt);
   const redisBytes = residentBytesOf(redis.pid) / count;
   await redis.stop();
-  const programOf = async (name: string, more = {}, path?: string[]): Promise<Program> => {
+  const programOf = async (name: string, more = {}): Promise<Program> => {
     // The name and the port select the snapshot's file. With this interval, the node writes it only at its stop.
     const place = { NODENAME: '127.0.0.1', API_PORT: String(await freePort()), SNAPSHOT_INTERVAL_MS: '86400000' };
     const own = { KAFKA_TOPIC: topic, DATA_DIR: stage.file(topic + name), REDIS_PORT: String(await freePort()) };
-    return { environment: { ...place, ...own, ...rows.environment, ...more }, ...(path && { path }) };
+    return { environment: { ...place, ...own, ...rows.environment, ...more } };
   };
   const programs = {
     bitacora: await programOf('packed'),
     [unpacked]: await programOf('plain', { BITACORA_PACK: 'false' }),
-    [release]: await programOf('release', {}, (await buildOf(releaseCommit)).program),
   };
-  const start = ({ environment, path }: Program, more = {}) =>
+  const start = ({ environment }: Program, more = {}) =>
     timed(async () => {
-      const node = await stage.startNode({ ...environment, ...more }, path);
+      const node = await stage.startNode({ ...environment, ...more });
       await whenSorted(node);
       return node;
     });

@@ -40,10 +40,7 @@ export async function waits(stage: Stage): Promise<Figure[]> {
   const withQueries = async (): Promise<void> => {
     const node = await stage.startNode({ ...settings, SNAPSHOT_INTERVAL_MS: '0' });
     await beside('the sorting of keys', node, () => whenSorted(node));
-    await beside('the first group, which builds columns', node, async () => {
-      const group = { by: ['color'], values: { worth: { $sum: 'price' } } };
-      deepStrictEqual((await post<{ groups: object[] }>(node, '/rpc/query', { group })).groups.length, colors);
-    });
+    await beside('the first group, which builds columns', node, () => firstGroup(node));
     await beside('the first SQL statement', node, async () => {
       const sql = `SELECT color, sum(price) FROM "${topic}" GROUP BY 1`;
       deepStrictEqual((await post<{ rows: object[] }>(node, '/rpc/sql', { sql })).rows.length, colors);
@@ -51,6 +48,13 @@ export async function waits(stage: Stage): Promise<Figure[]> {
     await beside(`${searches} searches`, node, () =>
       Promise.all(Array.from({ length: searches }, (_, i) => search(node, i))),
     );
+    await node.kill();
+  };
+
+  const withThread = async (): Promise<void> => {
+    const node = await stage.startNode({ ...settings, SNAPSHOT_INTERVAL_MS: '0', READ_THREADS: '1' });
+    await whenSorted(node);
+    await beside('the first group, with a reader thread', node, () => firstGroup(node));
     await node.kill();
   };
 
@@ -85,13 +89,18 @@ export async function waits(stage: Stage): Promise<Figure[]> {
     await node.kill();
   };
 
-  await stage.alternate({ withQueries });
+  await stage.alternate({ withQueries, withThread });
   await stage.alternate({ withWrites });
   return Object.entries(longestMs).map(([what, bitacora]) => ({
     what: `The longest wait of a read on ${inWords(rows)} rows, beside ${what}`,
     unit: 'ms',
     rounds: { bitacora },
   }));
+}
+
+async function firstGroup(node: NodeProcess): Promise<void> {
+  const group = { by: ['color'], values: { worth: { $sum: 'price' } } };
+  deepStrictEqual((await post<{ groups: object[] }>(node, '/rpc/query', { group })).groups.length, colors);
 }
 
 /** Reads a key again and again on one connection while `work` runs, and returns the longest time that a read took. */

@@ -3,7 +3,6 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { PeerServer } from '../../test/support/judges/peer-program.ts';
 import { freePort } from '../../test/support/kafka/ports.ts';
-import type { Build } from '../../test/support/nodes/release.ts';
 import { addressOf, type Stage } from '../stage.ts';
 import { type HttpAddress, type HttpRequest, send } from './http-request.ts';
 import { noteVersion, pathOf, requireProgram } from './peers.ts';
@@ -37,12 +36,12 @@ function urlOf(port: number): string {
   return `http://127.0.0.1:${port}`;
 }
 
-export async function startNodeStore(stage: Stage, build: Build, setup: NodeSetup = {}): Promise<NodeStore> {
+export async function startNodeStore(stage: Stage, setup: NodeSetup = {}): Promise<NodeStore> {
   const { environment = {}, partitions = 1, headers = {} } = setup;
   const topic = await newTopic(stage, { ...compacted, partitions });
   const redisPort = await freePort();
   const own = { KAFKA_TOPIC: topic, REDIS_PORT: String(redisPort), DATA_DIR: stage.file(topic) };
-  const node = await stage.startNode({ ...own, ...environment }, build.program);
+  const node = await stage.startNode({ ...own, ...environment });
   return { ...addressOf(node, environment), redisPort, ...nodeRequests(headers) };
 }
 
