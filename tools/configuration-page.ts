@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { brokerOptions } from '../src/broker/options.ts';
+import { defaultSets, newestDefaults } from '../src/runtime/options/defaults.ts';
 import type { Option } from '../src/runtime/options/option-types.ts';
 import { flagOf } from '../src/runtime/options/read-options.ts';
 import { options } from '../src/server/config/options.ts';
@@ -40,6 +41,20 @@ const groups: readonly { title: string; variables: RegExp; page?: string }[] = [
 
 /** Table settings that need a row of their own, although a node may have an option of the same name. */
 const describedSettings: ReadonlySet<string> = new Set(['memoryMax', 'types', 'indexes']);
+
+const fitted = '[what fits](PRODUCTION.md#sizing) into the container or machine';
+
+/** The defaults that the setting `defaults` changes. UPGRADING.md has the older ones. */
+export const recommended: Readonly<Record<string, string>> = {
+  ...Object.fromEntries(
+    Object.entries(defaultSets[newestDefaults].options).map(([name, value]) => [name, `\`${value}\``]),
+  ),
+  newestSchema: '`true` for each table that can have it',
+  keepPast: 'one day for a new topic',
+  memoryMax: fitted,
+  sqlMemoryMax: fitted,
+  sqlProcessesMax: `${fitted}, up to 4`,
+};
 
 /** Returns the label of an option's type without the parts that "How to write values" explains once. */
 export function shortLabel(label: string): string {
@@ -95,7 +110,8 @@ function tableOf(listed: readonly NamedOption[]): string {
 }
 
 function rowOf([name, option]: NamedOption): string {
-  const fallback = option.defaultNote ?? (option.default === undefined ? undefined : `\`${option.default}\``);
+  const own = option.defaultNote ?? (option.default === undefined ? undefined : `\`${option.default}\``);
+  const fallback = recommended[name] ?? own;
   const flag = option.secret ? '' : `<br>\`${flagOf(name, option)}\``;
   const meaning = withoutPointer(option.help) + (fallback === undefined ? '' : ` Default: ${fallback}.`);
   return `| \`${option.env}\`${flag} | ${shortLabel(option.type.label)} | ${meaning} |`;
