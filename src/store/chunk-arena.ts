@@ -59,6 +59,8 @@ export class ChunkArena {
   #current: Chunk | undefined;
   #currentNumber = 0;
   #capacityBytes = 0;
+  /** The size that the next chunk aims at. It grows with each chunk, and `seal` sets it back. */
+  #nextBytes = 0;
   #usedBytes = 0;
   #deadBytes = 0;
 
@@ -133,8 +135,12 @@ export class ChunkArena {
     return most;
   }
 
-  /** Ends the current chunk, so that no new entry goes to any chunk that exists now. */
+  /**
+   * Ends the current chunk, so that no new entry goes to any chunk that exists now. The next chunk gets an eighth of
+   * the usual size, because moving all entries would otherwise double the memory of a small store.
+   */
   seal(): void {
+    this.#nextBytes = this.#capacityBytes / 8;
     const [number, chunk] = [this.#currentNumber, this.#current];
     this.#current = undefined;
     this.#currentNumber = 0;
@@ -182,6 +188,7 @@ export class ChunkArena {
     this.#current = undefined;
     this.#currentNumber = 0;
     this.#capacityBytes = 0;
+    this.#nextBytes = 0;
     this.#usedBytes = 0;
     this.#deadBytes = 0;
   }
@@ -194,7 +201,9 @@ export class ChunkArena {
     const fullNumber = this.#currentNumber;
     const full = this.#current;
     let capacity = Math.min(this.chunkBytes, firstChunkBytes);
-    while (capacity < this.chunkBytes && (capacity < this.#capacityBytes || capacity < bytes)) capacity *= 2;
+    const wanted = Math.max(bytes, Math.min(this.#nextBytes, this.#capacityBytes));
+    while (capacity < this.chunkBytes && capacity < wanted) capacity *= 2;
+    this.#nextBytes += capacity;
     const chunk = new Chunk(this.#memory(capacity));
     this.#currentNumber = this.#add(chunk);
     this.#current = chunk;

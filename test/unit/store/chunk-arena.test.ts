@@ -12,6 +12,14 @@ describe('chunk arena', () => {
     expect(arena.capacityBytes).to.be.below(9 * 1024 * 1024);
   });
 
+  it('grows by an eighth when it is sealed, and does not double', () => {
+    const arena = new ChunkArena(64 * 1024 * 1024);
+    while (arena.capacityBytes < 8 * 1024 * 1024) arena.reserve(1024);
+    arena.seal();
+    arena.reserve(1024);
+    expect(arena.capacityBytes).to.equal(9 * 1024 * 1024);
+  });
+
   it('gives no place twice, and none that is 0', () => {
     const arena = new ChunkArena(1024);
     const places = new Set<number>([0]);
