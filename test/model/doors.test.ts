@@ -135,8 +135,16 @@ describe('a rule holds at every door', () => {
   it('refuses a hash under the text of a binary key, which would hide its row', async () => {
     const id = '12345678';
     const key = Buffer.from('0000000000bc614e', 'hex');
-    const { redis } = await start([{ key, value: '{"price":5}' }], { KEY_FORMAT: 'long' });
-    const hiding = [redis.hset(id, 'price', 6), redis.hsetnx(id, 'a', 1), redis.hincrby(id, 'price', 1)];
+    const rights = { app: ['admin'], writer: ['write'] };
+    const { redis } = await start([{ key, value: '{"price":5}' }], { KEY_FORMAT: 'long' }, rights);
+    const writer = cluster!.doors(0, 'writer');
+    const hiding = [
+      redis.hset(id, 'price', 6),
+      redis.hsetnx(id, 'a', 1),
+      redis.hincrby(id, 'price', 1),
+      redis.eval("return redis.call('hset', KEYS[1], 'a', 1)", 1, id),
+      writer.redis.hset(id, 'price', 6),
+    ];
     for (const error of await Promise.all(hiding.map(failureOf))) expect(String(error)).to.include('WRONGTYPE');
     expect([await redis.hgetall(id), await redis.hset('other', 'a', 1)]).to.deep.equal([{ price: '5' }, 1]);
   });

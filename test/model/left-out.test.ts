@@ -59,6 +59,11 @@ for (const { name, nodeCount, isScattered } of forms) {
       return { status: response.status, text, json: JSON.parse(text) };
     };
 
+    function withRedis<T>(work: (redis: Redis) => Promise<T>): Promise<T> {
+      const redis = new Redis({ port: Number(settings[0]!.REDIS_PORT), host: '127.0.0.1', password: tokenOf('admin') });
+      return work(redis).finally(() => redis.disconnect());
+    }
+
     function expected(table: Name, user: User): Rows {
       const lasts = new Map(log.map((each) => [`${each.key} ${each.partition}`, each]));
       const inOrder = [...lasts.values()].sort(
@@ -197,6 +202,7 @@ for (const { name, nodeCount, isScattered } of forms) {
           TEST_PACKING: 'stress',
           API_PORT: `${await freePort()}`,
           REDIS_PORT: `${await freePort()}`,
+          BITACORA_REDIS_PREFIXES: 'true',
           DATA_DIR: mkdtempSync(join(folder, 'data-')),
           ...(!isScattered && { PARTITIONER: 'murmur2' }),
           ...(nodeCount > 1 && { SHARD: `${index}/${nodeCount}` }),
@@ -251,12 +257,9 @@ for (const { name, nodeCount, isScattered } of forms) {
       expect((await send('admin', 'PATCH', '/rpc?key=patched', { n: 2 })).status).to.equal(404);
       await send('admin', 'PATCH', '/rpc?key=created', { n: 3 });
       await send('admin', 'DELETE', '/rpc?key=deleted');
-      const redis = new Redis({ port: Number(settings[0]!.REDIS_PORT), host: '127.0.0.1', password: tokenOf('admin') });
-      try {
-        expect([await redis.del('removed'), await redis.ttl('created')]).to.deep.equal([0, -1]);
-      } finally {
-        redis.disconnect();
-      }
+      expect(await withRedis(async (redis) => [await redis.del('removed'), await redis.ttl('created')])).to.eql([
+        0, -1,
+      ]);
       const records = await rawRecords(kafka, topics.aged);
       const deleted = records.filter(({ key, value }) => value === null && /^[a-z]{7}$/.test(`${key}`));
       // Among scattered keys, the node may choose another partitioner than the producer. A deletion then writes a
@@ -287,9 +290,14 @@ for (const { name, nodeCount, isScattered } of forms) {
       await eventually(async () => expect(await keyCount(2)).to.equal(Math.min(nodeCount, 2)));
       await restart();
       expect((await send('admin', 'PATCH', '/rpc?table=spelled&key={"a":0,"b":0}', {})).status).to.equal(404);
+      const unchanging = (redis: Redis, key: string) => [redis.set(key, '2', 'XX'), redis.expire(key, 60)];
+      for (const key of ['spelled:{"a":0,"b":0}', 'spelled:{"a":1,"b":1}']) {
+        expect(await withRedis((redis) => Promise.all(unchanging(redis, key)))).to.deep.equal([null, 0]);
+      }
       expect(await rawRecords(kafka, topics.spelled)).to.have.length(records.length + 1);
       for (const a of [0, 1]) {
-        for (const b of [0, 1, 2]) await send('admin', 'DELETE', `/rpc?table=spelled&key={"a":${a},"b":${b}}`);
+        for (const b of [0, 1]) await send('admin', 'DELETE', `/rpc?table=spelled&key={"a":${a},"b":${b}}`);
+        await withRedis((redis) => redis.eval("return redis.call('del', KEYS[1])", 1, `spelled:{"a":${a},"b":2}`));
       }
       const lasts = new Map(
         (await rawRecords(kafka, topics.spelled)).map((each) => [`${each.partition} ${each.key}`, each]),

@@ -5,7 +5,7 @@ import { resultBytesMax } from '../../table/protocol/operation.ts';
 import type { Consistency, Reading, StoredValue } from '../../table/table.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
 import { type Command, keysOf, linearizable, local, nameOf, type Request } from './command.ts';
-import { isHash, wrongType } from './data/hash-record.ts';
+import { isHash } from './data/hash-record.ts';
 import type { Item } from './data/item.ts';
 import { distinct, Keyspace, Refusal, valuesBytesMax } from './data/keyspace.ts';
 import { applier, type Watched } from './operations.ts';
@@ -61,26 +61,22 @@ export async function runTogether(
   if (requests.reduce((sum, each) => sum + (isScript(each) ? each.args[0]!.length : 0), 0) > valuesBytesMax) {
     throw new Refusal(`The scripts of a transaction may have up to ${valuesBytesMax} bytes, counted for each call.`);
   }
-  if (table.format.keyValues?.areUnique) await refuseHiding(call, requests);
+  const rowTexts = table.format.keyValues?.areUnique ? await rowTextsOf(call, requests) : [];
   const { result } = await table.writes.execute(
     runOperation,
-    run,
+    rowTexts.length === 0 ? run : { ...run, rowTexts },
     table.facts.hasKeysByValue ? replacedBy(requests) : undefined,
   );
   return result?.map((bytes) => new Encoded(bytes.toString('latin1')));
 }
 
-/**
- * Throws `wrongType` if a command would create a hash whose key, such as `42`, is the text form of an existing row's
- * binary key. The new hash would hide that row from the commands that read hashes.
- */
-async function refuseHiding(call: Call, requests: readonly Request[]): Promise<void> {
-  const { table } = call;
-  for (const { command, args } of requests) {
-    const key = args[0]!;
-    if (command.createsHash !== true || !table.rights.mayRead) continue;
-    if ((await rowByText(call, key)) && (await table.reads.read(key, local)).found === undefined) throw wrongType;
-  }
+/** Returns the keys under which the commands may create a hash, although their text names a row with a binary key. */
+async function rowTextsOf({ table }: Call, requests: readonly Request[]): Promise<Buffer[]> {
+  const mayCreateHash = (request: Request): boolean =>
+    request.command.createsHash === true || (isScript(request) && isWrite(request));
+  const keys = distinct(requests.filter(mayCreateHash).flatMap(keysOf));
+  const areRows = await Promise.all(keys.map((key) => table.writes.namesBinaryRow(key)));
+  return keys.filter((_, i) => areRows[i]);
 }
 
 /**

@@ -5,6 +5,7 @@ import { asError, BitacoraError, knownError, orError } from '../../runtime/error
 import { deferred } from '../../runtime/promises.ts';
 import { paced } from '../../runtime/turns.ts';
 import { hasSomePrefix } from '../../store/key-run.ts';
+import { local } from '../consistency.ts';
 import type { DirectPut, FoundRows, RowChange, RowRequest } from '../keys/keys.ts';
 import type { Key, Row } from '../keys/row.ts';
 import { ambiguous, type WritePlan } from '../keys/write-plan.ts';
@@ -253,6 +254,19 @@ export class WriteApi extends ApiGroup {
     }
   }
 
+  /**
+   * Returns whether `text` names a row that is stored under a binary key, such as the row 42 of a table with `long`
+   * keys. The right to write that row is enough, because a write to it would reveal as much.
+   */
+  async namesBinaryRow(text: Buffer): Promise<boolean> {
+    const { table, rights } = this;
+    if (!table.format.keyValues?.areUnique) return false;
+    const key = orError(() => table.keys.bytesOf({ text }));
+    if (!Buffer.isBuffer(key) || key.equals(text)) return false;
+    if (!rights.allow('write', key) && !rights.allow('read', key)) return false;
+    return (await table.read(key, local)).found !== undefined;
+  }
+
   /** Returns the partition in which an operation on this key would run now. */
   homeOf(key: Buffer): number {
     return this.table.homeOf(this.table.keys.anchorOf(key));
@@ -378,8 +392,12 @@ export class WriteApi extends ApiGroup {
     const names = new Set(replaced.map((key) => key.toString('latin1')));
     const { reads, writes } = operation.keys(args);
     const written = new Set(writes.map((key) => key.toString('latin1')));
+    const changeOfKey = (key: Buffer): RowChange =>
+      names.has(key.toString('latin1'))
+        ? { key, effect: 'put' }
+        : { key, effect: 'unknown', mayBeAged: table.hasMaxAge };
     const changes = [
-      ...writes.map((key): RowChange => ({ key, effect: names.has(key.toString('latin1')) ? 'put' : 'unknown' })),
+      ...writes.map(changeOfKey),
       ...reads.filter((key) => !written.has(key.toString('latin1'))).map((key): RowChange => ({ key, effect: 'read' })),
     ];
     // Refuses an operation that names two spellings of one row. It would treat them as separate keys, and not see its

@@ -12,6 +12,8 @@ export interface Intent {
    */
   readonly effect: 'put' | 'change' | 'delete' | 'unknown' | 'read' | 'expire';
   readonly onlyIf?: Condition | undefined;
+  /** Set for an operation in a table with `maxAge`, whose rows may be absent although Kafka has their values. */
+  readonly mayBeAged?: boolean;
 }
 
 /** Whether the outcome of a write depends on the row's present value. */
@@ -84,12 +86,11 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
   // - The owner may not see the record that has deleted the row, and would take such a value for the row's.
   const mayCreate = effect === 'put' || effect === 'expire';
   const isClearedFirst = first !== undefined && !first.copy.isLive && (mayCreate || dependsOnValue(intent));
-  // A write that needs a value must not erase records that are older than `maxAge`, because it will be refused.
-  const needsValue =
-    effect === 'change' || effect === 'read' || (effect !== 'expire' && (intent.onlyIf ?? 'absent') !== 'absent');
+  // Records that are older than `maxAge` are spared by a write that may change nothing. If it deletes the row after
+  // all, they get their tombstones afterwards, as the row's leftovers.
   const isDeleted = first?.copy.isTombstone === true && first.copy.isLeftOut !== true;
-  const cleared =
-    needsValue && !isDeleted ? holding.filter(({ copy, hidesValue }) => copy.isLive || hidesValue) : holding;
+  const sparesAged = mayChangeNothing(intent) && !isDeleted;
+  const cleared = sparesAged ? holding.filter(({ copy, hidesValue }) => copy.isLive || hidesValue) : holding;
   const clearsOwn = isClearedFirst && own?.copy.isLive === true && dependsOnValue(intent);
   return {
     before: isClearedFirst ? latestFirst(clearsOwn ? [...cleared, own] : cleared) : none,
@@ -102,6 +103,12 @@ export function planWrite(row: Row, intent: Intent): WritePlan {
     after: isClearedFirst ? none : latestFirst(holding),
     refusal: isRefused ? ambiguous() : refusalWithoutHome(row, intent),
   };
+}
+
+/** Whether a write may leave a row without a value as it is, because it needs a value or decides only when it runs. */
+function mayChangeNothing({ effect, onlyIf = 'absent', mayBeAged = false }: Intent): boolean {
+  if (effect === 'unknown') return mayBeAged;
+  return effect === 'change' || effect === 'read' || (effect !== 'expire' && onlyIf !== 'absent');
 }
 
 /** Refuses a write that may insert a row without a home, because the owner of each spelling would find it absent. */

@@ -77,6 +77,11 @@ export class Keyspace {
    * Whether deleting an absent key writes a tombstone. With a maximum age, Kafka may have a value that memory lacks.
    */
   deletesAbsent = false;
+  /**
+   * The keys, such as `42`, whose text names a row that is stored under a binary key. No hash may be created under one,
+   * because it would hide that row from the commands that read hashes.
+   */
+  rowTexts: readonly Buffer[] | undefined;
   readonly #newHashBytesMax: number;
   readonly #slots: readonly Slot[];
   /**
