@@ -94,7 +94,9 @@ const unitOfServer = without(among(quickUnit, named('unit', 'doors/*', 'node/*',
 const embedded = 'TEST_BROKER=embedded';
 /** Each store then packs every value, and keeps replacing its model. */
 const stressed = 'TEST_PACKING=stress';
-const onPackedValues = [...named('model', 'combinations', 'doors', 'rights'), ...named('integration', 'read-threads')];
+/** Half of these files' scenarios run on plain values, and the other half on packed ones. */
+const halved = named('model', 'combinations', 'rights');
+const onPackedValues = [...halved, ...named('model', 'doors'), ...named('integration', 'read-threads')];
 /** Runs a command on the oldest Node.js that bitacora supports, or on the image's if this process runs the oldest. */
 const otherNode = `NODE_OPTIONS=${lessGarbage} npx --yes --package=node@${nodeMajor > 20 ? 20 : 24} --`;
 
@@ -157,8 +159,9 @@ export const groups: Readonly<Record<string, Readonly<Record<string, Suite>>>> =
   full: {
     pages: short(pages, embedded),
     node: short(without(onEmbedded, brokers, pages, programs, clusters, sql), embedded),
-    model: short(model, embedded),
-    packed: short(onPackedValues, `${embedded} ${stressed}`),
+    model: short(without(model, halved), embedded),
+    unpacked: short(halved, `${embedded} TEST_HALF=1`),
+    packed: short(onPackedValues, `${embedded} ${stressed} TEST_HALF=0`),
     sql: short(among(onEmbedded, sql), embedded),
     upgrade: withInputs(short(named('upgrade', '*'), embedded), ...storedAndSent, 'test/support/'),
     'unit-costly': short(costlyUnit, '', 'Java'),

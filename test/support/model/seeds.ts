@@ -21,6 +21,15 @@ function titleOf(scenario: object): string {
 }
 
 /**
+ * Returns every second seed if TEST_HALF is 0 or 1, and else all. Two suites thus share the scenarios of a file: one
+ * runs its half on plain values, and the other on packed ones.
+ */
+function ownHalfOf(seeds: readonly number[]): readonly number[] {
+  const half = process.env.TEST_HALF;
+  return half === undefined ? seeds : seeds.filter((_, i) => i % 2 === Number(half));
+}
+
+/**
  * Declares a test for each seed. TEST_SEED is the first seed and TEST_RUNS their number; by default, each scenario runs
  * once. The short form has only as many scenarios as it takes to give each setting each of its values.
  *
@@ -32,7 +41,7 @@ export function forEachSeed<S extends object>({ scenarios, suitsShortForm, run }
   const all = Array.from({ length: runCount(scenarios.length) }, (_, i) => first + i);
   const scenarioOf = (seed: number): S => scenarios[seed % scenarios.length]!;
   const suitable = all.filter((seed) => all.length === 1 || (suitsShortForm?.(scenarioOf(seed)) ?? true));
-  const seeds = isShortForm ? withEachValue(suitable, scenarioOf) : all;
+  const seeds = isShortForm ? ownHalfOf(withEachValue(suitable, scenarioOf)) : all;
   let stage: Stage;
 
   before(async () => {
