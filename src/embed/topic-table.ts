@@ -536,7 +536,7 @@ export class TopicTable<V, K = string> extends Openable {
     // Values from a snapshot have not passed through `prepare`, so their schemas must be fetched now.
     if (this.#options.snapshotPath !== undefined) await this.#prepareStored();
     const { keys, columns } = this.#table;
-    await this.#whenReady(async () => keys.finder?.ready(true));
+    await this.#whenReady(() => keys.indexed());
     while (columns?.isPreparing && !this.isClosed) await pause(systemClock, 10, this.#closing.signal);
   }
 

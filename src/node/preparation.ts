@@ -6,8 +6,6 @@ import type { Table } from '../table/table.ts';
 import { RowSchemas } from './row-schemas.ts';
 
 const lookEveryMs = 50;
-/** An estimate of the memory that the index of decoded keys takes for a key that is a number. */
-const keyIndexBytesPerKey = 32;
 
 /** One attempt to fetch a table's schemas. A new attempt begins whenever the table has read its topic anew. */
 interface Attempt {
@@ -50,18 +48,11 @@ export class Preparation {
 
   /** Returns what the table still lacks, or undefined, and starts any work that is missing. The table must be ready. */
   whyIncomplete(): string | undefined {
-    const { keys, store, memory, orphan } = this.#table;
+    const { keys, memory, orphan } = this.#table;
     if (orphan !== undefined) return `the node knows no other one that serves partition ${orphan}`;
     if (this.#isBuildingIndexes) return 'the node is building the indexes';
-    const index = keys.finder?.index;
-    if (index !== undefined && !index.isBuilt) {
-      // Start the index of decoded keys if memory has room. A ready table may not have started it, because numeric keys
-      // need it only for scans in numeric order.
-      const bytes = keyIndexBytesPerKey * (store.size.values + store.size.tombstones);
-      if (store.keepsOrder && memory?.hasRoom(bytes) !== false) index.build();
-      if (index.problem !== undefined) return `the node cannot read its keys yet: ${index.problem}`;
-      if (index.working !== undefined) return 'the node is indexing its keys';
-    }
+    const whyKeysLack = keys.prepare((bytes) => memory?.hasRoom(bytes) !== false);
+    if (whyKeysLack !== undefined) return whyKeysLack;
     if (this.#attempt === undefined) this.#begin();
     return this.#attempt?.isDone === false ? (this.#problem ?? 'the node is fetching the schemas') : undefined;
   }
@@ -100,11 +91,11 @@ export class Preparation {
     const { format, topic, keys, indexes, clock } = this.#table;
     if (format.value.lackedSchema !== undefined && format.value.schemas !== undefined) await schemas.fetchForValues();
     // Wait for the index of decoded keys. It fetches the schemas of the stored keys, and finds an example key.
-    await keys.finder?.index.working;
+    const hasExample = await keys.findExample();
     // Fetch the latest key schema if no stored key serves as an example. A look-up of a missing key then needs that
     // schema, or must know that there is none.
     const encodesKeys = ['auto', 'registry'].includes(format.names.key) && format.key.schemas !== undefined;
-    if (encodesKeys && keys.finder?.index.example === undefined) await schemas.fetch(latestOf(`${topic}-key`));
+    if (encodesKeys && !hasExample) await schemas.fetch(latestOf(`${topic}-key`));
     // Index again the rows that were indexed without their schema, because queries must decode each of them.
     while (this.#isBuildingIndexes && !signal.aborted) await pause(clock, lookEveryMs, signal);
     await indexes?.withoutPlaceholders();

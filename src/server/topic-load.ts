@@ -314,7 +314,7 @@ export class TopicLoad {
       if (logAnswers && state !== 'refused') answeredAtMs = clock.monotonicMs();
       if (clock.monotonicMs() - answeredAtMs > timeoutMs) throw new FatalError(`cannot read ${this.name}: ${reason}`);
     }
-    await table.keys.finder?.ready(true);
+    await table.keys.indexed();
     this.#api = new TableApi(table);
   }
 

@@ -231,7 +231,7 @@ export class Table implements Service, TableHooks {
       allowance: this.working.local,
     };
     const inflatedBy = format.inflates?.value ? format.names.value : undefined;
-    this.history = new History({ ...parts, reads, finder: keys, inflatedBy });
+    this.history = new History({ ...parts, reads, keyValues: values, keyIndex, inflatedBy });
     this.heldWatches = new HeldWatches(this);
     this.log = log;
     this.openLog = parts.openLog;
@@ -386,7 +386,7 @@ export class Table implements Service, TableHooks {
    */
   randomKey(): string | undefined {
     const key = this.count() === undefined ? undefined : this.store.rows?.randomKey(this.#parts.clock.nowMs());
-    return key !== undefined && this.keys.finder?.index.isSuperseded(Buffer.from(key, 'latin1')) ? undefined : key;
+    return key !== undefined && this.keys.isOutdated(Buffer.from(key, 'latin1')) ? undefined : key;
   }
 
   get expiring(): Readonly<TableParts['replica']['sweeper']['expiring']> {

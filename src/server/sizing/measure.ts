@@ -80,7 +80,7 @@ export async function measureTable(options: MeasureOptions): Promise<Measured> {
     }
     while (store.repack(clock.nowMs()));
     await replica.sorting;
-    await table.keys.finder?.ready(true, true);
+    await table.keys.indexed(true);
     while (indexes?.status.some(({ state }) => state === 'building')) await pause(clock, lookEveryMs);
     await indexes?.withoutPlaceholders();
     if (fault !== undefined) throw fault;

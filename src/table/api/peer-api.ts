@@ -64,7 +64,7 @@ export class PeerApi extends ApiGroup {
       throw new BitacoraError('access_denied', 'Only nodes forward writes through views. Send the write to the view.');
     }
     // The rights of a client with prefixes replace any row terms that it has sent.
-    const own = client && (table.keys.finder ? this.rights.rowRights : this.rights.schemaTerms);
+    const own = client && (table.keys.areBytes ? this.rights.schemaTerms : this.rights.rowRights);
     const calls = client?.isNode
       ? request.calls
       : request.calls.map((call) => ({ ...call, author, rows: own ?? call.rows }));

@@ -79,7 +79,7 @@ export class ScanApi extends ApiGroup {
   isOutdated(key: Buffer): boolean {
     const { keys, placement } = this.table;
     // With SHARD, this node's index cannot tell, because another node may have a later record of the key.
-    return placement.isWhole && (keys.finder?.index.isSuperseded(key) ?? false);
+    return placement.isWhole && keys.isOutdated(key);
   }
 
   /** Lists each row once. */
@@ -89,7 +89,7 @@ export class ScanApi extends ApiGroup {
     const first = timed(consistency, table);
     const scan = await table.scan(first, 'rows');
     const { order = (range.from ?? range.to) === undefined ? 'bytes' : 'key' } = range;
-    const byValue = order === 'key' && (table.keys.finder?.haveOrder ?? false);
+    const byValue = order === 'key' && table.keys.haveOrder;
     const [from, to] = await Promise.all(
       [range.from, range.to].map((key) => (byValue ? key : key && table.keys.boundOf(key))),
     );

@@ -115,20 +115,17 @@ export class ViewReadApi extends ReadApi {
     const here = asLocal(consistency);
     // Even if the client gave the key as exact bytes, read the row's current spelling. An older spelling may hold an
     // outdated value that still passes the view's filter, although the current value does not.
-    const rowsOf = async (key: Key, own: View): Promise<readonly Row[]> =>
-      Buffer.isBuffer(key) && table.keys.finder?.haveSpellings
-        ? table.keys.finder.find([key], { purpose: 'read', consistency: here, view: own })
-        : (await table.keys.rowsToRead([key], own, here)).rows;
+    const rowOf = (key: Key, own: View): Promise<Row> => table.keys.currentRowOf(key, own, here);
     return inSlices(keys, async (key) => {
       checkKey(bytesOf(key), table.format);
-      const found = await errorAsAnswer(() => this.searching((hasRow) => rowsOf(key, view.keeping(hasRow)), here));
+      const found = await errorAsAnswer(() => this.searching((hasRow) => rowOf(key, view.keeping(hasRow)), here));
       // If the client's key cannot be encoded, report a missing row instead of the error. Where keys have several
       // spellings, a look-up first searches the stored keys, and encodes the client's key only if none matches. So the
       // error would tell the client that no hidden row has this key.
       const { haveSpellings } = table.keys;
       if (haveSpellings && table.keys.meansNoRow(found)) return undefined;
-      const [row] = orThrow(found);
-      if (isWithin(view, row!)) return countingKey(view, row!);
+      const row = orThrow(found);
+      if (isWithin(view, row)) return countingKey(view, row);
       return haveSpellings ? undefined : rights.refusal('read');
     });
   }

@@ -26,9 +26,8 @@ export class WatchApi extends ApiGroup {
 
   /** Collects the expiries of the keys with the prefix for one watcher of their rows, until `signal` aborts. */
   expiries(prefix: Buffer, signal: AbortSignal): Expiries {
-    const { store, clock, keys, working } = this.table;
-    const textOf = (key: Buffer): string =>
-      keys.finder?.values.members(key.toString('latin1')) ?? key.toString('latin1');
+    const { store, clock, format, working } = this.table;
+    const textOf = (key: Buffer): string => format.keyValues?.members(key.toString('latin1')) ?? key.toString('latin1');
     return new Expiries({ store, clock, account: working.account, textOf }, prefix, signal);
   }
 

@@ -7,8 +7,9 @@ import { paced } from '../../runtime/turns.ts';
 import { hasSomePrefix } from '../../store/key-run.ts';
 import { local } from '../consistency.ts';
 import type { DirectPut, FoundRows, RowChange, RowRequest } from '../keys/keys.ts';
+import { changesOfOperation, checkOneSpellingEach } from '../keys/operation-rows.ts';
 import type { Key, Row } from '../keys/row.ts';
-import { ambiguous, type WritePlan } from '../keys/write-plan.ts';
+import type { WritePlan } from '../keys/write-plan.ts';
 import type { Condition, Operation, OwnedWrite, RowTerms, WrittenRecord } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
 import { asAnswer } from '../slices.ts';
@@ -389,29 +390,8 @@ export class WriteApi extends ApiGroup {
 
   #executeOnRows<Args, Result>(operation: Operation<Args, Result>, args: Args, replaced: readonly Buffer[]) {
     const { table } = this;
-    const names = new Set(replaced.map((key) => key.toString('latin1')));
-    const { reads, writes } = operation.keys(args);
-    const written = new Set(writes.map((key) => key.toString('latin1')));
-    const changeOfKey = (key: Buffer): RowChange =>
-      names.has(key.toString('latin1'))
-        ? { key, effect: 'put' }
-        : { key, effect: 'unknown', mayBeAged: table.hasMaxAge };
-    const changes = [
-      ...writes.map(changeOfKey),
-      ...reads.filter((key) => !written.has(key.toString('latin1'))).map((key): RowChange => ({ key, effect: 'read' })),
-    ];
-    // Refuses an operation that names two spellings of one row. It would treat them as separate keys, and not see its
-    // own change under the other spelling.
-    const check = (rows: readonly Row[]): void => {
-      const effects = new Map<string, RowChange['effect']>();
-      for (const [i, { value }] of rows.entries()) {
-        if (value === undefined) continue;
-        const { effect } = changes[i]!;
-        const earlier = effects.get(value);
-        if (earlier !== undefined && (effect === 'unknown' || effect !== earlier)) throw ambiguous();
-        effects.set(value, effect);
-      }
-    };
+    const changes = changesOfOperation(operation.keys(args), replaced, table.hasMaxAge);
+    const check = (rows: readonly Row[]): void => checkOneSpellingEach(rows, changes);
     const make = (plans: readonly WritePlan[], rows?: RowTerms): Promise<Executed<Result>> => {
       const times = plans.flatMap(({ beatsMs }) => beatsMs ?? []);
       const all = times.length === 0 ? args : { ...args, beatsMs: Math.max(...times) };

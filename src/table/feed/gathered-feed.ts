@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { BitacoraError, orError, orThrow } from '../../runtime/errors.ts';
 import { local } from '../consistency.ts';
 import { narrowingOf } from '../execute/held-answers.ts';
+import { keysMeantBy } from '../keys/shown-keys.ts';
 import type { Holder, HolderAnswer } from '../peers.ts';
 import type { Holders } from '../read/holders.ts';
 import type { Table } from '../table.ts';
@@ -11,7 +12,7 @@ import { HeldFeeds, type PartCall, type PartReplies } from './held-feeds.ts';
 import type { ListedBatch } from './listed-rows.ts';
 import { joinedRows, PartIds } from './part-ids.ts';
 import { type Reached, ReadFeed } from './read-feed.ts';
-import { type Feed, type FeedBatch, type FeedPoint, type FoundRows, keysMeantBy } from './row-feed.ts';
+import type { Feed, FeedBatch, FeedPoint, FoundRows } from './row-feed.ts';
 import type { FeedNeeds } from './vector-batch.ts';
 
 /** One source of the feed's rows: either a holder's feed of some partitions, or a `ReadFeed`. */
@@ -176,7 +177,7 @@ export class GatheredFeed implements Feed {
    * Finds the rows whose key SQL shows as `text`. Of the holders, it asks only those that keep the homes of such keys.
    */
   async find(text: string): Promise<FoundRows | undefined> {
-    const homes = keysMeantBy(this.#table, text).map((key) => orError(() => this.#table.homeOf(key)));
+    const homes = keysMeantBy(this.#table.keys, text).map((key) => orError(() => this.#table.homeOf(key)));
     const mayHave = ({ partitions }: Part) =>
       this.#strays === undefined || partitions.length === 0 || partitions.some((each) => homes.includes(each));
     const parts = (await this.#parts!).filter(mayHave);

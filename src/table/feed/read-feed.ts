@@ -5,6 +5,7 @@ import { endMsOf } from '../../store/expiry.ts';
 import type { ScanPage, StoredValue } from '../../store/store.ts';
 import { local, timed } from '../consistency.ts';
 import { keyBytesMax } from '../key-limits.ts';
+import { keysMeantEverywhere } from '../keys/shown-keys.ts';
 import { pageEntriesMax } from '../read/scan.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
@@ -12,7 +13,7 @@ import type { PartCall, PartReplies } from './held-feeds.ts';
 import { batchBytesMax } from './limits.ts';
 import { BatchWriter, type RowBatch, type RowWriter } from './row-batch.ts';
 import { RowDecoder, shownKey } from './row-decoder.ts';
-import { type FeedPoint, keysMeantBy } from './row-feed.ts';
+import type { FeedPoint } from './row-feed.ts';
 
 type Entries = ScanPage['entries'];
 
@@ -103,15 +104,9 @@ export class ReadFeed {
    */
   async #withKey(text: string): Promise<Entries> {
     const { table, keys: listed } = this.#options;
-    const consistency = timed(local, table);
-    let keys = (listed ?? keysMeantBy(table, text)).filter(({ length }) => length > 0 && length <= keyBytesMax);
-    const { finder } = table.keys;
-    if (listed === undefined && finder?.haveSpellings && Buffer.byteLength(text) <= keyBytesMax) {
-      const lookup = await finder.gather!([Buffer.from(text)], keys, consistency);
-      const { exact, short } = finder.values.meanings(Buffer.from(text));
-      const newest = keys.map((key) => lookup.spellings(finder.index.placeOf(key))[0]?.key ?? key);
-      keys = [...newest, ...[...exact, ...short].flatMap((value) => lookup.spellings(value)[0]?.key ?? [])];
-    }
+    const keys =
+      listed?.filter(({ length }) => length > 0 && length <= keyBytesMax) ??
+      (await keysMeantEverywhere(table.keys, text, timed(local, table)));
     const names = [...new Set(keys.map((key) => key.toString('latin1')))];
     const meant = names.filter((name) => shownKey(table.format, name) === text);
     return this.#read(meant.map((name) => Buffer.from(name, 'latin1')));

@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from 'node:util';
-import { attempt } from '../../formats/codec.ts';
 import { awaitSchema } from '../../formats/documents/documents.ts';
 import { nextQueryTurn, WorkBudget } from '../../runtime/turns.ts';
 import type { User } from '../../runtime/working-memory.ts';
@@ -8,7 +7,7 @@ import { IdSet } from '../../store/id-set.ts';
 import type { Rows } from '../../store/rows.ts';
 import { local, timed } from '../consistency.ts';
 import { rowOf } from '../execute/search.ts';
-import { keyBytesMax } from '../key-limits.ts';
+import { keysMeantBy } from '../keys/shown-keys.ts';
 import { SavedRows } from '../memory/saved-rows.ts';
 import type { Table } from '../table.ts';
 import type { View } from '../view.ts';
@@ -110,12 +109,11 @@ export class RowFeed {
 
   /** Users with equal rights share a feed. Its saved rows count for `user`, who has opened it. */
   constructor(table: Table, view: View, user: User) {
-    const { finder } = table.keys;
     const close = (): void => this.close();
     this.#table = table;
     this.#view = view;
     this.#saved = new SavedRows(table.working.account, () => this.#giveUpMoment(), user);
-    this.#hadMixedKeys = finder?.values.isMixed;
+    this.#hadMixedKeys = table.format.keyValues?.isMixed;
     this.#stopListening = table.store.listeners.add({
       rowChanging: (id) => void (this.#due.delete(id) && this.#save(id, this.#rowOf(id))),
       rowChanged: (id) => {
@@ -127,7 +125,7 @@ export class RowFeed {
         if (this.#due.delete(id)) this.#save(id, undefined);
       },
       // End the feed if the key index is being rebuilt, which happens when the schemas of the keys change.
-      keysChanged: () => void (finder!.index.isBuilt || finder!.values.areUnique || close()),
+      keysChanged: () => void (table.keys.lackIndex && close()),
       invalidated: close,
       cleared: close,
       withdrawn: close,
@@ -251,7 +249,7 @@ export class RowFeed {
     const { store, format } = this.#table!;
     const seen: number[] = [];
     let lacking: Lacking | undefined;
-    for (const key of keysMeantBy(this.#table!, text)) {
+    for (const key of keysMeantBy(this.#table!.keys, text)) {
       for (const { id } of store.keysWithHash(store.hashOf(key, 0, key.length), 0)) {
         const entry = seen.includes(id) ? undefined : rowOf(store.rows!, this.#view, id, nowMs);
         seen.push(id);
@@ -304,7 +302,7 @@ export class RowFeed {
    * string keys are then shown differently.
    */
   get isOpen(): boolean {
-    if (this.#table?.keys.finder?.values.isMixed !== this.#hadMixedKeys) this.close();
+    if (this.#table?.format.keyValues?.isMixed !== this.#hadMixedKeys) this.close();
     return this.#table !== undefined;
   }
 
@@ -434,20 +432,4 @@ export class RowFeed {
     this.#last.ids.push(id);
     return undefined;
   }
-}
-
-/** Returns the stored keys that SQL may show as this text. */
-export function keysMeantBy({ keys }: Table, text: string): Buffer[] {
-  const { finder } = keys;
-  const bytes = Buffer.from(text);
-  const asShown = text.length % 4 === 0 ? [bytes, Buffer.from(text, 'base64')] : [bytes];
-  // `text` may be a stored key's own bytes, or those bytes in base64. If it is longer than any key may be, try only
-  // these two readings. Parsing it in the table's key format would take long, and reads refuse such a text too.
-  if (bytes.length > keyBytesMax) return asShown;
-  if (finder === undefined || finder.values.areUnique) {
-    const encoded = attempt(() => keys.bytesOf({ text: bytes })) ?? bytes;
-    return encoded === bytes ? asShown : [...asShown, encoded];
-  }
-  const { exact, short } = finder.values.meanings(bytes);
-  return [...asShown, ...[...exact, ...short].flatMap((value) => finder.spellings(value)[0]?.key ?? [])];
 }

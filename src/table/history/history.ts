@@ -1,4 +1,5 @@
 import { contentBytes } from '../../formats/formats.ts';
+import type { KeyValues } from '../../formats/key-values.ts';
 import type { PartitionEnds, RecordSlices } from '../../kafka/log.ts';
 import { Patience } from '../../kafka/read/patience.ts';
 import { ReadAhead } from '../../kafka/read/read-ahead.ts';
@@ -7,9 +8,9 @@ import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { bestOf, rankMs } from '../../store/copies.ts';
 import type { KeyCopy } from '../../store/store.ts';
 import type { Consistency } from '../consistency.ts';
+import type { KeyIndex } from '../index/key-index.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { KeyRules } from '../key-limits.ts';
-import type { KeyFinder } from '../keys/key-finder.ts';
 import type { Row } from '../keys/row.ts';
 import type { Version } from '../protocol/operation.ts';
 import { type Authorship, isOwnHeader } from '../protocol/records.ts';
@@ -27,7 +28,8 @@ import { type Contest, type Verdict, verdictOn } from './verdicts.ts';
 export type HistoryParts = Omit<ReadParts, 'format'> &
   Authorship & {
     readonly format?: KeyRules;
-    readonly finder: KeyFinder | undefined;
+    readonly keyValues: KeyValues | undefined;
+    keyIndex(): KeyIndex | undefined;
     /** The name of the values' format, if they may be compressed. */
     readonly inflatedBy: string | undefined;
   };
@@ -119,10 +121,10 @@ export class History {
    * undefined if Kafka has removed that value, or if it lies too far back.
    */
   async lastValue(row: Row, last: Version): Promise<FoundRecord | undefined> {
-    const { log, finder, homes } = this.#parts;
+    const { log, keyValues, homes } = this.#parts;
     const ends = await log.ends();
     if (last.offset >= (ends[last.partition]?.end ?? 0)) throw notCaughtUp("It cannot read the key's last record yet.");
-    const ofRow = matchesOf(row, finder?.values, View.all);
+    const ofRow = matchesOf(row, keyValues, View.all);
     const matches = async (slices: RecordSlices) => (await ofRow(slices)).filter((i) => slices.valueLengths[i]! >= 0);
     // Another producer may have put its tombstone outside the key's home.
     for (const partition of new Set([last.partition, homes.of(row.key, ends.length)])) {
@@ -144,7 +146,7 @@ export class History {
   }
 
   async #page(request: HistoryRequest, find: () => Promise<Row>, view: View, ahead: ReadAhead): Promise<HistoryPage> {
-    const { replica, finder, clock } = this.#parts;
+    const { replica, keyValues, clock } = this.#parts;
     const log = new Patience({ clock, signal: request.consistency.deadline?.signal }).with(this.#parts.log);
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot tell yet which version of a key counts.');
     const row = await find();
@@ -158,7 +160,7 @@ export class History {
     const { after, limit } = request;
     const start = after === undefined ? this.#start(row, contest, ends) : parseCursor(name, after, ends.length);
     if (start.places.some(({ below }, partition) => below > ends[partition]!.end)) throw badCursor();
-    const parts = { log, ahead, matches: matchesOf(row, finder?.values, view), recordsMax: limit };
+    const parts = { log, ahead, matches: matchesOf(row, keyValues, view), recordsMax: limit };
     const searches = start.places.map((place, i) => new PartitionSearch(parts, i, ends[i]!.earliest, place));
     const left = (): number => searches.reduce((sum, { offsetsLeft }) => sum + offsetsLeft, 0);
     const leftBefore = left();
@@ -256,9 +258,9 @@ export class History {
    * node may forget a deleted key before Kafka removes its records.
    */
   #start(row: Row, { lasts, winner }: Contest, ends: readonly PartitionEnds[]): Cursor {
-    const { replica, homes, holders, finder } = this.#parts;
+    const { replica, homes, holders, keyIndex } = this.#parts;
     const home = homes.of(row.key, replica.partitions ?? 1);
-    const knowsAll = holders === undefined && replica.status().skipped === undefined && !finder?.index.working;
+    const knowsAll = holders === undefined && replica.status().skipped === undefined && !keyIndex()?.working;
     // A shortcut for a key that has exactly one record in memory, if that record holds a value. A later record in the
     // same partition would have replaced it in memory. So the backward search of that partition can start at this
     // record, instead of at the partition's end.

@@ -120,15 +120,10 @@ function checkKeyParts({ name, link: { by, names }, source, include }: PlannedIn
   include.forEach(checkKeyParts);
   if (by !== 'key' || names.length === 0) return;
   const { table, view } = source;
-  const { finder } = table.keys;
+  const shapes = table.keys.partNames(view);
   const refusal = `The include ${shown(name)} names the parts of a key, but the keys of table "${table.name}"`;
-  if (finder === undefined || (finder.values.areUnique && finder.values.shapes === undefined)) {
+  if (shapes === undefined)
     throw invalid(`${refusal} have none. Name one field in "key", or set the table's keyFormat.`);
-  }
-  // The field names of the stored keys tell which parts a key has. They are not used if the client may see only some
-  // rows, because keys that it may not see must not affect its response.
-  const stored = finder.isWhole && !view.hidesRows ? [...finder.values.orders.shapes] : [];
-  const shapes = finder.values.shapes ?? stored.map((shape) => shape.names);
   const fits = (parts: readonly string[]): boolean =>
     parts.length === names.length && names.every((part) => parts.includes(part));
   if (shapes.length === 0 || shapes.some(fits)) return;

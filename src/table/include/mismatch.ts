@@ -119,9 +119,7 @@ function keyMismatch({ link: { names }, source }: PlannedInclude<Source>, value:
   // empty) that holds an object or its JSON text, because that object may have all parts of the key.
   if (!table.store.isOrdered || (names.length === 0 && /^"?\s*\{/.test(value))) return undefined;
   const fits = (parts: readonly string[]): boolean =>
-    names.length === 0
-      ? parts.length === 1 && table.keys.finder !== undefined
-      : names.every((name) => parts.includes(name));
+    names.length === 0 ? parts.length === 1 && !table.keys.areBytes : names.every((name) => parts.includes(name));
   const rows = table.store.rows!;
   const nowMs = table.clock.nowMs();
   let keys = 0;
@@ -140,6 +138,6 @@ function keyMismatch({ link: { names }, source }: PlannedInclude<Source>, value:
     keys += 1;
   }
   if (example === undefined) return undefined;
-  const cure = table.keys.finder === undefined ? `Set the table's keyFormat, and name` : 'Name';
+  const cure = table.keys.areBytes ? `Set the table's keyFormat, and name` : 'Name';
   return `has found nothing: the examined keys of table "${table.name}" have parts, such as ${example.slice(0, 20).map(shown).join(', ')}. ${cure} each part in "key", as in {"PART_OF_KEY":"PARENT_FIELD"}.`;
 }

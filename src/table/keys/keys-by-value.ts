@@ -12,6 +12,8 @@ import { RowScan } from './row-scan.ts';
 import { type WatchedRows, watchRows } from './row-watch.ts';
 import { RowWrites } from './row-writes.ts';
 
+/** An estimate of the memory that the key index takes for a key that is a number. */
+const indexBytesPerKey = 32;
 const hasValidLength = ({ length }: Buffer): boolean => length > 0 && length <= keyBytesMax;
 
 /**
@@ -31,6 +33,27 @@ export class KeysByValue extends RowWrites {
     const { index } = this.finder;
     if (!index.isBuilt) return !index.wasBuilt;
     return index.hidden === 0 || (index.respelledAs(key)[0]?.key.equals(key) ?? true);
+  }
+
+  override get lackIndex(): boolean {
+    return !this.finder.index.isBuilt && !this.finder.values.areUnique;
+  }
+
+  override prepare(hasRoom: (bytes: number) => boolean): string | undefined {
+    const { index } = this.finder;
+    const { store } = this.options;
+    if (index.isBuilt) return undefined;
+    // A ready table may not have started the index, because numeric keys need it only for scans in numeric order.
+    if (store.keepsOrder && hasRoom(indexBytesPerKey * (store.size.values + store.size.tombstones))) index.build();
+    if (index.problem !== undefined) return `the node cannot read its keys yet: ${index.problem}`;
+    return index.working === undefined ? undefined : 'the node is indexing its keys';
+  }
+
+  override partNames(view: View): readonly (readonly string[])[] | undefined {
+    const { values, isWhole } = this.finder;
+    if (values.shapes !== undefined || values.areUnique) return values.shapes;
+    // The stored keys tell the parts, unless the client may see only some rows: hidden keys must not affect it.
+    return isWhole && !view.hidesRows ? [...values.orders.shapes].map(({ names }) => names) : [];
   }
 
   override async rowsToRead(keys: readonly Key[], view: View, consistency: Consistency): Promise<RowsToRead> {

@@ -138,6 +138,45 @@ export class Keys {
     return this.finder?.lacksKeys ?? false;
   }
 
+  /** Whether no row can be found by its decoded key for now, because the key index is still to be built. */
+  get lackIndex(): boolean {
+    return false;
+  }
+
+  /** Whether a scan can be ordered by the decoded keys. */
+  get haveOrder(): boolean {
+    return this.finder?.haveOrder ?? false;
+  }
+
+  /** Whether the key is known to be an outdated spelling of its row. */
+  isOutdated(key: Buffer): boolean {
+    return this.finder?.index.isSuperseded(key) ?? false;
+  }
+
+  /** Builds the key index, if the table has one, and waits for it. See `KeyFinder.ready`. */
+  async indexed(givesUp = false): Promise<void> {
+    await this.finder?.ready(true, givesUp);
+  }
+
+  /** Starts the key index if memory has room for it. Returns why it is not complete yet, or else undefined. */
+  prepare(_hasRoom: (bytes: number) => boolean): string | undefined {
+    return undefined;
+  }
+
+  /** Waits for the running build of the key index. Returns whether a stored key shows how to encode new keys. */
+  async findExample(): Promise<boolean> {
+    await this.finder?.index.working;
+    return this.finder?.index.example !== undefined;
+  }
+
+  /**
+   * Returns the names of a key's parts, for each form of key that the client may know of. Returns undefined if the
+   * table's keys cannot have parts.
+   */
+  partNames(_view: View): readonly (readonly string[])[] | undefined {
+    return undefined;
+  }
+
   /**
    * With SHARD, finds out whether only other nodes have keys with a schema, which may be spellings of the keys here. It
    * asks for the spellings of any `key`, because the answers show how those nodes encode keys.
@@ -170,6 +209,18 @@ export class Keys {
    */
   async rowsToRead(keys: readonly Key[], _view: View, consistency: Consistency): Promise<RowsToRead> {
     return { rows: keys.map((key) => rowOfBytes(this.bytesOf(key))), consistency };
+  }
+
+  /**
+   * Resolves a key to its row. Unlike `rowsToRead`, it fails if the current spelling cannot be known, and never falls
+   * back on the given bytes.
+   */
+  async currentRowOf(key: Key, view: View, consistency: Consistency): Promise<Row> {
+    const rows =
+      Buffer.isBuffer(key) && this.haveSpellings
+        ? await this.finder!.find([key], { purpose: 'read', consistency, view })
+        : (await this.rowsToRead([key], view, consistency)).rows;
+    return rows[0]!;
   }
 
   /**

@@ -144,11 +144,10 @@ export class IncludedReads {
    */
   noteRow(reader: Reader, text: Buffer, view: View): void {
     if (!this.armed.has(reader)) return;
-    const { format } = this.#table;
-    const keys = this.#table.keys.finder;
+    const { format, keys } = this.#table;
     reader.enter(this.#byBytes, text.toString('latin1'));
-    if (keys?.haveSpellings) {
-      const { exact, short } = keys.values.meanings(text);
+    if (keys.haveSpellings) {
+      const { exact, short } = format.keyValues!.meanings(text);
       for (const value of [...exact, ...short]) reader.enter(this.#byValue, value);
       if (keys.recall(text, view) !== undefined) return;
     }
@@ -156,7 +155,7 @@ export class IncludedReads {
     // bytes to which the table's format encodes that text, so register the query for that key too. If the text cannot
     // be encoded, there is no such key.
     const key = attempt(() => format.key.bytesOf(text, 'text'));
-    if (Buffer.isBuffer(key) && !keys?.haveSpellings) reader.enter(this.#byBytes, key.toString('latin1'));
+    if (Buffer.isBuffer(key) && !keys.haveSpellings) reader.enter(this.#byBytes, key.toString('latin1'));
     else if (key !== undefined) this.#noteEncoded(reader, key).catch(() => {});
   }
 
@@ -170,7 +169,9 @@ export class IncludedReads {
   async #noteEncoded(reader: Reader, encoded: Buffer | Promise<Buffer>): Promise<void> {
     const changes = this.#changes();
     const key = await encoded;
-    const value = await this.#table.keys.finder?.valueOf(key);
+    const { keyValues } = this.#table.format;
+    await keyValues?.prepare(key);
+    const value = keyValues?.valueOf(key, false) ?? undefined;
     if (!this.armed.has(reader)) return;
     const { bytes } = reader;
     if (value === undefined) reader.enter(this.#byBytes, key.toString('latin1'));
@@ -201,7 +202,7 @@ export class IncludedReads {
   siftKey(latin1: string): void {
     this.#byBytes.outdate(latin1);
     if (this.#byValue.isEmpty) return;
-    const value = this.#table.keys.finder!.values.valueOf(Buffer.from(latin1, 'latin1'), false);
+    const value = this.#table.format.keyValues!.valueOf(Buffer.from(latin1, 'latin1'), false);
     if (value === null) this.outdateAll();
     else if (value !== undefined) this.#byValue.outdate(value);
   }

@@ -98,7 +98,7 @@ export class Past {
   ) {
     const { table, limits, view, follower } = parts;
     const { store, format, keys } = table;
-    const values = keys.haveSpellings ? keys.finder!.values : undefined;
+    const values = keys.haveSpellings ? format.keyValues : undefined;
     const bytesMax = Math.min(rowBytesMax, poolsMax * limits.options.allowance.poolBytes);
     this.#parts = parts;
     this.#prefix = selection.prefix;

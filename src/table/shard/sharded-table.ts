@@ -1,6 +1,7 @@
 import { BitacoraError, hasCode, knownError, orError, orThrow } from '../../runtime/errors.ts';
 import { type KeyRun, keyStates } from '../../store/key-run.ts';
 import { type Consistency, local, timed } from '../consistency.ts';
+import { gatherKeys } from '../keys/gathered-keys.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import type { ReserveValues } from '../memory/page-memory.ts';
 import type { Holder, Peeked, PeekedMany, Reading } from '../peers.ts';
@@ -13,7 +14,6 @@ import type { ViewedQuery } from '../view.ts';
 import type { ChangePage } from '../watch/change.ts';
 import type { WatchRequest } from '../watch/watch-filter.ts';
 import { HomeReads } from './home-reads.ts';
-import { gatherKeys } from './sharded-keys.ts';
 import { queryShards } from './sharded-query.ts';
 import { readShards, type ShardParts } from './sharded-reads.ts';
 import { ShardedScan } from './sharded-scan.ts';

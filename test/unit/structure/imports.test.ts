@@ -509,6 +509,12 @@ describe('imports in src', () => {
     expect(packagesFrom('src/cli.ts', 'src/server/node.ts', 'src/embed/embed.ts')).to.deep.equal([]);
   });
 
+  it('lead to the finder of spellings only where a table is made, and where its keys are gathered from parts', () => {
+    const mayUseIt = /^src\/(kafka\/|table\/(keys\/|shard\/|table\.ts|execute\/held-answers\.ts))/;
+    const users = files.filter(({ text }) => /\.finder\b|\{ finder \}/.test(text)).map(({ path }) => path);
+    expect(users.filter((path) => !mayUseIt.test(path))).to.deep.equal([]);
+  });
+
   it('are why each package is a dependency', () => {
     const used = new Set(files.flatMap(({ imports }) => imports.map(({ specifier }) => packageOf(specifier))));
     const declared = Object.keys(readJson('package.json').dependencies as object);

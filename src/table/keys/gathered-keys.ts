@@ -4,9 +4,9 @@ import { beats } from '../../store/copies.ts';
 import type { Consistency } from '../consistency.ts';
 import { ranked, type Spelled, spelledOf } from '../index/spelled.ts';
 import { keyBytesMax } from '../key-limits.ts';
-import type { KeyFinder } from '../keys/key-finder.ts';
-import type { Lookup } from '../keys/row.ts';
 import type { Holders } from '../read/holders.ts';
+import type { KeyFinder } from './key-finder.ts';
+import type { Lookup } from './row.ts';
 
 /**
  * A key is looked up at another node either by its text or by its stored bytes. One request has at most this many keys
