@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
+import { lingerMs } from '../../../../../src/doors/socket-linger.ts';
 import { WorkingMemory } from '../../../../../src/runtime/working-memory.ts';
 import type { HttpSocket } from '../../../../support/clients/http-socket.ts';
 import { longWayCount } from '../../../../support/judges/short-way.ts';
@@ -86,6 +87,18 @@ for (const transport of transports) {
         expect(socket.failure).to.equal(undefined);
       });
     }
+
+    it('gets its response if the client sends on for longer than a silent connection lingers', async () => {
+      const { socket, stream } = await start();
+      stream.pause();
+      await send(socket, lastRequests[1][1]);
+      for (let sentMs = 0; sentMs < 1.3 * lingerMs; sentMs += 50) {
+        socket.send('more');
+        await sleep(50);
+      }
+      stream.resume();
+      expect([await statusesUntilClose(socket), socket.failure]).to.deep.equal([[200, 400], undefined]);
+    });
 
     it('keeps its last response during a shutdown, if the client sends on before it reads', async () => {
       const { node, socket, stream } = await start();
