@@ -136,11 +136,12 @@ export class ChunkArena {
   }
 
   /**
-   * Ends the current chunk, so that no new entry goes to any chunk that exists now. The next chunk gets an eighth of
-   * the usual size, because moving all entries would otherwise double the memory of a small store.
+   * Ends the current chunk, so that no new entry goes to any chunk that exists now. In a store that is smaller than a
+   * full chunk, the next chunk gets an eighth of the usual size, because moving all entries would otherwise double its
+   * memory. A larger store keeps to full chunks, which alone are used again.
    */
   seal(): void {
-    this.#nextBytes = this.#capacityBytes / 8;
+    if (this.#capacityBytes < this.chunkBytes) this.#nextBytes = this.#capacityBytes / 8;
     const [number, chunk] = [this.#currentNumber, this.#current];
     this.#current = undefined;
     this.#currentNumber = 0;

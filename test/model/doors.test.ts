@@ -144,9 +144,19 @@ describe('a rule holds at every door', () => {
       redis.hincrby(id, 'price', 1),
       redis.eval("return redis.call('hset', KEYS[1], 'a', 1)", 1, id),
       writer.redis.hset(id, 'price', 6),
+      redis.hset('copied', 'a', 1).then(() => redis.copy('copied', id)),
     ];
     for (const error of await Promise.all(hiding.map(failureOf))) expect(String(error)).to.include('WRONGTYPE');
     expect([await redis.hgetall(id), await redis.hset('other', 'a', 1)]).to.deep.equal([{ price: '5' }, 1]);
+  });
+
+  it('lets a transaction replace a hash that is older than the row with its binary key', async () => {
+    const { redis } = await start([], { KEY_FORMAT: 'long' });
+    await redis.hset('7', 'a', 1);
+    await produceRaw(stage.broker, topic, [{ key: Buffer.from('0000000000000007', 'hex'), value: '{"price":5}' }]);
+    await cluster!.catchUp();
+    await redis.multi().del('7').hset('7', 'b', 2).exec();
+    expect(await redis.hgetall('7')).to.deep.equal({ b: '2' });
   });
 
   it('keeps a hash a JSON object', async () => {

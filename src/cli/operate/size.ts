@@ -69,18 +69,23 @@ export async function size(input: Input, { environment, output, note, terminal }
       throw new FatalError('a table of records needs no sizing, because it keeps what fits: set its memoryMax');
     }
     settings = { ...settings, pack: settings.pack ?? packsByRights(settings, values.accessFile, note) };
-    const table = await keepingAlive(
-      measureTable({
-        ...source,
-        settings,
-        sampleBytes: flags.sample,
-        onProgress: (progress) => bar.show(progress.percent / 100, progressText(progress)),
-      }),
-    ).finally(() => bar.erase());
-    const plan =
-      flags.memory === undefined
-        ? planNode(table, config)
-        : planNodes(table, config, flags.memory, flags.replicas ?? 2, flags.placement);
+    const measure = async (measured: TableSettings): Promise<[Measured, NodePlan]> => {
+      const size = await keepingAlive(
+        measureTable({
+          ...source,
+          settings: measured,
+          sampleBytes: flags.sample,
+          onProgress: (progress) => bar.show(progress.percent / 100, progressText(progress)),
+        }),
+      ).finally(() => bar.erase());
+      if (flags.memory === undefined) return [size, planNode(size, config)];
+      return [size, planNodes(size, config, flags.memory, flags.replicas ?? 2, flags.placement)];
+    };
+    const whole = await measure(settings);
+    // A node with SHARD keeps a tombstone for each row that it leaves out, as a whole node does only without
+    // PARTITIONER. So a table that has to be divided is measured again in that way.
+    const omitsRows = settings.partitioner !== 'auto' && (settings.maxAge ?? settings.keepWhere) !== undefined;
+    const [table, plan] = omitsRows && whole[1].nodes > 1 ? await measure({ ...settings, partitioner: 'auto' }) : whole;
     const { keyFormat, valueFormat, keep, pack } = settings;
     if (flags.json) await output.json({ topic, keyFormat, valueFormat, keep, pack, ...table, ...plan });
     else await output.write(reportOf(settings, table, plan));

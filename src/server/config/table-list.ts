@@ -72,7 +72,8 @@ export function tableList(values: Values, file: ConfigFile | undefined, listed =
     if (values.shard !== undefined && !whole) {
       throw new FatalError(`${refusal} cannot be split: give it "whole: true", or serve it on a node without SHARD`);
     }
-    if (own?.maxAge !== undefined) throw new FatalError(`${refusal} cannot have maxAge: use "since"`);
+    const ofAge = (['maxAge', 'keepAgedKeys'] as const).find((setting) => own?.[setting]);
+    if (ofAge !== undefined) throw new FatalError(`${refusal} cannot have ${ofAge}: use "since"`);
     if (orderedIndex === 'off') throw new FatalError(`${refusal} needs ORDERED_INDEX=on`);
     if (own?.readOnly === false) throw new FatalError(`${refusal} takes no writes: remove "readOnly: false"`);
   }

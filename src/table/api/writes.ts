@@ -12,7 +12,7 @@ import type { Key, Row } from '../keys/row.ts';
 import type { WritePlan } from '../keys/write-plan.ts';
 import type { Condition, Operation, OwnedWrite, RowTerms, WrittenRecord } from '../protocol/operation.ts';
 import type { Rights } from '../rights.ts';
-import { asAnswer } from '../slices.ts';
+import { asAnswer, errorAsAnswer } from '../slices.ts';
 import { type Executed, type Wait, type Written, writtenOf } from '../write/after-append.ts';
 import { expireOperation } from '../write/operations.ts';
 import { allWritten, failAll, type OnEnded, reportTo } from '../write/outcomes.ts';
@@ -257,7 +257,8 @@ export class WriteApi extends ApiGroup {
 
   /**
    * Returns whether `text` names a row that is stored under a binary key, such as the row 42 of a table with `long`
-   * keys. The right to write that row is enough, because a write to it would reveal as much.
+   * keys. The right to write that row is enough, because a write to it would reveal as much. Returns false if the node
+   * cannot tell, so that a write does not depend on a partition to which it does not go.
    */
   async namesBinaryRow(text: Buffer): Promise<boolean> {
     const { table, rights } = this;
@@ -265,7 +266,8 @@ export class WriteApi extends ApiGroup {
     const key = orError(() => table.keys.bytesOf({ text }));
     if (!Buffer.isBuffer(key) || key.equals(text)) return false;
     if (!rights.allow('write', key) && !rights.allow('read', key)) return false;
-    return (await table.read(key, local)).found !== undefined;
+    const reading = await errorAsAnswer(() => table.read(key, local));
+    return !(reading instanceof BitacoraError) && reading.found !== undefined;
   }
 
   /** Returns the partition in which an operation on this key would run now. */

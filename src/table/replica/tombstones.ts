@@ -63,7 +63,11 @@ export class Tombstones implements Forgettable {
 
   get whyKept(): string | undefined {
     const why = this.#whatTheyHide;
-    return why && this.#parts.keepsAgedKeys ? `${why}. With keepAgedKeys, those of aged rows stay for good` : why;
+    const { keepsAgedKeys, format } = this.#parts;
+    if (why === undefined) return undefined;
+    if (keepsAgedKeys) return `${why}. With keepAgedKeys, those of aged rows stay for good`;
+    if (format?.keep?.where === undefined) return why;
+    return `${why}. With keepWhere, each row that does not match has one too, which may stay for good`;
   }
 
   get #whatTheyHide(): string | undefined {

@@ -1,7 +1,10 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect } from 'chai';
 import type { Message } from 'kafkajs';
 import type { Measured } from '../../../src/server/sizing/measure.ts';
@@ -93,6 +96,22 @@ describe(`bitacora size, on ${kafkaName}`, () => {
     const { nodes, memoryMax, bytes } = await size(orders, '--pack', 'false', '--memory', '448MiB');
     expect(nodes).to.be.within(3, 6);
     expect((2 * bytes) / nodes).to.be.below((memoryMax * 2) / 3);
+  });
+
+  it('counts the tombstones of rows that are left out, if the table has to be divided', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'bitacora-size-'));
+    const keepWhere = { trace: { $gte: '2' } };
+    const table = { topic: orders, valueFormat: 'json', keep: 'rows', keepWhere, partitioner: 'murmur2', pack: false };
+    const config = join(folder, 'config.json');
+    writeFileSync(config, JSON.stringify({ tables: { orders: table } }));
+    try {
+      const argv = ['size', orders, '--json', '--memory', '448MiB'];
+      const divided = JSON.parse(String((await runCli(kafka, argv, '', { CONFIG_FILE: config })).stdout));
+      expect(divided.nodes).to.be.above(1);
+      expect(divided.rows + divided.tombstones).to.be.closeTo(keyCount, 1_000);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
   });
 
   it('prints the indexes among the settings for the node', async () => {

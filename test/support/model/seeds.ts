@@ -26,7 +26,7 @@ function titleOf(scenario: object): string {
  */
 function ownHalfOf(seeds: readonly number[]): readonly number[] {
   const half = process.env.TEST_HALF;
-  return half === undefined ? seeds : seeds.filter((_, i) => i % 2 === Number(half));
+  return half === undefined || process.env.TEST_RUNS === '1' ? seeds : seeds.filter((_, i) => i % 2 === Number(half));
 }
 
 /**
@@ -58,7 +58,8 @@ export function forEachSeed<S extends object>({ scenarios, suitsShortForm, run }
       const asFault = (error: Error): string[] => [`the run failed: ${error.stack}`];
       const faults = await unlessStalled(run(stage, scenarioOf(seed), seed).catch(asFault));
       if (faults.length === 0) return;
-      const message = [`To repeat: TEST_SEED=${seed} TEST_RUNS=1`, ...faults].join('\n\n');
+      const packing = process.env.TEST_PACKING ? ` TEST_PACKING=${process.env.TEST_PACKING}` : '';
+      const message = [`To repeat: TEST_SEED=${seed} TEST_RUNS=1${packing}`, ...faults].join('\n\n');
       throw Object.assign(new Error(message), { stack: '' });
     }).timeout(0);
   }

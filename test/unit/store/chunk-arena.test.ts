@@ -20,6 +20,13 @@ describe('chunk arena', () => {
     expect(arena.capacityBytes).to.equal(9 * 1024 * 1024);
   });
 
+  it('keeps to chunks of the full size when it is sealed, once it is as large as one', () => {
+    const arena = new ChunkArena(1024 * 1024);
+    while (arena.capacityBytes < 2 * 1024 * 1024) arena.reserve(1024);
+    arena.seal();
+    expect(arena.chunkOf(arena.reserve(1024)).capacity).to.equal(1024 * 1024);
+  });
+
   it('gives no place twice, and none that is 0', () => {
     const arena = new ChunkArena(1024);
     const places = new Set<number>([0]);

@@ -93,11 +93,11 @@ function hrandfield(keys: Keyspace, [key, countText, ...options]: Args): Reply {
 
 /**
  * Returns the fields of a hash that a command will change. Throws `wrongType` if the value is not marked as a hash,
- * even if it is a JSON object, or if the key stands for a row with a binary key.
+ * even if it is a JSON object.
  */
 function fieldsToChange(keys: Keyspace, key: Buffer): Fields {
   const item = keys.get(key);
-  if (item === undefined ? keys.rowTexts?.some((text) => text.equals(key)) : !isHash(item)) throw wrongType;
+  if (item !== undefined && !isHash(item)) throw wrongType;
   return keys.fields(key);
 }
 

@@ -91,6 +91,7 @@ describe('CONFIG_FILE', () => {
     for (const [settings, complaint] of [
       ['keepFields: [id]', 'keepFields needs "keep: rows"'],
       ['keepAgedKeys: true', 'keepAgedKeys needs "maxAge"'],
+      ['rows: records, keepAgedKeys: true', 'cannot have keepAgedKeys'],
       ['keep: rows, keepFields: []', 'empty list'],
       ['keep: rows, keepFields: [lines.0]', 'item of an array'],
       ['keep: rows, rows: records', 'cannot have "keep: rows"'],
