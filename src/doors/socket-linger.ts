@@ -10,12 +10,14 @@ const lingersMax = 10;
  * input would reset the connection, and the client could lose the last response. The caller must ignore further input.
  */
 export function closeLingering(socket: Socket): void {
+  // A TLS socket counts only whole records, so the input is counted at the TCP socket under it.
+  const tcp = (socket as Socket & { readonly _parent?: Socket | null })._parent ?? socket;
   let timer: NodeJS.Timeout | undefined;
   const linger = (count: number): void => {
     if (socket.destroyed) return;
-    const { bytesRead } = socket;
+    const { bytesRead } = tcp;
     const judge = (): void => {
-      if (socket.bytesRead > bytesRead && count < lingersMax) linger(count + 1);
+      if (tcp.bytesRead > bytesRead && count < lingersMax) linger(count + 1);
       else socket.destroy();
     };
     // The socket is read once more first, because a busy thread may not have seen the latest input yet.

@@ -138,7 +138,7 @@ export class ChunkArena {
   /**
    * Ends the current chunk, so that no new entry goes to any chunk that exists now. In a store that is smaller than a
    * full chunk, the next chunk gets an eighth of the usual size, because moving all entries would otherwise double its
-   * memory. A larger store keeps to full chunks, which alone are used again.
+   * memory. A larger store keeps to full chunks, because only those are reused.
    */
   seal(): void {
     if (this.#capacityBytes < this.chunkBytes) this.#nextBytes = this.#capacityBytes / 8;

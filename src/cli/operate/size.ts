@@ -19,7 +19,7 @@ import { registryConnection } from '../../server/config/registry-options.ts';
 import { ownSettings, tableList } from '../../server/config/table-list.ts';
 import { guessTopic } from '../../server/guess/guess-topic.ts';
 import { type Measured, measureTable } from '../../server/sizing/measure.ts';
-import { checkMachine, type NodePlan, planNode, planNodes } from '../../server/sizing/plan.ts';
+import { checkMachine, fitsOneNode, type NodePlan, planNode, planNodes } from '../../server/sizing/plan.ts';
 import type { CliContext, CommandInput } from '../command.ts';
 import { loginFault } from '../kafka/login-fault.ts';
 import { keepingAlive } from '../keep-alive.ts';
@@ -69,8 +69,8 @@ export async function size(input: Input, { environment, output, note, terminal }
       throw new FatalError('a table of records needs no sizing, because it keeps what fits: set its memoryMax');
     }
     settings = { ...settings, pack: settings.pack ?? packsByRights(settings, values.accessFile, note) };
-    const measure = async (measured: TableSettings): Promise<[Measured, NodePlan]> => {
-      const size = await keepingAlive(
+    const measure = (measured: TableSettings): Promise<Measured> =>
+      keepingAlive(
         measureTable({
           ...source,
           settings: measured,
@@ -78,14 +78,16 @@ export async function size(input: Input, { environment, output, note, terminal }
           onProgress: (progress) => bar.show(progress.percent / 100, progressText(progress)),
         }),
       ).finally(() => bar.erase());
-      if (flags.memory === undefined) return [size, planNode(size, config)];
-      return [size, planNodes(size, config, flags.memory, flags.replicas ?? 2, flags.placement)];
-    };
     const whole = await measure(settings);
-    // A node with SHARD keeps a tombstone for each row that it leaves out, as a whole node does only without
-    // PARTITIONER. So a table that has to be divided is measured again in that way.
-    const omitsRows = settings.partitioner !== 'auto' && (settings.maxAge ?? settings.keepWhere) !== undefined;
-    const [table, plan] = omitsRows && whole[1].nodes > 1 ? await measure({ ...settings, partitioner: 'auto' }) : whole;
+    // A node with SHARD keeps a tombstone for each row that it leaves out. A whole node does that only without
+    // PARTITIONER, so a table that has to be divided is measured again without it.
+    const isDivided = flags.memory !== undefined && !fitsOneNode(whole, config, flags.memory);
+    const omitsRows = settings.partitioner !== 'auto' && leavesRowsOut(settings);
+    const table = isDivided && omitsRows ? await measure({ ...settings, partitioner: 'auto' }) : whole;
+    const plan =
+      flags.memory === undefined
+        ? planNode(whole, config)
+        : planNodes({ whole, divided: table }, config, flags.memory, flags.replicas ?? 2, flags.placement);
     const { keyFormat, valueFormat, keep, pack } = settings;
     if (flags.json) await output.json({ topic, keyFormat, valueFormat, keep, pack, ...table, ...plan });
     else await output.write(reportOf(settings, table, plan));
@@ -94,6 +96,8 @@ export async function size(input: Input, { environment, output, note, terminal }
     await kafka.stop();
   }
 }
+
+const leavesRowsOut = ({ maxAge, keepWhere }: TableSettings): boolean => (maxAge ?? keepWhere) !== undefined;
 
 /** Returns whether a node with this access file would pack the table's values. */
 function packsByRights(table: TableSettings, path: string | undefined, note: CliContext['note']): boolean {
@@ -130,10 +134,11 @@ function reportOf(settings: TableSettings, table: Measured, plan: NodePlan): str
   const formats = `KEY_FORMAT=${settings.keyFormat} VALUE_FORMAT=${settings.valueFormat}`;
   const indexes = table.indexes.length === 0 ? '' : ` INDEXES=${table.indexes.map(({ fields }) => fields.join('+'))}`;
   const shards = `${nodes}, with SHARD=0/${nodes} to ${nodes - 1}/${nodes} and REPLICAS=${plan.replicas}`;
+  const absent = leavesRowsOut(settings) ? 'deleted or left-out' : 'deleted';
   const lines: (readonly [string, string])[] = [
     ['read', `all ${withCommas(table.recordsRead)} records with keys, and measured ${measured}`],
     ['settings', `${formats} KEEP=${settings.keep}${indexes}, with ${settings.pack ? 'packed' : 'unpacked'} values`],
-    ['rows', `${count(table.rows)}, and ${count(table.tombstones)} deleted keys`],
+    ['rows', `${count(table.rows)}, and ${count(table.tombstones)} ${absent} keys`],
     ['table', `${sizeText(table.bytes)}, probably between ${sizeText(table.bytesMin)} and ${sizeText(table.bytesMax)}`],
     ...table.indexes.map(
       ({ fields, bytes }) => ['index', `${sizeText(bytes)} of that for ${fields.join('+')}`] as const,

@@ -72,9 +72,11 @@ export async function runTogether(
 
 /** Returns the keys under which the commands may create a hash, although their text names a row with a binary key. */
 async function rowTextsOf({ table }: Call, requests: readonly Request[]): Promise<Buffer[]> {
-  const mayCreateHash = (request: Request): boolean =>
-    request.command.createsHash === true || (isScript(request) && isWrite(request));
-  const keys = distinct(requests.filter(mayCreateHash).flatMap(keysOf));
+  const targetsOf = (request: Request): readonly Buffer[] => {
+    if (request.command.createsHash === true) return keysOf(request).slice(-1);
+    return isScript(request) && isWrite(request) ? keysOf(request) : [];
+  };
+  const keys = distinct(requests.flatMap(targetsOf));
   const areRows = await Promise.all(keys.map((key) => table.writes.namesBinaryRow(key)));
   return keys.filter((_, i) => areRows[i]);
 }

@@ -43,9 +43,17 @@ export function checkMachine(config: MemorySettings, machineBytes: number): void
   if (machineBytes < bytesMin) throw new FatalError(`a node needs at least ${inMiB(bytesMin)} MiB: raise --memory`);
 }
 
-/** Returns the fewest machines of this size that hold the table. Throws a `FatalError` if no number is enough. */
+/** Returns whether one machine of this size holds the whole table. */
+export function fitsOneNode({ bytesMax }: Measured, config: MemorySettings, machineBytes: number): boolean {
+  return limitsOn(config, machineBytes).memoryMax * filledShare >= bytesMax;
+}
+
+/**
+ * Returns the fewest machines of this size that hold the table, given its size when it is whole and when it is divided.
+ * Throws a `FatalError` if no number is enough.
+ */
 export function planNodes(
-  table: Measured,
+  { whole, divided: table }: Readonly<Record<'whole' | 'divided', Measured>>,
   config: MemorySettings,
   machineBytes: number,
   replicas: number,
@@ -53,8 +61,8 @@ export function planNodes(
 ): NodePlan {
   const { bytesMax, partitionShares: shares } = table;
   const limits = { machineBytes, ...limitsOn(config, machineBytes) };
+  if (fitsOneNode(whole, config, machineBytes)) return { nodes: 1, replicas: 1, ...limits };
   const fittingShare = (limits.memoryMax * filledShare) / bytesMax;
-  if (fittingShare >= 1) return { nodes: 1, replicas: 1, ...limits };
   const shareOf = (shard: Shard): number => shares.reduce((sum, share, at) => (shard.holds(at) ? sum + share : sum), 0);
   const evenNodes = Math.ceil(replicas / fittingShare);
   for (let nodes = evenNodes; nodes <= shares.length; nodes += 1) {
@@ -64,6 +72,6 @@ export function planNodes(
   const sql = limits.sqlBytes > 0 ? ` BITACORA_SQL_PROCESSES_MAX=0 frees ${sizeText(limits.sqlBytes)} of each.` : '';
   throw new FatalError(
     `the table takes about ${sizeText(table.bytes)}, and its ${shares.length} partition(s) are too large for nodes of ${sizeText(machineBytes)}.${sql} ` +
-      `Give one node ${sizeText(planNode(table, config).machineBytes)}, or copy the topic into one with several times ${evenNodes} partitions, for about ${evenNodes} nodes`,
+      `Give one node ${sizeText(planNode(whole, config).machineBytes)}, or copy the topic into one with several times ${evenNodes} partitions, for about ${evenNodes} nodes`,
   );
 }

@@ -125,7 +125,7 @@ export class RowFeed {
         if (this.#due.delete(id)) this.#save(id, undefined);
       },
       // End the feed if the key index is being rebuilt, which happens when the schemas of the keys change.
-      keysChanged: () => void (table.keys.lackIndex && close()),
+      keysChanged: () => void (table.keys.needIndexFirst && close()),
       invalidated: close,
       cleared: close,
       withdrawn: close,

@@ -35,7 +35,7 @@ export class KeysByValue extends RowWrites {
     return index.hidden === 0 || (index.respelledAs(key)[0]?.key.equals(key) ?? true);
   }
 
-  override get lackIndex(): boolean {
+  override get needIndexFirst(): boolean {
     return !this.finder.index.isBuilt && !this.finder.values.areUnique;
   }
 

@@ -139,7 +139,7 @@ export class Keys {
   }
 
   /** Whether no row can be found by its decoded key for now, because the key index is still to be built. */
-  get lackIndex(): boolean {
+  get needIndexFirst(): boolean {
     return false;
   }
 
@@ -212,8 +212,8 @@ export class Keys {
   }
 
   /**
-   * Resolves a key to its row. Unlike `rowsToRead`, it fails if the current spelling cannot be known, and never falls
-   * back on the given bytes.
+   * Resolves a key to its row. For a key that is given as bytes, it fails if the current spelling cannot be known,
+   * whereas `rowsToRead` falls back on those bytes.
    */
   async currentRowOf(key: Key, view: View, consistency: Consistency): Promise<Row> {
     const rows =
