@@ -173,7 +173,8 @@ function cliPage(): string {
     '',
     'Add `--json` to get output for programs. The exit code is 0 for success, 1 for a failure, 2 for wrong arguments, and 3 if a node could not serve a request for data.',
     '',
-    'Control characters appear as JSON’s escapes, such as `\\n`, but a backslash stays as it is. To get the exact bytes, send `get` or `consume` to a pipe or a file,',
+    'Control characters appear as JSON’s escapes, such as `\\n`, and a terminal shows other bytes that are no text as `\\xff`. A backslash stays as it is.',
+    'If you name a key with such escapes, `get`, `set` and `delete` print its form for `--key-encoding base64`. To get the exact bytes, send `get` or `consume` to a pipe or a file,',
     'or add `--raw` to `scan` or `watch`. `set` stores standard input byte for byte; `produce` and `import` read UTF-8 and UTF-16.',
     '',
   ].join('\n');

@@ -12,7 +12,7 @@ import { destinationOf, entryLine, memberOf, rawFlag, valueBytes } from '../prin
 import { escaped, printableJson } from '../print/escapes.ts';
 import { duration } from '../value-types.ts';
 import { cutLists, cutNotes, explainInclude, includeFlag, includeOf } from './includes.ts';
-import { keyEncoding } from './key-flags.ts';
+import { keyEncoding, warnOfEscapes } from './key-flags.ts';
 import { readAsOf } from './past/as-of.ts';
 import { moment, momentForms, momentZone } from './past/request.ts';
 
@@ -69,6 +69,7 @@ const getCommand = plainCommand({
         ? askNode(flags, { query: { ...named, include } })
         : readAsOf(flags, { ...named, asOf: fixedTime(flags.asOf, flags.zone, note) }, note);
     const json = await read.catch((error) => {
+      warnOfEscapes(key!, flags, note);
       throw explainInclude(flags, error);
     });
     if (flags.json || include !== undefined) {
@@ -105,6 +106,7 @@ const setCommand = plainCommand({
     if (value === '-' && (stdin as Partial<ReadStream>).isTTY) note('Type the value, then press Ctrl-D.');
     const body = value === '-' ? await buffer(stdin) : Buffer.from(value);
     const headers = ifAbsent ? { 'if-none-match': '*' } : conditionOf(version);
+    warnOfEscapes(key!, flags, note);
     const query = { key, keyEncoding: flags.keyEncoding, ttlMs: ttl?.toString() };
     const json = await askNode(flags, { method: 'PUT', query, headers, body });
     if (flags.json) await output.line(json);
@@ -117,7 +119,8 @@ const deleteCommand = plainCommand({
   takes: 'KEY',
   flags: { ifVersion, keyEncoding, ...nodeFlags },
   notes: ['The key need not exist.', exitNote],
-  async run({ flags, positionals: [key] }, { output }) {
+  async run({ flags, positionals: [key] }, { output, note }) {
+    warnOfEscapes(key!, flags, note);
     const headers = conditionOf(flags.ifVersion);
     const json = await askNode(flags, { method: 'DELETE', query: { key, keyEncoding: flags.keyEncoding }, headers });
     if (flags.json) await output.line(json);

@@ -146,7 +146,7 @@ export const options = {
     env: 'REDIS_PORT',
     type: integer(1, 65535),
     defaultNote: 'off',
-    help: 'Port for clients of Redis, which use the default table. It listens on API_HOST, with the same tokens and the same TLS as the HTTP API. See docs/REDIS.md.',
+    help: 'Port for clients of Redis, which use the default table unless BITACORA_REDIS_PREFIXES is on. It listens on API_HOST, with the same tokens and the same TLS as the HTTP API. See docs/REDIS.md.',
   },
   redisSplitTransactions: {
     env: 'REDIS_SPLIT_TRANSACTIONS',

@@ -149,6 +149,17 @@ describe(`bitacora load with ${kafkaName}`, function () {
     expect(await contentOf(tables.binary)).to.deep.equal({});
   });
 
+  it('gives the base64 of a key that is named with the escapes of a scan', async () => {
+    const run = (...argv: string[]) => runCli(kafka, [...argv, '--table', tables.binary, '--node', node.url]);
+    await run('set', 'AAAKKg==', '7', '--key-encoding', 'base64');
+    const listed = String((await run('scan')).stdout).trim();
+    for (const command of ['get', 'delete']) {
+      expect((await run(command, listed)).stderr).to.include('AAAKKg== --key-encoding base64');
+    }
+    expect((await run('get', '\\xfb\\xff')).stderr).to.include('+/8= --key-encoding base64');
+    expect((await run('delete', 'AAAKKg==', '--key-encoding', 'base64')).stderr).to.equal('');
+  });
+
   describe('through a node', () => {
     it('writes every row, after a dry run that writes none', async () => {
       const rows = numbered(2_500);
