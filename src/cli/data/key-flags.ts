@@ -1,3 +1,4 @@
+import { isJson } from '../../formats/json/text.ts';
 import { oneOf } from '../../runtime/options/option-types.ts';
 
 /** The flag --key-encoding of the commands that name keys. */
@@ -9,21 +10,31 @@ export const keyEncoding = {
 const printedEscape = /(\\u[\da-f]{4}|\\x[\da-f]{2}|\\[nrt])/;
 
 /**
- * Prints a note if a key looks as `scan` prints a binary one, with escapes such as `\u0000`. Commands take such
- * escapes as text, so the note gives the same key in base64. A key in JSON needs none, because its escapes are decoded.
+ * Prints a note if a key seems copied from the output of `scan` and so names other bytes than the user means. Commands
+ * take escapes such as `\u0000` as text, and Node.js replaces an argument's bytes that are not UTF-8 with U+FFFD.
  */
 export function warnOfEscapes(
   key: string,
   flags: { readonly keyEncoding?: string | undefined },
   note: (text: string) => void,
 ): void {
-  if (flags.keyEncoding !== undefined || /^["{[]/.test(key) || !/\\(u00|x)[\da-f]{2}/.test(key)) return;
-  const bytes = key.split(printedEscape).map((part, i) => {
+  if (flags.keyEncoding !== undefined) return;
+  if (key.includes('\ufffd')) {
+    note(
+      'bitacora: the key has U+FFFD. If that stands for bytes that are no text, this command names another key: take the base64 from "scan --json", and add --key-encoding base64',
+    );
+  } else if (/\\(u00|x)[\da-f]{2}/.test(key) && !isJson(key)) {
+    // JSON gets no note, because a table with a key format decodes its escapes.
+    note(
+      `bitacora: this command takes the key's backslashes as text. If each begins an escape that "scan" has printed, you mean another key: ${unescaped(key).toString('base64')} --key-encoding base64`,
+    );
+  }
+}
+
+function unescaped(printed: string): Buffer {
+  const bytes = printed.split(printedEscape).map((part, i) => {
     if (i % 2 === 0) return Buffer.from(part);
     return part[1] === 'x' ? Buffer.from(part.slice(2), 'hex') : Buffer.from(JSON.parse(`"${part}"`) as string);
   });
-  const base64 = Buffer.concat(bytes).toString('base64');
-  note(
-    `bitacora: the key's backslashes are taken as text. If they are escapes that "scan" has printed, name the key as ${base64} --key-encoding base64`,
-  );
+  return Buffer.concat(bytes);
 }

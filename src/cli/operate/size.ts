@@ -79,8 +79,8 @@ export async function size(input: Input, { environment, output, note, terminal }
         }),
       ).finally(() => bar.erase());
     const whole = await measure(settings);
-    // A node with SHARD keeps a tombstone for each row that it leaves out. A whole node does that only without
-    // PARTITIONER, so a table that has to be divided is measured again without it.
+    // A node with SHARD keeps a tombstone for each row that it leaves out, and so does a whole node that has several
+    // partitions and no PARTITIONER. So a table that has to be divided is measured again without PARTITIONER.
     const isDivided = flags.memory !== undefined && !fitsOneNode(whole, config, flags.memory);
     const omitsRows = settings.partitioner !== 'auto' && leavesRowsOut(settings);
     const table = isDivided && omitsRows ? await measure({ ...settings, partitioner: 'auto' }) : whole;
@@ -134,7 +134,7 @@ function reportOf(settings: TableSettings, table: Measured, plan: NodePlan): str
   const formats = `KEY_FORMAT=${settings.keyFormat} VALUE_FORMAT=${settings.valueFormat}`;
   const indexes = table.indexes.length === 0 ? '' : ` INDEXES=${table.indexes.map(({ fields }) => fields.join('+'))}`;
   const shards = `${nodes}, with SHARD=0/${nodes} to ${nodes - 1}/${nodes} and REPLICAS=${plan.replicas}`;
-  const absent = leavesRowsOut(settings) ? 'deleted or left-out' : 'deleted';
+  const absent = leavesRowsOut(settings) ? 'tombstones of deleted or left-out' : 'deleted';
   const lines: (readonly [string, string])[] = [
     ['read', `all ${withCommas(table.recordsRead)} records with keys, and measured ${measured}`],
     ['settings', `${formats} KEEP=${settings.keep}${indexes}, with ${settings.pack ? 'packed' : 'unpacked'} values`],

@@ -197,7 +197,7 @@ function textNote({ name, isKey, evidence }: SurveyedColumn, file: FileFacts): s
   // there.
   if (isKey || evidence.hasAmount || word.cell.length > 40) return isText(name, word);
   const flags = nullFlags(file, [...evidence.markers.keys(), word.cell.trim()]);
-  return `${isText(name, word)} If that stands for no value, add ${flags}.`;
+  return `${isText(name, word)} Add ${flags} if that stands for no value.`;
 }
 
 /** Returns a note if reading a column as numbers may lose information, as when the version 1.10 becomes 1.1. */
@@ -235,7 +235,7 @@ function markerNote({ name, evidence }: SurveyedColumn, type: ColumnType, file: 
     ({ cell }) => hasNoOtherText || databaseMarkers.includes(cell) || file.nulls.includes(cell),
   );
   if (marker === undefined) return undefined;
-  const cure = `If it stands for no value, add ${nullFlags(file, [marker.cell])}.`;
+  const cure = `Add ${nullFlags(file, [marker.cell])} if it stands for no value.`;
   return `In the column ${shown(name)}, ${placed(marker)} stays text. ${cure}`;
 }
 

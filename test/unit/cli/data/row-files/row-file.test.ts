@@ -245,7 +245,7 @@ describe('a file of rows', () => {
     const noted: ReadonlyArray<readonly [string, RegExp, Options?]> = [
       [withColumn(['1', 'NA', 'NA']), /"x", 2 cells are null: such as "NA" on line 3\..*--type x=text/],
       [withColumn(['?', '1', 'NA', '2']), /"x" is text, because line 2 has "\?".*--null-value NA --null-value '\?'/],
-      [withColumn(['1', '-']), /line 3 has "-".*--null-value=-\./],
+      [withColumn(['1', '-']), /line 3 has "-".*--null-value=- if/],
       [withColumn(['+34600', '1']), /"x" is text, because line 2 has "\+34600".*--type x=number/],
       [withColumn(['1', '2,4']), /"x" is text, because line 3 has "2,4".*--decimal comma/],
       [withColumn(['2,4']), /"x" is text, because line 2 has "2,4".*--decimal comma/, { decimal: 'point' }],
@@ -254,10 +254,10 @@ describe('a file of rows', () => {
       [withColumn(['1.9', '1.10']), /"1\.10" on line 3 equals 1\.1\..*--type x=text/],
       [withColumn(['0.12345678901234567890']), /round "0\.12345678901234567890" on line 2.*--type x=text/],
       [withColumn(['a', '\\N']), /on line 3 stays text.*--null-value '\\N'/],
-      ['id,x,y\n1,NA,NA\n2,5,b', /"y", "NA" on line 2 stays text.*--null-value NA\./],
+      ['id,x,y\n1,NA,NA\n2,5,b', /"y", "NA" on line 2 stays text.*--null-value NA if/],
       ['id,x,y\n1,"2,4",0.5', /"x" is text.*If it is a number, add --type x=number/],
       ['Ana,31\nEva,45', /Line 1 is read as the header.*"31".*--columns/, { keys: [], rowNumbers: true }],
-      [withColumn(['NA', 'NA']), /"x", "NA" on line 2 stays text.*--null-value NA\./],
+      [withColumn(['NA', 'NA']), /"x", "NA" on line 2 stays text.*--null-value NA if/],
       [withColumn(['1.50', '2.25', '3']), /^$/],
     ];
     for (const [input, note, options] of noted) {
