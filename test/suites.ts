@@ -76,13 +76,16 @@ const among = (files: readonly string[], some: readonly string[]): string[] => w
  */
 const costlyUnit = [
   ...named('unit', 'sql/copy-added-columns', 'sql/copy-changes', 'sql/copy-columns', 'sql/copy-vectors'),
-  ...named('unit', 'sql/dialect', 'sql/memory', 'sql/paths'),
+  ...named('unit', 'sql/dialect', 'sql/memory', 'sql/needs', 'sql/paths', 'sql/postgres'),
   ...named('unit', 'table/kept-results', 'table/columns/columns', 'table/columns/field-readers'),
   ...named('unit', 'table/execute/query-walks', 'table/index/index-answers', 'table/replica/derived'),
   ...named('unit', 'table/log/block-query', 'table/log/excerpt-law', 'table/log/law'),
+  ...named('unit', 'table/log/excerpts', 'table/log/log-query', 'table/replica/tombstones'),
   ...named('unit', 'store/arena-store-property', 'store/shared-reader', 'store/store-dump'),
   ...named('unit', 'store/packing/ahead', 'store/packing/packer', 'store/snapshot/crash', 'store/snapshot/key-order'),
   ...named('unit', 'doors/http/transport/both-ways', 'doors/http/writes/read-then-write'),
+  ...named('unit', 'doors/http/transport/short-writes', 'doors/redis/transactions', 'node/access/view-writes'),
+  ...named('unit', 'broker/server/huge-requests', 'kafka/read/reader', 'cli/kafka/whole-read', 'structure/runner'),
   ...named('unit', 'cli/data/row-files/bytes-fuzz', 'kafka/cache/chains', 'structure/long-run'),
 ];
 const quickUnit = without(unit, costlyUnit);

@@ -122,8 +122,9 @@ function checkKeyParts({ name, link: { by, names }, source, include }: PlannedIn
   const { table, view } = source;
   const shapes = table.keys.partNames(view);
   const refusal = `The include ${shown(name)} names the parts of a key, but the keys of table "${table.name}"`;
-  if (shapes === undefined)
+  if (shapes === undefined) {
     throw invalid(`${refusal} have none. Name one field in "key", or set the table's keyFormat.`);
+  }
   const fits = (parts: readonly string[]): boolean =>
     parts.length === names.length && names.every((part) => parts.includes(part));
   if (shapes.length === 0 || shapes.some(fits)) return;
