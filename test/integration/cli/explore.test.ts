@@ -259,6 +259,14 @@ describe(`bitacora explore, on ${kafkaName}`, function () {
     expect(await size()).to.be.within(1, 768);
   });
 
+  it('packs a table of keys, but not one of records, which would then take longer to fill', async () => {
+    await filled('repetitive', 48);
+    const explored = await explore([kafka.brokerList, '--memory-max', '48MiB']);
+    expect(await explored.read('repetitive')).to.include({ ready: true, keys: 48 * 128 });
+    const { ready, completeSince } = await explored.read('repetitive', { rows: 'records' });
+    expect([ready, completeSince === 'beginning']).to.deep.equal([true, false]);
+  });
+
   it(`keeps at most ${tablesMax} tables open`, async () => {
     const topics = Array.from({ length: tablesMax + 1 }, (_, i) => `many-${i}`);
     await withAdmin(kafka, (admin) =>
