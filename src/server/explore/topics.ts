@@ -153,7 +153,8 @@ export class KafkaTopics {
     const { config, open, recordsBytesMax } = this.#options;
     const { keyFormat, valueFormat, rows, types = {}, strictColumns = false, newestSchema = false } = opening.settings;
     const { ms: since, timeMs: sinceTimeMs } = opening.since ?? {};
-    // Records are not packed: the user waits until they fill their memory, and packed ones take three times as long.
+    // Records are not packed. The user waits until a large topic has filled the table, and packing would let about
+    // three times as many records in.
     const limits = rows === 'records' && { since, sinceTimeMs, memoryMax: recordsBytesMax, pack: false };
     const own = { name: topic, topic, keyFormat, valueFormat, rows, types, strictColumns, newestSchema };
     const lenient = { allowRetention: true, keepPast: undefined, optionalFields: Object.keys(types) };

@@ -70,9 +70,10 @@ export function planNodes(
     if (shards.every((shard) => shareOf(shard) <= fittingShare)) return { nodes, replicas, ...limits };
   }
   const sql = limits.sqlBytes > 0 ? ` BITACORA_SQL_PROCESSES_MAX=0 frees ${sizeText(limits.sqlBytes)} of each.` : '';
-  const divided = table === whole ? '' : `, or ${sizeText(table.bytes)} if it is divided`;
+  const [wholeSize, dividedSize] = [sizeText(whole.bytes), sizeText(table.bytes)];
+  const size = wholeSize === dividedSize ? wholeSize : `${wholeSize}, or ${dividedSize} if it is divided`;
   throw new FatalError(
-    `the table takes about ${sizeText(whole.bytes)}${divided}, and its ${shares.length} partition(s) are too large for nodes of ${sizeText(machineBytes)}.${sql} ` +
+    `the table takes about ${size}, and its ${shares.length} partition(s) are too large for nodes of ${sizeText(machineBytes)}.${sql} ` +
       `Give one node ${sizeText(planNode(whole, config).machineBytes)}, or copy the topic into one with several times ${evenNodes} partitions, for about ${evenNodes} nodes`,
   );
 }

@@ -263,8 +263,7 @@ describe(`bitacora explore, on ${kafkaName}`, function () {
     await filled('repetitive', 48);
     const explored = await explore([kafka.brokerList, '--memory-max', '48MiB']);
     expect(await explored.read('repetitive')).to.include({ ready: true, keys: 48 * 128 });
-    const { ready, completeSince } = await explored.read('repetitive', { rows: 'records' });
-    expect([ready, completeSince === 'beginning']).to.deep.equal([true, false]);
+    expect((await explored.read('repetitive', { rows: 'records' })).completeSince).to.match(/^\d{4}-/);
   });
 
   it(`keeps at most ${tablesMax} tables open`, async () => {
