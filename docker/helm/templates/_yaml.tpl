@@ -4,7 +4,7 @@ This template fails for a long number, and for a doubtful value in `views` or `i
 `options` and `tables`, where they may be what the user typed. So it only prints a line for each of those, and NOTES.txt shows the lines.
 */}}
 {{- define "checkYaml" }}
-{{- $switches := "^(BITACORA_)?(KAFKA_SSL|CREATE_TOPIC|ALLOW_RETENTION|READ_ONLY|REDIS_SPLIT_TRANSACTIONS|REDIS_ATOMIC_MSET|REDIS_PREFIXES|REDIS_ALLOW_FLUSH|STRICT_COLUMNS|STRICT_READINESS|STRICT_CLUSTER_NAME|FIT_MEMORY|NEWEST_SCHEMA|RECORD_AUTHOR|ORDERED_INDEX|READY_FROM_SNAPSHOT)$" }}
+{{- $switches := "^(BITACORA_)?(KAFKA_SSL|CREATE_TOPIC|ALLOW_RETENTION|READ_ONLY|REDIS_SPLIT_TRANSACTIONS|REDIS_ATOMIC_MSET|REDIS_PREFIXES|REDIS_ALLOW_FLUSH|STRICT_COLUMNS|STRICT_READINESS|STRICT_CLUSTER_NAME|FIT_MEMORY|NEWEST_SCHEMA|RECORD_AUTHOR|ORDERED_INDEX|READY_FROM_SNAPSHOT|PACK)$" }}
 {{- range $name, $value := .Values.options }}
   {{- $path := print "options." $name }}
   {{- if kindIs "bool" $value }}
