@@ -89,7 +89,9 @@ describe('the package of the client', function () {
 
   it('has its code once, and no declarations or maps of the program', async () => {
     const files = await readdir(join(folder, 'node_modules/bitacora-db/dist'), { recursive: true });
-    expect(files.filter((file) => /^(\.|server|cli[/\\]|store.*js$|program.*map$)/.test(file))).to.deep.equal([]);
+    const strays = files.filter((file) => /^(\.|server|cli[/\\]|store.*js$|program.*map$)/.test(file));
+    // A worker thread needs an entry point of its own, which imports the shared code.
+    expect(strays).to.deep.equal([join('store', 'packing', 'ahead-thread.js')]);
   });
 
   it('gives the client no native code and no package of the server, although they share files', async () => {
