@@ -140,7 +140,9 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
       await postgres.sql("ALTER TABLE orders ADD COLUMN color text DEFAULT 'red'");
       await rowAfter('UPDATE orders SET total = 4 WHERE id = 1', 1, { total: '4.00', color: 'red' });
       // The page's `defaults` set `newestSchema`, so an unchanged row gets the constant default.
-      expect(await row(42)).to.include({ color: 'red' });
+      const unchanged = await row(42);
+      expect(unchanged).to.have.keys('id', 'customer_id', 'status', 'total', 'delivery', 'color');
+      expect(unchanged).to.include({ color: 'red' });
       await rowAfter('UPDATE orders SET id = id', 42, { color: 'red' });
 
       await rowAfter('TRUNCATE orders, lines; INSERT INTO orders (id, total) VALUES (1, 5)', 1, { total: '5.00' });
