@@ -9,7 +9,7 @@ import { type Model, modelNumberMax } from './model.ts';
 
 /** A batch with fewer values than this is not worth handing to the packing thread. */
 const valuesMin = 16;
-/** The packing thread starts after this many values have come without a pause of `restMs`. Such a pause ends it. */
+/** The packing thread starts after this many values. It ends, and the count begins anew, if none come in `restMs`. */
 const startsAfterValues = 20_000;
 const restMs = 500;
 /** When the main thread overtakes the packing thread, the packing thread skips to this many values ahead of it. */
@@ -36,6 +36,8 @@ class Ahead {
   #hasFailed = false;
   #timer: NodeJS.Timeout | undefined;
   #seenCount = 0;
+  /** The value of `#seenCount` when the timer last ran. */
+  #lookedAtCount = 0;
   /** The buffer and the model of the present job, and the place in that buffer at which its input begins. */
   #buffer: Buffer | undefined;
   #model: Model | undefined;
@@ -48,10 +50,15 @@ class Ahead {
     return this.#helper !== undefined;
   }
 
+  /** Whether the packing thread is starting, or has a job. It takes no values then. */
+  get isBusy(): boolean {
+    return this.#helper !== undefined && Atomics.load(this.#helper.memory.words, wordAt.state) !== states.idle;
+  }
+
   /** Gives the packing thread as many values as fit in one job, unless it is busy. Call `end` afterwards. */
   begin({ buffer, count, valueStarts, valueLengths }: ComingValues, model: Model): void {
     const helper = count < valuesMin ? undefined : this.#helperFor(count);
-    if (helper === undefined || Atomics.load(helper.memory.words, wordAt.state) !== states.idle) return;
+    if (helper === undefined || this.isBusy) return;
     const { words, starts, lengths, input } = helper.memory;
     // Start the copy at an 8-byte boundary. V8 copies to shared memory byte by byte unless both sides are aligned
     // alike.
@@ -111,13 +118,12 @@ class Ahead {
 
   #helperFor(count: number): Helper | undefined {
     if (this.#hasFailed) return undefined;
-    this.#timer ??= setTimeout(() => this.#stop(), restMs).unref();
-    this.#timer.refresh();
+    this.#timer ??= setTimeout(() => this.#stopIfResting(), restMs).unref();
     this.#seenCount += count;
     if (this.#helper !== undefined || this.#seenCount < startsAfterValues) return this.#helper;
     try {
       if (logThreads.size > 0 && spareProcessors() > 0) this.#start();
-      else this.#seenCount = 0;
+      else this.#stop();
     } catch {
       this.#hasFailed = true;
     }
@@ -137,12 +143,28 @@ class Ahead {
     this.#helper = { worker, memory, output: memoryOf(memory.output).view, models: [], lastNumber: 0 };
   }
 
+  /**
+   * Ends the thread if no values have come since the last call. The time since the last batch cannot tell that, because
+   * a busy machine may need longer than `restMs` to store one batch.
+   */
+  #stopIfResting(): void {
+    if (this.#seenCount === this.#lookedAtCount) {
+      this.#stop();
+      return;
+    }
+    this.#lookedAtCount = this.#seenCount;
+    this.#timer!.refresh();
+  }
+
   /** Ends the thread, which also frees its copies of models and rows. */
   #stop(): void {
     this.end();
     void this.#helper?.worker.terminate();
     this.#helper = undefined;
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
     this.#seenCount = 0;
+    this.#lookedAtCount = 0;
   }
 }
 

@@ -37,11 +37,21 @@ function batchOf(first: number, count: number, shape: string) {
   return { ...batch, count, first, buffer: Buffer.from(' '.repeat(first % 11) + text).subarray(first % 11) };
 }
 
-function apply(store: ArenaStore, batch: ReturnType<typeof batchOf>, waitMs: number): void {
+const sleep = (ms: number) => Atomics.wait(pause, 0, 0, ms);
+const leads = {
+  none: () => {},
+  small: () => sleep(0.1),
+  whole: () => {
+    const endMs = performance.now() + 45_000;
+    for (; ahead.isBusy; sleep(0.2)) expect(performance.now(), 'the thread does not finish').to.be.below(endMs);
+  },
+};
+
+/** Writes the batch to the store, after it has given the packing thread a lead. */
+function apply(store: ArenaStore, batch: ReturnType<typeof batchOf>, lead = leads.none): void {
   const { buffer, keys, valueStarts, valueLengths, first } = batch;
   store.foresee(batch);
-  // The other thread gets no lead, a small one, or one that lets it finish.
-  if (waitMs > 0) Atomics.wait(pause, 0, 0, waitMs);
+  lead();
   for (const [i, valueStart] of valueStarts.entries()) {
     const valueEnd = valueStart + Math.max(0, valueLengths[i]!);
     const places = { buffer, keyStart: keys[i]!, keyEnd: valueStart, valueStart, valueEnd };
@@ -53,8 +63,11 @@ function apply(store: ArenaStore, batch: ReturnType<typeof batchOf>, waitMs: num
 }
 
 describe('the thread that packs values ahead', () => {
-  it('changes no value of two stores whose models keep changing, and ends when no more come', async function () {
+  before(function () {
     if (spareProcessors() === 0) this.skip();
+  });
+
+  it('changes no value of two stores whose models keep changing, and ends when no more come', async () => {
     const tables = ['order', 'invoice'].map((shape) => ({ shape, packed: storeOf(true), plain: storeOf(false) }));
     const wanted = ahead.usedCount + 100_000;
     for (let round = 0, first = 0; ahead.usedCount < wanted; round += 1) {
@@ -62,8 +75,8 @@ describe('the thread that packs values ahead', () => {
       const count = [300, 17, 5_000, 3, 900][round % 5]!;
       for (const { shape, packed, plain } of tables) {
         const batch = batchOf(first, count, shape);
-        apply(packed, batch, [0, 0.1, 2][round % 3]!);
-        apply(plain, batch, 0);
+        apply(packed, batch, Object.values(leads)[round % 3]);
+        apply(plain, batch);
       }
       first += count;
       await nextTurn();
@@ -71,6 +84,21 @@ describe('the thread that packs values ahead', () => {
     for (const { packed, plain } of tables) {
       expect(storeDigest(packed, 0)).to.equal(storeDigest(plain, 0));
       expect(packed.unpackedBytes).to.equal(plain.memory.liveBytes);
+    }
+    await until(() => !ahead.isRunning);
+  });
+
+  it('keeps running while the main thread needs longer for each batch than the pause that ends it', async () => {
+    const store = storeOf(true);
+    for (let first = 0; !ahead.isRunning; first += 5_000) {
+      expect(first, 'the thread does not start').to.be.below(50_000);
+      apply(store, batchOf(first, 5_000, 'order'));
+    }
+    for (const first of [50_000, 50_100, 50_200]) {
+      apply(store, batchOf(first, 100, 'order'), () => sleep(600));
+      // A timer that is due runs before this one.
+      await new Promise((resolve) => setTimeout(resolve));
+      expect(ahead.isRunning).to.equal(true);
     }
     await until(() => !ahead.isRunning);
   });
