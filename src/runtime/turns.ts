@@ -1,6 +1,6 @@
 // This file shares the event loop between long work and look-ups. A *turn* is usually one round of the loop. In each
 // turn, newly arrived work may take `turnMs` in all, and one waiting task may run for a short time, called a *slice*.
-// A look-up therefore waits no longer behind many tasks than behind one.
+// Many waiting tasks therefore delay a look-up no more than one does.
 
 import { type Clock, systemClock, workMs } from './clock.ts';
 import { getOrAdd } from './maps.ts';

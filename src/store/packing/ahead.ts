@@ -9,8 +9,9 @@ import { type Model, modelNumberMax } from './model.ts';
 
 /** A batch with fewer values than this is not worth handing to the packing thread. */
 const valuesMin = 16;
-/** The packing thread starts after this many values. It ends, and the count begins anew, if none come in `restMs`. */
+/** The packing thread starts after this many values. */
 const startsAfterValues = 20_000;
+/** A timer checks this often for new batches. If there were none, the thread ends, and the count of values restarts. */
 const restMs = 500;
 /** When the main thread overtakes the packing thread, the packing thread skips to this many values ahead of it. */
 const leadValues = 8;
@@ -50,7 +51,7 @@ class Ahead {
     return this.#helper !== undefined;
   }
 
-  /** Whether the packing thread is starting, or has a job. It takes no values then. */
+  /** Whether the packing thread is starting, or has a job. It accepts no new job then. */
   get isBusy(): boolean {
     return this.#helper !== undefined && Atomics.load(this.#helper.memory.words, wordAt.state) !== states.idle;
   }
@@ -144,8 +145,8 @@ class Ahead {
   }
 
   /**
-   * Ends the thread if no values have come since the last call. The time since the last batch cannot tell that, because
-   * a busy machine may need longer than `restMs` to store one batch.
+   * Ends the thread if no values have come since the last check. A timeout that starts with each batch would also end
+   * it whenever a busy machine needs longer than `restMs` for one batch.
    */
   #stopIfResting(): void {
     if (this.#seenCount === this.#lookedAtCount) {

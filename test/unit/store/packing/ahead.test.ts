@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
 import { spareProcessors } from '../../../../src/runtime/thread-pool.ts';
@@ -38,20 +39,18 @@ function batchOf(first: number, count: number, shape: string) {
 }
 
 const sleep = (ms: number) => Atomics.wait(pause, 0, 0, ms);
-const leads = {
-  none: () => {},
-  small: () => sleep(0.1),
-  whole: () => {
-    const endMs = performance.now() + 45_000;
-    for (; ahead.isBusy; sleep(0.2)) expect(performance.now(), 'the thread does not finish').to.be.below(endMs);
-  },
-};
+const noWait = () => {};
 
-/** Writes the batch to the store, after it has given the packing thread a lead. */
-function apply(store: ArenaStore, batch: ReturnType<typeof batchOf>, lead = leads.none): void {
+function waitForIdleThread(): void {
+  const endMs = performance.now() + 45_000;
+  for (; ahead.isBusy; sleep(0.2)) expect(performance.now(), 'the thread is stuck, or has died').to.be.below(endMs);
+}
+
+/** Announces the batch, calls `wait` to give the packing thread a lead, and then writes the batch to the store. */
+function apply(store: ArenaStore, batch: ReturnType<typeof batchOf>, wait = noWait): void {
   const { buffer, keys, valueStarts, valueLengths, first } = batch;
   store.foresee(batch);
-  lead();
+  wait();
   for (const [i, valueStart] of valueStarts.entries()) {
     const valueEnd = valueStart + Math.max(0, valueLengths[i]!);
     const places = { buffer, keyStart: keys[i]!, keyEnd: valueStart, valueStart, valueEnd };
@@ -71,11 +70,14 @@ describe('the thread that packs values ahead', () => {
     const tables = ['order', 'invoice'].map((shape) => ({ shape, packed: storeOf(true), plain: storeOf(false) }));
     const wanted = ahead.usedCount + 100_000;
     for (let round = 0, first = 0; ahead.usedCount < wanted; round += 1) {
-      expect(round, 'the thread packs nothing').to.be.below(2_000);
+      expect(round, 'the thread packs nothing').to.be.below(500);
       const count = [300, 17, 5_000, 3, 900][round % 5]!;
+      // Every second batch is packed ahead in full, so the number of rounds does not depend on the machine's load.
+      const wait = [noWait, waitForIdleThread, () => sleep(0.1), waitForIdleThread][round % 4]!;
       for (const { shape, packed, plain } of tables) {
         const batch = batchOf(first, count, shape);
-        apply(packed, batch, Object.values(leads)[round % 3]);
+        if (wait === waitForIdleThread) wait();
+        apply(packed, batch, wait);
         apply(plain, batch);
       }
       first += count;
@@ -88,18 +90,20 @@ describe('the thread that packs values ahead', () => {
     await until(() => !ahead.isRunning);
   });
 
-  it('keeps running while the main thread needs longer for each batch than the pause that ends it', async () => {
+  it('keeps running when each batch takes longer than its idle timeout', async () => {
     const store = storeOf(true);
+    const started = once(process, 'worker');
     for (let first = 0; !ahead.isRunning; first += 5_000) {
       expect(first, 'the thread does not start').to.be.below(50_000);
       apply(store, batchOf(first, 5_000, 'order'));
     }
+    const [thread] = await started;
     for (const first of [50_000, 50_100, 50_200]) {
       apply(store, batchOf(first, 100, 'order'), () => sleep(600));
-      // A timer that is due runs before this one.
+      // Let the overdue timer of ahead.ts run.
       await new Promise((resolve) => setTimeout(resolve));
       expect(ahead.isRunning).to.equal(true);
     }
-    await until(() => !ahead.isRunning);
+    await until(() => thread.threadId === -1, { what: 'the thread to end' });
   });
 });
