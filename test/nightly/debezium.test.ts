@@ -139,11 +139,15 @@ describe(`PostgreSQL, Debezium and Kafka Connect, on ${kafkaName}`, function () 
 
       await postgres.sql("ALTER TABLE orders ADD COLUMN color text DEFAULT 'red'");
       await rowAfter('UPDATE orders SET total = 4 WHERE id = 1', 1, { total: '4.00', color: 'red' });
-      // The page's `defaults` set `newestSchema`, so an unchanged row gets the constant default.
+      // The page's `defaults: "0.5"` turns on `newestSchema`, which fills in the new column of older rows.
       const unchanged = await row(42);
       expect(unchanged).to.have.keys('id', 'customer_id', 'status', 'total', 'delivery', 'color');
       expect(unchanged).to.include({ color: 'red' });
-      await rowAfter('UPDATE orders SET id = id', 42, { color: 'red' });
+
+      await postgres.sql('ALTER TABLE orders ADD COLUMN lot integer DEFAULT length(md5(random()::text))');
+      await rowAfter('UPDATE orders SET total = 4.5 WHERE id = 1', 1, { total: '4.50', lot: 32 });
+      expect(await row(42)).to.include({ lot: 0 });
+      await rowAfter('UPDATE orders SET id = id', 42, { lot: 32 });
 
       await rowAfter('TRUNCATE orders, lines; INSERT INTO orders (id, total) VALUES (1, 5)', 1, { total: '5.00' });
       expect(await row(42)).to.include({ status: 'open' });
