@@ -101,8 +101,13 @@ describe('[release] a client that is generated from /openapi.json', function () 
     const python = await orSkip(this, pythonWith(pythonGenerator));
     // The generator formats its output with a program that is installed beside Python.
     const options = { cwd: folder, env: { PATH: `${dirname(python)}${delimiter}${process.env.PATH}` } };
-    const generate = 'generate --path openapi.json --meta none --output-path generated --fail-on-warning';
-    await runWell(python, ['-m', 'openapi_python_client', ...generate.split(' ')], options);
+    const generate = 'generate --path openapi.json --meta none --output-path generated';
+    const generated = await runWell(python, ['-m', 'openapi_python_client', ...generate.split(' ')], options);
+    // The generator cannot parse lines of JSON, and leaves these responses to the program. It has no other warning.
+    const report = generated.stdout + generated.stderr;
+    const warnings = ['log', 'diff', 'undo'].map((name) => `WARNING parsing POST /rpc/${name} within default.`);
+    expect(report.match(/^(WARNING|ERROR).*/gm)).to.deep.equal(warnings);
+    expect(report.match(/Unsupported content_type application\/x-ndjson/g)).to.have.length(warnings.length);
     const { stdout } = await runWell(python, ['main.py', node.url], options);
     expect(JSON.parse(stdout)).to.deep.equal({
       body: 'López',
@@ -114,6 +119,7 @@ describe('[release] a client that is generated from /openapi.json', function () 
       batch: ['{"id":9007199254740993}', 'key_not_found'],
       scan: ['py:batch', 'py:body', 'py:parameter'],
       deleted: 'key_not_found',
+      loggedWrites: 6,
     });
     expect((await runWell(python, ['example.py', jsonNode.url], options)).stdout).to.equal('Bike\nbike\n');
   });

@@ -52,7 +52,12 @@ export function openApi(version: string, valueBytesMax: number): Json {
       description: 'The statement. A body of text is the statement alone.',
       content: jsonContent('SqlStatement'),
     },
-    mcp: { required: true, description: 'One message of JSON-RPC.', content: anyObject },
+    mcp: {
+      required: true,
+      description: 'One message of JSON-RPC.',
+      // openapi-generator needs `additionalProperties` here, or it writes ambiguous Java methods that do not compile.
+      content: { 'application/json': { schema: { type: 'object', additionalProperties: true } } },
+    },
     question: { required: true, description: 'Keys or a range of keys.', content: anyObject },
   };
   const describe = (operationId: string, operation: Operation): Json => {

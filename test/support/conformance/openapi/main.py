@@ -7,8 +7,8 @@ import pkgutil
 import sys
 
 import generated
-from generated.api.default import batch, delete, get, head, patch, put, put_bytes, scan
-from generated.models import Batch, BatchWritesItem
+from generated.api.default import batch, delete, get, head, patch, put, put_bytes, query_log, scan
+from generated.models import Batch, BatchWritesItem, LogQuery
 from generated.types import File
 
 for module in pkgutil.walk_packages(generated.__path__, "generated."):
@@ -37,4 +37,8 @@ seen["scan"] = [entry.key for entry in scan.sync(client=client, prefix="py:").en
 
 delete.sync(client=client, key="py:body")
 seen["deleted"] = get.sync(client=client, key="py:body").code
+
+query = LogQuery()
+lines = query_log.sync_detailed(client=generated.Client(base_url=sys.argv[1]), body=query).content.splitlines()
+seen["loggedWrites"] = sum("entry" in json.loads(line) for line in lines if line)
 print(json.dumps(seen))

@@ -9,6 +9,7 @@ interface Operation {
   readonly operationId: string;
   readonly summary: string;
   readonly parameters?: readonly { name: string; in: string; schema: object }[];
+  readonly requestBody?: { content: Readonly<Record<string, { schema: object }>> };
   readonly responses: Readonly<Record<string, { description: string; headers?: object; content?: object }>>;
 }
 
@@ -165,6 +166,14 @@ describe('/openapi.json', () => {
     for (const schema of [...Object.values(document.components.schemas), ...inline]) {
       expect(() => ajv.compile(schema), JSON.stringify(schema)).not.to.throw();
     }
+  });
+
+  it('has no untyped body beside a single parameter, whose generated Java client would not compile', () => {
+    const bodies = operations()
+      .filter(([, , { parameters }]) => parameters?.length === 1)
+      .flatMap(([, , { requestBody }]) => Object.values(requestBody?.content ?? {}));
+    expect(bodies).not.to.be.empty;
+    expect(bodies).not.to.deep.include({ schema: { type: 'object' } });
   });
 
   it('names each operation once, and each parameter of it once', () => {
