@@ -70,6 +70,7 @@ describe(`a topic that several clients write, each by its own partitioner, on ${
     // The keys are sorted after the node is ready.
     await asked.until(async () => (await asked.fetch('/rpc/scan?limit=1')).ok);
     const answer = await asked.fetch('/rpc/scan?limit=10000&consistency=linearizable');
+    expect(answer.status, await answer.clone().text()).to.equal(200);
     const { entries } = (await answer.json()) as { entries: { key: string; value: string }[] };
     return new Map(entries.map(({ key, value }) => [key, value]));
   }
@@ -129,13 +130,13 @@ describe(`a topic that several clients write, each by its own partitioner, on ${
 
   it('is the same when Kafka has compacted it and dropped all tombstones: what was deleted stays deleted', async function () {
     this.timeout(120_000);
-    const soon = { 'segment.ms': '100', 'min.cleanable.dirty.ratio': '0.001', 'delete.retention.ms': '100' };
-    const configEntries = Object.entries({ 'cleanup.policy': 'compact', ...soon }).map(([name, value]) => ({
-      name,
-      value,
-    }));
-    const resources = [{ type: ConfigResourceTypes.TOPIC, name: topic, configEntries }];
-    await withAdmin(kafka, (admin) => admin.alterConfigs({ validateOnly: false, resources }));
+    const configure = (settings: Record<string, string>) => {
+      const entries = Object.entries({ 'cleanup.policy': 'compact', ...settings });
+      const configEntries = entries.map(([name, value]) => ({ name, value }));
+      const resources = [{ type: ConfigResourceTypes.TOPIC, name: topic, configEntries }];
+      return withAdmin(kafka, (admin) => admin.alterConfigs({ validateOnly: false, resources }));
+    };
+    await configure({ 'segment.ms': '100', 'min.cleanable.dirty.ratio': '0.001', 'delete.retention.ms': '100' });
     const filler = 'filler';
     const isCompacted = async (): Promise<boolean> => {
       // Each further record of a partition closes the segment before it, which can be compacted then.
@@ -146,6 +147,8 @@ describe(`a topic that several clients write, each by its own partitioner, on ${
       return places.size === left.length && left.every(({ value }) => value !== undefined);
     };
     await until(isCompacted, { ...patiently, pause: () => sleep(200) });
+    // Restore the default retention. A node whose first read outlasts it refuses linearizable reads during a check.
+    await configure({});
     const values = await valuesOf(await start());
     values.delete(filler);
     expect(sorted(values)).to.deep.equal(sorted(expected));
