@@ -96,16 +96,22 @@ describe(`Redis transactions and scripts over three brokers, TEST_SEED=${seed}${
     await Promise.all(brokerIds.map((id) => cluster.broker(id).start()));
   });
 
-  holds('nodes freeze and are killed', async () => {
-    for (const [place, node] of stage.nodes.entries()) {
-      node.pause();
-      await sleep(3_000 + random.below(4_000));
-      node.resume();
-      await transfers.isServed();
-      await stage.replaceNode(place, random.below(2_000));
-      await transfers.isServed();
-    }
-  });
+  for (const MISS_LOOKUP of ['never', 'always']) {
+    const freezeAndKill = async () => {
+      for (const [place, node] of stage.nodes.entries()) {
+        node.pause();
+        await sleep(3_000 + random.below(4_000));
+        node.resume();
+        await transfers.isServed();
+        if (MISS_LOOKUP === 'always' && !isSharded) transfers.mixingPorts.add(node.redisPort);
+        await stage.replaceNode(place, random.below(2_000));
+        transfers.mixingPorts.clear();
+        await transfers.isServed();
+      }
+    };
+    const options = { environment: { ...environment, MISS_LOOKUP } };
+    holds(`nodes freeze and are killed, with MISS_LOOKUP=${MISS_LOOKUP}`, freezeAndKill, options);
+  }
 
   const goOn = () => sleep(10_000);
   const changed = (name: string) => ({ program: changedProgram(name), isSharded: false });
