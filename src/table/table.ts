@@ -643,9 +643,10 @@ export class Table implements Service, TableHooks {
 
   /**
    * Reads many keys, and returns a reading or an error for each. All values from this node's memory are read at one
-   * moment, so the result never shows a part of an atomic batch. Once the values exceed `valueBytesMax`, further values
-   * get `answer_too_large`, but the first value always fits. If `valueBytesMax` is 0, values are returned without their
-   * bytes. `reserve` is called after the waits for Kafka and peers, so that they hold no memory that others need.
+   * moment, between two atomic batches. Values from peers may be newer than that moment, if this node is behind. Once
+   * the values exceed `valueBytesMax`, further values get `answer_too_large`, but the first value always fits. If
+   * `valueBytesMax` is 0, values are returned without their bytes. `reserve` is called after the waits for Kafka and
+   * peers, so that they hold no memory that others need.
    */
   async readMany(
     keys: readonly Buffer[],

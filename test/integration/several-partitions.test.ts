@@ -147,7 +147,8 @@ describe(`a topic that several clients write, each by its own partitioner, on ${
       return places.size === left.length && left.every(({ value }) => value !== undefined);
     };
     await until(isCompacted, { ...patiently, pause: () => sleep(200) });
-    // Restore the default retention. A node whose first read outlasts it refuses linearizable reads during a check.
+    // Restore delete.retention.ms. If a node's first read takes longer than that, the node refuses linearizable reads
+    // until it has checked the topic for deletions that it has missed.
     await configure({});
     const values = await valuesOf(await start());
     values.delete(filler);

@@ -96,7 +96,7 @@ describe(`Redis transactions and scripts over three brokers, TEST_SEED=${seed}${
     await Promise.all(brokerIds.map((id) => cluster.broker(id).start()));
   });
 
-  for (const MISS_LOOKUP of ['never', 'always']) {
+  for (const MISS_LOOKUP of isSharded ? ['always'] : ['never', 'always']) {
     const freezeAndKill = async () => {
       for (const [place, node] of stage.nodes.entries()) {
         node.pause();

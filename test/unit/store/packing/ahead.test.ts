@@ -72,7 +72,7 @@ describe('the thread that packs values ahead', () => {
     for (let round = 0, first = 0; ahead.usedCount < wanted; round += 1) {
       expect(round, 'the thread packs nothing').to.be.below(500);
       const count = [300, 17, 5_000, 3, 900][round % 5]!;
-      // Every second batch is packed ahead in full, so the number of rounds does not depend on the machine's load.
+      // Every second round waits for the thread, so the number of rounds is bounded even on a busy machine.
       const wait = [noWait, waitForIdleThread, () => sleep(0.1), waitForIdleThread][round % 4]!;
       for (const { shape, packed, plain } of tables) {
         const batch = batchOf(first, count, shape);
