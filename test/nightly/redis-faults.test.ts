@@ -103,9 +103,7 @@ describe(`Redis transactions and scripts over three brokers, TEST_SEED=${seed}${
         await sleep(3_000 + random.below(4_000));
         node.resume();
         await transfers.isServed();
-        if (MISS_LOOKUP === 'always' && !isSharded) transfers.mixingPorts.add(node.redisPort);
         await stage.replaceNode(place, random.below(2_000));
-        transfers.mixingPorts.clear();
         await transfers.isServed();
       }
     };

@@ -49,8 +49,6 @@ const accountsOf = (bank: string) => Array.from({ length: accountsEach }, (_, i)
  */
 export class Transfers {
   readonly transfers: Transfer[] = [];
-  /** The ports of nodes that are catching up and ask peers. Their MGET may mix old values with those of peers. */
-  readonly mixingPorts = new Set<number>();
   readonly #ports: readonly number[];
   readonly #random: Random;
   readonly #windows = new Map(banks.map((bank): [string, Window[]] => [bank, []]));
@@ -134,9 +132,8 @@ export class Transfers {
     return this.#untilDone(port, async (client) => {
       while (!this.#isStopped) {
         const bank = this.#random.pick(banks);
-        const mayMix = this.mixingPorts.has(port);
         const sum = (await client.mget(accountsOf(bank))).reduce((all, each) => all + Number(each), 0);
-        if (sum !== accountsEach * opening && !mayMix) this.#broken.add('the sum has changed');
+        if (sum !== accountsEach * opening) this.#broken.add('the sum has changed');
         if (await this.#transfer(client, bank)) {
           this.#served.set(`${port} ${bank}`, (this.#served.get(`${port} ${bank}`) ?? 0) + 1);
         }
