@@ -8,6 +8,7 @@ import {
   type HolderQuery,
   type HolderQuestion,
   type HolderWatch,
+  heldKeysMax,
   sharedPagesMax,
 } from '../table/peers.ts';
 import { strayKeysMax } from '../table/stray-keys.ts';
@@ -25,11 +26,7 @@ const lineEnd = 0x0a;
 const rangeBounds = ['prefix', 'from', 'to', 'after'] as const;
 const pageEntriesMax = 500;
 const changesMax = 10_000;
-/**
- * The most keys that a holder looks up for one request. It ignores the rest, which is safe because a response may
- * always omit the last keys. Nodes normally ask for fewer.
- */
-const answeredKeysMax = 5_000;
+const watchedKeysMax = 5_000;
 
 export function encodeQuestion(question: HolderQuestion): Buffer {
   const { topic, partitions, consistency, keys, withValues, timeoutMs } = question;
@@ -44,6 +41,7 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
     positions: seen && [...seen],
     maxStaleMs: bound?.maxStaleMs,
     withValues,
+    valueBytesMax: question.valueBytesMax,
     timeoutMs: timeoutMs && Math.ceil(timeoutMs),
     keys: keys.map(base64Of),
     ...subjectOf(question),
@@ -74,15 +72,17 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
   if (typeof topic !== 'string' || !isList(partitions, isCount) || partitions.length > partitionsMax) return undefined;
   if (!isList(keys, isText) || typeof withValues !== 'boolean' || !isList(positions, isPair)) return undefined;
   if (level !== 'local' && level !== 'session' && level !== 'linearizable') return undefined;
-  const { timeoutMs, maxStaleMs, maxAgeMs } = body;
+  const { timeoutMs, maxStaleMs, maxAgeMs, valueBytesMax } = body;
   if (!isOptional(timeoutMs, isCount) || !isOptional(maxStaleMs, isCount)) return undefined;
-  if (!isOptional(maxAgeMs, isCount)) return undefined;
+  if (!isOptional(maxAgeMs, isCount) || !isOptional(valueBytesMax, isCount)) return undefined;
   const session = { level: 'session', positions: new Map(positions) } as const;
   const isBounded = level === 'linearizable' && maxStaleMs !== undefined;
   const consistency: Consistency = isBounded ? bounded(session, maxStaleMs) : level === 'session' ? session : { level };
-  const first = keys.slice(0, answeredKeysMax);
+  // Further keys are ignored, which is safe because a response may always omit the last ones.
+  const first = keys.slice(0, heldKeysMax);
   const asked = { topic, partitions, consistency, keys: first.map(bytesOf), withValues, timeoutMs };
-  const question = maxAgeMs === undefined ? asked : { ...asked, maxAgeMs };
+  const limits = { ...(maxAgeMs !== undefined && { maxAgeMs }), ...(valueBytesMax !== undefined && { valueBytesMax }) };
+  const question = { ...asked, ...limits };
   if (query !== undefined) {
     const parsed = queryOf(query);
     return parsed && { ...question, kind: 'query', query: parsed };
@@ -175,12 +175,12 @@ function watchOf({ keys, after, where, limit, isExact, reading }: Fields): Holde
   if (!isCount(limit) || limit < 1 || limit > changesMax) return undefined;
   const watch = { after, where, limit, isExact, reading };
   if (isText(prefix)) return { ...watch, keys: { prefix: bytesOf(prefix) } };
-  const [key, ...others] = isNames(all) && all.length <= answeredKeysMax ? all.map(bytesOf) : [];
+  const [key, ...others] = isNames(all) && all.length <= watchedKeysMax ? all.map(bytesOf) : [];
   return key && { ...watch, keys: { key, others } };
 }
 
 export function encodeHeld(answer: HolderAnswer): Buffer {
-  const { partitions, positions, ageMs, dropped, strayMark, owners } = answer;
+  const { partitions, positions, ageMs, dropped, strayMark, mayBeTorn, owners } = answer;
   const { copies, keys, after, orders, matches, pages, changes, fed } = answer;
   const values: Buffer[] = fed === undefined ? [] : [serialize(fed)];
   const rows = copies.map((each) =>
@@ -199,6 +199,7 @@ export function encodeHeld(answer: HolderAnswer): Buffer {
     ageMs,
     dropped,
     strayMark,
+    mayBeTorn,
     owners,
     copies: rows,
     keys: keys.map(base64Of),
@@ -286,6 +287,7 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
     ...(isCount(head.ageMs) && { ageMs: head.ageMs }),
     ...(isCount(head.dropped) && { dropped: head.dropped }),
     ...(isMark(head.strayMark) && { strayMark: head.strayMark }),
+    ...(head.mayBeTorn === true && { mayBeTorn: true }),
     owners: owners.map((owner) => owner ?? undefined),
     copies: parsed,
     keys: keys.map(bytesOf),

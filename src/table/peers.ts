@@ -104,6 +104,11 @@ interface QuestionBasics {
   readonly keys: readonly Buffer[];
   /** Whether the copies of `keys`, or the matches of `query`, are to come with their values. */
   readonly withValues: boolean;
+  /**
+   * Asks the holder to answer for further `keys` until their values exceed this size, so that one answer is enough.
+   * Nodes before 0.6.0 ignore it.
+   */
+  readonly valueBytesMax?: number | undefined;
   /** How much longer the sender waits for the answer. It is undefined if the sender runs a release before 0.3.0. */
   readonly timeoutMs: number | undefined;
 }
@@ -270,6 +275,8 @@ export interface HolderAnswer {
   readonly dropped?: number | undefined;
   /** The name of the holder's current list of stray keys (`Holder.strayMark`). Nodes before 0.6.0 do not send it. */
   readonly strayMark?: string | undefined;
+  /** Says that the holder's memory may show a part of an atomic batch. Nodes before 0.6.0 do not send it. */
+  readonly mayBeTorn?: true | undefined;
   /**
    * The `host:port` of the owner of each requested partition, in the order of the request. An item is undefined if
    * there is no owner, or none is known.
@@ -304,7 +311,7 @@ export interface HolderAnswer {
   readonly after: Buffer | undefined;
 }
 
-export interface Peer {
+export interface Peer extends Pick<Holder, 'hold'> {
   /** The peer's `host:port`. */
   readonly id: string;
   /**
@@ -355,6 +362,8 @@ export interface OwnerCall {
 
 /** The most query pages that one request to a holder may ask for. */
 export const sharedPagesMax = 64;
+/** The most keys that a holder looks up for one request. That is enough for any one command of a client. */
+export const heldKeysMax = 10_000;
 /** The most keys that one request asks a peer for. */
 export const askedKeysMax = 1_000;
 /** The most bytes of values and content types in a peer's response to a look-up of many keys. */
@@ -402,6 +411,8 @@ export interface Reading {
   readonly found: StoredValue | undefined;
   /** Where the answer came from: this node's own memory (`log`), or a peer. */
   readonly source: 'log' | 'peer';
+  /** Says that this reading, together with those of other keys, may show a part of an atomic batch. */
+  readonly mayBeTorn?: true | undefined;
 }
 
 /** Says how much of which topic this node has read, so that a peer can judge how current an answer is. */

@@ -4,11 +4,8 @@ import type { HeaderList } from '../kafka/log.ts';
 import { Relations } from '../query/include-plan.ts';
 import type { NamedView } from '../query/named-view.ts';
 import type { Clock } from '../runtime/clock.ts';
-import { BitacoraError, orError } from '../runtime/errors.ts';
 import type { Service } from '../runtime/lifecycle.ts';
-import { getOrAdd } from '../runtime/maps.ts';
 import { type Trouble, trouble } from '../runtime/troubles.ts';
-import { nextTurn } from '../runtime/turns.ts';
 import { withCommas } from '../runtime/with-commas.ts';
 import { KeyRun, keyStates } from '../store/key-run.ts';
 import type { Store, StoredValue, ValueView } from '../store/store.ts';
@@ -47,19 +44,19 @@ import {
 } from './peers.ts';
 import type { Placement } from './placement.ts';
 import { isOwnHeader } from './protocol/records.ts';
+import { BatchReads, type Readings } from './read/batch-reads.ts';
 import { ConsistentReads, notYet } from './read/consistent-reads.ts';
 import { HeldWatches } from './read/held-changes.ts';
 import { Lookups, type MissLookupPolicy, notCaughtUp, readingOf } from './read/lookup.ts';
 import { type Asked, Misses } from './read/misses.ts';
+import { PeerBatches } from './read/peer-batches.ts';
 import { Scan } from './read/scan.ts';
 import { watchStoredKeys } from './read/stored-keys.ts';
 import { strayTroubles } from './read/stray-troubles.ts';
-import { ValueRoom } from './read/value-room.ts';
 import type { RecordWindow } from './records/record-window.ts';
 import type { Replica, ReplicaStatus, TableHooks } from './replica/replica.ts';
 import { emptiness } from './replica/skipped.ts';
 import { Samples } from './samples.ts';
-import { errorAsAnswer } from './slices.ts';
 import { SplitKeys } from './split-keys.ts';
 import { topicIdOf } from './topic-id.ts';
 import type { View, ViewedQuery } from './view.ts';
@@ -77,6 +74,7 @@ export type { IndexList } from './index/field-indexes.ts';
 export { keyBytesMax } from './key-limits.ts';
 export type { CallOutcome, HolderAnswer, HolderQuestion, OwnerCall, Reading } from './peers.ts';
 export type { Condition, Operation, OperationKeys, OwnedWrite, Transaction, WriteGroup } from './protocol/operation.ts';
+export type { Readings } from './read/batch-reads.ts';
 export type { Asked } from './read/misses.ts';
 export { type Scan, scanLimitMax } from './read/scan.ts';
 export { ValueRoom } from './read/value-room.ts';
@@ -103,6 +101,7 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   /** The format in which doors show keys and values. The table itself treats them as bytes. */
   readonly format?: TableFormat;
   readonly missLookup: MissLookupPolicy;
+  readonly strictAtomicReads?: boolean | undefined;
   /** Whether everyone who can read the node's troubles may also read the table. If so, a trouble may quote a key. */
   readonly isPublic?: boolean | undefined;
   readonly window?: RecordWindow | undefined;
@@ -110,16 +109,11 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   readonly openLog?: (() => TableLog) | undefined;
 }
 
-/** The results of reading many keys. Each item is a reading, or the error with which that key's read failed. */
-export type Readings = readonly (Reading | BitacoraError)[];
-
 /**
  * One `KeyRun` for all methods that are given keys as Buffers. They can share it, because none of them calls other code
  * while it uses the run.
  */
 const ownRun = new KeyRun();
-/** The most keys that a read looks up at once. A read of more keys lets other requests run first. */
-const keysAtOnceMax = 1_024;
 
 /**
  * One topic as a map: keys and values in bytes, with versions. Every method throws or rejects with a `BitacoraError`.
@@ -137,6 +131,7 @@ export class Table implements Service, TableHooks {
   readonly kind: TableKind;
   readonly keys: Keys;
   readonly reads: ConsistentReads;
+  readonly batches: BatchReads;
   readonly writes: Writes;
   readonly sizeLimit: SizeLimit;
   readonly samples: Samples;
@@ -194,17 +189,20 @@ export class Table implements Service, TableHooks {
       keyIndex,
       expire: (tombstone) => this.keys.expire(tombstone),
     });
+    const keyReads = { ...parts, find: (run: KeyRun) => this.find(run), partitionOf: this.#partitionOf };
     if (peers !== undefined) {
       const lookups = new Lookups({ policy, peers, log, store, replica, clock, metrics });
       this.#lookups = lookups;
-      this.#misses = new Misses({
-        lookups,
-        peers,
-        replica,
-        find: (run) => this.find(run),
-        partitionOf: this.#partitionOf,
-      });
+      this.#misses = new Misses({ ...keyReads, lookups, peers });
     }
+    this.batches = new BatchReads({
+      ...keyReads,
+      reads: this.reads,
+      misses: this.#misses,
+      peerBatches: peers && policy !== 'never' ? new PeerBatches({ ...keyReads, peers }) : undefined,
+      hasStrictAtomicReads: parts.strictAtomicReads ?? false,
+      scopeOf: (key, consistency) => this.#scopeOf(key, consistency),
+    });
     const { format, kind, reads, writes } = this;
     const values = format.keyValues;
     const keyParts = { ...parts, format, reads, writes, latest };
@@ -642,77 +640,18 @@ export class Table implements Service, TableHooks {
   }
 
   /**
-   * Reads many keys, and returns a reading or an error for each. All values from this node's memory are read at one
-   * moment, between two atomic batches. Values from peers may be newer than that moment, if this node is behind. Once
-   * the values exceed `valueBytesMax`, further values get `answer_too_large`, but the first value always fits. If
+   * Reads many keys at one moment, between two atomic batches, and returns a reading or an error for each. Once the
+   * values exceed `valueBytesMax`, further values get `answer_too_large`, but the first value always fits. If
    * `valueBytesMax` is 0, values are returned without their bytes. `reserve` is called after the waits for Kafka and
    * peers, so that they hold no memory that others need.
    */
-  async readMany(
+  readMany(
     keys: readonly Buffer[],
     consistency: Consistency,
     valueBytesMax: number,
     reserve?: ReserveValues,
   ): Promise<Readings> {
-    const { store, replica } = this.#parts;
-    const asked = await this.#waitFor(keys, consistency, valueBytesMax);
-    const reserving = reserve?.(keys.filter((_, i) => !(asked[i] instanceof BitacoraError)));
-    if (reserving !== undefined) {
-      const { positions } = replica.changes;
-      const { clearedAtMs } = positions;
-      await reserving;
-      if (positions.clearedAtMs !== clearedAtMs) throw notCaughtUp('The read could return old values.');
-    }
-    const room = new ValueRoom(valueBytesMax);
-    ownRun.beginWith(keys);
-    store.find(ownRun, this.#nowMs);
-    try {
-      return keys.map((key, i) => {
-        const before = asked[i];
-        if (before instanceof BitacoraError) return before;
-        if (replica.partitions === undefined) return notYet(replica, 'not_caught_up');
-        if (ownRun.states[i] !== keyStates.unknown) {
-          const entry = ownRun.entry(i);
-          if (ownRun.states[i] === keyStates.absent) return readingOf(entry.partition, 0, replica);
-          return room.take(entry.valueBytes) ?? readingOf(entry.copy(valueBytesMax > 0), 0, replica);
-        }
-        if (before !== undefined) return room.admit(before);
-        if (!replica.hasCaughtUp) return notCaughtUp('No peer was asked.');
-        return readingOf(undefined, this.#partitionOf(key), replica);
-      });
-    } finally {
-      ownRun.end();
-    }
-  }
-
-  /**
-   * Waits for the consistency, and asks peers for the keys of which memory has no record. Returns the error or the
-   * peers' reading of each such key.
-   */
-  async #waitFor(keys: readonly Buffer[], consistency: Consistency, valueBytesMax: number): Promise<Asked> {
-    const asked: Asked = new Array(keys.length).fill(undefined);
-    const waiting = consistency.level === 'local' ? consistency : timed(consistency, this);
-    const scopes = new Map<number | undefined, number[]>();
-    for (const [i, key] of keys.entries()) {
-      const scope = orError(() => this.#scopeOf(key, consistency));
-      if (scope instanceof BitacoraError) asked[i] = scope;
-      else if (waiting.level !== 'local') getOrAdd(scopes, scope, () => []).push(i);
-    }
-    if (waiting.level !== 'local') {
-      const reach = async ([scope, places]: [number | undefined, number[]]): Promise<void> => {
-        const failure = await errorAsAnswer(() => this.reads.reach(waiting, scope));
-        if (failure instanceof BitacoraError) for (const i of places) asked[i] = failure;
-      };
-      await Promise.all([...scopes].map(reach));
-    }
-    if (keys.length > keysAtOnceMax) await nextTurn();
-    if (this.#lookupsAfter(consistency) === undefined) return asked;
-    ownRun.beginWith(keys);
-    this.find(ownRun);
-    const asking = this.askPeers(ownRun, 0, asked, valueBytesMax);
-    ownRun.end();
-    await asking;
-    return asked;
+    return this.batches.read(keys, consistency, valueBytesMax, reserve);
   }
 
   /** Asks peers for the keys of `run` that `find` has just left `unknown`. See `Misses.ask`. */

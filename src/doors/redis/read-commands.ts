@@ -101,12 +101,15 @@ export class ReadCommands {
     let valueBytes = 0;
     for (let command = 0; command < this.count; command += 1) {
       let failure: BitacoraError | undefined;
+      const isBatch = this.keyEnds[command]! - this.firstKeyOf(command) > 1;
       for (let i = this.firstKeyOf(command); i < this.keyEnds[command]!; i += 1) {
         // Prefer a peer's result to `absent` if memory has no record of the key. The table reports such a key as absent
         // when it can ask no peer now, but a result that has already arrived still counts.
         if (states[i] === absent && references[i] === 0 && asked[i] !== undefined) states[i] = unknown;
         const reading = states[i] === unknown ? asked[i] : undefined;
         if (reading instanceof BitacoraError) failure ??= reading;
+        // Leave the command to the general read, which finds a node that has all its keys at one moment.
+        else if (isBatch && reading?.mayBeTorn) return command;
         else if (reading !== undefined && !isHash(reading.found)) states[i] = reading.found ? elsewhere : absent;
       }
       const bytes = failure ? 0 : this.#valueBytesOf(command, true);

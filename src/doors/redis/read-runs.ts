@@ -58,7 +58,7 @@ export class ReadRuns {
 
   #find(table: TableApi): void {
     const { keys } = commands;
-    table.reads.find(keys);
+    table.reads.find(keys, 'bytes', keys.count > commands.count);
     const { prefixes } = this.#options;
     for (let i = 0; prefixes !== undefined && i < keys.count; i += 1) {
       if (prefixes.nameIn(keys.bytes, keys.starts[i], keys.ends[i])) keys.states[i] = keyStates.unusual;

@@ -1,6 +1,7 @@
-import { BitacoraError } from '../../runtime/errors.ts';
+import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { whenRested } from '../../runtime/long-work.ts';
 import { paced } from '../../runtime/turns.ts';
+import type { Found } from '../../table/api/table-api.ts';
 import { resultBytesMax } from '../../table/protocol/operation.ts';
 import type { Consistency, Reading, StoredValue } from '../../table/table.ts';
 import { togetherMax } from '../../table/write/write-checks.ts';
@@ -116,25 +117,53 @@ async function readTogether(call: Call, requests: readonly Request[]): Promise<r
       readsRows(call, each.command) ? keysOf(each).map((key) => key.toString('latin1')) : [],
     ),
   );
-  // EXISTS and TOUCH need no values. If there is no other command, pass a size limit of 0 to `readMany` below, which
+  // EXISTS and TOUCH need no values. If there is no other command, pass a size limit of 0 to `readValues` below, which
   // then returns empty values.
   const needsValues = requests.some(({ command }) => command.name !== 'exists' && command.name !== 'touch');
-  const readings = await call.table.reads.readMany(keys, levelOf(call), needsValues ? resultBytesMax : 0);
+  const isRow = (key: Buffer): boolean => rows.size > 0 && rows.has(key.toString('latin1'));
+  const values = await readValues(call, keys, isRow, needsValues ? resultBytesMax : 0);
   const items = new Map<Buffer, Item | undefined>();
-  for (const [i, reading] of readings.entries()) {
-    if (reading instanceof BitacoraError) {
-      if (reading.code !== 'answer_too_large') throw reading;
-      throw replyTooLarge;
-    }
-    const key = keys[i]!;
-    const isRow = rows.size > 0 && rows.has(key.toString('latin1'));
-    items.set(key, isRow ? await asRow(call, key, reading.found) : reading.found);
+  for (const [i, found] of values.entries()) {
+    items.set(keys[i]!, found !== undefined && isRow(keys[i]!) ? await decoded(call, found) : found);
   }
   return applyInSteps(
     keyspaceOf(call, keys, (key) => items.get(key)),
     requests,
     call,
   );
+}
+
+/**
+ * Reads the keys at one moment. If `isRow` holds for a key without a value, and the table finds rows by their decoded
+ * keys, the key is also tried as the text of such a key.
+ */
+async function readValues(
+  call: Call,
+  keys: readonly Buffer[],
+  isRow: (key: Buffer) => boolean,
+  valueBytesMax: number,
+): Promise<(StoredValue | undefined)[]> {
+  const read = async (all: readonly Buffer[]) => {
+    const readings = await call.table.reads.readMany(all, levelOf(call), valueBytesMax);
+    const failure = readings.find((reading) => reading instanceof BitacoraError);
+    return failure?.code === 'answer_too_large' ? undefined : readings.map((reading) => orThrow(reading).found);
+  };
+  const values = await read(keys);
+  if (values === undefined) throw replyTooLarge;
+  const rowKeys = new Map<number, Buffer>();
+  for (const [i, key] of keys.entries()) {
+    if (values[i] !== undefined || !isRow(key) || !call.table.facts.hasKeysByValue) continue;
+    const row = await rowByText(call, key);
+    values[i] = valueByText(call, row?.reading.found);
+    if (row !== undefined) rowKeys.set(i, row.key);
+  }
+  if (keys.length < 2 || rowKeys.size === 0) return values;
+  // Each row was found at a moment of its own, so read all again together. Rows that are too large for one read are
+  // kept as they are, because a command may return only a small part of each.
+  const together = await read([...keys, ...rowKeys.values()]);
+  if (together === undefined) return values;
+  for (const [at, i] of [...rowKeys.keys()].entries()) together[i] ??= valueByText(call, together[keys.length + at]);
+  return together.slice(0, keys.length);
 }
 
 function keyspaceOf({ shared }: Call, keys: readonly Buffer[], read: (key: Buffer) => Item | undefined): Keyspace {
@@ -191,9 +220,9 @@ function decoded({ table }: Call, found: StoredValue): Item | Promise<Item> {
   return format.prepare?.(latin1, contentType)?.then(item) ?? item();
 }
 
-async function rowByText(call: Call, text: Buffer): Promise<StoredValue | undefined> {
+async function rowByText(call: Call, text: Buffer): Promise<Found | undefined> {
   try {
-    return (await call.table.reads.get(text, levelOf(call))).reading.found;
+    return await call.table.reads.get(text, levelOf(call));
   } catch (error) {
     // The table has converted the client's text to the key's stored bytes, and checked the client's rights to those
     // bytes. Treat the key as missing if the text is not valid in the table's key format, or if the client may not read
@@ -206,10 +235,13 @@ async function rowByText(call: Call, text: Buffer): Promise<StoredValue | undefi
 }
 
 async function byValue(call: Call, text: Buffer): Promise<Item | undefined> {
-  const { session } = call;
-  const found = await rowByText(call, text);
-  if (found === undefined) return undefined;
-  if (session.tracking === undefined && !session.pending.isWatching) return decoded(call, found);
+  const found = valueByText(call, (await rowByText(call, text))?.reading.found);
+  return found && decoded(call, found);
+}
+
+/** Returns a value that was found by the text of its key. Throws if the client relies on hearing of its changes. */
+function valueByText({ session }: Call, found: StoredValue | undefined): StoredValue | undefined {
+  if (found === undefined || (session.tracking === undefined && !session.pending.isWatching)) return found;
   throw new ErrorReply(
     'ERR The key is stored in other bytes, so WATCH and CLIENT TRACKING miss its changes. Use those',
   );

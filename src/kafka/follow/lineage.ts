@@ -52,6 +52,8 @@ export class Lineage {
   readonly #catchUp: CatchUp;
   /** The partitions that have passed holes: the position before the first hole, and the end that makes up for all. */
   readonly #unsettled = new Map<number, { readonly from: number; readonly to: number }>();
+  /** The partitions of which a snapshot has records beyond the position, and the position that covers them all. */
+  readonly #savedAhead = new Map<number, number>();
   #hasOutlastedTombstones = false;
   readonly #age: Age;
   /** The time at which the node asked Kafka for the end offsets that were last passed to `confirm`. */
@@ -81,6 +83,9 @@ export class Lineage {
       const wallMs = resumed.caughtUpAtMs;
       const monotonicMs = clock.monotonicMs() - Math.max(0, clock.nowMs() - wallMs);
       this.#caughtUp = { wallMs, monotonicMs, positions: [...this.#positions] };
+      for (const [partition, { offset, knownTo }] of resumed.from.entries()) {
+        if (knownTo > offset) this.#savedAhead.set(partition, knownTo);
+      }
     }
     this.#age = new Age(clock);
     // Every partition starts with the snapshot's age, if there is a snapshot. That is also right for a partition that
@@ -146,6 +151,14 @@ export class Lineage {
    */
   settledPosition(partition: number): number {
     return this.#unsettled.get(partition)?.from ?? this.#positions[partition] ?? 0;
+  }
+
+  /**
+   * Whether memory may be *torn*, which means that it shows only a part of an atomic batch. That is possible while it
+   * lacks records that compaction has removed, or while it repeats those that arrived as its snapshot was written.
+   */
+  get mayBeTorn(): boolean {
+    return this.#unsettled.size > 0 || this.#savedAhead.size > 0 || this.#hasOutlastedTombstones;
   }
 
   /** Notes that Kafka has removed records at the partition's position, whose successors lie below `end`. */
@@ -262,6 +275,9 @@ export class Lineage {
     this.#positions[partition] = position;
     const unsettled = this.#unsettled.get(partition);
     if (unsettled !== undefined && position >= unsettled.to) this.#unsettled.delete(partition);
+    if (this.#savedAhead.size > 0 && position >= (this.#savedAhead.get(partition) ?? 0)) {
+      this.#savedAhead.delete(partition);
+    }
     this.#lag.advance(partition, position);
     this.#age.advance(partition, this.settledPosition(partition));
     this.#catchUp.advance(partition, position);

@@ -58,6 +58,11 @@ export class TopicCopy {
     return this.state.lineage?.hasCaughtUp ?? false;
   }
 
+  /** Whether memory may show only a part of an atomic batch. See `Lineage.mayBeTorn`. */
+  get mayBeTorn(): boolean {
+    return this.state.lineage?.mayBeTorn ?? false;
+  }
+
   /** Returns the next offset of the partition to apply. */
   position(partition: number): number {
     return this.state.lineage?.positions[partition] ?? 0;

@@ -297,6 +297,12 @@ export const options = {
     default: 'always',
     help: 'When to ask other nodes for a key that this node does not have. behind: only until this node has read the whole topic. With SHARD, this has no effect: other nodes are asked for what this one does not keep.',
   },
+  strictAtomicReads: {
+    env: 'BITACORA_STRICT_ATOMIC_READS',
+    type: boolean,
+    default: 'false',
+    help: 'Refuse a read of several keys if no node can answer it at one moment, as when a single node is catching up. Otherwise such a read may show a part of a transaction.',
+  },
   peerTimeoutMs: {
     env: 'PEER_TIMEOUT_MS',
     type: milliseconds(10, 60_000),

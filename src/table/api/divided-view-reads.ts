@@ -3,7 +3,8 @@ import type { Consistency } from '../consistency.ts';
 import type { OtherTables } from '../include/includes.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
-import { type Copied, copiedBytesMax, type Resolved, ViewReadApi } from './view-reads.ts';
+import type { Copied, Resolved } from './portions.ts';
+import { copiedBytesMax, ViewReadApi } from './view-reads.ts';
 
 /** The most times that a search for a key's row runs. It runs again whenever it meets rows that are not fetched yet. */
 const searchesMax = 8;
@@ -15,8 +16,12 @@ const searchesMax = 8;
 class DividedViewReadApi extends ViewReadApi {
   protected override checkWhole(): void {}
 
-  protected override async copiesOf(keys: readonly Resolved[], here: Consistency): Promise<Copied[]> {
-    const readings = await this.table.readMany(keys.filter(Buffer.isBuffer), here, copiedBytesMax);
+  protected override async copiesOf(
+    keys: readonly Resolved[],
+    here: Consistency,
+    withValues = true,
+  ): Promise<Copied[]> {
+    const readings = await this.table.readMany(keys.filter(Buffer.isBuffer), here, withValues ? copiedBytesMax : 0);
     const copies: Copied[] = [];
     let at = 0;
     for (const key of keys) {

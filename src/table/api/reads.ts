@@ -57,11 +57,12 @@ export class ReadApi extends ApiGroup {
   /**
    * Looks up the keys of `run` in memory, for a local read. It neither waits nor logs. A key that the client may not
    * read causes no error, but gets the state `unusual`. If `form` is `text`, the keys are as a client writes them, and
-   * this method replaces them with their stored bytes.
+   * this method replaces them with their stored bytes. `hasBatch` says that some keys must be read at one moment.
    */
-  find(run: KeyRun, form: 'bytes' | 'text' = 'bytes'): void {
+  find(run: KeyRun, form: 'bytes' | 'text' = 'bytes', hasBatch = false): void {
     const { table, rights } = this;
-    if (rights.named !== undefined || (form === 'text' && table.kind.hasRecords)) {
+    const mayBeTorn = hasBatch && table.replica.mayBeTorn;
+    if (mayBeTorn || rights.named !== undefined || (form === 'text' && table.kind.hasRecords)) {
       run.giveUp();
       return;
     }

@@ -1,5 +1,5 @@
 import { awaitRowSchemas, shownJson } from '../../formats/documents/documents.ts';
-import { BitacoraError, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { type Consistency, timed } from '../consistency.ts';
@@ -15,6 +15,7 @@ import { ShownValue } from '../shown-value.ts';
 import { errorAsAnswer, inSlices } from '../slices.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
 import type { View } from '../view.ts';
+import { type Copied, type Resolved, readInPortions } from './portions.ts';
 import { type EachFound, type FoundIncluding, including, ReadApi } from './reads.ts';
 
 /**
@@ -22,11 +23,6 @@ import { type EachFound, type FoundIncluding, including, ReadApi } from './reads
  * synchronously, so its rows are all from the same point in time.
  */
 export const copiedBytesMax = 4 * 1024 * 1024;
-
-/** The bytes of the key to read, a refusal, or undefined if the key names no row. */
-export type Resolved = Buffer | BitacoraError | undefined;
-/** The result of reading a key: its value, the error that prevented the read, or undefined if the key has no value. */
-export type Copied = Reading | BitacoraError | undefined;
 
 /**
  * Reads keys through a named view. The client must not be able to tell a row that the view hides from a missing one. An
@@ -76,22 +72,25 @@ export class ViewReadApi extends ReadApi {
     await waited;
     if (waited !== undefined && this.mayHaveMoved(rows)) return this.getMany(keys, asked, valueBytesMax);
     const here = asLocal(consistency);
-    const room = new ValueRoom(valueBytesMax);
     const pace = paced(this.table.clock, this.rights.user);
-    const copies: Copied[] = [];
     const all: EachFound[] = [];
-    for (const [i, key] of rows.entries()) {
-      if (i === copies.length) for (const copy of await this.copiesOf(rows.slice(i), here)) copies.push(copy);
-      const copy = key instanceof BitacoraError ? key : copies[i];
-      copies[i] = undefined;
-      if (copy instanceof BitacoraError) all.push({ key: undefined, reading: copy });
-      else {
-        const found = copy && (await inSteps(this.#shown(key as Buffer, copy)));
-        all.push({ key: found?.key, reading: room.admit((found ?? this.#missing(keys[i]!)).reading) });
+    const copy = (some: readonly Resolved[], withValues: boolean) => this.copiesOf(some, here, withValues);
+    const isOneMoment = await readInPortions(rows, copy, async (places, copies) => {
+      for (const [at, i] of places.entries()) {
+        const key = rows[i];
+        const reading = key instanceof BitacoraError ? key : copies[at];
+        copies[at] = undefined;
+        if (reading instanceof BitacoraError) all[i] = { key: undefined, reading };
+        else {
+          const found = reading && (await inSteps(this.#shown(key as Buffer, reading)));
+          all[i] = { key: found?.key, reading: (found ?? this.#missing(keys[i]!)).reading };
+        }
+        await pace();
       }
-      await pace();
-    }
-    return all;
+      keepWithin(all, valueBytesMax);
+    });
+    const refusal = isOneMoment ? undefined : this.table.batches.refusalOfTorn();
+    return refusal === undefined ? all : all.map(() => ({ key: undefined, reading: refusal }));
   }
 
   async #find(named: Key, includes: Includes | undefined, asked: Consistency): Promise<FoundIncluding> {
@@ -140,12 +139,14 @@ export class ViewReadApi extends ReadApi {
   }
 
   /** Returns copies of the keys' values. To limit the bytes, it may cover only the first keys, but at least one. */
-  protected copiesOf(keys: readonly Resolved[], _here: Consistency): Copied[] | Promise<Copied[]> {
+  protected copiesOf(keys: readonly Resolved[], _here: Consistency, withValues = true): Copied[] | Promise<Copied[]> {
     this.checkWhole();
+    const refusal = keys.length > 1 && this.table.replica.mayBeTorn ? this.table.batches.refusalOfTorn() : undefined;
+    if (refusal !== undefined) return keys.map(() => refusal);
     const copies: Copied[] = [];
     for (let bytes = 0; copies.length < keys.length && bytes < copiedBytesMax; ) {
       const key = keys[copies.length];
-      const stored = Buffer.isBuffer(key) ? this.table.view(key)?.copy() : undefined;
+      const stored = Buffer.isBuffer(key) ? this.table.view(key)?.copy(withValues) : undefined;
       copies.push(stored && readingOf(stored, 0, this.table.replica));
       bytes += stored?.latin1.length ?? 0;
     }
@@ -187,6 +188,18 @@ export class ViewReadApi extends ReadApi {
       key: bytesOf(key),
       reading: { partition, position: table.position(partition), found: undefined, source: 'log' },
     };
+  }
+}
+
+/** Replaces the first value that does not fit into the response, and all later ones, with `answer_too_large`. */
+function keepWithin(all: EachFound[], valueBytesMax: number): void {
+  const room = new ValueRoom(valueBytesMax);
+  let refusal: BitacoraError | undefined;
+  for (const [i, { key, reading }] of all.entries()) {
+    const hasValue = !(reading instanceof BitacoraError) && reading.found !== undefined;
+    const admitted = (hasValue && refusal) || room.admit(reading);
+    if (hasCode(admitted, 'answer_too_large')) refusal = admitted as BitacoraError;
+    all[i] = { key, reading: admitted };
   }
 }
 

@@ -16,12 +16,15 @@ import {
   type HolderQuestion,
   topicIn,
 } from '../peers.ts';
+import { resultBytesMax } from '../protocol/operation.ts';
 import { AnswerAge } from '../read/answer-age.ts';
 import type { ReadParts } from '../read/consistent-reads.ts';
 import type { HeldWatches } from '../read/held-changes.ts';
-import { firstPartitions, withoutValue } from '../read/holders.ts';
+import { firstPartitions } from '../read/holders.ts';
+import { withoutValue } from '../read/key-questions.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { Scan } from '../read/scan.ts';
+import { ValueRoom } from '../read/value-room.ts';
 import { inSlices } from '../slices.ts';
 import { View, type ViewedQuery } from '../view.ts';
 import { readingOf } from '../write/view-write.ts';
@@ -44,7 +47,7 @@ interface HeldTable
 
 type Found = Partial<HolderAnswer>;
 
-/** The most bytes of values in one answer to another node, unless a single value is larger. */
+/** The most bytes of values in one answer to another node, unless a single value or `valueBytesMax` is larger. */
 const heldBytesMax = 4 * 1024 * 1024;
 /** The time limit for all query pages of one request, which wait for each other. Unfinished pages are left out. */
 const pagesMsMax = 50;
@@ -105,11 +108,15 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
   const copies: KeyCopy[][] = [];
   let bytes = 0;
   const nowMs = clock.nowMs();
+  let room = question.valueBytesMax ? new ValueRoom(Math.min(question.valueBytesMax, resultBytesMax)) : undefined;
   for (const key of keys) {
     const held = store.copies(key, nowMs, withValues).filter(({ partition }) => partitions.includes(partition));
     const best = bestOf(held);
-    bytes += best?.found?.latin1.length ?? 0;
-    if (bytes > heldBytesMax && copies.length > 0) break;
+    const valueBytes = best?.found?.latin1.length ?? 0;
+    bytes += valueBytes;
+    if (bytes > heldBytesMax && copies.length > 0 && room === undefined) break;
+    // The first value that does not fit is still sent, because it tells the asking node that its response is full.
+    if (room?.take(valueBytes) !== undefined) room = undefined;
     // Only the best copy can win at the asking node, so the other copies are sent without their values.
     copies.push(held.map((copy) => (copy === best ? copy : { ...copy, found: undefined })));
   }
@@ -119,6 +126,7 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
     ageMs: Math.ceil(Math.min(age.ms, nowMs)),
     dropped: partitions.reduce((sum, partition) => sum + (replica.lineage?.logStarts[partition] ?? 0), 0),
     strayMark: table.strayMark,
+    ...(replica.mayBeTorn && { mayBeTorn: true }),
     owners: partitions.map((partition) => table.writes.agreement.ownerOf(partition)?.node),
     copies,
     keys: spellings ?? page?.entries.map(([key]) => key) ?? [],

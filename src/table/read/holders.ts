@@ -1,16 +1,16 @@
 import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
-import type { KeyCopy, StoredValue } from '../../store/store.ts';
+import type { KeyCopy } from '../../store/store.ts';
 import { bounded, type Consistency, linearizable, local, sessionOf } from '../consistency.ts';
-import type { Holder, HolderAnswer, HolderSubject, Peers, SentQuestion } from '../peers.ts';
+import type { Holder, Peers } from '../peers.ts';
 import type { Shard } from '../placement.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
-import { sliceEnd } from '../slices.ts';
 import { topicIdOf } from '../topic-id.ts';
 import { Arrivals } from './arrivals.ts';
+import { askForKeys, type Send } from './key-questions.ts';
 import { KnownStrays } from './known-strays.ts';
-import { ValueRoom } from './value-room.ts';
+import { notCaughtUp } from './lookup.ts';
 
 export interface HoldersOptions extends Pick<ReplicaParts, 'replica' | 'homes' | 'readTimeoutMs' | 'clock'> {
   readonly maxAgeMs?: number | undefined;
@@ -29,11 +29,6 @@ interface Share<T> {
   readonly holder?: Holder;
 }
 
-/**
- * Sends a request to one holder. `what` has the members that are specific to the request, such as keys or a range. The
- * function adds the topic, the partitions and the consistency.
- */
-export type Send = (what: HolderSubject & Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
 type AskHolder<T> = (holder: Holder, partitions: readonly number[]) => Asking<T>;
 
 interface How {
@@ -41,6 +36,8 @@ interface How {
   readonly timeoutMs?: number;
   /** Whether to avoid holders that are still building their indexes. */
   readonly needsIndexes?: boolean;
+  /** Whether to pass over holders whose memory may be torn. Each is asked only once, because that state may last. */
+  readonly avoidsTorn?: boolean | undefined;
 }
 
 /** A request that was sent to a holder and has not been answered yet. */
@@ -63,11 +60,10 @@ interface HeldCopies {
   readonly places: ReadonlyMap<number, { readonly position: number; readonly isOwn: boolean }>;
   /** The highest number of partitions that an answering node has reported. */
   readonly partitions: number;
+  /** Whether the copies may show a part of an atomic batch. */
+  readonly mayBeTorn: boolean;
 }
 
-/** The limits on the number and total size of the keys in one request to another node. */
-export const questionKeysMax = 1_000;
-export const questionBytesMax = 512 * 1024;
 const retryEveryMs = 50;
 const noHolders: readonly Holder[] = [];
 /**
@@ -255,10 +251,9 @@ export class Holders {
    */
   async copies(
     keys: readonly Buffer[],
-    how: {
+    how: Pick<How, 'consistency' | 'avoidsTorn'> & {
       readonly partitions: readonly number[];
       readonly homes?: readonly number[] | undefined;
-      readonly consistency: Consistency;
       /**
        * Once one node has sent this many bytes of values, further keys get `answer_too_large`. If the limit is absent
        * or 0, no values are requested.
@@ -267,47 +262,33 @@ export class Holders {
     },
   ): Promise<HeldCopies> {
     const { partitions, homes, valueBytesMax = 0 } = how;
-    let tooLarge: BitacoraError | undefined;
     const copies: (KeyCopy[] | BitacoraError)[] = keys.map(() => []);
     const places = new Map<number, { readonly position: number; readonly isOwn: boolean }>();
     let count = 0;
+    let mayBeTorn = false;
     const among = (part: readonly number[]) =>
       [...keys.keys()].filter((i) => homes === undefined || part.includes(homes[i]!));
     const shares = await this.ask(partitions, how, async (send, part) => {
       const wanted = among(part).map((i) => keys[i]!);
-      const answers: HolderAnswer[] = [];
-      const room = new ValueRoom(valueBytesMax);
-      let refusal: BitacoraError | undefined;
-      for (let done = 0; done < wanted.length && refusal === undefined; done += answers.at(-1)!.copies.length) {
-        const end = Math.min(
-          done + questionKeysMax,
-          sliceEnd(wanted, ({ length }) => length, done, questionBytesMax),
-        );
-        const answer = await send({ kind: 'keys', keys: wanted.slice(done, end), withValues: valueBytesMax > 0 });
-        if (answer === undefined || answer instanceof BitacoraError) return answer;
-        answers.push(answer);
-        for (const { found } of answer.copies.flat()) refusal ??= room.take(found?.latin1.length ?? 0);
-        tooLarge ??= refusal;
-      }
-      return answers;
+      const answer = await askForKeys(send, wanted, valueBytesMax);
+      const isTorn = !(answer instanceof BitacoraError) && answer?.last?.mayBeTorn;
+      return isTorn && how.avoidsTorn ? notCaughtUp('Another node has to answer.') : answer;
     });
     for (const { partitions: part, answer, holder } of shares) {
-      const found = answer instanceof BitacoraError ? undefined : answer.flatMap((each) => each.copies);
       for (const [at, i] of among(part).entries()) {
         const known = copies[i]!;
+        const more = answer instanceof BitacoraError ? answer : answer.copies[at]!;
         if (known instanceof BitacoraError) continue;
-        if (found === undefined) copies[i] = answer as BitacoraError;
-        else if (at < found.length) known.push(...found[at]!);
-        else copies[i] = tooLarge!;
+        if (more instanceof BitacoraError) copies[i] = more;
+        else known.push(...more);
       }
-      if (answer instanceof BitacoraError) continue;
-      for (const each of answer) {
-        count = Math.max(count, each.partitions);
-        const isOwn = holder === this.self;
-        for (const [i, position] of each.positions.entries()) places.set(part[i]!, { position, isOwn });
-      }
+      if (answer instanceof BitacoraError || answer.last === undefined) continue;
+      count = Math.max(count, answer.last.partitions);
+      mayBeTorn ||= answer.mayBeTorn;
+      const isOwn = holder === this.self;
+      for (const [i, position] of answer.last.positions.entries()) places.set(part[i]!, { position, isOwn });
     }
-    return { copies, places, partitions: count };
+    return { copies, places, partitions: count, mayBeTorn };
   }
 
   /**
@@ -352,7 +333,8 @@ export class Holders {
       const lost = failed.find(({ answer }) => hasCode(answer, 'position_unknown'));
       if (lost !== undefined) this.#positions = undefined;
       if (lost !== undefined && sessionOf(consistency) !== undefined) throw lost.answer;
-      if (failed.length === 0 || clock.monotonicMs() + retryEveryMs >= retryUntilMs) return [...answered, ...failed];
+      const isOver = how.avoidsTorn || clock.monotonicMs() + retryEveryMs >= retryUntilMs;
+      if (failed.length === 0 || isOver) return [...answered, ...failed];
       left = failed.flatMap((share) => share.partitions);
       peers.recheck?.();
       await pause(clock, retryEveryMs);
@@ -523,16 +505,6 @@ export class Holders {
 
 export function firstPartitions(count: number): readonly number[] {
   return Array.from({ length: count }, (_, partition) => partition);
-}
-
-/** Returns a stored value that has the record's partition, offset and timestamp, but no bytes. */
-export function withoutValue({
-  partition,
-  offset,
-  timestampMs,
-}: Pick<KeyCopy, 'partition' | 'offset' | 'timestampMs'>): StoredValue {
-  const value = Buffer.alloc(0);
-  return { partition, offset, timestampMs, expiresAtMs: undefined, contentType: undefined, value, latin1: '' };
 }
 
 function isAnswer(answer: unknown): boolean {

@@ -37,7 +37,8 @@ export class Misses {
 
   /**
    * Asks peers for the keys that the last look-up of `run` has left unknown. `asked[i]` gets the result for the key at
-   * `from + i`, and keys that already have a result are skipped. The caller may reuse `run` once this method returns.
+   * `from + i`, and keys that already have a result are skipped. A value is marked `mayBeTorn`, because memory may lack
+   * the rest of its atomic batch. The caller may reuse `run` once this method returns.
    */
   async ask(run: KeyRun, from: number, asked: Asked, valueBytesMax: number): Promise<void> {
     const { lookups } = this.#options;
@@ -54,8 +55,9 @@ export class Misses {
       for (let i = 0; i < readings.length; i += 1) {
         const reading = room.admit(readings[i]!);
         asked[places[i]!] = reading;
-        if (reading instanceof BitacoraError || reading.source !== 'peer') continue;
-        if (reading.found !== undefined) values.push(reading.found);
+        if (reading instanceof BitacoraError || reading.found === undefined) continue;
+        asked[places[i]!] = { ...reading, mayBeTorn: true };
+        if (reading.source === 'peer') values.push(reading.found);
       }
     }
     if (values.length > 0 && asked.length > 1) await this.#catchUpWith(values);
@@ -74,8 +76,8 @@ export class Misses {
   }
 
   /**
-   * Waits until this node has applied the values that came from peers. Such a value may belong to an atomic batch,
-   * whose other keys would otherwise be read here in their old state. A healthy node needs only milliseconds.
+   * Waits briefly until this node has applied the values that came from peers, so that memory alone can answer for all
+   * keys. A healthy node needs only milliseconds.
    */
   async #catchUpWith(values: readonly StoredValue[]): Promise<void> {
     const { replica, peers } = this.#options;

@@ -165,6 +165,8 @@ export class Replica extends TopicCopy implements Service {
   readonly #memoryPrefix: string;
   readonly follower: Follower;
   #hasWarnedOfHomes = false;
+  /** Whether other threads are kept from the store until it can no longer show a part of an atomic batch. */
+  #isSharePaused = false;
   readonly #upkeep: Upkeep;
   readonly #tombstones: Tombstones;
   readonly #waits: OffsetWaits;
@@ -264,6 +266,7 @@ export class Replica extends TopicCopy implements Service {
       apply: (records, lineage) => this.#apply(records, lineage),
       advanced: (partition, position, settledPosition) => {
         if (share !== undefined) share.positions[partition] = position;
+        this.#resumeShare();
         this.#waits.advance(partition, settledPosition);
       },
       confirmed: () => this.#shareAge(),
@@ -400,9 +403,14 @@ export class Replica extends TopicCopy implements Service {
 
   #share(): void {
     this.#shareAge();
-    if (!this.#hasFailed && this.changes.positions.withdrawal === undefined) {
+    this.#isSharePaused = this.mayBeTorn;
+    if (!this.#isSharePaused && !this.#hasFailed && this.changes.positions.withdrawal === undefined) {
       this.#upkeep.share?.open(this.positions, topicIdOf(this.topic));
     }
+  }
+
+  #resumeShare(): void {
+    if (this.#isSharePaused && this.hasCaughtUp && !this.mayBeTorn) this.#share();
   }
 
   /** Tells other threads until when they may answer without stating an age. */
@@ -529,6 +537,10 @@ export class Replica extends TopicCopy implements Service {
       ...observers,
     };
     // Readers in other threads see all records of a batch or none, because the batch may be atomic.
+    if (share !== undefined && lineage.mayBeTorn) {
+      share.close();
+      this.#isSharePaused = true;
+    }
     share?.begin();
     try {
       // Announce the values to the store only if it gets them unchanged. With `keep: rows`, it gets other bytes.
@@ -564,7 +576,9 @@ export class Replica extends TopicCopy implements Service {
       isCurrent: () => lineage === this.lineage,
       drop: (ends, isMissed) => this.dropper.dropMissed(ends, isMissed, lineage),
     });
-    if (!this.#hasEnded && lineage === this.lineage) lineage.droppedMissedDeletions();
+    if (this.#hasEnded || lineage !== this.lineage) return;
+    lineage.droppedMissedDeletions();
+    this.#resumeShare();
   }
 
   /**
@@ -694,8 +708,9 @@ export class Replica extends TopicCopy implements Service {
 
   #snapshotSource(): Lineage | undefined {
     const { lineage, refusal } = this.follower;
-    // Never save memory that may be wrong. Memory also counts as doubtful while the topic is unusable.
-    return lineage?.hasCaughtUp && !lineage.mayBeWrong && refusal === undefined ? lineage : undefined;
+    // Never save memory that may be wrong or torn. Memory also counts as doubtful while the topic is unusable.
+    const isSound = lineage?.hasCaughtUp && !lineage.mayBeWrong && !lineage.mayBeTorn;
+    return isSound && refusal === undefined ? lineage : undefined;
   }
 
   /**

@@ -1,7 +1,7 @@
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { type Consistency, sessionOf } from '../consistency.ts';
 import type { Reading } from '../peers.ts';
-import { questionBytesMax, questionKeysMax } from '../read/holders.ts';
+import { questionBytesMax } from '../read/key-questions.ts';
 import { readShards, type ShardParts } from './sharded-reads.ts';
 
 type Result = Reading | BitacoraError;
@@ -19,6 +19,7 @@ interface Round {
  * again in a request of its own.
  */
 const roundValueBytesMax = 1024 * 1024;
+const roundKeysMax = 1_000;
 
 /**
  * Reads keys whose homes other nodes keep. All reads of one turn share one request to each holder. A read joins only a
@@ -70,8 +71,7 @@ export class HomeReads {
     valueBytesMax: number,
   ): Promise<readonly Result[]> {
     const bytes = keys.reduce((sum, { length }) => sum + length, 0);
-    const mayJoin =
-      id !== undefined && valueBytesMax > 0 && keys.length <= questionKeysMax && bytes <= questionBytesMax;
+    const mayJoin = id !== undefined && valueBytesMax > 0 && keys.length <= roundKeysMax && bytes <= questionBytesMax;
     if (mayJoin) {
       const round = this.#roundFor(id, keys.length, bytes);
       const from = round.keys.length;
@@ -93,7 +93,7 @@ export class HomeReads {
 
   #roundFor(id: string, count: number, bytes: number): Round {
     const open = this.#rounds.get(id);
-    if (open && open.keys.length + count <= questionKeysMax && open.bytes + bytes <= questionBytesMax) return open;
+    if (open && open.keys.length + count <= roundKeysMax && open.bytes + bytes <= questionBytesMax) return open;
     const note = (ageMs: number): void => {
       round.ageMs = Math.max(round.ageMs, ageMs);
     };

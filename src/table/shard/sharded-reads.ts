@@ -1,20 +1,23 @@
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
-import { bestOf } from '../../store/copies.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { type AgeNotes, type Consistency, type Deadline, sessionOf } from '../consistency.ts';
 import type { HolderAnswer, Reading } from '../peers.ts';
-import { firstPartitions, type Holders, type HoldersOptions, type Send, withoutValue } from '../read/holders.ts';
+import { firstPartitions, type Holders, type HoldersOptions } from '../read/holders.ts';
+import { latestAmong, type Send } from '../read/key-questions.ts';
 
 export type ShardParts = HoldersOptions & { readonly holders: Holders };
 
-/** Reads each key at the nodes that may have records of it. `count` is the number of partitions of the topic. */
+/**
+ * Reads each key at the nodes that may have records of it. `count` is the number of partitions of the topic. With
+ * `avoidsTorn`, a key gets an error if only nodes whose memory may be torn keep it.
+ */
 export async function readShards(
   parts: ShardParts,
   keys: readonly Buffer[],
   consistency: Consistency,
   valueBytesMax = Number.POSITIVE_INFINITY,
-  count = parts.replica.partitions ?? 0,
+  { count = parts.replica.partitions ?? 0, avoidsTorn = false } = {},
 ): Promise<(Reading | BitacoraError)[]> {
   const { holders, homes } = parts;
   const all = keys.map((key) => homes.of(key, count));
@@ -23,15 +26,16 @@ export async function readShards(
   // A client may have seen partitions that this node does not know yet.
   const seen = sessionOf(consistency)?.keys() ?? [];
   const partitions = [...new Set(only ?? [...firstPartitions(count), ...seen])];
-  const held = await holders.copies(keys, { partitions, homes: only, consistency, valueBytesMax });
-  if (held.partitions > count) return readShards(parts, keys, consistency, valueBytesMax, held.partitions);
+  const held = await holders.copies(keys, { partitions, homes: only, consistency, valueBytesMax, avoidsTorn });
+  if (held.partitions > count) {
+    return readShards(parts, keys, consistency, valueBytesMax, { count: held.partitions, avoidsTorn });
+  }
   return held.copies.map((copies, i) => {
     if (copies instanceof BitacoraError) return copies;
-    const best = bestOf(copies);
-    const partition = best?.partition ?? all[i]!;
+    const { partition, found } = latestAmong(copies, all[i]!);
     const { position, isOwn } = held.places.get(partition) ?? { position: 0, isOwn: false };
-    const found = best?.found ?? (best?.isLive ? withoutValue(best) : undefined);
-    return { partition, position, found, source: isOwn ? 'log' : 'peer' };
+    const reading = { partition, position, found, source: isOwn ? 'log' : 'peer' } as const;
+    return held.mayBeTorn ? { ...reading, mayBeTorn: true } : reading;
   });
 }
 

@@ -5,6 +5,7 @@ import { gatherKeys } from '../keys/gathered-keys.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import type { ReserveValues } from '../memory/page-memory.ts';
 import type { Holder, Peeked, PeekedMany, Reading } from '../peers.ts';
+import { mayBeTorn } from '../read/batch-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Scan } from '../read/scan.ts';
 import { ValueRoom } from '../read/value-room.ts';
@@ -131,7 +132,7 @@ export class ShardedTable extends Table {
     }
   }
 
-  /** Reads many keys. Each node answers for up to a thousand keys from one state of its memory. */
+  /** Reads many keys. One node answers for each partition, from one state of its memory. */
   override async readMany(
     keys: readonly Buffer[],
     asked: Consistency,
@@ -143,13 +144,32 @@ export class ShardedTable extends Table {
     const homes = keys.map((key) => orError(() => this.homeOf(key)));
     const soundHomes = homes.filter((home) => typeof home === 'number');
     const sound = keys.filter((_, i) => typeof homes[i] === 'number');
-    const isAtHome = consistency.level !== 'linearizable' && this.#areAtHome(sound, consistency);
-    const found =
+    const isAtHome =
+      consistency.level !== 'linearizable' && !this.replica.mayBeTorn && this.#areAtHome(sound, consistency);
+    let found =
       (isAtHome ? await this.#readAtHomes(sound, soundHomes, consistency, valueBytesMax) : undefined) ??
       (await readShards(this.#own, sound, consistency, valueBytesMax));
+    if (sound.length > 1 && found.some(mayBeTorn)) {
+      found = await this.#readAgain(sound, found, consistency, valueBytesMax);
+    }
     const room = new ValueRoom(valueBytesMax);
     let at = 0;
     return homes.map((home) => (home instanceof BitacoraError ? home : room.admit(found[at++]!)));
+  }
+
+  /** Asks other holders for keys whose `first` readings may show a part of an atomic batch. */
+  async #readAgain(
+    keys: readonly Buffer[],
+    first: Readings,
+    asked: Consistency,
+    valueBytesMax: number,
+  ): Promise<Readings> {
+    const again = await readShards(this.#own, keys, asked, valueBytesMax, { avoidsTorn: true });
+    const fails = (each: Readings[number]): boolean =>
+      each instanceof BitacoraError ? each.code !== 'answer_too_large' : mayBeTorn(each);
+    if (!again.some(fails)) return again;
+    const refusal = this.batches.refusalOfTorn();
+    return refusal === undefined ? first : keys.map(() => refusal);
   }
 
   /**

@@ -21,6 +21,7 @@ import type { Logger } from '../../../src/runtime/logger.ts';
 import type { IssuerSettings } from '../../../src/runtime/logins/settings.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import type { WorkingMemory } from '../../../src/runtime/working-memory.ts';
+import type { Share } from '../../../src/store/share.ts';
 import { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
 import { openTable } from '../../../src/table/open-table.ts';
 import type { MissLookupPolicy } from '../../../src/table/read/lookup.ts';
@@ -116,6 +117,9 @@ export interface NodeOptions {
   peers?: readonly string[];
   peerTimeoutMs?: number;
   missLookup?: MissLookupPolicy;
+  strictAtomicReads?: boolean;
+  maxAgeMs?: number;
+  share?: Share;
   /** Whether the node keeps its keys in order; `unfinished`: it would, and comes to no end. `on` by default. */
   orderedIndex?: 'on' | 'off' | 'unfinished';
   format?: TableFormat;
@@ -177,6 +181,9 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
     ordered: orderedIndex !== 'off',
     peers: cluster,
     missLookup: options.missLookup ?? 'always',
+    strictAtomicReads: options.strictAtomicReads,
+    maxAgeMs: options.maxAgeMs,
+    share: options.share,
     ...(options.memory !== undefined && { memory: options.memory }),
     valueBytesMax,
     readTimeoutMs,

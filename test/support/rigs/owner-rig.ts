@@ -70,6 +70,7 @@ export class OwnerNode {
   readonly #peer: Peer = {
     id: '',
     ask: async () => undefined,
+    hold: async () => undefined,
     write: async (call) => {
       if (this.reach === 'away') return 'unsent';
       // As over HTTP.

@@ -41,6 +41,7 @@ export class ShardNode {
     partitioner: PartitionerChoice,
     clock: Clock,
     format: TableFormat = plain,
+    strictAtomicReads = false,
   ) {
     this.clock = clock;
     this.id = `node${nodes.length}:1`;
@@ -56,6 +57,7 @@ export class ShardNode {
       placement: shard,
       clock,
       format,
+      strictAtomicReads,
       valueBytesMax: 1_000_000,
       readTimeoutMs: 5_000,
       writeTimeoutMs: 10_000,
@@ -101,6 +103,7 @@ export class ShardNode {
   readonly #peer: Peer = {
     id: '',
     ask: async () => undefined,
+    hold: async () => undefined,
     write: async (call) => {
       const outcomes = await this.table.writes.runForwarded(call);
       return this.reach === 'mute' ? [] : outcomes;
@@ -145,13 +148,16 @@ export async function shardNodes(
     format = (): TableFormat => plain,
     clock = new SkippingClock(factor) as Clock,
     topicId = undefined as string | undefined,
+    strictAtomicReads = false,
   } = {},
 ): Promise<{ topic: MemoryLog; nodes: ShardNode[]; clock: Clock }> {
   const topic = new MemoryLog('topic');
   await topic.create({ partitions, maxMessageBytes });
   const nodes: ShardNode[] = [];
   for (let i = 0; i < count; i += 1) {
-    nodes.push(new ShardNode(new Shard(i, count, replicas), topic, nodes, partitioner, clock, format()));
+    nodes.push(
+      new ShardNode(new Shard(i, count, replicas), topic, nodes, partitioner, clock, format(), strictAtomicReads),
+    );
   }
   if (topicId !== undefined) for (const { log } of nodes) log.describedAs = { topicId };
   await Promise.all(nodes.map(({ table }) => table.run().then(() => table.replica.caughtUp)));

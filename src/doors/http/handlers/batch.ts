@@ -78,7 +78,7 @@ function findsAtOnce({ table, body, request }: PlainCall, consistency: Consisten
   if (storedFormOf(format) === undefined || body === undefined || body.length > runBytesMax) return false;
   if (!simpleKeys(body, batchKeysMax, keyRun)) return false;
   if (table.isOtherTopic(topicIdsOf(request)) || !reads.isReached(consistency)) return false;
-  reads.find(keyRun, 'text');
+  reads.find(keyRun, 'text', keyRun.count > 1);
   const { states, count } = keyRun;
   for (let i = 0; i < count; i += 1) if (states[i] !== keyStates.found && states[i] !== keyStates.absent) return false;
   return true;

@@ -122,6 +122,7 @@ const samples: Readonly<Record<OptionName, { text: string; value: unknown; bad: 
   },
   replicas: { text: '3', value: 3, bad: ['0', '1001', 'all'] },
   missLookup: { text: 'behind', value: 'behind', bad: ['all', 'yes', 'false'] },
+  strictAtomicReads: { text: 'true', value: true, bad: ['strict'] },
   peerTimeoutMs: { text: '60000', value: 60_000, bad: ['9', '60001', '61s'] },
   partitioner: { text: 'crc32', value: 'crc32', bad: ['crc', 'random', 'murmur2_random'] },
   valueFormat: {

@@ -47,13 +47,14 @@ describe('a read that a peer answers', () => {
     const log = await logOf(['a', '', 'b']);
     log.holdAfter(1);
     const format = { ...plain, names: { key: 'registry', value: 'auto' } } as const;
-    const behind = await startNode({ log, format, peers: [peer.id] });
+    const ahead = await startReadyNode({ log: await logOf(['a', '', 'b']), format });
+    const behind = await startNode({ log, format, peers: [`127.0.0.1:${ahead.port}`] });
     try {
       await until(() => behind.table.status().partitions[0]?.position === 1);
       const [, empty] = await behind.table.readMany([Buffer.from('a'), Buffer.alloc(0)], { level: 'local' }, 1_000);
       expect(empty).to.include({ source: 'peer', position: 3 });
     } finally {
-      await behind.stop();
+      await Promise.all([behind.stop(), ahead.stop()]);
     }
   });
 

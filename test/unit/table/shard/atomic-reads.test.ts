@@ -1,0 +1,150 @@
+import { expect } from 'chai';
+import { partitioners } from '../../../../src/kafka/partitioner.ts';
+import { NamedView } from '../../../../src/query/named-view.ts';
+import { BitacoraError } from '../../../../src/runtime/errors.ts';
+import { TableApi } from '../../../../src/table/api/table-api.ts';
+import { linearizable, local } from '../../../../src/table/consistency.ts';
+import type { Readings } from '../../../../src/table/table.ts';
+import type { MemoryLog } from '../../../support/fakes/memory-log.ts';
+import { RedisRig } from '../../../support/redis/redis-rig.ts';
+import { type ShardNode, shardNodes } from '../../../support/rigs/shard-rig.ts';
+
+const partitions = 3;
+const shown = (readings: Readings) =>
+  readings.map((each) => (each instanceof BitacoraError ? each.code : each.found?.latin1.trim()));
+
+describe('a read of several keys of a divided table, beside atomic batches', () => {
+  let topic: MemoryLog;
+  let nodes: ShardNode[];
+  /** The node that does not keep partition 0, which has all keys of these tests, and the two that do. */
+  let outsider: ShardNode;
+  let holders: ShardNode[];
+
+  async function start(strictAtomicReads: boolean): Promise<void> {
+    ({ topic, nodes } = await shardNodes(3, { partitions, strictAtomicReads }));
+    outsider = nodes.find(({ shard }) => !shard.holds(0))!;
+    holders = nodes.filter((node) => node !== outsider);
+  }
+
+  afterEach(() => Promise.all(nodes.map(({ table }) => table.stop())));
+
+  function keysOf(count: number, length = 0): Buffer[] {
+    const keys: Buffer[] = [];
+    for (let i = 0; keys.length < count; i += 1) {
+      const key = Buffer.from(`key-${i}`.padEnd(length));
+      if (partitioners.murmur2(key, partitions) === 0) keys.push(key);
+    }
+    return keys;
+  }
+
+  async function commit(keys: readonly Buffer[], value: string, to = holders): Promise<void> {
+    topic.batchRecords = Math.min(keys.length, 4_096);
+    for (const key of keys) topic.appendForeign(0, key, Buffer.from(value), 1);
+    await Promise.all(to.map(({ table }) => table.reads.reach(linearizable)));
+  }
+
+  /** Calls `change` after each answer that a holder gives for keys. */
+  function afterAnswers(change: () => Promise<void>): void {
+    for (const { table } of holders) {
+      const hold = table.hold.bind(table);
+      table.hold = async (question) => {
+        const answer = await hold(question);
+        if (question.keys.length > 0) await change();
+        return answer;
+      };
+    }
+  }
+
+  for (const [what, count, padding] of [
+    ['10,000 keys', 10_000, 0],
+    ['10 MB of values', 20, 500_000],
+  ] as const) {
+    it(`takes ${what} from one moment of their holder`, async () => {
+      await start(true);
+      const keys = keysOf(count);
+      let round = 0;
+      const write = () => commit(keys, String(++round).padEnd(padding));
+      await write();
+      afterAnswers(write);
+      const values = shown(await outsider.table.readMany(keys, local, 16 * 2 ** 20));
+      expect([...new Set(values)]).to.deep.equal([String(round - 1)]);
+    });
+  }
+
+  it('refuses keys that need several requests while their partition changes, with the strict setting', async () => {
+    await start(true);
+    const keys = keysOf(20, 60_000);
+    await commit(keys, '1');
+    const read = async () => [...new Set(shown(await outsider.table.readMany(keys, local, 1_000)))];
+    expect(await read()).to.deep.equal(['1']);
+    let round = 1;
+    afterAnswers(() => commit(keys, String(++round)));
+    expect(await read()).to.deep.equal(['not_caught_up']);
+  });
+
+  it('reads a view at one moment, although its rows are fetched in portions', async () => {
+    await start(true);
+    const keys = keysOf(12);
+    const row = (n: number) => JSON.stringify({ n, hidden: 'x'.repeat(900_000) });
+    await commit(keys, row(0));
+    let n = 0;
+    afterAnswers(() => commit([keys[0]!, keys[11]!], row(++n)));
+    const view = new NamedView({ name: 'all', where: '{}', fields: ['n'], relations: [] });
+    const { reads } = new TableApi(outsider.table, undefined, undefined, undefined, view);
+    const values = shown((await reads.getMany(keys, local, 1_000)).map(({ reading }) => reading));
+    expect(values.slice(1, -1)).to.deep.equal(Array(10).fill('{"n":0}'));
+    expect([values[0], values[11]]).to.deep.equal(Array(2).fill(`{"n":${n - 2}}`));
+  });
+
+  describe('after compaction has removed a part of a batch that a holder had not read', () => {
+    const [a, b] = keysOf(2) as [Buffer, Buffer];
+
+    /** Leaves these holders with the first value of `a` and the second of `b`. */
+    async function tear(torn: readonly ShardNode[]): Promise<void> {
+      await commit([a, b], '1');
+      await Promise.all(torn.map(({ log }) => log.holdReader()));
+      const others = holders.filter((node) => !torn.includes(node));
+      await commit([a, b], '2', others);
+      await commit([a], '3', others);
+      topic.compact([5, 0, 0], 0);
+      for (const { log } of torn) {
+        log.handler.onHoles!(0, 5);
+        const [batch] = (await topic.fetchStretch({ partition: 0, from: 2, to: 5, bytesMax: 1_000 })).batches;
+        for (const slices of await batch!.open()) await log.handler.onBatch(slices);
+      }
+    }
+
+    async function readAt({ table }: ShardNode): Promise<unknown[]> {
+      const rig = await RedisRig.start({ served: table });
+      try {
+        const reply = await (await rig.client()).ask('MGET', a, b);
+        return [shown(await table.readMany([a, b], local, 1_000)), reply.replace(/\*2\r\n|\$1\r\n| .*/g, '')];
+      } finally {
+        await rig.stop();
+      }
+    }
+
+    for (const which of [0, 1]) {
+      it(`asks the other holder, if it is holder ${which}`, async () => {
+        await start(false);
+        await tear([holders[which]!]);
+        for (const node of nodes) expect(await readAt(node)).to.deep.equal([['3', '2'], '3\r\n2']);
+      });
+    }
+
+    it('still answers if all holders are in that state', async () => {
+      await start(false);
+      await tear(holders);
+      for (const node of nodes) expect(await readAt(node)).to.deep.equal([['1', '2'], '1\r\n2']);
+    });
+
+    it('refuses then with the strict setting, but not a single key', async () => {
+      await start(true);
+      await tear(holders);
+      for (const node of nodes) {
+        expect(await readAt(node)).to.deep.equal([['not_caught_up', 'not_caught_up'], '-LOADING']);
+        expect(shown(await node.table.readMany([a], local, 1_000))).to.deep.equal(['1']);
+      }
+    });
+  });
+});
