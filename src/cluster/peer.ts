@@ -227,6 +227,10 @@ export class Peer implements AskedPeer {
     return this.health?.judgesTopics ?? false;
   }
 
+  get isOlder(): boolean {
+    return this.health !== undefined && !this.judgesTopics;
+  }
+
   get isFailing(): boolean {
     return this.#breaker.isOpen;
   }

@@ -129,7 +129,7 @@ export class BatchReads {
     const { store, replica, partitionOf } = this.#options;
     const refusal = isBatch && replica.mayBeTorn ? this.refusalOfTorn() : undefined;
     const room = new ValueRoom(valueBytesMax);
-    let lacking: BitacoraError | undefined;
+    const apart = isBatch && asked.some((each) => each && mayBeTorn(each)) ? this.#refusalOfApart() : undefined;
     ownRun.beginWith(keys);
     store.find(ownRun, this.#nowMs);
     try {
@@ -143,14 +143,22 @@ export class BatchReads {
           if (ownRun.states[i] === keyStates.absent) return readingOf(entry.partition, 0, replica);
           return room.take(entry.valueBytes) ?? readingOf(entry.copy(valueBytesMax > 0), 0, replica);
         }
-        if (before !== undefined && !(isBatch && mayBeTorn(before))) return room.admit(before);
-        if (before === undefined && replica.hasCaughtUp) return readingOf(undefined, partitionOf(key), replica);
-        lacking ??= notCaughtUp('No peer has answered for this key together with the others.');
-        return before === undefined ? notCaughtUp('No peer was asked.') : lacking;
+        if (before !== undefined) return (mayBeTorn(before) && apart) || room.admit(before);
+        if (!replica.hasCaughtUp) return notCaughtUp('No peer was asked.');
+        return readingOf(undefined, partitionOf(key), replica);
       });
     } finally {
       ownRun.end();
     }
+  }
+
+  /**
+   * Returns the error for a value that a peer has sent apart from the other keys. Older peers can answer in no other
+   * way, so their values count, or a batch would fail during an upgrade.
+   */
+  #refusalOfApart(): BitacoraError | undefined {
+    if (this.#options.peerBatches?.hasOlderPeer) return this.refusalOfTorn();
+    return notCaughtUp('No peer has answered for this key together with the others.');
   }
 
   /** Returns a peer's readings, unless memory has meanwhile come as far. A record that memory has too is its own. */

@@ -41,17 +41,28 @@ export class PeerBatches {
     this.#options = options;
   }
 
+  /** Whether a peer answers look-ups but no batches, because it runs a release before 0.6.0. */
+  get hasOlderPeer(): boolean {
+    return this.#reachable.some(({ isOlder }) => isOlder);
+  }
+
+  get #reachable(): readonly Peer[] {
+    const { peers, replica } = this.#options;
+    return peers.reachable(replica.topic?.topic ?? '');
+  }
+
   /**
    * Returns undefined if no peer that has caught up answers in time. The peer first reads as far as this node, so its
    * answer meets any consistency that this node has reached.
    */
   async read(keys: readonly Buffer[], valueBytesMax: number): Promise<PeerBatch | undefined> {
-    const { replica, peers, store, clock, partitionOf } = this.#options;
+    const { replica, store, clock, partitionOf } = this.#options;
     const { lineage } = replica;
     if (lineage === undefined) return undefined;
     const consistency = { level: 'session', positions: new Map(lineage.positions.entries()) } as const;
     const question = { keys, consistency, valueBytesMax };
-    const answer = await this.#firstAnswer(peers.reachable(lineage.topic.topic), question);
+    const able = this.#reachable.filter(({ isOlder }) => !isOlder);
+    const answer = await this.#firstAnswer(able, question);
     const positions = answer?.last?.positions;
     if (answer === undefined || positions === undefined) return undefined;
     if (!(await this.#exist(positions)) || replica.lineage !== lineage) return undefined;

@@ -74,6 +74,39 @@ const batches = [false, true].map(
   }),
 );
 
+const readsBesideBatches: Step = {
+  name: 'reads of two rows beside atomic batches',
+  appliesTo: ({ scenario, values }) => scenario.partitions === 1 && !scenario.viewsOnly && !values.isReadOnly,
+  async run(world, row) {
+    const rows = [row, world.random.pick(world.rows.filter((each) => each !== row))];
+    const keys = rows.map(({ texts }) => texts[0]!);
+    const writeBoth = async (value: Write['value']): Promise<void> => {
+      const writes = rows.map((each) => ({ row: each, value }));
+      await sendBatch(world, { writes: writes.map((write, i) => batchWrite(world, keys[i]!, write)) }, true);
+      await acknowledged(world, `${this.name} ${keys.join(' ')}`, ...writes);
+    };
+    await writeBoth(world.newValue());
+    await world.catchUp();
+    let isWriting = true;
+    const writeAll = async (): Promise<void> => {
+      for (const value of [world.newValue(), undefined, world.newValue()]) await writeBoth(value);
+    };
+    const read = async (number: number): Promise<void> => {
+      while (isWriting) {
+        type Values = { values: { value?: object; code?: string }[] };
+        const { values } = await world.cluster.doors(number).ok<Values>('POST', '/rpc/batch', { body: { keys } });
+        const [one, other] = values.map(({ value, code }) => code ?? JSON.stringify(value));
+        if (one !== other) throw new Error(`node ${number} shows a part of an atomic batch: ${one} and ${other}`);
+      }
+    };
+    const writing = writeAll().finally(() => {
+      isWriting = false;
+    });
+    await Promise.all([writing, ...world.cluster.numbers.map(read)]);
+    return rows;
+  },
+};
+
 const avroBatch: Step = {
   name: 'Avro putMany',
   async run(world, row) {
@@ -252,6 +285,7 @@ export const nodeSteps: readonly Step[] = [
   race,
   race,
   ...batches,
+  readsBesideBatches,
   avroBatch,
   ...redisBatches,
   redisSets,

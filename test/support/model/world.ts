@@ -122,7 +122,12 @@ export class World {
     this.cluster = new Cluster({
       size: this.nodes.length,
       shard: scenario.shard,
-      environment: { ...this.environment, ...indexes, READ_THREADS: String(scenario.threads) },
+      environment: {
+        ...this.environment,
+        ...indexes,
+        READ_THREADS: String(scenario.threads),
+        BITACORA_STRICT_ATOMIC_READS: String(seed % 2 === 0),
+      },
       rights: scenario.tokens ? rights : undefined,
       logins: hasViews(scenario) ? { issuer: stage.issuer, users: { viewer, viewerElsewhere } } : undefined,
     });
