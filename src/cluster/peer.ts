@@ -227,10 +227,6 @@ export class Peer implements AskedPeer {
     return this.health?.judgesTopics ?? false;
   }
 
-  get isOlder(): boolean {
-    return this.health !== undefined && !this.judgesTopics;
-  }
-
   get isFailing(): boolean {
     return this.#breaker.isOpen;
   }

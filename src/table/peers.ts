@@ -323,8 +323,6 @@ export interface Peer extends Pick<Holder, 'hold'> {
    * condition. It cannot set or keep record headers, or run other operations such as `INCR`.
    */
   readonly isOld?: boolean;
-  /** Whether the peer is known to run a release before 0.6.0. Without SHARD, such a peer refuses `hold`. */
-  readonly isOlder?: boolean;
   /** Whether the peer, as an owner, compares the timestamp and the topic id of a version. */
   readonly judgesTopics?: boolean;
   /**

@@ -22,7 +22,7 @@ for (const commit of releases) {
       await createTopic(kafka, topic, { config: { 'cleanup.policy': 'compact' } });
       const records = ['own:a', 'own:b', 'other'].map((key) => ({ key, value: key }));
       await produceRaw(kafka, topic, [{ key: 'filler', value: randomBytes(heldBytes) }, ...records]);
-      const file = new AccessFile({ app: ['read:*/own:'], admin: ['read', 'admin'] });
+      const file = new AccessFile({ app: ['read:*/own:'] });
       const shared = {
         BROKER_LIST: kafka.brokerList,
         KAFKA_TOPIC: topic,
@@ -37,8 +37,6 @@ for (const commit of releases) {
         await nodes[0]!.ready();
         nodes.push(await current.start({ ...shared, API_PORT: String(ports[1]) }));
         const node = await nodes[1]!.live();
-        node.token = tokenOf('admin');
-        await node.until(async () => (await node.metric('bitacora_cluster_members', 'state="reachable"')) === 1);
         node.token = tokenOf('app');
         await node.until(async () => (await node.fetch('/rpc?key=own:a')).ok);
         const headers = { 'Content-Type': 'application/json' };

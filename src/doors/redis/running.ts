@@ -1,4 +1,4 @@
-import { BitacoraError, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { whenRested } from '../../runtime/long-work.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { Found } from '../../table/api/table-api.ts';
@@ -143,13 +143,12 @@ async function readValues(
   isRow: (key: Buffer) => boolean,
   valueBytesMax: number,
 ): Promise<(StoredValue | undefined)[]> {
-  const read = async (all: readonly Buffer[]) => {
-    const readings = await call.table.reads.readMany(all, levelOf(call), valueBytesMax);
-    const failure = readings.find((reading) => reading instanceof BitacoraError);
-    return failure?.code === 'answer_too_large' ? undefined : readings.map((reading) => orThrow(reading).found);
-  };
-  const values = await read(keys);
-  if (values === undefined) throw replyTooLarge;
+  const read = async (all: readonly Buffer[], bytesMax: number): Promise<(StoredValue | undefined)[]> =>
+    (await call.table.reads.readMany(all, levelOf(call), bytesMax)).map((reading) => {
+      if (hasCode(reading, 'answer_too_large')) throw replyTooLarge;
+      return orThrow(reading).found;
+    });
+  const values = await read(keys, valueBytesMax);
   const rowKeys = new Map<number, Buffer>();
   for (const [i, key] of keys.entries()) {
     if (values[i] !== undefined || !isRow(key) || !call.table.facts.hasKeysByValue) continue;
@@ -158,10 +157,10 @@ async function readValues(
     if (row !== undefined) rowKeys.set(i, row.key);
   }
   if (keys.length < 2 || rowKeys.size === 0) return values;
-  // Each row was found at a moment of its own, so read all again together. Rows that are too large for one read are
-  // kept as they are, because a command may return only a small part of each.
-  const together = await read([...keys, ...rowKeys.values()]);
-  if (together === undefined) return values;
+  // Each row was found at a moment of its own, so read all again together. Such rows may exceed the size of a reply,
+  // because a command may return only a small part of each.
+  const foundBytes = values.splice(0).reduce((sum, found) => sum + (found?.latin1.length ?? 0), 0);
+  const together = await read([...keys, ...rowKeys.values()], valueBytesMax && valueBytesMax + foundBytes);
   for (const [at, i] of [...rowKeys.keys()].entries()) together[i] ??= valueByText(call, together[keys.length + at]);
   return together.slice(0, keys.length);
 }

@@ -295,7 +295,7 @@ export const options = {
     env: 'MISS_LOOKUP',
     type: oneOf('always', 'behind', 'never'),
     default: 'always',
-    help: 'When to ask other nodes for a key that this node does not have. behind: only until this node has read the whole topic. With SHARD, this has no effect: other nodes are asked for what this one does not keep.',
+    help: 'When to ask other nodes for a key that this node does not have. behind: only until this node has read the whole topic. Unless this is never, a node that is behind may also ask for all keys of a batch. With SHARD, this has no effect: other nodes are asked for what this one does not keep.',
   },
   strictAtomicReads: {
     env: 'BITACORA_STRICT_ATOMIC_READS',

@@ -1,10 +1,10 @@
-import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, orThrow } from '../../runtime/errors.ts';
 import type { Consistency } from '../consistency.ts';
 import type { OtherTables } from '../include/includes.ts';
+import type { Readings } from '../read/batch-reads.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
-import type { Copied, Resolved } from './portions.ts';
-import { copiedBytesMax, ViewReadApi } from './view-reads.ts';
+import { ViewReadApi } from './view-reads.ts';
 
 /** The most times that a search for a key's row runs. It runs again whenever it meets rows that are not fetched yet. */
 const searchesMax = 8;
@@ -16,22 +16,8 @@ const searchesMax = 8;
 class DividedViewReadApi extends ViewReadApi {
   protected override checkWhole(): void {}
 
-  protected override async copiesOf(
-    keys: readonly Resolved[],
-    here: Consistency,
-    withValues = true,
-  ): Promise<Copied[]> {
-    const readings = await this.table.readMany(keys.filter(Buffer.isBuffer), here, withValues ? copiedBytesMax : 0);
-    const copies: Copied[] = [];
-    let at = 0;
-    for (const key of keys) {
-      const reading = Buffer.isBuffer(key) ? readings[at++]! : undefined;
-      // End the list before a value that did not fit, because the error would reveal the size of a hidden row. The
-      // caller asks for the remaining keys again.
-      if (hasCode(reading, 'answer_too_large') && copies.length > 0) break;
-      copies.push(reading instanceof BitacoraError || reading?.found !== undefined ? reading : undefined);
-    }
-    return copies;
+  protected override fetch(keys: readonly Buffer[], after: Consistency, bytesMax: number): Promise<Readings> {
+    return this.table.readMany(keys, after, bytesMax);
   }
 
   /**

@@ -9,48 +9,45 @@ export type Copied = Reading | BitacoraError | undefined;
 /** Reads the first keys at one moment, and at least one. Without their values, it reads all. */
 type Copy = (keys: readonly Resolved[], withValues: boolean) => Copied[] | Promise<Copied[]>;
 
-/** The most passes over keys whose rows keep changing. */
-const passesMax = 8;
+/** The most times that a read goes back to rows that have changed. */
+const repeatsMax = 8;
 
 /**
  * Reads keys whose values may be too large to copy at once, and passes each portion to `take` with the indexes of its
- * keys. A key whose row has changed before the last portion is read and passed again. Returns whether the latest copies
- * of all keys are of one moment.
+ * keys. A key whose row has changed before the last portion is read and passed again, so that the latest copies of all
+ * keys are of one moment. If rows keep changing, it gives that up silently, because an error would reveal hidden rows.
  */
 export async function readInPortions(
   keys: readonly Resolved[],
   copy: Copy,
   take: (places: readonly number[], copies: Copied[]) => Promise<void>,
-): Promise<boolean> {
+): Promise<void> {
   const keysAt = (places: readonly number[]): Resolved[] => places.map((i) => keys[i]);
   const versions = new Map<number, string>();
-  // Once a key has changed, every later pass reads it, so that the busy keys come to share the last portion.
-  const busy = new Set<number>();
-  // Every portion reads the missing rows again. They take no room, and have no version that could show a change.
-  let missing: number[] = [];
-  for (let pass = 0, left = [...keys.keys()]; pass < passesMax; pass += 1, left = [...busy]) {
-    let changed: number[] = [];
-    while (left.length > 0) {
-      left = [...new Set([...missing, ...left])];
-      const copies = await copy(keysAt(left), true);
-      const places = left.splice(0, copies.length);
-      for (const i of places) versions.delete(i);
-      if (left.length === 0 && versions.size > 0) {
-        const earlier = [...versions.keys()];
-        const now = await copy(keysAt(earlier), false);
-        changed = earlier.filter((i, at) => versionOf(now[at]) !== versions.get(i));
+  let left = [...keys.keys()];
+  for (let repeatsLeft = repeatsMax; left.length > 0; ) {
+    const copies = await copy(keysAt(left), true);
+    const places = left.splice(0, copies.length);
+    for (const i of places) versions.delete(i);
+    if (left.length === 0 && versions.size > 0 && repeatsLeft > 0) {
+      const earlier = [...versions.keys()];
+      const now = await copy(keysAt(earlier), false);
+      const changed = earlier.filter((i, at) => versionOf(now[at]) !== versions.get(i));
+      if (changed.length > 0) {
+        // Copy again at once, because further rows would change during `take`.
+        left = [...places, ...changed];
+        repeatsLeft -= 1;
+        continue;
       }
-      missing = places.filter((_, at) => copies[at] === undefined);
-      for (const [at, i] of places.entries()) {
-        const version = versionOf(copies[at]);
-        if (version !== undefined) versions.set(i, version);
-      }
-      await take(places, copies);
     }
-    if (changed.length === 0) return true;
-    for (const i of changed) busy.add(i);
+    for (const [at, i] of places.entries()) {
+      const version = versionOf(copies[at]);
+      if (version !== undefined) versions.set(i, version);
+    }
+    // Every portion reads the missing rows again. They take no room, and have no version that could show a change.
+    if (left.length > 0) left = [...places.filter((_, at) => copies[at] === undefined), ...left];
+    await take(places, copies);
   }
-  return false;
 }
 
 function versionOf(copied: Copied): string | undefined {

@@ -3,7 +3,7 @@ import type { HeaderList } from '../../kafka/log.ts';
 import type { Hint } from '../../query/hints/field-check.ts';
 import { BitacoraError, orError } from '../../runtime/errors.ts';
 import { type KeyRun, keyStates } from '../../store/key-run.ts';
-import { type Consistency, linearizable, local, timed } from '../consistency.ts';
+import { type Consistency, linearizable, local, type Timed, timed } from '../consistency.ts';
 import type { HistoryPage, HistoryRequest } from '../history/history.ts';
 import { Includes } from '../include/includes.ts';
 import { type Included, type IncludedTables, Inclusion } from '../include/inclusion.ts';
@@ -11,14 +11,17 @@ import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
 import type { PageMemory, ReserveValues } from '../memory/page-memory.ts';
 import type { Reading } from '../peers.ts';
 import { ValueRoom } from '../read/value-room.ts';
-import { inSlices } from '../slices.ts';
+import { errorAsAnswer, inSlices } from '../slices.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
 import type { Asked, Readings, Table } from '../table.ts';
 import type { View } from '../view.ts';
 import { ApiGroup } from './api-group.ts';
+import type { Resolved } from './portions.ts';
 
 /** The estimated memory of a parsed key and its row. */
 const waitingKeyBytes = 400;
+/** The most times that a batch is read, if its rows get other spellings meanwhile. */
+const attemptsMax = 3;
 const noKey = Buffer.alloc(0);
 
 /** The result of reading a key, together with the key bytes that were read. */
@@ -44,6 +47,12 @@ export interface FoundIncluding extends Found {
 export interface EachFound {
   readonly key: Buffer | undefined;
   readonly reading: Reading | BitacoraError;
+}
+
+/** The result for each key of a batch, and the stored bytes under which its row was read. */
+export interface ReadRows {
+  readonly all: EachFound[];
+  readonly stored: readonly Resolved[];
 }
 
 /** Reads keys for one client. A record outside the client's view is treated as if it did not exist. */
@@ -182,41 +191,79 @@ export class ReadApi extends ApiGroup {
     memory?: PageMemory,
   ): Promise<EachFound[]> {
     const { table } = this;
+    for (let attempt = 1; ; attempt += 1) {
+      const before = table.keys.haveSpellings ? String(table.replica.positions) : undefined;
+      // A repeated read stays within the memory that the first one has got.
+      const read = await this.readRows(
+        keys,
+        timed(consistency, table),
+        valueBytesMax,
+        attempt === 1 ? memory : undefined,
+      );
+      const isUnchanged =
+        before === undefined || (table.placement.isWhole && before === String(table.replica.positions));
+      if (isUnchanged || attempt === attemptsMax || !(await this.#hasMoved(keys, read))) return read.all;
+    }
+  }
+
+  /** Finds the stored bytes of each key's row, and then reads them. */
+  protected async readRows(
+    keys: readonly Key[],
+    consistency: Timed,
+    valueBytesMax: number,
+    memory?: PageMemory,
+  ): Promise<ReadRows> {
+    const { table } = this;
     const view = this.rights.view('read');
     if (view.isScattered && view.isEmpty && keys.length > 0) throw this.rights.refusal('read');
-    const { rows, consistency: left } = await table.keys.rowsToRead(keys, view, timed(consistency, table));
+    const { rows, consistency: left } = await table.keys.rowsToRead(keys, view, consistency);
     const allowed = rows.filter((row) => isWithin(view, row));
     const counting = allowed.map((row) => countingKey(view, row));
     const asked = allowed.map(({ key }, i) => counting[i] ?? key);
-    let waited: Promise<void> | undefined;
-    const reserve: ReserveValues = (read) => {
-      waited = this.reserveValues(memory, read, valueBytesMax);
-      return waited;
-    };
+    const reserve: ReserveValues = (read) => this.reserveValues(memory, read, valueBytesMax);
     const readings = await (view.isScattered
       ? this.#ownRecords(asked, left, valueBytesMax, reserve)
       : table.readMany(asked, left, valueBytesMax, reserve));
-    if (waited !== undefined && this.mayHaveMoved(asked)) return this.getMany(keys, consistency, valueBytesMax);
     // The size of the values from other nodes is known only now.
     await memory?.reach(valueBytesOf(readings));
     let at = -1;
-    return rows.map((row): EachFound => {
+    const all = rows.map((row): EachFound => {
       if (row !== allowed[at + 1]) {
         return { key: row.isRefused ? undefined : row.key, reading: this.rights.refusal('read') };
       }
       at += 1;
       return { key: row.key, reading: counting[at] ? readings[at]! : withoutValue(readings[at]!) };
     });
+    return { all, stored: rows.map((row) => countingKey(view, row)) };
   }
 
-  /**
-   * Whether the row of one of these keys may have another spelling by now. A batch that has waited for memory then
-   * begins again, within the memory that it has got.
-   */
-  protected mayHaveMoved(resolved: readonly (Buffer | BitacoraError | undefined)[]): boolean {
+  /** Returns the stored bytes of each key's row, as `readRows` finds them. */
+  protected async storedKeysOf(keys: readonly Key[], here: Consistency): Promise<Resolved[]> {
+    const view = this.rights.view('read');
+    return (await this.table.keys.rowsToRead(keys, view, here)).rows.map((row) => countingKey(view, row));
+  }
+
+  /** Whether a row has got another spelling since its stored bytes were found, so that the read has missed it. */
+  async #hasMoved(keys: readonly Key[], { all, stored }: ReadRows): Promise<boolean> {
     const { table } = this;
-    const isInPlace = (key: Buffer): boolean => table.view(key) !== undefined && table.keys.isCurrent(key);
-    return table.keys.haveSpellings && !resolved.every((key) => Buffer.isBuffer(key) && isInPlace(key));
+    if (!table.replica.hasCaughtUp) return false;
+    const doubted = [...all.keys()].filter((i) => {
+      const [{ reading }, key] = [all[i]!, stored[i]];
+      if (reading instanceof BitacoraError) return false;
+      return reading.found === undefined || (Buffer.isBuffer(key) && !table.keys.isCurrent(key));
+    });
+    if (doubted.length === 0) return false;
+    const now = await errorAsAnswer(() =>
+      this.storedKeysOf(
+        doubted.map((i) => keys[i]!),
+        timed(local, table),
+      ),
+    );
+    if (now instanceof BitacoraError) return false;
+    return doubted.some((i, at) => {
+      const [then, key] = [stored[i], now[at]];
+      return Buffer.isBuffer(key) && !(Buffer.isBuffer(then) && then.equals(key));
+    });
   }
 
   /** Reserves memory for the values of these keys, before they are copied. */

@@ -1,14 +1,16 @@
 import { awaitRowSchemas, shownJson } from '../../formats/documents/documents.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
-import { type Consistency, timed } from '../consistency.ts';
+import { type Consistency, type Timed, timed } from '../consistency.ts';
 import { Includes } from '../include/includes.ts';
 import { Inclusion } from '../include/inclusion.ts';
 import { checkKey } from '../key-limits.ts';
 import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
 import type { PageMemory } from '../memory/page-memory.ts';
 import type { Reading } from '../peers.ts';
+import type { Readings } from '../read/batch-reads.ts';
 import { notCaughtUp, readingOf } from '../read/lookup.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import { ShownValue } from '../shown-value.ts';
@@ -16,19 +18,19 @@ import { errorAsAnswer, inSlices } from '../slices.ts';
 import { atOnce, inSteps, type Steps } from '../steps.ts';
 import type { View } from '../view.ts';
 import { type Copied, type Resolved, readInPortions } from './portions.ts';
-import { type EachFound, type FoundIncluding, including, ReadApi } from './reads.ts';
+import { type EachFound, type FoundIncluding, including, ReadApi, type ReadRows } from './reads.ts';
 
 /**
  * A read of many keys copies their values out of the store in portions of about this many bytes. Each portion is copied
  * synchronously, so its rows are all from the same point in time.
  */
-export const copiedBytesMax = 4 * 1024 * 1024;
+const copiedBytesMax = 4 * 1024 * 1024;
 
 /**
  * Reads keys through a named view. The client must not be able to tell a row that the view hides from a missing one. An
  * ordinary read would show the difference. It finds a hidden row at once, whereas a missing key makes it ask peers, or
- * respond with 503 while the topic is loading. So a view never asks peers, and serves no reads until the node has read
- * the whole topic.
+ * respond with 503 while the topic is loading. So a view never asks peers for a missing key, and serves no reads until
+ * the node has read the whole topic.
  */
 export class ViewReadApi extends ReadApi {
   override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
@@ -56,26 +58,24 @@ export class ViewReadApi extends ReadApi {
     return atOnce(this.#shown(key!, reading, includes && new Inclusion(includes)));
   }
 
-  override async getMany(
+  protected override async readRows(
     keys: readonly Key[],
-    asked: Consistency,
+    consistency: Timed,
     valueBytesMax: number,
     memory?: PageMemory,
-  ): Promise<EachFound[]> {
-    const consistency = timed(asked, this.table);
+  ): Promise<ReadRows> {
     const rows = await this.#keysOf(keys, consistency);
-    const waited = this.reserveValues(
+    await this.reserveValues(
       memory,
       rows.filter((key) => Buffer.isBuffer(key)),
       valueBytesMax,
     );
-    await waited;
-    if (waited !== undefined && this.mayHaveMoved(rows)) return this.getMany(keys, asked, valueBytesMax);
     const here = asLocal(consistency);
     const pace = paced(this.table.clock, this.rights.user);
     const all: EachFound[] = [];
-    const copy = (some: readonly Resolved[], withValues: boolean) => this.copiesOf(some, here, withValues);
-    const isOneMoment = await readInPortions(rows, copy, async (places, copies) => {
+    const seen = new Map<number, number>();
+    const copy = (some: readonly Resolved[], withValues: boolean) => this.#copiesOf(some, here, withValues, seen);
+    await readInPortions(rows, copy, async (places, copies) => {
       for (const [at, i] of places.entries()) {
         const key = rows[i];
         const reading = key instanceof BitacoraError ? key : copies[at];
@@ -89,15 +89,18 @@ export class ViewReadApi extends ReadApi {
       }
       keepWithin(all, valueBytesMax);
     });
-    const refusal = isOneMoment ? undefined : this.table.batches.refusalOfTorn();
-    return refusal === undefined ? all : all.map(() => ({ key: undefined, reading: refusal }));
+    return { all, stored: rows };
+  }
+
+  protected override storedKeysOf(keys: readonly Key[], here: Consistency): Promise<Resolved[]> {
+    return this.#keysOf(keys, here);
   }
 
   async #find(named: Key, includes: Includes | undefined, asked: Consistency): Promise<FoundIncluding> {
     const consistency = timed(asked, this.table);
     const [[row]] = await Promise.all([this.#keysOf([named], consistency), includes?.reach(consistency)]);
     const key = orThrow(row);
-    const copy = orThrow((await this.copiesOf([key], asLocal(consistency)))[0]);
+    const copy = orThrow((await this.#copiesOf([key], asLocal(consistency)))[0]);
     return this.making(consistency, async (memory) => {
       const inclusion = includes && new Inclusion(includes, consistency.deadline, { memory });
       return (copy && (await inSteps(this.#shown(key!, copy, inclusion)))) ?? this.#missing(named);
@@ -138,8 +141,39 @@ export class ViewReadApi extends ReadApi {
     return stored !== undefined && this.rights.readable.hasValue(this.table.format, key, stored) !== false;
   }
 
-  /** Returns copies of the keys' values. To limit the bytes, it may cover only the first keys, but at least one. */
-  protected copiesOf(keys: readonly Resolved[], _here: Consistency, withValues = true): Copied[] | Promise<Copied[]> {
+  /** Reads the keys at other nodes. Returns undefined if this node's memory has to answer. */
+  protected async fetch(keys: readonly Buffer[], after: Consistency, bytesMax: number): Promise<Readings | undefined> {
+    const { replica, batches } = this.table;
+    return keys.length > 1 && replica.mayBeTorn ? batches.readAtPeer(keys, after, bytesMax) : undefined;
+  }
+
+  /**
+   * Returns copies of the keys' values. To limit the bytes, it may cover only the first keys, but at least one. `seen`
+   * collects the positions of other nodes' answers, so that no later call with it gets an older state.
+   */
+  async #copiesOf(
+    keys: readonly Resolved[],
+    here: Consistency,
+    withValues = true,
+    seen = new Map<number, number>(),
+  ): Promise<Copied[]> {
+    const after: Consistency = seen.size === 0 ? here : { ...here, level: 'session', positions: new Map(seen) };
+    const readings = await this.fetch(keys.filter(Buffer.isBuffer), after, withValues ? copiedBytesMax : 0);
+    if (readings === undefined) return this.#ownCopiesOf(keys, withValues);
+    const copies: Copied[] = [];
+    let at = 0;
+    for (const key of keys) {
+      const reading = Buffer.isBuffer(key) ? readings[at++]! : undefined;
+      // End the list before a value that did not fit, because the error would reveal the size of a hidden row. The
+      // caller asks for the remaining keys again.
+      if (hasCode(reading, 'answer_too_large') && copies.length > 0) break;
+      if (reading && !(reading instanceof BitacoraError)) raisePosition(seen, reading.partition, reading.position);
+      copies.push(reading instanceof BitacoraError || reading?.found !== undefined ? reading : undefined);
+    }
+    return copies;
+  }
+
+  #ownCopiesOf(keys: readonly Resolved[], withValues: boolean): Copied[] {
     this.checkWhole();
     const refusal = keys.length > 1 && this.table.replica.mayBeTorn ? this.table.batches.refusalOfTorn() : undefined;
     if (refusal !== undefined) return keys.map(() => refusal);

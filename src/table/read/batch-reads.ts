@@ -2,7 +2,7 @@ import { BitacoraError, orError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import { KeyRun, keyStates } from '../../store/key-run.ts';
-import { type Consistency, timed } from '../consistency.ts';
+import { type Consistency, sessionOf, timed } from '../consistency.ts';
 import type { ReserveValues } from '../memory/page-memory.ts';
 import type { Reading } from '../peers.ts';
 import { errorAsAnswer } from '../slices.ts';
@@ -53,6 +53,8 @@ export class BatchReads {
   ): Promise<Readings> {
     const { replica, peerBatches } = this.#options;
     const asked = await this.#waitFor(keys, consistency);
+    const { positions } = replica.changes;
+    const { clearedAtMs } = positions;
     const sound = keys.filter((_, i) => asked[i] === undefined);
     const areSound = asked.map((refusal) => refusal === undefined);
     const isBatch = sound.length > 1 && !replica.kind.hasRecords;
@@ -63,16 +65,21 @@ export class BatchReads {
       await this.#askForMisses(keys, asked, valueBytesMax);
       if (isBatch && !isTorn && (replica.mayBeTorn || this.#lacksValue(keys, asked))) batch = await askPeer();
     }
-    const { positions } = replica.changes;
-    const { clearedAtMs } = positions;
-    const reserving = reserve?.(batch ? sound : keys.filter((_, i) => !(asked[i] instanceof BitacoraError)));
-    if (reserving !== undefined) {
-      await reserving;
-      if (positions.clearedAtMs !== clearedAtMs) throw notCaughtUp('The read could return old values.');
-    }
+    await reserve?.(batch ? sound : keys.filter((_, i) => !(asked[i] instanceof BitacoraError)));
+    if (positions.clearedAtMs !== clearedAtMs) throw notCaughtUp('The read could return old values.');
     if (batch === undefined) return this.#fromMemory(keys, asked, valueBytesMax, isBatch);
     const readings = this.#fromPeer(sound, batch, valueBytesMax).values();
     return asked.map((refusal, i) => (areSound[i] ? readings.next().value! : refusal!));
+  }
+
+  /** Reads the keys from one peer, which must have reached `consistency`. Returns undefined if none answers. */
+  async readAtPeer(
+    keys: readonly Buffer[],
+    consistency: Consistency,
+    valueBytesMax: number,
+  ): Promise<Readings | undefined> {
+    const batch = await this.#options.peerBatches?.read(keys, valueBytesMax, sessionOf(consistency));
+    return batch && this.#fromPeer(keys, batch, valueBytesMax);
   }
 
   /** With BITACORA_STRICT_ATOMIC_READS, returns the error for a read that may show a part of an atomic batch. */
@@ -129,7 +136,7 @@ export class BatchReads {
     const { store, replica, partitionOf } = this.#options;
     const refusal = isBatch && replica.mayBeTorn ? this.refusalOfTorn() : undefined;
     const room = new ValueRoom(valueBytesMax);
-    const apart = isBatch && asked.some((each) => each && mayBeTorn(each)) ? this.#refusalOfApart() : undefined;
+    const apart = isBatch && asked.some((each) => each && mayBeTorn(each)) ? this.refusalOfTorn() : undefined;
     ownRun.beginWith(keys);
     store.find(ownRun, this.#nowMs);
     try {
@@ -150,15 +157,6 @@ export class BatchReads {
     } finally {
       ownRun.end();
     }
-  }
-
-  /**
-   * Returns the error for a value that a peer has sent apart from the other keys. Older peers can answer in no other
-   * way, so their values count, or a batch would fail during an upgrade.
-   */
-  #refusalOfApart(): BitacoraError | undefined {
-    if (this.#options.peerBatches?.hasOlderPeer) return this.refusalOfTorn();
-    return notCaughtUp('No peer has answered for this key together with the others.');
   }
 
   /** Returns a peer's readings, unless memory has meanwhile come as far. A record that memory has too is its own. */

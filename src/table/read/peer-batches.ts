@@ -1,5 +1,6 @@
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import { endMsOf, hasExpired } from '../../store/expiry.ts';
 import type { Consistency } from '../consistency.ts';
 import type { Peer, Peers, Reading } from '../peers.ts';
@@ -21,6 +22,8 @@ export interface PeerBatch {
   readonly positions: readonly number[];
 }
 
+type Positions = ReadonlyMap<number, number>;
+
 interface Question {
   readonly keys: readonly Buffer[];
   readonly consistency: Consistency;
@@ -29,6 +32,8 @@ interface Question {
 
 /** Kafka gets at least this long to confirm a peer's positions. */
 const confirmationMsMin = 1_000;
+/** A peer that has kept a read waiting in vain is not asked for this long, so that it does not delay every read. */
+const restMs = 2_000;
 
 /**
  * Reads all keys of a batch from one peer, for a node whose own memory cannot show them at one moment. See
@@ -36,33 +41,28 @@ const confirmationMsMin = 1_000;
  */
 export class PeerBatches {
   readonly #options: PeerBatchesOptions;
+  readonly #restsUntilMs = new WeakMap<Peer, number>();
 
   constructor(options: PeerBatchesOptions) {
     this.#options = options;
   }
 
-  /** Whether a peer answers look-ups but no batches, because it runs a release before 0.6.0. */
-  get hasOlderPeer(): boolean {
-    return this.#reachable.some(({ isOlder }) => isOlder);
-  }
-
-  get #reachable(): readonly Peer[] {
-    const { peers, replica } = this.#options;
-    return peers.reachable(replica.topic?.topic ?? '');
-  }
-
   /**
    * Returns undefined if no peer that has caught up answers in time. The peer first reads as far as this node, so its
-   * answer meets any consistency that this node has reached.
+   * answer meets any consistency that this node has reached. `seen` has further positions that the peer must reach.
    */
-  async read(keys: readonly Buffer[], valueBytesMax: number): Promise<PeerBatch | undefined> {
+  async read(
+    keys: readonly Buffer[],
+    valueBytesMax: number,
+    seen: Positions = new Map(),
+  ): Promise<PeerBatch | undefined> {
     const { replica, store, clock, partitionOf } = this.#options;
     const { lineage } = replica;
     if (lineage === undefined) return undefined;
-    const consistency = { level: 'session', positions: new Map(lineage.positions.entries()) } as const;
-    const question = { keys, consistency, valueBytesMax };
-    const able = this.#reachable.filter(({ isOlder }) => !isOlder);
-    const answer = await this.#firstAnswer(able, question);
+    const needed = new Map(seen);
+    for (const [partition, position] of lineage.positions.entries()) raisePosition(needed, partition, position);
+    const consistency = { level: 'session', positions: needed } as const;
+    const answer = await this.#firstAnswer(lineage.topic.topic, { keys, consistency, valueBytesMax });
     const positions = answer?.last?.positions;
     if (answer === undefined || positions === undefined) return undefined;
     if (!(await this.#exist(positions)) || replica.lineage !== lineage) return undefined;
@@ -77,15 +77,22 @@ export class PeerBatches {
     return { readings, positions };
   }
 
-  /** Asks the peers in turn. It goes on to the next if one fails or is late, but a late answer still counts. */
-  async #firstAnswer([peer, ...others]: readonly Peer[], question: Question): Promise<AnsweredKeys | undefined> {
+  /** Asks one peer, and all others if that one fails or is late. The first usable answer counts. */
+  async #firstAnswer(topic: string, question: Question): Promise<AnsweredKeys | undefined> {
     const { peers, replica, clock } = this.#options;
-    if (peer === undefined) return undefined;
-    const own = this.#ask(peer, question, replica.partitions ?? 0);
-    const inTime = await withDeadline(own, peers.timeoutMs, clock);
-    if (inTime !== undefined) return inTime;
-    const next = this.#firstAnswer(others, question);
-    return Promise.race([own.then((answer) => answer ?? next), next.then((answer) => answer ?? own)]);
+    const isAwake = (peer: Peer): boolean =>
+      (this.#restsUntilMs.get(peer) ?? Number.NEGATIVE_INFINITY) <= clock.monotonicMs();
+    const [first, ...others] = peers.reachable(topic).filter(isAwake);
+    if (first === undefined) return undefined;
+    const ask = async (peer: Peer): Promise<AnsweredKeys | undefined> => {
+      const lateAtMs = clock.monotonicMs() + peers.timeoutMs / 2;
+      const answer = await this.#ask(peer, question, replica.partitions ?? 0);
+      const nowMs = clock.monotonicMs();
+      if (answer === undefined && nowMs >= lateAtMs) this.#restsUntilMs.set(peer, nowMs + restMs);
+      return answer;
+    };
+    const own = ask(first);
+    return (await withDeadline(own, peers.timeoutMs, clock)) ?? firstDefined([own, ...others.map(ask)]);
   }
 
   async #ask(peer: Peer, question: Question, partitionCount: number): Promise<AnsweredKeys | undefined> {
@@ -109,4 +116,12 @@ export class PeerBatches {
     const ends = await withDeadline(log.latestEnds(), timeoutMs, clock).catch(() => undefined);
     return positions.every((position, partition) => position <= (ends?.[partition] ?? replica.end(partition)));
   }
+}
+
+/** Resolves with the first result that is not undefined, or with undefined if there is none. */
+function firstDefined<T>(all: readonly Promise<T | undefined>[]): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const waits = all.map((each) => each.then((result) => result !== undefined && resolve(result)));
+    Promise.all(waits).then(() => resolve(undefined), reject);
+  });
 }

@@ -297,6 +297,7 @@ export class Replica extends TopicCopy implements Service {
         this.#snapshots?.discard(reason);
         this.#endWaits();
         share?.close();
+        this.#isSharePaused = false;
         store.clear();
         homes.clear();
         this.overruns.clear();
@@ -539,7 +540,8 @@ export class Replica extends TopicCopy implements Service {
     // Readers in other threads see all records of a batch or none, because the batch may be atomic.
     if (share !== undefined && lineage.mayBeTorn) {
       share.close();
-      this.#isSharePaused = true;
+      // Before the node has caught up, the hook `caughtUp` decides when to open the store.
+      this.#isSharePaused = lineage.hasCaughtUp;
     }
     share?.begin();
     try {

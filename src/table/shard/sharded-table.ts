@@ -167,9 +167,9 @@ export class ShardedTable extends Table {
     const again = await readShards(this.#own, keys, asked, valueBytesMax, { avoidsTorn: true });
     const fails = (each: Readings[number]): boolean =>
       each instanceof BitacoraError ? each.code !== 'answer_too_large' : mayBeTorn(each);
-    if (!again.some(fails)) return again;
     const refusal = this.batches.refusalOfTorn();
-    return refusal === undefined ? first : keys.map(() => refusal);
+    // One holder answers for all keys of a partition, so they fail together.
+    return again.map((each, i) => (fails(each) ? (refusal ?? first[i]!) : each));
   }
 
   /**

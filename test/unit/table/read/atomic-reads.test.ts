@@ -5,12 +5,13 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { NamedView } from '../../../../src/query/named-view.ts';
-import { BitacoraError } from '../../../../src/runtime/errors.ts';
+import { BitacoraError, orThrow } from '../../../../src/runtime/errors.ts';
 import { openAt, Share } from '../../../../src/store/share.ts';
 import { StoreDump } from '../../../../src/store/store-dump.ts';
-import { TableApi } from '../../../../src/table/api/table-api.ts';
+import { type EachFound, TableApi } from '../../../../src/table/api/table-api.ts';
 import { linearizable, local } from '../../../../src/table/consistency.ts';
 import { ask } from '../../../support/clients/http-client.ts';
+import { rejection } from '../../../support/judges/log-contract.ts';
 import { HeldLog, type NodeOptions, startNode, type TestNode } from '../../../support/nodes/http-node.ts';
 import { RedisRig } from '../../../support/redis/redis-rig.ts';
 import { until } from '../../../support/until.ts';
@@ -21,6 +22,14 @@ type Shown = string | null | undefined;
 const refused = 'not_caught_up';
 const named = (count: number) => Array.from({ length: count }, (_, i) => `key-${i}`);
 const allTo = (keys: readonly string[], value: string) => Object.fromEntries(keys.map((key) => [key, value]));
+
+const bytesOf = (keys: readonly string[]) => keys.map((key) => Buffer.from(key));
+const shownOf = (all: readonly EachFound[]) => all.map(({ reading }) => orThrow(reading).found?.latin1);
+
+function viewAt({ table }: TestNode, where = '{}') {
+  const view = new NamedView({ name: 'some', where, fields: ['n'], relations: [] });
+  return new TableApi(table, undefined, undefined, undefined, view).reads;
+}
 
 describe('a read of several keys, beside atomic batches', () => {
   /** Each node has its own copy of the topic, so that a test can hold back one reader. */
@@ -76,8 +85,7 @@ describe('a read of several keys, beside atomic batches', () => {
 
   /** Reads as the Avro port does. Returns each key's value, null for a missing key, or the code of its error. */
   async function readMany({ table }: TestNode, keys: readonly string[]): Promise<Shown[]> {
-    const bytes = keys.map((key) => Buffer.from(key));
-    const readings = await new TableApi(table).reads.readMany(bytes, local, 16 * 2 ** 20);
+    const readings = await new TableApi(table).reads.readMany(bytesOf(keys), local, 16 * 2 ** 20);
     return readings.map((each) => (each instanceof BitacoraError ? each.code : (each.found?.latin1 ?? null)));
   }
 
@@ -127,25 +135,16 @@ describe('a read of several keys, beside atomic batches', () => {
       expect(client.received.match(/old|new/g)).to.deep.equal(['new', 'new', 'new', 'old', 'new']);
     });
 
-    it('refuses only the missing key if the peer that has it is catching up too', async () => {
-      commit({ x: '1', y: '1', z: '1' });
-      logs[1].holdAfter(2);
-      const peer = await start(1);
-      await reaches(peer, 6);
-      await expectAtEachDoor(await behind([peer]), { a: 'old', b: refused });
-    });
-
-    it('goes on to the next peer if one does not answer', async () => {
-      const peers = [await ready(1), await ready(2)];
-      let questions = 0;
-      for (const { table } of peers) {
-        const hold = table.hold.bind(table);
-        table.hold = (question) => (++questions === 1 ? new Promise(() => {}) : hold(question));
-      }
-      const node = await behind(peers, { peerTimeoutMs: 1_000 });
-      expect(await readMany(node, ['a', 'b'])).to.deep.equal(['new', 'new']);
-      expect(questions).to.equal(2);
-    });
+    for (const strictAtomicReads of [false, true]) {
+      it(`${strictAtomicReads ? 'refuses' : 'still takes'} a value from a peer that is catching up too`, async () => {
+        commit({ x: '1', y: '1', z: '1' });
+        logs[1].holdAfter(2);
+        const peer = await start(1);
+        await reaches(peer, 6);
+        const node = await behind([peer], { strictAtomicReads });
+        await expectAtEachDoor(node, { same: 'old', b: strictAtomicReads ? refused : 'new' });
+      });
+    }
 
     it('takes nothing from a peer that has records beyond the end of the topic', async () => {
       const peer = await ready(1);
@@ -155,7 +154,8 @@ describe('a read of several keys, beside atomic batches', () => {
         await peer.table.reach(linearizable);
         return hold(question);
       };
-      expect(await readMany(await behind([peer]), ['a', 'b'])).to.deep.equal(['old', refused]);
+      const node = await behind([peer], { strictAtomicReads: true });
+      expect(await readMany(node, ['a', 'b'])).to.deep.equal(['old', refused]);
     });
 
     it('prefers its own memory if the records arrive while the peer answers', async () => {
@@ -248,6 +248,74 @@ describe('a read of several keys, beside atomic batches', () => {
       expect(questions).to.equal(2);
     });
 
+    it('goes on to the other peers if one is late', async () => {
+      const peers = [await ready(1), await ready(2)];
+      const node = await torn({ peerTimeoutMs: 12_345 }, peers);
+      const timers: (() => void)[] = [];
+      const after = node.clock.after.bind(node.clock);
+      node.clock.after = (delayMs, callback) => {
+        if (delayMs === 12_345) timers.push(callback);
+        return after(delayMs, callback);
+      };
+      let questions = 0;
+      for (const { table } of peers) {
+        const hold = table.hold.bind(table);
+        table.hold = (question) => {
+          if (++questions > 1) return hold(question);
+          timers.at(-1)!();
+          return new Promise(() => {});
+        };
+      }
+      expect(await readMany(node, ['a', 'b'])).to.deep.equal(['3', '2']);
+      expect(questions).to.equal(2);
+    });
+
+    it('leaves a peer alone for a while that has kept a read waiting in vain', async () => {
+      const peer = await ready(1);
+      const node = await torn({}, [peer]);
+      let [nowMs, questions] = [node.clock.monotonicMs(), 0];
+      node.clock.monotonicMs = () => nowMs;
+      peer.table.hold = async () => {
+        questions += 1;
+        nowMs += 30_000;
+        throw new BitacoraError('position_not_reached', 'The peer lags.');
+      };
+      for (const [passedMs, expected] of [
+        [0, 1],
+        [1_999, 1],
+        [1, 2],
+      ] as const) {
+        nowMs += passedMs;
+        await readMany(node, ['a', 'b']);
+        expect(questions).to.equal(expected);
+      }
+    });
+
+    it('asks a peer for the rows of a view', async () => {
+      const readings = await viewAt(await torn({}, [await ready(1)])).getMany(
+        bytesOf(['a', 'b', 'none']),
+        local,
+        1_000,
+      );
+      const offsets = readings.map(({ reading }) => orThrow(reading).found?.offset);
+      expect(offsets).to.deep.equal([4, 3, undefined]);
+    });
+
+    it('refuses a session if memory is cleared while a peer is asked', async () => {
+      const peer = await ready(1);
+      const { table } = await torn({}, [peer]);
+      const hold = peer.table.hold.bind(peer.table);
+      peer.table.hold = async (question) => {
+        const { lineage } = table.replica;
+        lineage!.lose('the node was behind for too long');
+        table.replica.follower.look();
+        await until(() => table.replica.lineage !== undefined && table.replica.lineage !== lineage);
+        return hold(question);
+      };
+      const session = { level: 'session', positions: new Map([[0, 2]]) } as const;
+      expect(await rejection(table.readMany(bytesOf(['a', 'b']), session, 1_000))).to.equal(refused);
+    });
+
     it('still answers from memory if it may ask no peer', async () => {
       await expectAtEachDoor(await torn({ missLookup: 'never' }, [await ready(1)]), { a: '1', b: '2' });
     });
@@ -256,9 +324,7 @@ describe('a read of several keys, beside atomic batches', () => {
       const node = await torn({ strictAtomicReads: true });
       await expectAtEachDoor(node, { a: refused, b: refused });
       await expectAtEachDoor(node, { a: '1' });
-      const view = new NamedView({ name: 'all', where: '{}', fields: ['n'], relations: [] });
-      const { reads } = new TableApi(node.table, undefined, undefined, undefined, view);
-      const [first] = await reads.getMany([Buffer.from('a'), Buffer.from('b')], local, 1_000);
+      const [first] = await viewAt(node).getMany(bytesOf(['a', 'b']), local, 1_000);
       expect(first!.reading).to.include({ code: refused });
       logs[0].release();
       await reaches(node, 5);
@@ -319,45 +385,73 @@ describe('a read of several keys, beside atomic batches', () => {
     });
   });
 
-  it('reads rows at one moment that Redis finds by the text of their keys', async () => {
-    const format = tableFormat({ topic: 'test', key: 'int', value: 'json', registry: undefined });
-    const rows = (n: number) => allTo(['\0\0\0\x01', '\0\0\0\x02'], `{"n":${n}}`);
-    commit(rows(0));
-    const node = await ready(0, { format });
-    const read = node.table.read.bind(node.table);
-    let n = 0;
-    node.table.read = async (key, consistency) => {
-      const reading = await read(key, consistency);
-      commit(rows(++n));
-      await node.table.reach(linearizable);
-      return reading;
+  for (const [what, padding] of [
+    ['rows', 0],
+    ['more than 16 MiB of rows', 950_000],
+  ] as const) {
+    it(`reads ${what} at one moment that Redis finds by the text of their keys`, async () => {
+      const format = tableFormat({ topic: 'test', key: 'int', value: 'json', registry: undefined });
+      const keys = Array.from({ length: 20 }, (_, i) => `\0\0\0${String.fromCharCode(i)}`);
+      const writeEnds = (n: number) => commit(allTo([keys[0]!, keys[19]!], `{"n":${n}}`));
+      commit(allTo(keys, JSON.stringify({ n: 0, text: 'x'.repeat(padding) })));
+      const node = await ready(0, { format });
+      const read = node.table.read.bind(node.table);
+      let n = 0;
+      node.table.read = async (key, consistency) => {
+        const reading = await read(key, consistency);
+        writeEnds(++n);
+        await node.table.reach(linearizable);
+        return reading;
+      };
+      const client = await redisAt(node);
+      client.send('MULTI');
+      for (const i of keys.keys()) client.send('HGET', i, 'n');
+      const values = (await client.ask('EXEC')).match(/^\d+/gm);
+      expect(values).to.deep.equal(['20', ...Array(18).fill('0'), '20']);
+    });
+  }
+
+  it('finds a row that a batch has added in another spelling during the read', async () => {
+    const format = () => tableFormat({ topic: 'test', key: 'json', value: 'json', registry: undefined });
+    commit({ '{"s":1,"i":1}': '1' });
+    const peer = await ready(1, { format: format() });
+    const node = await ready(0, { format: format() }, [peer]);
+    const peek = peer.table.peek.bind(peer.table);
+    peer.table.peek = (key) => {
+      commit({ '{"s":1,"i":1}': '2', '{"i":2,"s":1}': '2' });
+      return peek(key);
     };
-    const client = await redisAt(node);
-    for (const command of ['MULTI', 'HGET 1 n', 'HGET 2 n']) client.send(...command.split(' '));
-    expect(await client.ask('EXEC')).to.equal('+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$1\r\n2\r\n$1\r\n2');
+    const keys = bytesOf(['{"s":1,"i":1}', '{"s":1,"i":2}']).map((text) => ({ text }));
+    expect(shownOf(await new TableApi(node.table).reads.getMany(keys, local, 1_000))).to.deep.equal(['2', '2']);
   });
 
-  it('reads a view at one moment, although its rows are copied in portions', async () => {
+  describe('through a view whose rows are copied in portions', () => {
     const keys = named(12);
     const row = (n: number) => JSON.stringify({ n, hidden: 'x'.repeat(900_000) });
-    commit(allTo(keys, row(0)));
-    const node = await ready(0, { strictAtomicReads: true });
-    const view = new NamedView({ name: 'all', where: '{}', fields: ['n'], relations: [] });
-    const { reads } = new TableApi(node.table, undefined, undefined, undefined, view);
-    const busy = [keys[0]!, keys[11]!, 'added'];
-    let n = 0;
-    const copiesOf = Reflect.get(reads, 'copiesOf').bind(reads);
-    Reflect.set(reads, 'copiesOf', async (...asked: unknown[]) => {
-      const copies = copiesOf(...asked);
-      commit(allTo(busy, row(++n)));
-      await node.table.reach(linearizable);
-      return copies;
+    let n: number;
+
+    /** Reads the keys, and writes the `busy` ones before each copy. */
+    async function readBeside(busy: readonly string[], asked: readonly string[], where?: string) {
+      n = 0;
+      commit(allTo(keys, row(n)));
+      const node = await ready(0, { strictAtomicReads: true });
+      const reads = viewAt(node, where);
+      Reflect.set(reads, 'fetch', async () => {
+        commit(allTo(busy, row(++n)));
+        await node.table.reach(linearizable);
+      });
+      return shownOf(await reads.getMany(bytesOf(asked), local, 1_000));
+    }
+
+    it('reads those again that have changed', async () => {
+      const shown = await readBeside([keys[0]!, keys[11]!, 'added'], ['added', ...keys]);
+      expect(shown.slice(2, -1)).to.deep.equal(Array(10).fill('{"n":0}'));
+      expect([shown[0], shown[1], shown.at(-1)]).to.deep.equal(Array(3).fill(`{"n":${n - 1}}`));
     });
-    const asked = ['added', ...keys].map((key) => Buffer.from(key));
-    const shown = (await reads.getMany(asked, local, 1_000)).map(({ reading }) =>
-      reading instanceof BitacoraError ? reading.code : reading.found?.latin1,
-    );
-    expect(shown.slice(2, -1)).to.deep.equal(Array(10).fill('{"n":0}'));
-    expect([shown[0], shown[1], shown.at(-1)]).to.deep.equal(Array(3).fill(`{"n":${n - 2}}`));
+
+    it('does not tell hidden rows from missing ones, although they keep changing', async () => {
+      const shown = await readBeside([keys[0]!], [...Array(6).fill(keys[0]), 'none'], '{"n":-1}');
+      expect(shown).to.deep.equal(Array(7).fill(undefined));
+    });
   });
 });

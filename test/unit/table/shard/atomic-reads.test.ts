@@ -96,6 +96,24 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
     expect([values[0], values[11]]).to.deep.equal(Array(2).fill(`{"n":${n - 2}}`));
   });
 
+  it('checks the portions of a view at no holder that is behind the one that sent them', async () => {
+    await start(true);
+    const keys = keysOf(7);
+    const [lagging, current] = holders as [ShardNode, ShardNode];
+    await commit(keys, JSON.stringify({ n: 0, hidden: 'x'.repeat(900_000) }));
+    await lagging.log.holdReader();
+    await commit([keys[0]!, keys[6]!], '{"n":1}', [current]);
+    const hold = lagging.table.hold.bind(lagging.table);
+    lagging.table.hold = (question) => {
+      const isLaterPortion = question.withValues && !question.keys[0]!.equals(keys[0]!);
+      return isLaterPortion ? new Promise(() => {}) : hold(question);
+    };
+    const view = new NamedView({ name: 'all', where: '{}', fields: ['n'], relations: [] });
+    const { reads } = new TableApi(outsider.table, undefined, undefined, undefined, view);
+    const values = shown((await reads.getMany(keys, local, 1_000)).map(({ reading }) => reading));
+    expect([values[0], values[6]]).to.deep.equal(['{"n":1}', '{"n":1}']);
+  });
+
   describe('after compaction has removed a part of a batch that a holder had not read', () => {
     const [a, b] = keysOf(2) as [Buffer, Buffer];
 
