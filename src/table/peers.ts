@@ -362,7 +362,7 @@ export interface OwnerCall {
 
 /** The most query pages that one request to a holder may ask for. */
 export const sharedPagesMax = 64;
-/** The most keys that a holder looks up for one request. That is enough for any one command of a client. */
+/** The most keys that a holder looks up for one request. That is as many as Redis' MGET takes. */
 export const heldKeysMax = 10_000;
 /** The most keys that one request asks a peer for. */
 export const askedKeysMax = 1_000;

@@ -1,10 +1,11 @@
 import { BitacoraError, orThrow } from '../../runtime/errors.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import type { Consistency } from '../consistency.ts';
 import type { OtherTables } from '../include/includes.ts';
 import type { Readings } from '../read/batch-reads.ts';
 import type { Rights } from '../rights.ts';
 import { errorAsAnswer } from '../slices.ts';
-import { ViewReadApi } from './view-reads.ts';
+import { type Copying, ViewReadApi } from './view-reads.ts';
 
 /** The most times that a search for a key's row runs. It runs again whenever it meets rows that are not fetched yet. */
 const searchesMax = 8;
@@ -16,8 +17,19 @@ const searchesMax = 8;
 class DividedViewReadApi extends ViewReadApi {
   protected override checkWhole(): void {}
 
-  protected override fetch(keys: readonly Buffer[], after: Consistency, bytesMax: number): Promise<Readings> {
-    return this.table.readMany(keys, after, bytesMax);
+  protected override async fetch(
+    keys: readonly Buffer[],
+    { here, isBatch, seen }: Copying,
+    bytesMax: number,
+  ): Promise<Readings> {
+    const after: Consistency = seen.size === 0 ? here : { ...here, level: 'session', positions: new Map(seen) };
+    // Ask twice for the only key of a portion, because a read of one key would accept a holder whose memory is torn.
+    const asked = isBatch && keys.length === 1 ? [...keys, ...keys] : keys;
+    const readings = await this.table.readMany(asked, after, bytesMax);
+    for (const each of readings) {
+      if (!(each instanceof BitacoraError)) raisePosition(seen, each.partition, each.position);
+    }
+    return readings;
   }
 
   /**

@@ -44,8 +44,10 @@ export async function readInPortions(
       const version = versionOf(copies[at]);
       if (version !== undefined) versions.set(i, version);
     }
-    // Every portion reads the missing rows again. They take no room, and have no version that could show a change.
-    if (left.length > 0) left = [...places.filter((_, at) => copies[at] === undefined), ...left];
+    // The next portion reads the missing rows again, because they have no version that could show a change. They can
+    // fill a portion, though, if holders send their outdated copies. Reading those again would never end.
+    const missing = places.filter((_, at) => copies[at] === undefined);
+    if (left.length > 0 && missing.length < places.length) left = [...missing, ...left];
     await take(places, copies);
   }
 }

@@ -53,6 +53,8 @@ export interface EachFound {
 export interface ReadRows {
   readonly all: EachFound[];
   readonly stored: readonly Resolved[];
+  /** Whether the read has waited for memory. */
+  readonly hasWaited: boolean;
 }
 
 /** Reads keys for one client. A record outside the client's view is treated as if it did not exist. */
@@ -193,7 +195,7 @@ export class ReadApi extends ApiGroup {
     const { table } = this;
     for (let attempt = 1; ; attempt += 1) {
       const before = table.keys.haveSpellings ? String(table.replica.positions) : undefined;
-      // A repeated read stays within the memory that the first one has got.
+      // Only the first attempt reserves memory. Its results are dropped, so the reservation serves the next one.
       const read = await this.readRows(
         keys,
         timed(consistency, table),
@@ -220,7 +222,11 @@ export class ReadApi extends ApiGroup {
     const allowed = rows.filter((row) => isWithin(view, row));
     const counting = allowed.map((row) => countingKey(view, row));
     const asked = allowed.map(({ key }, i) => counting[i] ?? key);
-    const reserve: ReserveValues = (read) => this.reserveValues(memory, read, valueBytesMax);
+    let reserving: Promise<void> | undefined;
+    const reserve: ReserveValues = (read) => {
+      reserving = this.reserveValues(memory, read, valueBytesMax);
+      return reserving;
+    };
     const readings = await (view.isScattered
       ? this.#ownRecords(asked, left, valueBytesMax, reserve)
       : table.readMany(asked, left, valueBytesMax, reserve));
@@ -234,7 +240,7 @@ export class ReadApi extends ApiGroup {
       at += 1;
       return { key: row.key, reading: counting[at] ? readings[at]! : withoutValue(readings[at]!) };
     });
-    return { all, stored: rows.map((row) => countingKey(view, row)) };
+    return { all, stored: rows.map((row) => countingKey(view, row)), hasWaited: reserving !== undefined };
   }
 
   /** Returns the stored bytes of each key's row, as `readRows` finds them. */
@@ -244,9 +250,9 @@ export class ReadApi extends ApiGroup {
   }
 
   /** Whether a row has got another spelling since its stored bytes were found, so that the read has missed it. */
-  async #hasMoved(keys: readonly Key[], { all, stored }: ReadRows): Promise<boolean> {
+  async #hasMoved(keys: readonly Key[], { all, stored, hasWaited }: ReadRows): Promise<boolean> {
     const { table } = this;
-    if (!table.replica.hasCaughtUp) return false;
+    if (!table.replica.hasCaughtUp || (keys.length < 2 && !hasWaited)) return false;
     const doubted = [...all.keys()].filter((i) => {
       const [{ reading }, key] = [all[i]!, stored[i]];
       if (reading instanceof BitacoraError) return false;

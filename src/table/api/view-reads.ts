@@ -1,6 +1,5 @@
 import { awaitRowSchemas, shownJson } from '../../formats/documents/documents.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
-import { raisePosition } from '../../runtime/positions.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import { type Consistency, type Timed, timed } from '../consistency.ts';
@@ -25,6 +24,15 @@ import { type EachFound, type FoundIncluding, including, ReadApi, type ReadRows 
  * synchronously, so its rows are all from the same point in time.
  */
 const copiedBytesMax = 4 * 1024 * 1024;
+
+/** The state that the portions of one read share. */
+export interface Copying {
+  readonly here: Consistency;
+  /** Whether the read as a whole has several keys that must be of one moment, even if a portion has only one. */
+  readonly isBatch: boolean;
+  /** The positions of other nodes' answers so far. A node that answers for a later portion must have reached them. */
+  readonly seen: Map<number, number>;
+}
 
 /**
  * Reads keys through a named view. The client must not be able to tell a row that the view hides from a missing one. An
@@ -65,16 +73,20 @@ export class ViewReadApi extends ReadApi {
     memory?: PageMemory,
   ): Promise<ReadRows> {
     const rows = await this.#keysOf(keys, consistency);
-    await this.reserveValues(
+    const reserving = this.reserveValues(
       memory,
       rows.filter((key) => Buffer.isBuffer(key)),
       valueBytesMax,
     );
-    const here = asLocal(consistency);
+    await reserving;
+    const copying: Copying = {
+      here: asLocal(consistency),
+      isBatch: this.table.batches.isBatch(keys.length),
+      seen: new Map(),
+    };
     const pace = paced(this.table.clock, this.rights.user);
     const all: EachFound[] = [];
-    const seen = new Map<number, number>();
-    const copy = (some: readonly Resolved[], withValues: boolean) => this.#copiesOf(some, here, withValues, seen);
+    const copy = (some: readonly Resolved[], withValues: boolean) => this.#copiesOf(some, copying, withValues);
     await readInPortions(rows, copy, async (places, copies) => {
       for (const [at, i] of places.entries()) {
         const key = rows[i];
@@ -83,13 +95,13 @@ export class ViewReadApi extends ReadApi {
         if (reading instanceof BitacoraError) all[i] = { key: undefined, reading };
         else {
           const found = reading && (await inSteps(this.#shown(key as Buffer, reading)));
-          all[i] = { key: found?.key, reading: (found ?? this.#missing(keys[i]!)).reading };
+          all[i] = { key: found?.key, reading: (found ?? this.#missing(keys[i]!, copying)).reading };
         }
         await pace();
       }
       keepWithin(all, valueBytesMax);
     });
-    return { all, stored: rows };
+    return { all, stored: rows, hasWaited: reserving !== undefined };
   }
 
   protected override storedKeysOf(keys: readonly Key[], here: Consistency): Promise<Resolved[]> {
@@ -100,10 +112,11 @@ export class ViewReadApi extends ReadApi {
     const consistency = timed(asked, this.table);
     const [[row]] = await Promise.all([this.#keysOf([named], consistency), includes?.reach(consistency)]);
     const key = orThrow(row);
-    const copy = orThrow((await this.#copiesOf([key], asLocal(consistency)))[0]);
+    const copying: Copying = { here: asLocal(consistency), isBatch: false, seen: new Map() };
+    const copy = orThrow((await this.#copiesOf([key], copying))[0]);
     return this.making(consistency, async (memory) => {
       const inclusion = includes && new Inclusion(includes, consistency.deadline, { memory });
-      return (copy && (await inSteps(this.#shown(key!, copy, inclusion)))) ?? this.#missing(named);
+      return (copy && (await inSteps(this.#shown(key!, copy, inclusion)))) ?? this.#missing(named, copying);
     });
   }
 
@@ -142,24 +155,20 @@ export class ViewReadApi extends ReadApi {
   }
 
   /** Reads the keys at other nodes. Returns undefined if this node's memory has to answer. */
-  protected async fetch(keys: readonly Buffer[], after: Consistency, bytesMax: number): Promise<Readings | undefined> {
+  protected async fetch(
+    keys: readonly Buffer[],
+    { isBatch, seen }: Copying,
+    bytesMax: number,
+  ): Promise<Readings | undefined> {
     const { replica, batches } = this.table;
-    return keys.length > 1 && replica.mayBeTorn ? batches.readAtPeer(keys, after, bytesMax) : undefined;
+    return isBatch && replica.mayBeTorn ? batches.readAtPeer(keys, seen, bytesMax) : undefined;
   }
 
-  /**
-   * Returns copies of the keys' values. To limit the bytes, it may cover only the first keys, but at least one. `seen`
-   * collects the positions of other nodes' answers, so that no later call with it gets an older state.
-   */
-  async #copiesOf(
-    keys: readonly Resolved[],
-    here: Consistency,
-    withValues = true,
-    seen = new Map<number, number>(),
-  ): Promise<Copied[]> {
-    const after: Consistency = seen.size === 0 ? here : { ...here, level: 'session', positions: new Map(seen) };
-    const readings = await this.fetch(keys.filter(Buffer.isBuffer), after, withValues ? copiedBytesMax : 0);
-    if (readings === undefined) return this.#ownCopiesOf(keys, withValues);
+  /** Returns copies of the keys' values. To limit the bytes, it may cover only the first keys, but at least one. */
+  async #copiesOf(keys: readonly Resolved[], copying: Copying, withValues = true): Promise<Copied[]> {
+    const stored = keys.filter(Buffer.isBuffer);
+    const readings = stored.length === 0 ? [] : await this.fetch(stored, copying, withValues ? copiedBytesMax : 0);
+    if (readings === undefined) return this.#ownCopiesOf(keys, copying, withValues);
     const copies: Copied[] = [];
     let at = 0;
     for (const key of keys) {
@@ -167,15 +176,14 @@ export class ViewReadApi extends ReadApi {
       // End the list before a value that did not fit, because the error would reveal the size of a hidden row. The
       // caller asks for the remaining keys again.
       if (hasCode(reading, 'answer_too_large') && copies.length > 0) break;
-      if (reading && !(reading instanceof BitacoraError)) raisePosition(seen, reading.partition, reading.position);
       copies.push(reading instanceof BitacoraError || reading?.found !== undefined ? reading : undefined);
     }
     return copies;
   }
 
-  #ownCopiesOf(keys: readonly Resolved[], withValues: boolean): Copied[] {
+  #ownCopiesOf(keys: readonly Resolved[], { isBatch }: Copying, withValues: boolean): Copied[] {
     this.checkWhole();
-    const refusal = keys.length > 1 && this.table.replica.mayBeTorn ? this.table.batches.refusalOfTorn() : undefined;
+    const refusal = isBatch && this.table.replica.mayBeTorn ? this.table.batches.refusalOfTorn() : undefined;
     if (refusal !== undefined) return keys.map(() => refusal);
     const copies: Copied[] = [];
     for (let bytes = 0; copies.length < keys.length && bytes < copiedBytesMax; ) {
@@ -215,12 +223,13 @@ export class ViewReadApi extends ReadApi {
    * Returns the result for a missing or hidden row. It depends only on the key that the client sent, so that it cannot
    * reveal a hidden row's spelling or partition.
    */
-  #missing(key: Key): FoundIncluding {
+  #missing(key: Key, { seen }: Copying): FoundIncluding {
     const { table } = this;
     const partition = table.homeOf(bytesOf(key));
+    const position = Math.max(table.position(partition), seen.get(partition) ?? 0);
     return {
       key: bytesOf(key),
-      reading: { partition, position: table.position(partition), found: undefined, source: 'log' },
+      reading: { partition, position, found: undefined, source: 'log' },
     };
   }
 }

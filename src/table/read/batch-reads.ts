@@ -1,8 +1,9 @@
 import { BitacoraError, orError } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
+import { raisePosition } from '../../runtime/positions.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import { KeyRun, keyStates } from '../../store/key-run.ts';
-import { type Consistency, sessionOf, timed } from '../consistency.ts';
+import { type Consistency, timed } from '../consistency.ts';
 import type { ReserveValues } from '../memory/page-memory.ts';
 import type { Reading } from '../peers.ts';
 import { errorAsAnswer } from '../slices.ts';
@@ -16,8 +17,9 @@ import { ValueRoom } from './value-room.ts';
 export type Readings = readonly (Reading | BitacoraError)[];
 
 export interface BatchReadsOptions extends Pick<ReadParts, 'store' | 'replica' | 'reads' | 'clock' | 'readTimeoutMs'> {
-  /** These two are undefined if the table asks no peers. */
+  /** It is undefined if the table has no peers. */
   readonly misses: Misses | undefined;
+  /** It is undefined if the table has no peers, or with MISS_LOOKUP=never. */
   readonly peerBatches: PeerBatches | undefined;
   /** Whether to refuse a read that may show a part of an atomic batch, if no node can answer it at one moment. */
   readonly hasStrictAtomicReads: boolean;
@@ -57,7 +59,7 @@ export class BatchReads {
     const { clearedAtMs } = positions;
     const sound = keys.filter((_, i) => asked[i] === undefined);
     const areSound = asked.map((refusal) => refusal === undefined);
-    const isBatch = sound.length > 1 && !replica.kind.hasRecords;
+    const isBatch = this.isBatch(sound.length);
     const askPeer = () => peerBatches?.read(sound, valueBytesMax);
     const isTorn = isBatch && replica.mayBeTorn;
     let batch = isTorn ? await askPeer() : undefined;
@@ -65,20 +67,34 @@ export class BatchReads {
       await this.#askForMisses(keys, asked, valueBytesMax);
       if (isBatch && !isTorn && (replica.mayBeTorn || this.#lacksValue(keys, asked))) batch = await askPeer();
     }
-    await reserve?.(batch ? sound : keys.filter((_, i) => !(asked[i] instanceof BitacoraError)));
-    if (positions.clearedAtMs !== clearedAtMs) throw notCaughtUp('The read could return old values.');
+    const reserving = reserve?.(batch ? sound : keys.filter((_, i) => !(asked[i] instanceof BitacoraError)));
+    if (reserving !== undefined) await reserving;
+    // Memory that was cleared meanwhile no longer meets the consistency, nor has the values that were reserved for.
+    const needsSameMemory = consistency.level !== 'local' || reserving !== undefined;
+    if (needsSameMemory && positions.clearedAtMs !== clearedAtMs) {
+      throw notCaughtUp('The read could return old values.');
+    }
     if (batch === undefined) return this.#fromMemory(keys, asked, valueBytesMax, isBatch);
     const readings = this.#fromPeer(sound, batch, valueBytesMax).values();
     return asked.map((refusal, i) => (areSound[i] ? readings.next().value! : refusal!));
   }
 
-  /** Reads the keys from one peer, which must have reached `consistency`. Returns undefined if none answers. */
+  /** Whether this many keys can show a part of an atomic batch. The rows of a table of records never change. */
+  isBatch(keyCount: number): boolean {
+    return keyCount > 1 && !this.#options.replica.kind.hasRecords;
+  }
+
+  /**
+   * Reads the keys from one peer that has reached the positions in `seen`, and raises those to the peer's own. Returns
+   * undefined if no peer answers.
+   */
   async readAtPeer(
     keys: readonly Buffer[],
-    consistency: Consistency,
+    seen: Map<number, number>,
     valueBytesMax: number,
   ): Promise<Readings | undefined> {
-    const batch = await this.#options.peerBatches?.read(keys, valueBytesMax, sessionOf(consistency));
+    const batch = await this.#options.peerBatches?.read(keys, valueBytesMax, seen);
+    for (const [partition, position] of batch?.positions.entries() ?? []) raisePosition(seen, partition, position);
     return batch && this.#fromPeer(keys, batch, valueBytesMax);
   }
 

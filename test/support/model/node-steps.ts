@@ -96,7 +96,7 @@ const readsBesideBatches: Step = {
         type Values = { values: { value?: object; code?: string }[] };
         const { values } = await world.cluster.doors(number).ok<Values>('POST', '/rpc/batch', { body: { keys } });
         // A strict node refuses while compaction has overtaken it.
-        if (values.some(({ code }) => code === 'not_caught_up')) continue;
+        if (world.hasStrictAtomicReads && values.some(({ code }) => code === 'not_caught_up')) continue;
         const isAnswered = values.every(({ code }) => code === undefined || code === 'key_not_found');
         if (!isAnswered) throw new Error(`node ${number} answers ${JSON.stringify(values)}`);
         const [one, other] = values.map(({ value }) => JSON.stringify(value));

@@ -301,6 +301,26 @@ describe('a read of several keys, beside atomic batches', () => {
       expect(offsets).to.deep.equal([4, 3, undefined]);
     });
 
+    it('asks a peer for the last portion of a view too, although it has only one key', async () => {
+      const large = named(5);
+      const peer = await ready(1);
+      const node = await torn({ strictAtomicReads: true }, [peer]);
+      commit(allTo(large, JSON.stringify({ text: 'x'.repeat(1_000_000) })), { to: [logs[0], logs[1]] });
+      commit({ a: JSON.stringify({ n: 4, text: 'x'.repeat(1_000_000) }) });
+      await reaches(peer, 11);
+      const shown = shownOf(await viewAt(node).getMany(bytesOf([...large.slice(1), 'a']), local, 1_000));
+      expect(shown.at(-1)).to.equal('{"n":4}');
+    });
+
+    it('gives the position of the peer for a row of a view that the peer lacks', async () => {
+      const peer = await ready(1);
+      const node = await torn({}, [peer]);
+      commit({ a: null, b: null });
+      await reaches(peer, 7);
+      const readings = await viewAt(node).getMany(bytesOf(['a', 'b']), local, 1_000);
+      for (const { reading } of readings) expect(reading).to.include({ found: undefined, position: 7 });
+    });
+
     it('refuses a session if memory is cleared while a peer is asked', async () => {
       const peer = await ready(1);
       const { table } = await torn({}, [peer]);

@@ -114,6 +114,20 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
     expect([values[0], values[6]]).to.deep.equal(['{"n":1}', '{"n":1}']);
   });
 
+  it('ends the read of a view whose deleted rows fill a portion with their outdated copies', async () => {
+    ({ topic, nodes } = await shardNodes(2, { partitions, replicas: 1 }));
+    const keys = keysOf(7);
+    for (const key of keys.slice(0, 6)) {
+      topic.appendForeign(1, key, Buffer.from(JSON.stringify({ n: 0, hidden: 'x'.repeat(900_000) })), 1);
+      topic.appendForeign(0, key, null, 2);
+    }
+    await commit(keys.slice(6), '{"n":1}', nodes);
+    const view = new NamedView({ name: 'all', where: '{}', fields: ['n'], relations: [] });
+    const { reads } = new TableApi(nodes[0]!.table, undefined, undefined, undefined, view);
+    const values = shown((await reads.getMany(keys, local, 1_000)).map(({ reading }) => reading));
+    expect(values).to.deep.equal([...Array(6).fill(undefined), '{"n":1}']);
+  });
+
   describe('after compaction has removed a part of a batch that a holder had not read', () => {
     const [a, b] = keysOf(2) as [Buffer, Buffer];
 
