@@ -94,7 +94,7 @@ const answerGraceMs = 1_000;
 const problemBytesMax = 16 * 1024;
 /**
  * The bytes allowed for the values and metadata in a holder's response. The size limit of the response is this plus the
- * size of the largest allowed value, and plus the question's own `valueBytesMax`.
+ * size of the largest allowed value, and plus what the question's own `valueBytesMax` lets in.
  */
 const heldBytesMax = 16 * 1024 * 1024;
 const groupsBytesMax = 64 * 1024 * 1024;
@@ -328,7 +328,8 @@ export class Peer implements AskedPeer {
   async hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined> {
     const { valueBytesMax, onOutcome } = this.#options;
     const isLarge = question.kind === 'feed' || (question.kind === 'query' && question.query.group !== undefined);
-    const bytesMax = isLarge ? groupsBytesMax : heldBytesMax + valueBytesMax + (question.valueBytesMax ?? 0);
+    const askedBytes = question.valueBytesMax === undefined ? 0 : Math.max(question.valueBytesMax, valueBytesMax);
+    const bytesMax = isLarge ? groupsBytesMax : heldBytesMax + valueBytesMax + askedBytes;
     const post = (timeoutMs: number) =>
       this.#post('/rpc/cluster/keys', question.topic, encodeQuestion({ ...question, timeoutMs }), bytesMax);
     const { timeoutMs } = question;

@@ -1,9 +1,10 @@
-import { BitacoraError, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { Consistency } from '../consistency.ts';
 import type { OtherTables } from '../include/includes.ts';
 import type { Readings } from '../read/batch-reads.ts';
 import type { Rights } from '../rights.ts';
+import type { ShardedTable } from '../shard/sharded-table.ts';
 import { errorAsAnswer } from '../slices.ts';
 import { type Copying, ViewReadApi } from './view-reads.ts';
 
@@ -17,17 +18,19 @@ const searchesMax = 8;
 class DividedViewReadApi extends ViewReadApi {
   protected override checkWhole(): void {}
 
-  protected override async fetch(
-    keys: readonly Buffer[],
-    { here, isBatch, seen }: Copying,
-    bytesMax: number,
-  ): Promise<Readings> {
+  protected override async fetch(keys: readonly Buffer[], copying: Copying, bytesMax: number): Promise<Readings> {
+    const { here, isBatch, seen } = copying;
+    const table = this.table as ShardedTable;
     const after: Consistency = seen.size === 0 ? here : { ...here, level: 'session', positions: new Map(seen) };
-    // Ask twice for the only key of a portion, because a read of one key would accept a holder whose memory is torn.
-    const asked = isBatch && keys.length === 1 ? [...keys, ...keys] : keys;
-    const readings = await this.table.readMany(asked, after, bytesMax);
+    let readings = await table.readPortion(keys, after, bytesMax, isBatch);
+    if (after !== here && readings.some(isUnanswered)) {
+      // No holder may have come as far as the one that sent an earlier portion.
+      readings = await table.readPortion(keys, here, bytesMax, isBatch);
+      copying.mayBeTorn ||= !readings.some(isUnanswered);
+    }
     for (const each of readings) {
-      if (!(each instanceof BitacoraError)) raisePosition(seen, each.partition, each.position);
+      // A torn holder cannot serve a session at its own position.
+      if (!(each instanceof BitacoraError || each.mayBeTorn)) raisePosition(seen, each.partition, each.position);
     }
     return readings;
   }
@@ -59,6 +62,10 @@ class DividedViewReadApi extends ViewReadApi {
     }
     throw new BitacoraError('not_caught_up', 'The spellings of the key keep changing. Try again.');
   }
+}
+
+function isUnanswered(reading: Readings[number]): boolean {
+  return hasCode(reading, 'position_not_reached') || hasCode(reading, 'partition_unavailable');
 }
 
 /** Returns the reads of a client that uses a named view. */

@@ -16,6 +16,7 @@ const repeatsMax = 8;
  * Reads keys whose values may be too large to copy at once, and passes each portion to `take` with the indexes of its
  * keys. A key whose row has changed before the last portion is read and passed again, so that the latest copies of all
  * keys are of one moment. If rows keep changing, it gives that up silently, because an error would reveal hidden rows.
+ * Nor does it notice a missing row that is added before the last portion, and deleted again before the check.
  */
 export async function readInPortions(
   keys: readonly Resolved[],
@@ -23,7 +24,7 @@ export async function readInPortions(
   take: (places: readonly number[], copies: Copied[]) => Promise<void>,
 ): Promise<void> {
   const keysAt = (places: readonly number[]): Resolved[] => places.map((i) => keys[i]);
-  const versions = new Map<number, string>();
+  const versions = new Map<number, string | undefined>();
   let left = [...keys.keys()];
   for (let repeatsLeft = repeatsMax; left.length > 0; ) {
     const copies = await copy(keysAt(left), true);
@@ -41,13 +42,8 @@ export async function readInPortions(
       }
     }
     for (const [at, i] of places.entries()) {
-      const version = versionOf(copies[at]);
-      if (version !== undefined) versions.set(i, version);
+      if (!(copies[at] instanceof BitacoraError)) versions.set(i, versionOf(copies[at]));
     }
-    // The next portion reads the missing rows again, because they have no version that could show a change. They can
-    // fill a portion, though, if holders send their outdated copies. Reading those again would never end.
-    const missing = places.filter((_, at) => copies[at] === undefined);
-    if (left.length > 0 && missing.length < places.length) left = [...missing, ...left];
     await take(places, copies);
   }
 }

@@ -9,7 +9,7 @@ import { checkKey } from '../key-limits.ts';
 import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
 import type { PageMemory } from '../memory/page-memory.ts';
 import type { Reading } from '../peers.ts';
-import type { Readings } from '../read/batch-reads.ts';
+import { mayBeTorn, type Readings } from '../read/batch-reads.ts';
 import { notCaughtUp, readingOf } from '../read/lookup.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import { ShownValue } from '../shown-value.ts';
@@ -32,6 +32,8 @@ export interface Copying {
   readonly isBatch: boolean;
   /** The positions of other nodes' answers so far. A node that answers for a later portion must have reached them. */
   readonly seen: Map<number, number>;
+  /** Whether some portion may show a part of an atomic batch. */
+  mayBeTorn?: boolean;
 }
 
 /**
@@ -101,6 +103,10 @@ export class ViewReadApi extends ReadApi {
       }
       keepWithin(all, valueBytesMax);
     });
+    // With several spellings, hidden and missing rows lead to different reads, so a refusal could tell them apart.
+    const isRefused = copying.isBatch && copying.mayBeTorn && !this.table.keys.haveSpellings;
+    const refusal = isRefused ? this.table.batches.refusalOfTorn() : undefined;
+    if (refusal !== undefined) all.fill({ key: undefined, reading: refusal });
     return { all, stored: rows, hasWaited: reserving !== undefined };
   }
 
@@ -161,7 +167,9 @@ export class ViewReadApi extends ReadApi {
     bytesMax: number,
   ): Promise<Readings | undefined> {
     const { replica, batches } = this.table;
-    return isBatch && replica.mayBeTorn ? batches.readAtPeer(keys, seen, bytesMax) : undefined;
+    const isBehind =
+      replica.mayBeTorn || [...seen].some(([partition, position]) => replica.position(partition) < position);
+    return isBatch && isBehind ? batches.readAtPeer(keys, seen, bytesMax) : undefined;
   }
 
   /** Returns copies of the keys' values. To limit the bytes, it may cover only the first keys, but at least one. */
@@ -169,6 +177,7 @@ export class ViewReadApi extends ReadApi {
     const stored = keys.filter(Buffer.isBuffer);
     const readings = stored.length === 0 ? [] : await this.fetch(stored, copying, withValues ? copiedBytesMax : 0);
     if (readings === undefined) return this.#ownCopiesOf(keys, copying, withValues);
+    copying.mayBeTorn ||= readings.some(mayBeTorn);
     const copies: Copied[] = [];
     let at = 0;
     for (const key of keys) {
@@ -181,10 +190,11 @@ export class ViewReadApi extends ReadApi {
     return copies;
   }
 
-  #ownCopiesOf(keys: readonly Resolved[], { isBatch }: Copying, withValues: boolean): Copied[] {
+  #ownCopiesOf(keys: readonly Resolved[], copying: Copying, withValues: boolean): Copied[] {
     this.checkWhole();
-    const refusal = isBatch && this.table.replica.mayBeTorn ? this.table.batches.refusalOfTorn() : undefined;
-    if (refusal !== undefined) return keys.map(() => refusal);
+    copying.mayBeTorn ||= this.table.replica.mayBeTorn;
+    // A row that is missing here may exist at the positions of a peer that has answered for an earlier portion.
+    if (withValues) copying.seen.clear();
     const copies: Copied[] = [];
     for (let bytes = 0; copies.length < keys.length && bytes < copiedBytesMax; ) {
       const key = keys[copies.length];
@@ -220,8 +230,8 @@ export class ViewReadApi extends ReadApi {
   }
 
   /**
-   * Returns the result for a missing or hidden row. It depends only on the key that the client sent, so that it cannot
-   * reveal a hidden row's spelling or partition.
+   * Returns the result for a missing or hidden row. Its key and partition are those that the client has named, so that
+   * they cannot reveal a hidden row's own.
    */
   #missing(key: Key, { seen }: Copying): FoundIncluding {
     const { table } = this;

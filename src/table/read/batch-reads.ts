@@ -19,7 +19,7 @@ export type Readings = readonly (Reading | BitacoraError)[];
 export interface BatchReadsOptions extends Pick<ReadParts, 'store' | 'replica' | 'reads' | 'clock' | 'readTimeoutMs'> {
   /** It is undefined if the table has no peers. */
   readonly misses: Misses | undefined;
-  /** It is undefined if the table has no peers, or with MISS_LOOKUP=never. */
+  /** It is undefined if the table has no peers or is divided, and with MISS_LOOKUP=never. */
   readonly peerBatches: PeerBatches | undefined;
   /** Whether to refuse a read that may show a part of an atomic batch, if no node can answer it at one moment. */
   readonly hasStrictAtomicReads: boolean;
@@ -75,7 +75,7 @@ export class BatchReads {
       throw notCaughtUp('The read could return old values.');
     }
     if (batch === undefined) return this.#fromMemory(keys, asked, valueBytesMax, isBatch);
-    const readings = this.#fromPeer(sound, batch, valueBytesMax).values();
+    const readings = this.refusingTorn(this.#fromPeer(sound, batch, valueBytesMax)).values();
     return asked.map((refusal, i) => (areSound[i] ? readings.next().value! : refusal!));
   }
 
@@ -104,6 +104,12 @@ export class BatchReads {
     const detail =
       'No node can read these keys at one moment now, so the result could show a part of a transaction. Try again later, or ask for fewer keys.';
     return new BitacoraError('not_caught_up', detail);
+  }
+
+  /** With BITACORA_STRICT_ATOMIC_READS, replaces each reading that may be torn with an error. */
+  refusingTorn(readings: Readings): Readings {
+    const refusal = readings.some(mayBeTorn) ? this.refusalOfTorn() : undefined;
+    return refusal === undefined ? readings : readings.map((each) => (mayBeTorn(each) ? refusal : each));
   }
 
   /** Waits for the consistency. Returns the error of each key that is invalid, or whose wait has failed. */
@@ -180,10 +186,9 @@ export class BatchReads {
     const { store, replica } = this.#options;
     const hasArrived = positions.every((position, partition) => replica.position(partition) >= position);
     if (hasArrived && replica.hasCaughtUp && !replica.mayBeTorn) return this.#fromMemory(keys, [], valueBytesMax, true);
-    const refusal = readings.some(mayBeTorn) ? this.refusalOfTorn() : undefined;
     const room = new ValueRoom(valueBytesMax);
     return readings.map((reading, i) => {
-      if (refusal !== undefined || reading instanceof BitacoraError) return refusal ?? reading;
+      if (reading instanceof BitacoraError) return reading;
       const own = store.view(keys[i]!, this.#nowMs)?.copy(false);
       const isOwn = own !== undefined && own.partition === reading.partition && own.offset === reading.found?.offset;
       return room.admit(isOwn ? { ...reading, source: 'log' } : reading);

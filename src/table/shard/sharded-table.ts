@@ -141,6 +141,21 @@ export class ShardedTable extends Table {
   ): Promise<Readings> {
     // The values arrive with the nodes' answers, so the wait for memory comes first. The timeout starts after it.
     const consistency = (await reserve?.(keys)?.then(() => timed({ ...asked, deadline: undefined }, this))) ?? asked;
+    const isBatch = this.batches.isBatch(keys.length);
+    const readings = await this.readPortion(keys, consistency, valueBytesMax, isBatch);
+    return isBatch ? this.batches.refusingTorn(readings) : readings;
+  }
+
+  /**
+   * Reads keys as `readMany` does, but leaves it to the caller to refuse readings that may be torn. `isBatch` says that
+   * the keys must be of one moment, with each other or with those of another call.
+   */
+  async readPortion(
+    keys: readonly Buffer[],
+    consistency: Consistency,
+    valueBytesMax: number,
+    isBatch: boolean,
+  ): Promise<Readings> {
     const homes = keys.map((key) => orError(() => this.homeOf(key)));
     const soundHomes = homes.filter((home) => typeof home === 'number');
     const sound = keys.filter((_, i) => typeof homes[i] === 'number');
@@ -149,7 +164,7 @@ export class ShardedTable extends Table {
     let found =
       (isAtHome ? await this.#readAtHomes(sound, soundHomes, consistency, valueBytesMax) : undefined) ??
       (await readShards(this.#own, sound, consistency, valueBytesMax));
-    if (sound.length > 1 && found.some(mayBeTorn)) {
+    if (isBatch && found.some(mayBeTorn)) {
       found = await this.#readAgain(sound, found, consistency, valueBytesMax);
     }
     const room = new ValueRoom(valueBytesMax);
@@ -167,9 +182,8 @@ export class ShardedTable extends Table {
     const again = await readShards(this.#own, keys, asked, valueBytesMax, { avoidsTorn: true });
     const fails = (each: Readings[number]): boolean =>
       each instanceof BitacoraError ? each.code !== 'answer_too_large' : mayBeTorn(each);
-    const refusal = this.batches.refusalOfTorn();
     // One holder answers for all keys of a partition, so they fail together.
-    return again.map((each, i) => (fails(each) ? (refusal ?? first[i]!) : each));
+    return again.map((each, i) => (fails(each) ? first[i]! : each));
   }
 
   /**

@@ -336,6 +336,13 @@ describe('a read of several keys, beside atomic batches', () => {
       expect(await rejection(table.readMany(bytesOf(['a', 'b']), session, 1_000))).to.equal(refused);
     });
 
+    it('refuses no read of a view with several spellings, which would tell hidden rows from missing ones', async () => {
+      const format = tableFormat({ topic: 'test', key: 'json', value: 'json', registry: undefined });
+      const reads = viewAt(await torn({ strictAtomicReads: true, format }));
+      const keys = bytesOf(['{"i":1}', '{"i":2}']).map((text) => ({ text }));
+      expect(shownOf(await reads.getMany(keys, local, 1_000))).to.deep.equal([undefined, undefined]);
+    });
+
     it('still answers from memory if it may ask no peer', async () => {
       await expectAtEachDoor(await torn({ missLookup: 'never' }, [await ready(1)]), { a: '1', b: '2' });
     });

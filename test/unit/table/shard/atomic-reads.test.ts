@@ -132,16 +132,17 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
     const [a, b] = keysOf(2) as [Buffer, Buffer];
 
     /** Leaves these holders with the first value of `a` and the second of `b`. */
-    async function tear(torn: readonly ShardNode[]): Promise<void> {
-      await commit([a, b], '1');
+    async function tear(torn: readonly ShardNode[], padding = 0): Promise<void> {
+      await commit([a, b], '1'.padEnd(padding));
+      const from = await topic.highWatermark(0);
       await Promise.all(torn.map(({ log }) => log.holdReader()));
       const others = holders.filter((node) => !torn.includes(node));
       await commit([a, b], '2', others);
-      await commit([a], '3', others);
-      topic.compact([5, 0, 0], 0);
+      await commit([a], '3'.padEnd(padding), others);
+      topic.compact([from + 3, 0, 0], 0);
       for (const { log } of torn) {
-        log.handler.onHoles!(0, 5);
-        const [batch] = (await topic.fetchStretch({ partition: 0, from: 2, to: 5, bytesMax: 1_000 })).batches;
+        log.handler.onHoles!(0, from + 3);
+        const [batch] = (await topic.fetchStretch({ partition: 0, from, to: from + 3, bytesMax: 1_000 })).batches;
         for (const slices of await batch!.open()) await log.handler.onBatch(slices);
       }
     }
@@ -161,6 +162,34 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
         await start(false);
         await tear([holders[which]!]);
         for (const node of nodes) expect(await readAt(node)).to.deep.equal([['3', '2'], '3\r\n2']);
+      });
+    }
+
+    /** Reads through a view, so that the last key is alone in the second portion. */
+    async function readInTwoPortions(torn: readonly ShardNode[]): Promise<unknown[]> {
+      const large = keysOf(5).slice(2);
+      await commit(large, JSON.stringify({ hidden: 'x'.repeat(1_350_000) }));
+      await tear(torn, 900_000);
+      const view = new NamedView({ name: 'all', where: '{}', fields: ['n'], relations: [] });
+      const { reads } = new TableApi(outsider.table, undefined, undefined, undefined, view);
+      const all = await reads.getMany([b, ...large, a], local, 1_000);
+      return [all[0]!, all[4]!].map(({ reading }) =>
+        reading instanceof BitacoraError ? reading.code : reading.found?.offset,
+      );
+    }
+
+    it('asks the other holder for each portion of a view', async () => {
+      await start(true);
+      expect(await readInTwoPortions([holders[0]!])).to.deep.equal([6, 7]);
+    });
+
+    for (const [isStrict, expected] of [
+      [false, [6, 3]],
+      [true, ['not_caught_up', 'not_caught_up']],
+    ] as const) {
+      it(`${isStrict ? 'refuses' : 'still answers'} the portions of a view if all holders are in that state`, async () => {
+        await start(isStrict);
+        expect(await readInTwoPortions(holders)).to.deep.equal(expected);
       });
     }
 
