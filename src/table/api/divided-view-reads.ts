@@ -1,7 +1,8 @@
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
-import type { Consistency } from '../consistency.ts';
+import { type Consistency, Deadline } from '../consistency.ts';
 import type { OtherTables } from '../include/includes.ts';
+import type { Reading } from '../peers.ts';
 import type { Readings } from '../read/batch-reads.ts';
 import type { Rights } from '../rights.ts';
 import type { ShardedTable } from '../shard/sharded-table.ts';
@@ -10,6 +11,8 @@ import { type Copying, ViewReadApi } from './view-reads.ts';
 
 /** The most times that a search for a key's row runs. It runs again whenever it meets rows that are not fetched yet. */
 const searchesMax = 8;
+/** How long a portion waits for a holder to come as far as the one that sent an earlier portion. */
+const catchUpMs = 500;
 
 /**
  * Reads keys through a named view of a divided table. It fetches each row from the holder of its key, and applies the
@@ -18,20 +21,24 @@ const searchesMax = 8;
 class DividedViewReadApi extends ViewReadApi {
   protected override checkWhole(): void {}
 
-  protected override async fetch(keys: readonly Buffer[], copying: Copying, bytesMax: number): Promise<Readings> {
-    const { here, isBatch, seen } = copying;
+  protected override async fetch(
+    keys: readonly Buffer[],
+    { here, isBatch, seen }: Copying,
+    bytesMax: number,
+  ): Promise<Readings> {
     const table = this.table as ShardedTable;
-    const after: Consistency = seen.size === 0 ? here : { ...here, level: 'session', positions: new Map(seen) };
-    let readings = await table.readPortion(keys, after, bytesMax, isBatch);
-    if (after !== here && readings.some(isUnanswered)) {
-      // No holder may have come as far as the one that sent an earlier portion.
-      readings = await table.readPortion(keys, here, bytesMax, isBatch);
-      copying.mayBeTorn ||= !readings.some(isUnanswered);
+    const first = await table.readPortion(keys, here, bytesMax, isBatch);
+    const behind = first.filter(isReading).filter(({ partition, position }) => position < (seen.get(partition) ?? 0));
+    let readings = first;
+    if (behind.length > 0) {
+      // Another holder has sent an earlier portion, and was further. Wait only briefly for one that is as far, because
+      // there may be none any more.
+      const positions = new Map(behind.map(({ partition }) => [partition, seen.get(partition)!]));
+      const after = { ...here, level: 'session', positions, deadline: new Deadline(table.clock, catchUpMs) } as const;
+      const again = await table.readPortion(keys, after, bytesMax, isBatch);
+      readings = again.map((each, i) => (isReading(each) || hasCode(each, 'answer_too_large') ? each : first[i]!));
     }
-    for (const each of readings) {
-      // A torn holder cannot serve a session at its own position.
-      if (!(each instanceof BitacoraError || each.mayBeTorn)) raisePosition(seen, each.partition, each.position);
-    }
+    for (const { partition, position } of readings.filter(isReading)) raisePosition(seen, partition, position);
     return readings;
   }
 
@@ -64,8 +71,8 @@ class DividedViewReadApi extends ViewReadApi {
   }
 }
 
-function isUnanswered(reading: Readings[number]): boolean {
-  return hasCode(reading, 'position_not_reached') || hasCode(reading, 'partition_unavailable');
+function isReading(result: Reading | BitacoraError): result is Reading {
+  return !(result instanceof BitacoraError);
 }
 
 /** Returns the reads of a client that uses a named view. */

@@ -9,7 +9,7 @@ import { checkKey } from '../key-limits.ts';
 import { countingKey, isWithin, type Key, type Row } from '../keys/row.ts';
 import type { PageMemory } from '../memory/page-memory.ts';
 import type { Reading } from '../peers.ts';
-import { mayBeTorn, type Readings } from '../read/batch-reads.ts';
+import type { Readings } from '../read/batch-reads.ts';
 import { notCaughtUp, readingOf } from '../read/lookup.ts';
 import { ValueRoom } from '../read/value-room.ts';
 import { ShownValue } from '../shown-value.ts';
@@ -32,15 +32,13 @@ export interface Copying {
   readonly isBatch: boolean;
   /** The positions of other nodes' answers so far. A node that answers for a later portion must have reached them. */
   readonly seen: Map<number, number>;
-  /** Whether some portion may show a part of an atomic batch. */
-  mayBeTorn?: boolean;
 }
 
 /**
  * Reads keys through a named view. The client must not be able to tell a row that the view hides from a missing one. An
  * ordinary read would show the difference. It finds a hidden row at once, whereas a missing key makes it ask peers, or
  * respond with 503 while the topic is loading. So a view never asks peers for a missing key, and serves no reads until
- * the node has read the whole topic.
+ * the node has read the whole topic. Nor does it refuse a read that may be torn, because hidden rows can cause that.
  */
 export class ViewReadApi extends ReadApi {
   override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
@@ -103,10 +101,6 @@ export class ViewReadApi extends ReadApi {
       }
       keepWithin(all, valueBytesMax);
     });
-    // With several spellings, hidden and missing rows lead to different reads, so a refusal could tell them apart.
-    const isRefused = copying.isBatch && copying.mayBeTorn && !this.table.keys.haveSpellings;
-    const refusal = isRefused ? this.table.batches.refusalOfTorn() : undefined;
-    if (refusal !== undefined) all.fill({ key: undefined, reading: refusal });
     return { all, stored: rows, hasWaited: reserving !== undefined };
   }
 
@@ -177,7 +171,6 @@ export class ViewReadApi extends ReadApi {
     const stored = keys.filter(Buffer.isBuffer);
     const readings = stored.length === 0 ? [] : await this.fetch(stored, copying, withValues ? copiedBytesMax : 0);
     if (readings === undefined) return this.#ownCopiesOf(keys, copying, withValues);
-    copying.mayBeTorn ||= readings.some(mayBeTorn);
     const copies: Copied[] = [];
     let at = 0;
     for (const key of keys) {
@@ -192,7 +185,6 @@ export class ViewReadApi extends ReadApi {
 
   #ownCopiesOf(keys: readonly Resolved[], copying: Copying, withValues: boolean): Copied[] {
     this.checkWhole();
-    copying.mayBeTorn ||= this.table.replica.mayBeTorn;
     // A row that is missing here may exist at the positions of a peer that has answered for an earlier portion.
     if (withValues) copying.seen.clear();
     const copies: Copied[] = [];
@@ -230,8 +222,8 @@ export class ViewReadApi extends ReadApi {
   }
 
   /**
-   * Returns the result for a missing or hidden row. Its key and partition are those that the client has named, so that
-   * they cannot reveal a hidden row's own.
+   * Returns the result for a missing or hidden row. It has the client's key and that key's home, so that it cannot
+   * reveal a hidden row's spelling or partition.
    */
   #missing(key: Key, { seen }: Copying): FoundIncluding {
     const { table } = this;

@@ -147,7 +147,7 @@ export class ShardedTable extends Table {
   }
 
   /**
-   * Reads keys as `readMany` does, but leaves it to the caller to refuse readings that may be torn. `isBatch` says that
+   * Reads keys as `readMany` does, but refuses no readings that may be torn. `isBatch` says that
    * the keys must be of one moment, with each other or with those of another call.
    */
   async readPortion(

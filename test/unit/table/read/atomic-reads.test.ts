@@ -202,6 +202,19 @@ describe('a read of several keys, beside atomic batches', () => {
     });
   }
 
+  it('takes the first of two values of the largest size from a peer', async () => {
+    const size = 22 * 2 ** 20;
+    commit(allTo(['a', 'b'], 'x'.repeat(size)));
+    const options = { valueBytesMax: size, strictAtomicReads: true };
+    const peer = await ready(1, options);
+    logs[0].holdAfter(0);
+    const { table } = await start(0, options, [peer]);
+    await until(() => table.replica.partitions === 1);
+    const [a, b] = await table.readMany(bytesOf(['a', 'b']), local, 1_000);
+    expect(orThrow(a!).found?.offset).to.equal(0);
+    expect(b).to.include({ code: 'answer_too_large' });
+  });
+
   it('takes all keys from a peer if a node that has caught up lags for too long', async () => {
     commit({ a: 'old', x: 'old' });
     const peer = await ready(1);
@@ -336,12 +349,32 @@ describe('a read of several keys, beside atomic batches', () => {
       expect(await rejection(table.readMany(bytesOf(['a', 'b']), session, 1_000))).to.equal(refused);
     });
 
-    it('refuses no read of a view with several spellings, which would tell hidden rows from missing ones', async () => {
-      const format = tableFormat({ topic: 'test', key: 'json', value: 'json', registry: undefined });
-      const reads = viewAt(await torn({ strictAtomicReads: true, format }));
-      const keys = bytesOf(['{"i":1}', '{"i":2}']).map((text) => ({ text }));
-      expect(shownOf(await reads.getMany(keys, local, 1_000))).to.deep.equal([undefined, undefined]);
+    it('refuses no read of a view, because a refusal could tell hidden rows from missing ones', async () => {
+      const readings = await viewAt(await torn({ strictAtomicReads: true })).getMany(bytesOf(['a', 'b']), local, 1_000);
+      expect(readings.map(({ reading }) => orThrow(reading).found?.offset)).to.deep.equal([0, 3]);
     });
+
+    for (const peerLeaves of [false, true]) {
+      it(`gives a row of a view its true position if memory settles between portions, ${peerLeaves ? 'without' : 'with'} the peer`, async () => {
+        const peer = await ready(1);
+        const node = await torn({}, [peer]);
+        const large = named(6);
+        commit(allTo(large, JSON.stringify({ text: 'x'.repeat(1_000_000) })));
+        await reaches(peer, 11);
+        const hold = peer.table.hold.bind(peer.table);
+        peer.table.hold = async (question) => {
+          if (peerLeaves && node.table.position(0) === 5) throw new BitacoraError('shutting_down', 'The peer leaves.');
+          logs[0].release();
+          logs[0].holdAfter(node.table.position(0) === 4 ? 1 : 0);
+          await reaches(node, 5);
+          return hold(question);
+        };
+        const { reading } = (await viewAt(node).getMany(bytesOf(large), local, 1_000)).at(-1)!;
+        expect([orThrow(reading).found?.offset, orThrow(reading).position]).to.deep.equal(
+          peerLeaves ? [undefined, 5] : [10, 11],
+        );
+      });
+    }
 
     it('still answers from memory if it may ask no peer', async () => {
       await expectAtEachDoor(await torn({ missLookup: 'never' }, [await ready(1)]), { a: '1', b: '2' });
@@ -351,8 +384,6 @@ describe('a read of several keys, beside atomic batches', () => {
       const node = await torn({ strictAtomicReads: true });
       await expectAtEachDoor(node, { a: refused, b: refused });
       await expectAtEachDoor(node, { a: '1' });
-      const [first] = await viewAt(node).getMany(bytesOf(['a', 'b']), local, 1_000);
-      expect(first!.reading).to.include({ code: refused });
       logs[0].release();
       await reaches(node, 5);
       await expectAtEachDoor(node, { a: '3', b: '2' });

@@ -114,6 +114,24 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
     expect([values[0], values[6]]).to.deep.equal(['{"n":1}', '{"n":1}']);
   });
 
+  it('takes a later portion of a view from a holder that is behind, if no other answers any more', async () => {
+    await start(false);
+    const keys = keysOf(8);
+    const [leaving, lagging] = holders as [ShardNode, ShardNode];
+    await commit(keys, JSON.stringify({ n: 0, hidden: 'x'.repeat(900_000) }));
+    await lagging.log.holdReader();
+    await commit([keys.pop()!], '{"n":1}', [leaving]);
+    const hold = leaving.table.hold.bind(leaving.table);
+    leaving.table.hold = async (question) => {
+      if (question.withValues && question.keys[0]!.equals(keys[0]!)) return hold(question);
+      throw new BitacoraError('not_caught_up', 'The node is reading the topic again.');
+    };
+    const view = new NamedView({ name: 'all', where: '{}', fields: ['n'], relations: [] });
+    const { reads } = new TableApi(outsider.table, undefined, undefined, undefined, view);
+    const values = shown((await reads.getMany(keys, local, 1_000)).map(({ reading }) => reading));
+    expect(values).to.deep.equal(Array(7).fill('{"n":0}'));
+  });
+
   it('ends the read of a view whose deleted rows fill a portion with their outdated copies', async () => {
     ({ topic, nodes } = await shardNodes(2, { partitions, replicas: 1 }));
     const keys = keysOf(7);
@@ -183,15 +201,10 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
       expect(await readInTwoPortions([holders[0]!])).to.deep.equal([6, 7]);
     });
 
-    for (const [isStrict, expected] of [
-      [false, [6, 3]],
-      [true, ['not_caught_up', 'not_caught_up']],
-    ] as const) {
-      it(`${isStrict ? 'refuses' : 'still answers'} the portions of a view if all holders are in that state`, async () => {
-        await start(isStrict);
-        expect(await readInTwoPortions(holders)).to.deep.equal(expected);
-      });
-    }
+    it('answers the portions of a view if all holders are in that state, even with the strict setting', async () => {
+      await start(true);
+      expect(await readInTwoPortions(holders)).to.deep.equal([6, 3]);
+    });
 
     it('still answers if all holders are in that state', async () => {
       await start(false);
