@@ -94,7 +94,8 @@ const answerGraceMs = 1_000;
 const problemBytesMax = 16 * 1024;
 /**
  * The bytes allowed for the values and metadata in a holder's response. The response may also have one value of the
- * largest size. If the question has `valueBytesMax`, it may have that much more, or a second value of the largest size.
+ * largest size. If the question has `valueBytesMax`, it may have that much more, or a second value of the largest size,
+ * whichever is larger.
  */
 const heldBytesMax = 16 * 1024 * 1024;
 const groupsBytesMax = 64 * 1024 * 1024;

@@ -1,4 +1,4 @@
-import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, knownError, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import { type Consistency, Deadline } from '../consistency.ts';
 import type { OtherTables } from '../include/includes.ts';
@@ -11,7 +11,10 @@ import { type Copying, ViewReadApi } from './view-reads.ts';
 
 /** The most times that a search for a key's row runs. It runs again whenever it meets rows that are not fetched yet. */
 const searchesMax = 8;
-/** How long a portion waits for a holder to come as far as the one that sent an earlier portion. */
+/**
+ * How long a portion waits for a holder to come as far as the one that sent an earlier portion. Other nodes get at
+ * least twice PEER_TIMEOUT_MS.
+ */
 const catchUpMs = 500;
 
 /**
@@ -33,10 +36,14 @@ class DividedViewReadApi extends ViewReadApi {
     if (behind.length > 0) {
       // Another holder has sent an earlier portion, and was further. Wait only briefly for one that is as far, because
       // there may be none any more.
-      const positions = new Map(behind.map(({ partition }) => [partition, seen.get(partition)!]));
-      const after = { ...here, level: 'session', positions, deadline: new Deadline(table.clock, catchUpMs) } as const;
-      const again = await table.readPortion(keys, after, bytesMax, isBatch);
-      readings = again.map((each, i) => (isReading(each) || hasCode(each, 'answer_too_large') ? each : first[i]!));
+      const deadline = new Deadline(table.clock, catchUpMs);
+      const after = { ...here, level: 'session', positions: new Map(seen), deadline } as const;
+      const again = await table.readPortion(keys, after, bytesMax, isBatch).catch(knownError);
+      if (!(again instanceof BitacoraError)) {
+        readings = again.map((each, i) => (isReading(each) || hasCode(each, 'answer_too_large') ? each : first[i]!));
+      }
+      // Go on from the positions of this portion, so that a wait in vain is not repeated for every later one.
+      for (const { partition } of behind) seen.delete(partition);
     }
     for (const { partition, position } of readings.filter(isReading)) raisePosition(seen, partition, position);
     return readings;

@@ -33,7 +33,10 @@ export async function readInPortions(
     if (left.length === 0 && versions.size > 0 && repeatsLeft > 0) {
       const earlier = [...versions.keys()];
       const now = await copy(keysAt(earlier), false);
-      const changed = earlier.filter((i, at) => versionOf(now[at]) !== versions.get(i));
+      // A failed check counts as no change, or a hidden row would get an error that a missing one does not get.
+      const changed = earlier.filter(
+        (i, at) => !(now[at] instanceof BitacoraError) && versionOf(now[at]) !== versions.get(i),
+      );
       if (changed.length > 0) {
         // Copy again at once, because further rows would change during `take`.
         left = [...places, ...changed];

@@ -30,7 +30,7 @@ export interface Copying {
   readonly here: Consistency;
   /** Whether the read as a whole has several keys that must be of one moment, even if a portion has only one. */
   readonly isBatch: boolean;
-  /** The positions of other nodes' answers so far. A node that answers for a later portion must have reached them. */
+  /** The positions of other nodes' answers so far. A node that answers for a later portion should have reached them. */
   readonly seen: Map<number, number>;
 }
 
@@ -38,7 +38,8 @@ export interface Copying {
  * Reads keys through a named view. The client must not be able to tell a row that the view hides from a missing one. An
  * ordinary read would show the difference. It finds a hidden row at once, whereas a missing key makes it ask peers, or
  * respond with 503 while the topic is loading. So a view never asks peers for a missing key, and serves no reads until
- * the node has read the whole topic. Nor does it refuse a read that may be torn, because hidden rows can cause that.
+ * the node has read the whole topic. Nor does it refuse a read that may be torn, because that would depend on the
+ * size and the changes of hidden rows.
  */
 export class ViewReadApi extends ReadApi {
   override get(text: Buffer, consistency: Consistency): FoundIncluding | Promise<FoundIncluding> {
@@ -92,7 +93,8 @@ export class ViewReadApi extends ReadApi {
         const key = rows[i];
         const reading = key instanceof BitacoraError ? key : copies[at];
         copies[at] = undefined;
-        if (reading instanceof BitacoraError) all[i] = { key: undefined, reading };
+        // A row keeps its earlier result if reading it again fails.
+        if (reading instanceof BitacoraError) all[i] ??= { key: undefined, reading };
         else {
           const found = reading && (await inSteps(this.#shown(key as Buffer, reading)));
           all[i] = { key: found?.key, reading: (found ?? this.#missing(keys[i]!, copying)).reading };

@@ -99,7 +99,7 @@ export class BatchReads {
   }
 
   /** With BITACORA_STRICT_ATOMIC_READS, returns the error for a read that may show a part of an atomic batch. */
-  refusalOfTorn(): BitacoraError | undefined {
+  #refusalOfTorn(): BitacoraError | undefined {
     if (!this.#options.hasStrictAtomicReads) return undefined;
     const detail =
       'No node can read these keys at one moment now, so the result could show a part of a transaction. Try again later, or ask for fewer keys.';
@@ -108,7 +108,7 @@ export class BatchReads {
 
   /** With BITACORA_STRICT_ATOMIC_READS, replaces each reading that may be torn with an error. */
   refusingTorn(readings: Readings): Readings {
-    const refusal = readings.some(mayBeTorn) ? this.refusalOfTorn() : undefined;
+    const refusal = readings.some(mayBeTorn) ? this.#refusalOfTorn() : undefined;
     return refusal === undefined ? readings : readings.map((each) => (mayBeTorn(each) ? refusal : each));
   }
 
@@ -156,9 +156,9 @@ export class BatchReads {
   /** Reads the keys from one state of memory. `asked` has the results for keys of which memory may have no record. */
   #fromMemory(keys: readonly Buffer[], asked: Asked, valueBytesMax: number, isBatch: boolean): Readings {
     const { store, replica, partitionOf } = this.#options;
-    const refusal = isBatch && replica.mayBeTorn ? this.refusalOfTorn() : undefined;
+    const refusal = isBatch && replica.mayBeTorn ? this.#refusalOfTorn() : undefined;
     const room = new ValueRoom(valueBytesMax);
-    const apart = isBatch && asked.some((each) => each && mayBeTorn(each)) ? this.refusalOfTorn() : undefined;
+    const apart = isBatch && asked.some((each) => each && mayBeTorn(each)) ? this.#refusalOfTorn() : undefined;
     ownRun.beginWith(keys);
     store.find(ownRun, this.#nowMs);
     try {

@@ -187,7 +187,8 @@ export class ShardedTable extends Table {
   }
 
   /**
-   * Reads each key from its home partition, here or at a holder. Returns undefined if partitions were added meanwhile.
+   * Reads each key from its home partition, here or at a holder. Returns undefined if partitions were added meanwhile,
+   * or if memory may be torn by now.
    */
   async #readAtHomes(
     keys: readonly Buffer[],
@@ -212,7 +213,7 @@ export class ShardedTable extends Table {
     ]);
     let [hereAt, elsewhereAt] = [0, 0];
     const all = areHere.map((isHere) => (isHere ? here[hereAt++]! : elsewhere[elsewhereAt++]!));
-    return replica.partitions === partitions ? all : undefined;
+    return replica.partitions === partitions && !replica.mayBeTorn ? all : undefined;
   }
 
   #areAtHome(keys: readonly Buffer[], { level }: Consistency): boolean {

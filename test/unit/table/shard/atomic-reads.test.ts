@@ -4,6 +4,7 @@ import { NamedView } from '../../../../src/query/named-view.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { linearizable, local } from '../../../../src/table/consistency.ts';
+import type { ShardedTable } from '../../../../src/table/shard/sharded-table.ts';
 import type { Readings } from '../../../../src/table/table.ts';
 import type { MemoryLog } from '../../../support/fakes/memory-log.ts';
 import { RedisRig } from '../../../support/redis/redis-rig.ts';
@@ -116,7 +117,7 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
 
   it('takes a later portion of a view from a holder that is behind, if no other answers any more', async () => {
     await start(false);
-    const keys = keysOf(8);
+    const keys = keysOf(14);
     const [leaving, lagging] = holders as [ShardNode, ShardNode];
     await commit(keys, JSON.stringify({ n: 0, hidden: 'x'.repeat(900_000) }));
     await lagging.log.holdReader();
@@ -126,10 +127,39 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
       if (question.withValues && question.keys[0]!.equals(keys[0]!)) return hold(question);
       throw new BitacoraError('not_caught_up', 'The node is reading the topic again.');
     };
+    const levels: string[] = [];
+    const table = outsider.table as ShardedTable;
+    const readPortion = table.readPortion.bind(table);
+    table.readPortion = (...asked) => {
+      levels.push(asked[1].level);
+      return readPortion(...asked);
+    };
     const view = new NamedView({ name: 'all', where: '{}', fields: ['n'], relations: [] });
     const { reads } = new TableApi(outsider.table, undefined, undefined, undefined, view);
     const values = shown((await reads.getMany(keys, local, 1_000)).map(({ reading }) => reading));
-    expect(values).to.deep.equal(Array(7).fill('{"n":0}'));
+    expect(values).to.deep.equal(Array(13).fill('{"n":0}'));
+    expect(
+      levels.filter((level) => level === 'session'),
+      'the waits',
+    ).to.have.length(1);
+  });
+
+  it('keeps the rows of an earlier portion, hidden or not, if their holders fail before the check', async () => {
+    await start(false);
+    const [shownKey, hiddenKey, missingKey] = keysOf(3) as [Buffer, Buffer, Buffer];
+    await commit([shownKey], '{"n":0}');
+    await commit([hiddenKey], '{"n":1}');
+    const others = Array.from({ length: 100 }, (_, i) => Buffer.from(`other-${i}`));
+    const large = others.filter((key) => partitioners.murmur2(key, partitions) === 1).slice(0, 6);
+    for (const key of large) topic.appendForeign(1, key, Buffer.from(`{"n":0,"x":"${'x'.repeat(900_000)}"}`), 1);
+    await outsider.table.reads.reach(linearizable);
+    afterAnswers(async () => {
+      for (const holder of holders) holder.reach = 'away';
+    });
+    const view = new NamedView({ name: 'some', where: '{"n":0}', fields: ['n'], relations: [] });
+    const { reads } = new TableApi(outsider.table, undefined, undefined, undefined, view);
+    const all = await reads.getMany([shownKey, hiddenKey, missingKey, ...large], local, 1_000);
+    expect(shown(all.map(({ reading }) => reading)).slice(0, 3)).to.deep.equal(['{"n":0}', undefined, undefined]);
   });
 
   it('ends the read of a view whose deleted rows fill a portion with their outdated copies', async () => {
