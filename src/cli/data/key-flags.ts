@@ -23,7 +23,7 @@ export function warnOfEscapes(
     note(
       'bitacora: the key has U+FFFD. If that stands for bytes that are no text, this command names another key: take the base64 from "scan --json", and add --key-encoding base64',
     );
-  } else if (/\\(u00|x)[\da-f]{2}/.test(key) && !isJson(key)) {
+  } else if (printedEscape.test(key) && !isJson(key)) {
     // JSON gets no note, because a table with a key format decodes its escapes.
     note(
       `bitacora: this command takes the key's backslashes as text. If each begins an escape that "scan" has printed, you mean another key: ${unescaped(key).toString('base64')} --key-encoding base64`,

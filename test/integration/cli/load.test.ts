@@ -158,6 +158,7 @@ describe(`bitacora load with ${kafkaName}`, function () {
     }
     expect((await run('get', '\\xfb\\xff')).stderr).to.include('+/8= --key-encoding base64');
     expect((await run('get', '{\\u0000\\u0001')).stderr).to.include('ewAB --key-encoding base64');
+    expect((await run('delete', 'a\\nb')).stderr).to.include('YQpi --key-encoding base64');
     // A shell would pass the byte 0xC8 of the key 00 00 00 C8 in this way.
     const { stderr } = await run('delete', '\\u0000\\u0000\\u0000\ufffd');
     expect(stderr).to.include('take the base64 from "scan --json"').and.not.include('AAAA');

@@ -151,6 +151,11 @@ function keyColumnsOf(
   const found = wanted.map((key) => {
     const name = names[indexOfColumn(names, key)];
     if (name !== undefined) return name;
+    if (names.length === 1 && Array.isArray(first[names[0]!])) {
+      throw new RowError(
+        `line ${line} has only the list ${shown(names[0]!)}: if its items are the rows, take it out of its object first, as jq '.[]' does`,
+      );
+    }
     const advice =
       'key' in first && 'value' in first
         ? '. To load keys and values as they are, leave out --key'

@@ -395,6 +395,11 @@ describe('a file of rows', () => {
       });
     }
 
+    it('says how to load a list that lies inside an object', async () => {
+      const advice = await refusal('{"4217":[{"code":"EUR"}]}', { keys: ['code'] });
+      expect(advice).to.include('take it out of its object').and.not.include('--skip-missing-keys');
+    });
+
     it('takes two spellings of a number for one key', async () => {
       const options: Options = { repeatedKeys: 'last', types: new Map([['id', 'number']]) };
       expect(await read('id,x\n7,a\n7,b\n007,c', options)).to.deep.equal(['7 {"id":7,"x":"c"}']);
