@@ -33,7 +33,7 @@ const groups: readonly { title: string; variables: RegExp; page?: string }[] = [
   {
     title: 'Cluster',
     variables:
-      /^(CLUSTER_NAME|STRICT_CLUSTER_NAME|NODENAME|ZOOKEEPER_HOST|PEER|SHARD|REPLICAS|MISS_LOOKUP|BITACORA_STRICT_ATOMIC_READS)/,
+      /^(CLUSTER_NAME|STRICT_CLUSTER_NAME|NODENAME|ZOOKEEPER_HOST|PEER|SHARD|REPLICAS|MISS_LOOKUP|STRICT_ATOMIC_READS)/,
     page: 'CLUSTER.md',
   },
   { title: 'Embedded broker', variables: /^(BROKER_|ACCEPT_DATA_LOSS)/, page: 'BROKER.md' },
