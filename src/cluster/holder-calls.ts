@@ -168,12 +168,12 @@ function watchedTexts(keys: HolderWatch['keys']): object {
   return 'prefix' in keys ? { prefix: base64Of(keys.prefix) } : { all: [keys.key, ...keys.others].map(base64Of) };
 }
 
-function watchOf({ keys, after, where, limit, isExact, reading }: Fields): HolderWatch | undefined {
+function watchOf({ keys, after, where, limit, isExact, isRow, reading }: Fields): HolderWatch | undefined {
   const { prefix, all } = (keys ?? {}) as Fields;
   if (!isText(after) || !isOptional(where, isText) || typeof isExact !== 'boolean') return undefined;
   if (!isText(reading)) return undefined;
   if (!isCount(limit) || limit < 1 || limit > changesMax) return undefined;
-  const watch = { after, where, limit, isExact, reading };
+  const watch = { after, where, limit, isExact, reading, ...(isRow === true && { isRow: true as const }) };
   if (isText(prefix)) return { ...watch, keys: { prefix: bytesOf(prefix) } };
   const [key, ...others] = isNames(all) && all.length <= watchedKeysMax ? all.map(bytesOf) : [];
   return key && { ...watch, keys: { key, others } };

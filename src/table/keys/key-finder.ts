@@ -4,6 +4,7 @@ import type { KeyValues } from '../../formats/key-values.ts';
 import { integerText } from '../../formats/sort-text.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
 import { type Consistency, type Deadline, local, waitMsOf } from '../consistency.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
@@ -12,6 +13,7 @@ import type { ReadParts } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { errorAsAnswer } from '../slices.ts';
 import { View } from '../view.ts';
+import type { Departed } from '../watch/change.ts';
 import type { Writes } from '../write/writes.ts';
 import { NewKeys } from './new-keys.ts';
 import { type Key, type Lookup, type Row, rowOfBytes } from './row.ts';
@@ -64,6 +66,8 @@ export class KeyFinder implements Lookup {
    * to the order of key fields.
    */
   #short: { readonly lessons: number; readonly version: number; readonly ending: string | undefined } | undefined;
+  /** Caches the decoded keys that have left memory, because every watcher of one row tests each of them. */
+  #departed: { readonly version: number; readonly places: WeakMap<Departed, string> } | undefined;
 
   constructor(options: KeyFinderOptions) {
     this.#options = options;
@@ -300,6 +304,24 @@ export class KeyFinder implements Lookup {
     if (!this.values.mayHaveValue(example) || (await this.valueOf(example)) === undefined) return;
     admission.begin();
     await agreement.agreeOnSpelling(example);
+  }
+
+  /**
+   * Returns a test for whether a key that has left memory is a spelling of one of these keys. The index no longer has
+   * such a key, but a watcher of its row may still have its value.
+   */
+  formerSpellingTest(keys: readonly Buffer[]): (departed: Departed) => boolean {
+    let places: ReadonlySet<string> | undefined;
+    let version: number | undefined;
+    return (departed) => {
+      if (this.#departed?.version !== this.placesVersion) {
+        this.#departed = { version: this.placesVersion, places: new WeakMap() };
+      }
+      if (version !== this.placesVersion) places = new Set(keys.map((key) => this.index.placeOf(key)));
+      version = this.placesVersion;
+      const decode = (): string => this.index.placeOf(Buffer.from(departed.name, 'latin1'));
+      return places!.has(getOrAdd(this.#departed.places, departed, decode));
+    };
   }
 
   /** With SHARD, returns for each stored key the spellings of its row in all partitions, the current one first. */

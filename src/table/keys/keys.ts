@@ -7,6 +7,7 @@ import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
 import { errorAsAnswer } from '../slices.ts';
 import type { View } from '../view.ts';
+import type { Departed } from '../watch/change.ts';
 import type { Watch } from '../watch/watch-filter.ts';
 import type { Wait, Written } from '../write/after-append.ts';
 import type { Writes } from '../write/writes.ts';
@@ -151,6 +152,11 @@ export class Keys {
   /** Whether the key is known to be an outdated spelling of its row. */
   isOutdated(key: Buffer): boolean {
     return this.finder?.index.isSuperseded(key) ?? false;
+  }
+
+  /** See `KeyFinder.formerSpellingTest`. Returns undefined if the table identifies keys by their bytes. */
+  formerSpellingTest(keys: readonly Buffer[]): ((departed: Departed) => boolean) | undefined {
+    return this.finder?.formerSpellingTest(keys);
   }
 
   /** Builds the key index, if the table has one, and waits for it. See `KeyFinder.ready`. */

@@ -81,8 +81,9 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   const others = values.flatMap((value) =>
     index.spellings(value).flatMap(({ key }) => (view.hasKey(key) ? [key] : [])),
   );
+  const isFormer = 'key' in given && !finder.isPlain ? finder.formerSpellingTest([given.key, ...others]) : undefined;
   const keys: WatchedKeys =
-    'key' in given ? { key: given.key, others, spellingsOf } : { prefix: given.prefix, spellingsOf };
+    'key' in given ? { key: given.key, others, isFormer, spellingsOf } : { prefix: given.prefix, spellingsOf };
   const news = needsIndex ? listen(options.store, values, request.signal) : undefined;
   try {
     const page = await watch({ ...request, keys, needsAll, signal: news?.signal ?? request.signal });

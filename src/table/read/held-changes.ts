@@ -1,7 +1,7 @@
 import { Filter } from '../../query/filter.ts';
 import { nextTurn } from '../../runtime/turns.ts';
 import type { HeldChanges, HolderWatch } from '../peers.ts';
-import type { Change } from '../watch/change.ts';
+import type { Change, Departed, WatchedKeys } from '../watch/change.ts';
 import { KeptFilters } from '../watch/kept-filters.ts';
 import { changesOfMatches, WatchFilter, type WatchRequest } from '../watch/watch-filter.ts';
 import { formatWatchPosition, inPartitions, parseWatchPosition, type WatchPosition } from '../watch/watch-position.ts';
@@ -9,6 +9,10 @@ import { reachWatcher, type WatchedTable, watchStoredKeys } from './stored-keys.
 
 /** How long an unused filter is kept. This is enough for an idle watcher, which asks again after a minute at most. */
 const filterKeptMs = 90_000;
+
+interface HeldTable extends WatchedTable {
+  readonly keys: { formerSpellingTest(keys: readonly Buffer[]): ((departed: Departed) => boolean) | undefined };
+}
 
 export interface ChangesForNode {
   readonly changes: readonly Change[];
@@ -20,10 +24,10 @@ export interface ChangesForNode {
  * changes.
  */
 export class HeldWatches {
-  readonly #table: WatchedTable;
+  readonly #table: HeldTable;
   readonly #filters: KeptFilters;
 
-  constructor(table: WatchedTable) {
+  constructor(table: HeldTable) {
     this.#table = table;
     this.#filters = new KeptFilters(table.clock, filterKeptMs);
     table.replica.stopping.addEventListener('abort', () => this.#filters.clear());
@@ -39,7 +43,8 @@ export class HeldWatches {
   }
 
   async #next(watch: HolderWatch, partitions: readonly number[], query: WatchFilter | undefined) {
-    const { keys, limit, isExact } = watch;
+    const { limit, isExact } = watch;
+    const keys = this.#keysOf(watch);
     const { changes: source } = this.#table.replica;
     const asked = new Set(partitions);
     // Selects the changes to send. If a key may lie in several partitions, changes in the other partitions count too,
@@ -61,6 +66,11 @@ export class HeldWatches {
     const textOf = (position: WatchPosition) => formatWatchPosition({ ...inPartitions(position, partitions), topic });
     const items = changes.map(({ gone, isUnmatched, position }) => ({ gone, isUnmatched, position: textOf(position) }));
     return { changes, facts: { items, position: textOf(page.position), isCurrent: page.isCurrent } };
+  }
+
+  #keysOf({ keys, isRow }: HolderWatch): WatchedKeys {
+    if ('prefix' in keys || !isRow) return keys;
+    return { ...keys, isFormer: this.#table.keys.formerSpellingTest([keys.key, ...keys.others]) };
   }
 
   /**

@@ -111,7 +111,14 @@ export class ShardedWatch {
     const [finder, isExact] = [finderNow(), isExactNow()];
     const keys = await this.#storedKeys(request, finder, rows);
     const where = isExact ? query?.filter.json : undefined;
-    const asked = { keys, where, isExact, limit, reading: readingOf(this.#table.format) };
+    const asked = {
+      keys,
+      where,
+      isExact,
+      isRow: finder && (true as const),
+      limit,
+      reading: readingOf(this.#table.format),
+    };
     const shares = await this.#ask(request.after, asked, finder !== undefined, this.#onlyHome(request, rows));
     const heard = heardChanges(shares, limit);
     if (isExact) {

@@ -143,7 +143,7 @@ export class Agings {
         return { changes, position: after(last), isCurrent: false };
       }
       last = aging;
-      if (matches(aging.name)) {
+      if (matches(aging.name, aging)) {
         const change = this.#changeOf(aging, after(aging), isLive);
         changes.push(change);
         bytes += aging.name.length + (change.transition?.former?.stored ?? change.record).latin1.length;

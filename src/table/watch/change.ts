@@ -25,9 +25,23 @@ export interface ChangePage {
   readonly isCurrent: boolean;
 }
 
+/** A list item for a key that was deleted, has aged, or was removed by Kafka's retention. */
+export interface Departed {
+  /** The key, one character for each byte. */
+  readonly name: string;
+}
+
+/** Tests whether a key is watched. `departed` is given if memory may no longer have the key. */
+export type Matcher = (name: string, departed?: Departed) => boolean;
+
 /** The keys to watch: one, with its other spellings, or all that begin with the prefix. */
 export type WatchedKeys = (
-  | { readonly key: Buffer; readonly others?: readonly Buffer[] }
+  | {
+      readonly key: Buffer;
+      readonly others?: readonly Buffer[];
+      /** Tests whether a key that has left memory, and so is not among `others`, is a spelling of the watched row. */
+      readonly isFormer?: ((departed: Departed) => boolean) | undefined;
+    }
   | { readonly prefix: Buffer }
 ) & {
   /**
@@ -44,14 +58,17 @@ export function namesOf(keys: WatchedKeys): readonly string[] {
 }
 
 /** Returns a test for whether a key is watched. With `upTo`, keys that sort after `upTo` do not match. */
-export function matcher(keys: WatchedKeys, upTo?: Buffer): (name: string) => boolean {
+export function matcher(keys: WatchedKeys, upTo?: Buffer): Matcher {
   const last = upTo?.toString('latin1');
   const wanted = namesOf(keys);
-  const isWanted =
-    'key' in keys ? (name: string) => wanted.includes(name) : (name: string) => name.startsWith(wanted[0]!);
-  const matches = last === undefined ? isWanted : (name: string) => name <= last && isWanted(name);
+  const isWanted: Matcher =
+    'key' in keys
+      ? (name, departed) => wanted.includes(name) || (departed !== undefined && keys.isFormer?.(departed) === true)
+      : (name) => name.startsWith(wanted[0]!);
+  const matches: Matcher = last === undefined ? isWanted : (name, departed) => name <= last && isWanted(name, departed);
   const { spellingsOf } = keys;
   if (spellingsOf === undefined) return matches;
-  return (name) =>
-    matches(name) || spellingsOf(Buffer.from(name, 'latin1')).some(({ key }) => matches(key.toString('latin1')));
+  return (name, departed) =>
+    matches(name, departed) ||
+    spellingsOf(Buffer.from(name, 'latin1')).some(({ key }) => matches(key.toString('latin1')));
 }

@@ -353,7 +353,7 @@ export class Changes {
   #sharedPage(after: WatchPosition, now: WatchPosition, selection: Selection): ChangePage {
     const { keys, interest } = selection;
     if (interest !== undefined || keys.spellingsOf !== undefined) return this.#recent.page(after.seen, now, selection);
-    const name = `${selection.limit} ${selection.isLive} ${'key' in keys ? `key ${namesOf(keys).map((each) => `${each.length} ${each}`)}` : keys.prefix.toString('latin1')}`;
+    const name = `${selection.limit} ${selection.isLive} ${'key' in keys ? `${keys.isFormer ? 'row' : 'key'} ${namesOf(keys).map((each) => `${each.length} ${each}`)}` : keys.prefix.toString('latin1')}`;
     const shared = this.#sharedPages.find((each) => each.after === after && each.name === name);
     if (shared !== undefined) return shared.page;
     const page = this.#recent.page(after.seen, now, selection);

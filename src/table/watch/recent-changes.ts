@@ -2,7 +2,7 @@ import { firstWhere } from '../../runtime/first-where.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { KeyState, StoredValue } from '../../store/store.ts';
 import type { Version } from '../protocol/operation.ts';
-import type { Change, ChangePage, WatchedKeys } from './change.ts';
+import type { Change, ChangePage, Matcher, WatchedKeys } from './change.ts';
 import type { Transition } from './decoded.ts';
 import { type Interest, merged, nextOfInterest } from './interests.ts';
 import type { WatchPosition } from './watch-position.ts';
@@ -10,7 +10,7 @@ import type { WatchPosition } from './watch-position.ts';
 /** Which changes a watcher wants. */
 export interface Selection {
   readonly keys: WatchedKeys;
-  readonly matches: (name: string) => boolean;
+  readonly matches: Matcher;
   /** The most changes in a page. */
   readonly limit: number;
   /** Whether the watcher has a live query. Each change then comes with the row's values before and after it. */
@@ -185,7 +185,7 @@ export class RecentChanges {
       const change = recent[i]!;
       if (!isNew(change)) continue;
       known[change.partition] = change.offset + 1;
-      if (!matches(change.name)) continue;
+      if (!matches(change.name, change.gone && change)) continue;
       if (i >= meeting) changes.push(change.at(change.position, isLive && i >= inStep));
       else {
         const { last, lastNew, lastSeen } = mixed!.get(change.name)!;

@@ -108,12 +108,13 @@ export function withRemovals(
   const changes = [...untold.changes];
   let passed = 0;
   let bytes = 0;
-  for (const { name, record, isIdle } of removals.since(untold.position.starts!)) {
+  for (const removal of removals.since(untold.position.starts!)) {
+    const { name, record, isIdle } = removal;
     if (changes.length >= limit || bytes >= pageBytesMax || passed >= passedRemovalsMax) {
       return { changes, position: withStarts(now, told), isCurrent: false };
     }
     told[record.partition] = record.offset + 1;
-    const key = matches(name) ? Buffer.from(name, 'latin1') : undefined;
+    const key = matches(name, removal) ? Buffer.from(name, 'latin1') : undefined;
     const state =
       key && (store.state(key, clock.nowMs()) ?? (isIdle ? undefined : { key, record, gone: 'expired' as const }));
     if (state !== undefined) {

@@ -4,9 +4,9 @@ import type { Clock } from '../../../src/runtime/clock.ts';
 import { type BitacoraError, errorTable } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import type { PartitionerChoice } from '../../../src/table/homes.ts';
-import { openTable } from '../../../src/table/open-table.ts';
+import { type OpenTableOptions, openTable } from '../../../src/table/open-table.ts';
 import type { Holder, HolderQuestion, Peer, Peers } from '../../../src/table/peers.ts';
-import { type Placement, Shard } from '../../../src/table/placement.ts';
+import { type Placement, Shard, wholeTable } from '../../../src/table/placement.ts';
 import type { Table } from '../../../src/table/table.ts';
 import { MemoryLog } from '../fakes/memory-log.ts';
 import { SkippingClock } from '../fakes/skipping-clock.ts';
@@ -41,7 +41,7 @@ export class ShardNode {
     partitioner: PartitionerChoice,
     clock: Clock,
     format: TableFormat = plain,
-    strictAtomicReads = false,
+    settings: Partial<OpenTableOptions> = {},
   ) {
     this.clock = clock;
     this.id = `node${nodes.length}:1`;
@@ -57,7 +57,7 @@ export class ShardNode {
       placement: shard,
       clock,
       format,
-      strictAtomicReads,
+      ...settings,
       valueBytesMax: 1_000_000,
       readTimeoutMs: 5_000,
       writeTimeoutMs: 10_000,
@@ -148,16 +148,16 @@ export async function shardNodes(
     format = (): TableFormat => plain,
     clock = new SkippingClock(factor) as Clock,
     topicId = undefined as string | undefined,
-    strictAtomicReads = false,
+    settings = {} as Partial<OpenTableOptions>,
+    isWhole = false,
   } = {},
 ): Promise<{ topic: MemoryLog; nodes: ShardNode[]; clock: Clock }> {
   const topic = new MemoryLog('topic');
   await topic.create({ partitions, maxMessageBytes });
   const nodes: ShardNode[] = [];
   for (let i = 0; i < count; i += 1) {
-    nodes.push(
-      new ShardNode(new Shard(i, count, replicas), topic, nodes, partitioner, clock, format(), strictAtomicReads),
-    );
+    const placement = isWhole ? wholeTable : new Shard(i, count, replicas);
+    nodes.push(new ShardNode(placement, topic, nodes, partitioner, clock, format(), settings));
   }
   if (topicId !== undefined) for (const { log } of nodes) log.describedAs = { topicId };
   await Promise.all(nodes.map(({ table }) => table.run().then(() => table.replica.caughtUp)));

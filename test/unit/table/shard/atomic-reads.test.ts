@@ -22,7 +22,7 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
   let holders: ShardNode[];
 
   async function start(strictAtomicReads: boolean): Promise<void> {
-    ({ topic, nodes } = await shardNodes(3, { partitions, strictAtomicReads }));
+    ({ topic, nodes } = await shardNodes(3, { partitions, settings: { strictAtomicReads } }));
     outsider = nodes.find(({ shard }) => !shard.holds(0))!;
     holders = nodes.filter((node) => node !== outsider);
   }

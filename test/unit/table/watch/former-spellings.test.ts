@@ -1,0 +1,59 @@
+import { expect } from 'chai';
+import { tableFormat } from '../../../../src/formats/formats.ts';
+import { TableApi } from '../../../../src/table/api/table-api.ts';
+import { linearizable } from '../../../../src/table/consistency.ts';
+import type { WatchPosition } from '../../../../src/table/table.ts';
+import { type ShardNode, shardNodes } from '../../../support/rigs/shard-rig.ts';
+import { until } from '../../../support/until.ts';
+
+/** No node would choose the stored spelling for a new key. */
+const [asked, stored, other] = ['{"a":1,"b":2}', '{"b":2.0,"a":1}', '{"b":3,"a":1}'].map((text) => Buffer.from(text));
+const maxAgeMs = 3_600_000;
+
+for (const isWhole of [true, false]) {
+  describe(`a watch of one row of a ${isWhole ? 'whole' : 'divided'} table, whose spelling leaves memory`, () => {
+    let nodes: ShardNode[];
+    afterEach(() => Promise.all(nodes.map(({ table }) => table.stop())));
+
+    // A divided table answers this watcher with `position_gone` once a tombstone has ended.
+    for (const cause of ['retention', 'maxAge', ...(isWhole ? ['the end of its tombstone'] : [])]) {
+      it(`reports the row as gone after ${cause}, although the watcher was away`, async () => {
+        const format = () => tableFormat({ topic: 'topic', key: 'json', value: 'json', registry: undefined });
+        const settings = { retention: { isAllowed: true }, ...(cause === 'maxAge' && { maxAgeMs }) };
+        const options = { partitions: 1, replicas: 1, format, settings, isWhole, topicId: 'Yw4k5mUqTLi5jCrGBpLzIw' };
+        const rig = await shardNodes(isWhole ? 1 : 2, options);
+        const { topic, clock } = rig;
+        ({ nodes } = rig);
+        const holder = nodes.find(({ shard }) => shard.holds(0))!;
+        const { table } = nodes.at(-1)!;
+        const nowMs = clock.nowMs.bind(clock);
+        const write = (key: Buffer, value: Buffer | null) => topic.appendForeign(0, key, value, Math.floor(nowMs()));
+        for (const key of [stored!, other!]) write(key, Buffer.from('1'));
+        await holder.table.reach(linearizable);
+        const { watches } = new TableApi(table);
+        const pageOf = async (watched: 'rows' | 'bytes', after: 'start' | WatchPosition) => {
+          const next = watched === 'rows' ? await watches.rows({ text: asked! }) : watches.bytes({ key: asked! });
+          return next({ after, hasAllParts: !isWhole, limit: 10, waitMs: 0 });
+        };
+        const [ofRow, ofBytes] = [await pageOf('rows', 'start'), await pageOf('bytes', 'start')];
+        expect(ofRow.changes.map(({ key, gone }) => [key, gone])).to.deep.equal([[stored, undefined]]);
+
+        if (cause === 'retention') for (const { log } of nodes) log.earliest = 2;
+        else if (cause === 'maxAge') clock.nowMs = () => nowMs() + maxAgeMs;
+        else {
+          for (const key of [stored!, other!]) write(key, null);
+          await holder.table.reach(linearizable);
+        }
+        const { store, replica } = holder.table;
+        await until(() => {
+          if (cause === 'the end of its tombstone') store.sweep(nowMs() + 2 * 86_400_000, 1_000);
+          return store.copies(stored!, 0).length === 0 && replica.lineage!.logStarts[0] === holder.log.earliest;
+        });
+
+        const { changes } = await pageOf('rows', ofRow.position);
+        expect(changes.map(({ key, gone }) => [key, gone !== undefined])).to.deep.equal([[stored, true]]);
+        expect((await pageOf('bytes', ofBytes.position)).changes).to.deep.equal([]);
+      });
+    }
+  });
+}
