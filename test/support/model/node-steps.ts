@@ -93,13 +93,14 @@ const readsBesideBatches: Step = {
     };
     const read = async (number: number): Promise<void> => {
       while (isWriting) {
-        type Values = { values: { value?: object; code?: string }[] };
+        type Values = { values: { value?: { n: number }; code?: string }[] };
         const { values } = await world.cluster.doors(number).ok<Values>('POST', '/rpc/batch', { body: { keys } });
         // A strict node refuses while compaction has overtaken it.
         if (world.hasStrictAtomicReads && values.some(({ code }) => code === 'not_caught_up')) continue;
         const isAnswered = values.every(({ code }) => code === undefined || code === 'key_not_found');
         if (!isAnswered) throw new Error(`node ${number} answers ${JSON.stringify(values)}`);
-        const [one, other] = values.map(({ value }) => JSON.stringify(value));
+        // Compare only the number of the write, because the rows may have different versions of the schema.
+        const [one, other] = values.map(({ value }) => value?.n);
         if (one !== other) throw new Error(`node ${number} shows a part of an atomic batch: ${one} and ${other}`);
       }
     };
