@@ -78,6 +78,17 @@ describe('the Protobuf key without bytes, in a table that two nodes share with S
     });
   }
 
+  it('names its row, also if another spelling is the latest', async () => {
+    // These bytes state the id 0, which Protobuf may leave out.
+    await topic.produce([{ key: Buffer.of(8, 0), value: '7', partition: 0 }]);
+    await cluster.catchUp();
+    for (const node of [0, 1]) {
+      const { redis } = cluster.doors(node);
+      expect([await redis.get(''), ...(await redis.mget('', ''))]).to.deep.equal(['7', '7', '7']);
+    }
+    await cluster.doors(0).ok('PUT', '/rpc', { query: { key: 0, value: 0 } });
+  });
+
   it('is copied by export and import', async () => {
     const file = join(cluster.folder, 'export');
     await outputOf(stage.broker, ['export', '--topic', topic.name, file]);

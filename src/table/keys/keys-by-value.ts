@@ -1,6 +1,6 @@
 import { hasCode } from '../../runtime/errors.ts';
 import { type Consistency, type Deadline, local, sessionAfter } from '../consistency.ts';
-import { keyBytesMax } from '../key-limits.ts';
+import { keyBytesMax, takesEmptyKey } from '../key-limits.ts';
 import type { Scan } from '../read/scan.ts';
 import { inSlicesOfBytes } from '../slices.ts';
 import type { View } from '../view.ts';
@@ -14,7 +14,6 @@ import { RowWrites } from './row-writes.ts';
 
 /** An estimate of the memory that the key index takes for a key that is a number. */
 const indexBytesPerKey = 32;
-const hasValidLength = ({ length }: Buffer): boolean => length > 0 && length <= keyBytesMax;
 
 /**
  * The `Keys` of a table that identifies keys by their decoded values, which producers may spell in several ways. See
@@ -82,8 +81,10 @@ export class KeysByValue extends RowWrites {
     const isLocal = search.consistency.level === 'local';
     const isEarly = isLocal && !index.wasBuilt && finder.gather === undefined;
     if (isEarly || !this.haveSpellings) return keys.map(rowOfBytes);
+    const bytesMin = takesEmptyKey(this.options.format) ? 0 : 1;
+    const hasValidLength = ({ length }: Buffer): boolean => length >= bytesMin && length <= keyBytesMax;
     if (!keys.every(hasValidLength)) {
-      // An empty or overlong key is read by its bytes. The other keys of the request still find their rows.
+      // A key of an invalid length is read by its bytes. The other keys of the request still find their rows.
       const valid = keys.filter(hasValidLength);
       const rows = (valid.length === 0 ? [] : await this.#rowsOfBytes(valid, search)).values();
       return keys.map((key) => (hasValidLength(key) ? rows.next().value! : rowOfBytes(key)));
