@@ -53,7 +53,10 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
 function subjectOf(question: HolderQuestion): object {
   if (question.kind === 'keys') return {};
   if (question.kind === 'strays') return { listsStrays: true };
-  if (question.kind === 'watch') return { watch: { ...question.watch, keys: watchedTexts(question.watch.keys) } };
+  if (question.kind === 'watch') {
+    const { keys, rowText } = question.watch;
+    return { watch: { ...question.watch, keys: watchedTexts(keys), rowText: rowText && base64Of(rowText) } };
+  }
   if (question.kind === 'query') return { query: withKeysAsTexts(question.query) };
   if (question.kind === 'pages') return { pages: question.pages.map(withKeysAsTexts) };
   if (question.kind === 'feed') return { feed: withKeysAsTexts(question.feed) };
@@ -168,12 +171,12 @@ function watchedTexts(keys: HolderWatch['keys']): object {
   return 'prefix' in keys ? { prefix: base64Of(keys.prefix) } : { all: [keys.key, ...keys.others].map(base64Of) };
 }
 
-function watchOf({ keys, after, where, limit, isExact, isRow, reading }: Fields): HolderWatch | undefined {
+function watchOf({ keys, after, where, limit, isExact, rowText, reading }: Fields): HolderWatch | undefined {
   const { prefix, all } = (keys ?? {}) as Fields;
   if (!isText(after) || !isOptional(where, isText) || typeof isExact !== 'boolean') return undefined;
   if (!isText(reading)) return undefined;
   if (!isCount(limit) || limit < 1 || limit > changesMax) return undefined;
-  const watch = { after, where, limit, isExact, reading, ...(isRow === true && { isRow: true as const }) };
+  const watch = { after, where, limit, isExact, reading, ...(isText(rowText) && { rowText: bytesOf(rowText) }) };
   if (isText(prefix)) return { ...watch, keys: { prefix: bytesOf(prefix) } };
   const [key, ...others] = isNames(all) && all.length <= watchedKeysMax ? all.map(bytesOf) : [];
   return key && { ...watch, keys: { key, others } };

@@ -168,8 +168,8 @@ export interface HolderFeed extends Pick<HolderQuery, 'prefixes' | 'view' | 'exc
 
 export interface HolderWatch {
   readonly keys: { readonly prefix: Buffer } | { readonly key: Buffer; readonly others: readonly Buffer[] };
-  /** Whether the key stands for its row, so that spellings which the holder has dropped are watched too. */
-  readonly isRow?: true | undefined;
+  /** The text by which the client has named a row. With it, spellings that the holder has dropped are watched too. */
+  readonly rowText?: Buffer | undefined;
   /** Where the watch continues: `start`, `now`, or a position as text, with offsets for the requested partitions. */
   readonly after: string;
   readonly where: string | undefined;

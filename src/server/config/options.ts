@@ -301,7 +301,7 @@ export const options = {
     env: 'BITACORA_STRICT_ATOMIC_READS',
     type: boolean,
     default: 'false',
-    help: 'Refuse a read of several keys if no node can answer it at one moment, as when a single node is catching up. Otherwise such a read may show a part of a transaction. Reads through views are never refused.',
+    help: 'Refuse a read of several keys if no node can answer it at one moment, as when a single node is catching up. Otherwise such a read may show a part of a transaction. It does not apply to reads through views.',
   },
   peerTimeoutMs: {
     env: 'PEER_TIMEOUT_MS',

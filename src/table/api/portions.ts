@@ -26,8 +26,12 @@ export async function readInPortions(
   const keysAt = (places: readonly number[]): Resolved[] => places.map((i) => keys[i]);
   const versions = new Map<number, string | undefined>();
   let left = [...keys.keys()];
+  // These copies of a last portion were not passed on. They stand in if reading their keys again fails.
+  let untaken = new Map<number, Copied>();
   for (let repeatsLeft = repeatsMax; left.length > 0; ) {
-    const copies = await copy(keysAt(left), true);
+    const copies = (await copy(keysAt(left), true)).map((each, at) =>
+      each instanceof BitacoraError && untaken.has(left[at]!) ? untaken.get(left[at]!) : each,
+    );
     const places = left.splice(0, copies.length);
     for (const i of places) versions.delete(i);
     if (left.length === 0 && versions.size > 0 && repeatsLeft > 0) {
@@ -40,6 +44,7 @@ export async function readInPortions(
       if (changed.length > 0) {
         // Copy again at once, because further rows would change during `take`.
         left = [...places, ...changed];
+        untaken = new Map(places.map((i, at) => [i, copies[at]]));
         repeatsLeft -= 1;
         continue;
       }

@@ -4,7 +4,6 @@ import type { KeyValues } from '../../formats/key-values.ts';
 import { integerText } from '../../formats/sort-text.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
-import { getOrAdd } from '../../runtime/maps.ts';
 import { type Consistency, type Deadline, local, waitMsOf } from '../consistency.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
@@ -66,7 +65,7 @@ export class KeyFinder implements Lookup {
    * to the order of key fields.
    */
   #short: { readonly lessons: number; readonly version: number; readonly ending: string | undefined } | undefined;
-  /** Caches the decoded keys that have left memory, because every watcher of one row tests each of them. */
+  /** Caches the places of keys that have left memory, because every watcher of one row tests each of them. */
   #departed: { readonly version: number; readonly places: WeakMap<Departed, string> } | undefined;
 
   constructor(options: KeyFinderOptions) {
@@ -307,20 +306,33 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Returns a test for whether a key that has left memory is a spelling of one of these keys. The index no longer has
-   * such a key, but a watcher of its row may still have its value.
+   * Returns a test for whether a key that has left memory is a spelling of a watched row. The index no longer has such
+   * a key, but the watcher may still have its value. `stored` has the row's remaining spellings. If there are none,
+   * `key` is only a guess, so every row counts that `text` may mean.
    */
-  formerSpellingTest(keys: readonly Buffer[]): (departed: Departed) => boolean {
-    let places: ReadonlySet<string> | undefined;
-    let version: number | undefined;
+  formerSpellingTest(
+    key: Buffer,
+    stored: readonly Buffer[],
+    text: Buffer | undefined,
+  ): (departed: Departed) => boolean {
+    const { store } = this.#options;
+    let watched: { readonly version: number; readonly places: ReadonlySet<string> } | undefined;
     return (departed) => {
-      if (this.#departed?.version !== this.placesVersion) {
-        this.#departed = { version: this.placesVersion, places: new WeakMap() };
+      const version = this.placesVersion;
+      if (this.#departed?.version !== version) this.#departed = { version, places: new WeakMap() };
+      if (watched?.version !== version) {
+        const { exact = [], short = [] } = text !== undefined && stored.length === 0 ? this.values.meanings(text) : {};
+        const places = [key, ...stored].map((each) => this.index.placeOf(each));
+        watched = { version, places: new Set([...places, ...exact, ...short]) };
       }
-      if (version !== this.placesVersion) places = new Set(keys.map((key) => this.index.placeOf(key)));
-      version = this.placesVersion;
-      const decode = (): string => this.index.placeOf(Buffer.from(departed.name, 'latin1'));
-      return places!.has(getOrAdd(this.#departed.places, departed, decode));
+      let place = this.#departed.places.get(departed);
+      if (place === undefined) {
+        const bytes = Buffer.from(departed.name, 'latin1');
+        if (store.look(bytes, Number.POSITIVE_INFINITY) !== undefined) return false;
+        place = this.index.placeOf(bytes);
+        this.#departed.places.set(departed, place);
+      }
+      return watched.places.has(place);
     };
   }
 

@@ -155,8 +155,12 @@ export class Keys {
   }
 
   /** See `KeyFinder.formerSpellingTest`. Returns undefined if the table identifies keys by their bytes. */
-  formerSpellingTest(keys: readonly Buffer[]): ((departed: Departed) => boolean) | undefined {
-    return this.finder?.formerSpellingTest(keys);
+  formerSpellingTest(
+    key: Buffer,
+    stored: readonly Buffer[],
+    text: Buffer,
+  ): ((departed: Departed) => boolean) | undefined {
+    return this.finder?.formerSpellingTest(key, stored, text);
   }
 
   /** Builds the key index, if the table has one, and waits for it. See `KeyFinder.ready`. */

@@ -33,7 +33,7 @@ export interface RowWatchOptions extends WatchedRows, Pick<Basics, 'store' | 'cl
  * in order ends up with the same rows that a scan would return.
  */
 export async function watchRows(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage> {
-  const { finder, view, clock } = options;
+  const { finder, view, store, clock } = options;
   const { keys } = request;
   const isWatched = (key: Buffer): boolean => ('prefix' in keys ? beginsWith(key, keys.prefix) : view.hasKey(key));
   const untilMs = clock.monotonicMs() + request.waitMs;
@@ -41,11 +41,12 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
     const page = await nextPage(options, { ...request, after, waitMs: Math.max(0, untilMs - clock.monotonicMs()) });
     if (page === undefined) continue;
     // The page has changes of single spellings. They can be sent as they are if all their keys are watched, and no row
-    // has several spellings (`respelled` is 0). But `respelled` does not count a spelling that Kafka's retention has
-    // deleted, although the row may live on under another one. Such a deletion is reported as `expired`, so a page with
-    // an `expired` change always goes through `rowChanges`.
+    // has several spellings (`respelled` is 0). But `respelled` does not count a spelling that has left memory,
+    // although the row may live on under another one. So a page with such a change always goes through `rowChanges`.
+    const hasLeft = ({ key, gone }: Change): boolean =>
+      gone === 'expired' || (gone === 'deleted' && store.state(key, clock.nowMs()) === undefined);
     const isAsItIs =
-      finder.index.respelled === 0 && page.changes.every(({ key, gone }) => gone !== 'expired' && isWatched(key));
+      finder.index.respelled === 0 && page.changes.every((each) => !hasLeft(each) && isWatched(each.key));
     if (page.changes.length === 0 || finder.isPlain || isAsItIs) return page;
     const start = typeof after === 'object' ? after : undefined;
     const changes = page.changes.flatMap((change, i) =>
@@ -81,7 +82,7 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   const others = values.flatMap((value) =>
     index.spellings(value).flatMap(({ key }) => (view.hasKey(key) ? [key] : [])),
   );
-  const isFormer = 'key' in given && !finder.isPlain ? finder.formerSpellingTest([given.key, ...others]) : undefined;
+  const isFormer = 'key' in given && !finder.isPlain ? finder.formerSpellingTest(given.key, others, text) : undefined;
   const keys: WatchedKeys =
     'key' in given ? { key: given.key, others, isFormer, spellingsOf } : { prefix: given.prefix, spellingsOf };
   const news = needsIndex ? listen(options.store, values, request.signal) : undefined;

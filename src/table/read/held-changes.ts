@@ -11,7 +11,13 @@ import { reachWatcher, type WatchedTable, watchStoredKeys } from './stored-keys.
 const filterKeptMs = 90_000;
 
 interface HeldTable extends WatchedTable {
-  readonly keys: { formerSpellingTest(keys: readonly Buffer[]): ((departed: Departed) => boolean) | undefined };
+  readonly keys: {
+    formerSpellingTest(
+      key: Buffer,
+      stored: readonly Buffer[],
+      text: Buffer,
+    ): ((departed: Departed) => boolean) | undefined;
+  };
 }
 
 export interface ChangesForNode {
@@ -68,9 +74,9 @@ export class HeldWatches {
     return { changes, facts: { items, position: textOf(page.position), isCurrent: page.isCurrent } };
   }
 
-  #keysOf({ keys, isRow }: HolderWatch): WatchedKeys {
-    if ('prefix' in keys || !isRow) return keys;
-    return { ...keys, isFormer: this.#table.keys.formerSpellingTest([keys.key, ...keys.others]) };
+  #keysOf({ keys, rowText }: HolderWatch): WatchedKeys {
+    if ('prefix' in keys || rowText === undefined) return keys;
+    return { ...keys, isFormer: this.#table.keys.formerSpellingTest(keys.key, keys.others, rowText) };
   }
 
   /**

@@ -66,9 +66,10 @@ export async function latestChanges(options: LatestOptions, heard: readonly Hear
     // The watcher may know the row under another spelling. Report each such key as deleted if it is shown differently.
     const textOf = (key: Buffer): string => (showsBytes ? key.toString('latin1') : finder!.values.textOf(key));
     const others = (spellings?.[i] ?? []).filter(({ key, copy }) => !copy.isTombstone || key.equals(change.key));
-    const former = [...others.map(({ key }) => key), ...(others.length === 0 ? [change.key] : [])].filter(
-      (key) => !key.equals(state.key) && isWatched(key) && !(isShown && textOf(key) === textOf(state.key)),
-    );
+    const former = [
+      ...others.map(({ key }) => key),
+      ...(others.some(({ key }) => key.equals(change.key)) ? [] : [change.key]),
+    ].filter((key) => !key.equals(state.key) && isWatched(key) && !(isShown && textOf(key) === textOf(state.key)));
     const record = withoutValue(state.record);
     const all = [...former.map((key): KeyState => ({ key, record, gone: 'deleted' })), ...(isShown ? [state] : [])];
     return all.map((each, at) => ({ ...each, position: at === all.length - 1 ? position : before }));

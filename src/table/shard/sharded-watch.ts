@@ -115,7 +115,7 @@ export class ShardedWatch {
       keys,
       where,
       isExact,
-      isRow: finder && (true as const),
+      rowText: finder && rows?.text,
       limit,
       reading: readingOf(this.#table.format),
     };

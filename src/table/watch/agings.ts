@@ -3,7 +3,7 @@ import type { Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import { endMsOf, hasExpired } from '../../store/expiry.ts';
 import type { RecordView, StoredValue } from '../../store/store.ts';
 import type { Basics } from '../parts.ts';
-import type { Change, ChangePage } from './change.ts';
+import { type Change, type ChangePage, skipCostOf } from './change.ts';
 import { Decoded } from './decoded.ts';
 import { gone } from './positions.ts';
 import { pageBytesMax, type Selection } from './recent-changes.ts';
@@ -125,7 +125,7 @@ export class Agings {
    * Adds to the page the rows that have aged since `given`, once the watcher has all other changes. Throws
    * `position_gone` if the list does not reach back that far.
    */
-  extend(page: ChangePage, given: AgeCursor | undefined, { matches, limit, isLive }: Selection): ChangePage {
+  extend(page: ChangePage, given: AgeCursor | undefined, { keys, matches, limit, isLive }: Selection): ChangePage {
     const { position } = page;
     const aged = this.#cursorOf(given, position.seen.length);
     const firstMs = aged.timesMs.reduce((a, b) => Math.min(a, b));
@@ -147,7 +147,7 @@ export class Agings {
         const change = this.#changeOf(aging, after(aging), isLive);
         changes.push(change);
         bytes += aging.name.length + (change.transition?.former?.stored ?? change.record).latin1.length;
-      } else passed += 1;
+      } else passed += skipCostOf(keys);
     }
     return { changes, position: this.told(position), isCurrent: true };
   }

@@ -57,6 +57,11 @@ export function namesOf(keys: WatchedKeys): readonly string[] {
   return [...new Set([keys.key, ...(keys.others ?? [])].map((key) => key.toString('latin1')))].sort();
 }
 
+/** Returns how many skipped keys a test of a departed key counts for, because `isFormer` has to decode the key. */
+export function skipCostOf(keys: WatchedKeys): number {
+  return 'key' in keys && keys.isFormer !== undefined ? 20 : 1;
+}
+
 /** Returns a test for whether a key is watched. With `upTo`, keys that sort after `upTo` do not match. */
 export function matcher(keys: WatchedKeys, upTo?: Buffer): Matcher {
   const last = upTo?.toString('latin1');

@@ -352,7 +352,9 @@ export class Changes {
    */
   #sharedPage(after: WatchPosition, now: WatchPosition, selection: Selection): ChangePage {
     const { keys, interest } = selection;
-    if (interest !== undefined || keys.spellingsOf !== undefined) return this.#recent.page(after.seen, now, selection);
+    // The former spellings of a row without a stored one depend on the watcher's text, which `name` below lacks.
+    const isOwn = keys.spellingsOf !== undefined || ('key' in keys && keys.isFormer && !keys.others?.length);
+    if (interest !== undefined || isOwn) return this.#recent.page(after.seen, now, selection);
     const name = `${selection.limit} ${selection.isLive} ${'key' in keys ? `${keys.isFormer ? 'row' : 'key'} ${namesOf(keys).map((each) => `${each.length} ${each}`)}` : keys.prefix.toString('latin1')}`;
     const shared = this.#sharedPages.find((each) => each.after === after && each.name === name);
     if (shared !== undefined) return shared.page;

@@ -1,6 +1,6 @@
 import type { ChangedKeys, KeyRange, KeyState } from '../../store/store.ts';
 import type { Basics } from '../parts.ts';
-import { type Change, type ChangePage, matcher, namesOf } from './change.ts';
+import { type Change, type ChangePage, matcher, namesOf, skipCostOf } from './change.ts';
 import { firstSight, type Transition } from './decoded.ts';
 import { gone } from './positions.ts';
 import { pageBytesMax, type RecentChanges, type Selection } from './recent-changes.ts';
@@ -89,7 +89,7 @@ export function withRemovals(
   page: ChangePage,
   after: WatchPosition | string,
   now: WatchPosition,
-  { matches, limit }: Selection,
+  { keys, matches, limit }: Selection,
 ): ChangePage {
   const starts = now.starts!;
   const known = typeof after === 'string' ? starts : removals.untold(after.starts ?? [], after.seen);
@@ -120,7 +120,7 @@ export function withRemovals(
     if (state !== undefined) {
       changes.push(changeOf(state, withStarts(now, [...told])));
       bytes += name.length + state.record.latin1.length;
-    } else passed += 1;
+    } else passed += skipCostOf(keys);
   }
   return { changes, position: now, isCurrent: true };
 }

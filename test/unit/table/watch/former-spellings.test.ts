@@ -10,6 +10,8 @@ import { until } from '../../../support/until.ts';
 const [asked, stored, other] = ['{"a":1,"b":2}', '{"b":2.0,"a":1}', '{"b":3,"a":1}'].map((text) => Buffer.from(text));
 const maxAgeMs = 3_600_000;
 
+type Written = readonly [partition: number, key: string, value: string | null, laterMs?: number];
+
 for (const isWhole of [true, false]) {
   describe(`a watch of one row of a ${isWhole ? 'whole' : 'divided'} table, whose spelling leaves memory`, () => {
     let nodes: ShardNode[];
@@ -55,5 +57,53 @@ for (const isWhole of [true, false]) {
         expect((await pageOf('bytes', ofBytes.position)).changes).to.deep.equal([]);
       });
     }
+
+    /** Watches `text`, and returns the changes after further writes and a removal of the records below `starts`. */
+    async function changesAfter(text: string, first: readonly Written[], then: readonly Written[], starts: number[]) {
+      const format = () => tableFormat({ topic: 'topic', key: 'json', value: 'json', registry: undefined });
+      const settings = { retention: { isAllowed: true } };
+      const options = { partitions: 2, replicas: 1, format, settings, isWhole, topicId: 'Yw4k5mUqTLi5jCrGBpLzIw' };
+      const rig = await shardNodes(isWhole ? 1 : 2, options);
+      ({ nodes } = rig);
+      const atMs = Math.floor(rig.clock.nowMs());
+      const write = async (all: readonly Written[]) => {
+        for (const [partition, key, value, laterMs = 0] of all) {
+          rig.topic.appendForeign(
+            partition,
+            Buffer.from(key),
+            value === null ? null : Buffer.from(value),
+            atMs + laterMs,
+          );
+        }
+        await Promise.all(nodes.map(({ table }) => table.reach(linearizable)));
+      };
+      const { watches } = new TableApi(nodes[0]!.table);
+      const pageOf = async (after: 'start' | WatchPosition) =>
+        (await watches.rows({ text: Buffer.from(text) }))({ after, hasAllParts: !isWhole, limit: 10, waitMs: 0 });
+      await write(first);
+      const { position } = await pageOf((await pageOf('start')).position);
+      await write(then);
+      for (const { log } of nodes) log.starts = starts;
+      const hasDropped = ({ shard, table }: ShardNode) =>
+        starts.every((start, at) => !shard.holds(at) || table.replica.lineage!.logStarts[at] === start);
+      await until(() => nodes.every(hasDropped));
+      return (await pageOf(position)).changes.map(({ key, gone }) => `${gone ? 'delete' : 'put'} ${key}`);
+    }
+
+    it('finds the row of a short text, although a new key would have other fields', async () => {
+      const changes = await changesAfter('42', [[0, '{"id":42}', '1']], [[0, '{"sku":7}', '1']], [1, 0]);
+      expect(changes).to.deep.equal(['delete {"id":42}']);
+    });
+
+    it('keeps a row whose tombstone in another spelling has lost, and was then removed', async () => {
+      const changes = await changesAfter(`${asked}`, [[0, `${asked}`, '1']], [[1, `${stored}`, null, -5]], [0, 1]);
+      expect(changes.at(-1) ?? 'put').to.match(/^put/);
+    });
+
+    it('deletes the former text of a row that was written again in another spelling', async () => {
+      const changes = await changesAfter(`${asked}`, [[0, `${stored}`, '1']], [[1, `${asked}`, '2', 5]], [1, 0]);
+      expect(changes).to.include(`delete ${stored}`);
+      expect(changes.at(-1)).to.equal(`put ${asked}`);
+    });
   });
 }
