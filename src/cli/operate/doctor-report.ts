@@ -65,7 +65,7 @@ const producers: Readonly<Record<PartitionerName, string>> = {
 export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, readOnly }: Examination): Problem[] {
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
   const withoutFacts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [id] : []));
-  const clusters = clustersOf(facts);
+  const clusters = clustersOf(facts, findings);
   // A node that lists its troubles judges its memory itself.
   const memory = (id: string, each: NodeFacts, level: 'full' | 'filling'): Problem[] =>
     findings.nodes.some((node) => node.id === id && node.troubles !== undefined) ? [] : memoryFaults(id, each, level);
@@ -179,13 +179,19 @@ export function topicsOf({ settings, tables }: NodeFacts): string[] {
 
 /**
  * Groups the nodes into clusters. Nodes that serve a common topic have to work together, while other nodes only share
- * the same Kafka.
+ * the same Kafka. Nodes that announce different cluster names have to work together only if both write to the topic.
  */
-function clustersOf(facts: Facts): Facts[] {
+function clustersOf(facts: Facts, findings: Findings): Facts[] {
+  const areApart = (topic: string, ...ids: string[]): boolean => {
+    const pair = findings.nodes.filter(({ id }) => ids.includes(id));
+    const names = new Set(pair.flatMap(({ firstTopic }) => firstTopic ?? []));
+    return names.size > 1 && pair.some((node) => isOnlyRead(topic, { nodes: [node] }));
+  };
   let clusters: Facts[] = [];
   for (const node of facts) {
-    const topics = topicsOf(node[1]);
-    const related = clusters.filter((nodes) => topics.some((topic) => serving(topic, nodes).length > 0));
+    const related = clusters.filter((nodes) =>
+      topicsOf(node[1]).some((topic) => serving(topic, nodes).some(([id]) => !areApart(topic, id, node[0]))),
+    );
     clusters = [...clusters.filter((nodes) => !related.includes(nodes)), [...related.flat(), node]];
   }
   return clusters;
@@ -196,7 +202,7 @@ function serving(topic: string, facts: Facts): Facts {
 }
 
 /** Returns whether nodes serve the topic, and all their tables of it are read-only. */
-function isOnlyRead(topic: string, { nodes }: Findings): boolean {
+function isOnlyRead(topic: string, { nodes }: Pick<Findings, 'nodes'>): boolean {
   const tables = nodes
     .flatMap(({ health }) => (typeof health === 'object' ? [...(health.named?.values() ?? [])] : []))
     .filter((table) => table.topic === topic);

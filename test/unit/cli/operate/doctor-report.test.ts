@@ -128,6 +128,23 @@ describe('the report of bitacora doctor', () => {
     expect(more).to.deep.equal([]);
   });
 
+  it('lets a cluster that only reads a topic differ from the others of that topic', () => {
+    const found = (...given: [cluster: string | undefined, refuses?: 'read_only'][]): string[] => {
+      const nodes = given.map(([firstTopic, refuses], i) => {
+        const health = { named: new Map([['prices', { topic: 'prices', refuses }]]) } as unknown as Health;
+        return { id: `n:${i}`, health, heardMs: 0, firstTopic };
+      });
+      const factsOf = (i: number) => ({ ...facts, settings: { KEEP: `${i}` }, peers: { known: 0, reachable: 0 } });
+      const examination = { facts: new Map(nodes.map(({ id }, i) => [id, factsOf(i)])), topics: new Map() };
+      return faultsOf({ ...findings, nodes }, examination).map(({ problem }) => problem.split(' ', 2).join(' '));
+    };
+    const all = ['KEEP differs', 'Node n:0', 'Node n:1'];
+    expect(found(['main'], ['pt', 'read_only'], ['es', 'read_only'])).to.deep.equal([]);
+    expect(found(['main'], ['other'])).to.deep.equal(all);
+    expect(found(['main'], ['main', 'read_only'])).to.deep.equal(all);
+    expect(found(['main'], [undefined, 'read_only'])).to.deep.equal(all);
+  });
+
   it('blames added partitions, and not the partitioner, for keys that nodes write elsewhere', () => {
     const tables = { prices: { ...table, isAgreed: true, splitKeys: 1 } as unknown as typeof table };
     const [added, ...more] = problems({ tables, ownership: { prices: { partitions: 3, oldRecords: 0 } } });
