@@ -8,15 +8,16 @@ import type { Command } from '../command.ts';
 import { fixedTime } from '../moments.ts';
 import { askNode, NodeError, nodeFlags } from '../node-request.ts';
 import { plainCommand } from '../plain-command.ts';
-import { destinationOf, entryLine, memberOf, rawFlag, valueBytes } from '../print/entry-text.ts';
+import { destinationOf, type EntryJson, entryLine, memberOf, rawFlag, valueBytes } from '../print/entry-text.ts';
 import { escaped, printableJson } from '../print/escapes.ts';
 import { duration } from '../value-types.ts';
 import { cutLists, cutNotes, explainInclude, includeFlag, includeOf } from './includes.ts';
-import { keyEncoding, warnOfEscapes } from './key-flags.ts';
+import { keyEncoding, misfitWarner, warnOfEscapes } from './key-flags.ts';
 import { readAsOf } from './past/as-of.ts';
 import { moment, momentForms, momentZone } from './past/request.ts';
 
 interface ScanPageJson {
+  readonly entries: readonly EntryJson[];
   readonly after?: string;
   readonly afterEncoding?: 'base64';
   readonly hints?: readonly { readonly message: string }[];
@@ -157,12 +158,14 @@ const scanCommand = plainCommand({
     };
     const destination = destinationOf(flags.raw, output.isTerminal);
     const sameTopic = {};
+    const warnOfMisfit = misfitWarner(note);
     let after: Buffer | undefined;
     do {
       const cursor = flags.keyEncoding === 'base64' ? after?.toString('base64') : after;
       const json = await askNode(flags, { path: '/scan', query: { ...query, after: cursor }, sameTopic });
       const page = JSON.parse(json) as ScanPageJson;
       if (after === undefined) for (const { message } of page.hints ?? []) note(printable(message));
+      if (!flags.json) for (const entry of page.entries) warnOfMisfit(entry);
       const entries = itemsOf(memberOf(json, 'entries'));
       await output.write(
         flags.json

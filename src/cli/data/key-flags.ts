@@ -1,5 +1,8 @@
+import { isUtf8 } from 'node:buffer';
 import { isJson } from '../../formats/json/text.ts';
 import { oneOf } from '../../runtime/options/option-types.ts';
+import { printable } from '../../runtime/terminal-text.ts';
+import type { EntryJson } from '../print/entry-text.ts';
 
 /** The flag --key-encoding of the commands that name keys. */
 export const keyEncoding = {
@@ -29,6 +32,23 @@ export function warnOfEscapes(
       `bitacora: this command takes the key's backslashes as text. If each begins an escape that "scan" has printed, you mean another key: ${unescaped(key).toString('base64')} --key-encoding base64`,
     );
   }
+}
+
+/**
+ * Returns a function that prints a note for the first entry whose key is readable text, but not in the table's key
+ * format. Its line looks like any other, and a command that takes the text may mean another key.
+ */
+export function misfitWarner(note: (text: string) => void): (entry: EntryJson) => void {
+  let hasWarned = false;
+  return ({ key, keyEncoding }) => {
+    if (hasWarned || keyEncoding === undefined || key === '') return;
+    const bytes = Buffer.from(key, keyEncoding);
+    if (!isUtf8(bytes) || /\p{Cc}/u.test(bytes.toString())) return;
+    hasWarned = true;
+    note(
+      `The table's key format does not decode the key ${printable(bytes.toString())}. Name it as ${printable(key)} --key-encoding base64. With --json, all such keys are marked.`,
+    );
+  };
 }
 
 function unescaped(printed: string): Buffer {

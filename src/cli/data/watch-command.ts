@@ -4,9 +4,9 @@ import { zoneFlag } from '../moments.ts';
 import { NodeError, nodeFlags } from '../node-request.ts';
 import { NodeStream } from '../node-stream.ts';
 import { plainCommand } from '../plain-command.ts';
-import { destinationOf, entryLine, rawFlag } from '../print/entry-text.ts';
+import { destinationOf, type EntryJson, entryLine, rawFlag } from '../print/entry-text.ts';
 import { printableJson } from '../print/escapes.ts';
-import { keyEncoding } from './key-flags.ts';
+import { keyEncoding, misfitWarner } from './key-flags.ts';
 import { queryFlags } from './query/flags.ts';
 import { nodeFilterOf } from './query/zoned.ts';
 import { filterFlags, nowNotes } from './where.ts';
@@ -43,11 +43,13 @@ export const watchCommand = plainCommand({
     const fields = flags.fields.length > 0 ? flags.fields.flat().join() : undefined;
     const stop = AbortSignal.any([interrupted(), output.closed]);
     const destination = destinationOf(flags.raw, output.isTerminal);
+    const warnOfMisfit = misfitWarner(note);
     for await (const line of followKeys(flags, { prefix, keyEncoding: flags.keyEncoding, where, fields }, note, stop)) {
-      const { event } = JSON.parse(line) as WatchEvent;
+      const { event, ...entry } = JSON.parse(line) as WatchEvent & EntryJson;
       if (event === 'bookmark') continue;
       if (flags.json) await output.line(printableJson(line));
       else if (event !== 'synced') {
+        warnOfMisfit(entry);
         const name = output.isTerminal ? styleText(colors[event], event) : event;
         await output.write(
           event === 'reset' ? `${name}\n` : Buffer.concat([Buffer.from(`${name}\t`), entryLine(line, destination)]),

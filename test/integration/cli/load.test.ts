@@ -47,6 +47,7 @@ describe(`bitacora load with ${kafkaName}`, function () {
     'ranges',
     'expiring',
     'binary',
+    'misfits',
   ] as const;
   const tables = Object.fromEntries(names.map((name) => [name, freshTopicName(name)])) as Record<
     (typeof names)[number],
@@ -63,7 +64,7 @@ describe(`bitacora load with ${kafkaName}`, function () {
     node = await NodeProcess.start({
       BROKER_LIST: kafka.brokerList,
       KAFKA_TOPIC: Object.values(tables).join(),
-      KEY_FORMAT: `auto,${tables.repeats}:json,${tables.longs}:long,${tables.pairs}:json,${tables.ids}:connect,${tables.texts}:connect`,
+      KEY_FORMAT: `auto,${tables.repeats}:json,${tables.longs}:long,${tables.misfits}:long,${tables.pairs}:json,${tables.ids}:connect,${tables.texts}:connect`,
       VALUE_FORMAT: `json,${tables.avro}:auto`,
       VALUE_BYTES_MAX: '1100000',
       SCHEMA_REGISTRY_URL: registry.url,
@@ -163,6 +164,20 @@ describe(`bitacora load with ${kafkaName}`, function () {
     const { stderr } = await run('delete', '\\u0000\\u0000\\u0000\ufffd');
     expect(stderr).to.include('take the base64 from "scan --json"').and.not.include('AAAA');
     expect((await run('delete', 'AAAKKg==', '--key-encoding', 'base64')).stderr).to.equal('');
+  });
+
+  it('gives the base64 of a listed key that looks like a key of the format, but is none', async () => {
+    const run = (...argv: string[]) => runCli(kafka, [...argv, '--table', tables.misfits, '--node', node.url]);
+    const scan = async () => {
+      const { stdout, stderr } = await run('scan');
+      return [String(stdout), ...stderr.matchAll(/\S+ --key-encoding base64/g)].map(String);
+    };
+    await run('set', '42', '1');
+    expect(await scan()).to.deep.equal(['42\n']);
+    // These are the texts 42 and 43, where the format has eight bytes.
+    for (const key of ['NDI=', 'NDM=']) await run('set', key, '2', '--key-encoding', 'base64');
+    expect(await scan()).to.deep.equal(['42\n42\n43\n', 'NDI= --key-encoding base64']);
+    expect((await run('query')).stderr).to.include('NDI= --key-encoding base64');
   });
 
   describe('through a node', () => {

@@ -6,6 +6,7 @@ import type { EntryJson } from '../../print/entry-text.ts';
 import { escaped } from '../../print/escapes.ts';
 import type { Output } from '../../print/output.ts';
 import { columnsMax, groupTable, keyOf, rowTable } from '../../print/row-table.ts';
+import { misfitWarner } from '../key-flags.ts';
 import { keyColumn, valueColumn } from '../row-files/dump-cells.ts';
 import { columnsMax as csvColumnsMax } from '../row-files/row.ts';
 import type { Question } from './question.ts';
@@ -36,7 +37,10 @@ export function tableOf({ kind, columns }: Question, items: readonly string[], i
   if (kind === 'groups') return { lines: groupTable(items, columns, isTerminal), notes: [] };
   const { lines, fieldsLeftOut } = rowTable(items, { fields: columns, isTerminal });
   const advice = `The table has only the first ${columnsMax} fields. Choose others with --fields, or use --json.`;
-  return { lines, notes: fieldsLeftOut > 0 ? [advice] : [] };
+  const notes = fieldsLeftOut > 0 ? [advice] : [];
+  const warnOfMisfit = misfitWarner((note) => notes.push(note));
+  for (const item of items) warnOfMisfit(JSON.parse(item) as EntryJson);
+  return { lines, notes };
 }
 
 /**
