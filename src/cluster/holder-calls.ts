@@ -53,10 +53,7 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
 function subjectOf(question: HolderQuestion): object {
   if (question.kind === 'keys') return {};
   if (question.kind === 'strays') return { listsStrays: true };
-  if (question.kind === 'watch') {
-    const { keys, rowText } = question.watch;
-    return { watch: { ...question.watch, keys: watchedTexts(keys), rowText: rowText && base64Of(rowText) } };
-  }
+  if (question.kind === 'watch') return { watch: { ...question.watch, keys: watchedTexts(question.watch.keys) } };
   if (question.kind === 'query') return { query: withKeysAsTexts(question.query) };
   if (question.kind === 'pages') return { pages: question.pages.map(withKeysAsTexts) };
   if (question.kind === 'feed') return { feed: withKeysAsTexts(question.feed) };
@@ -168,18 +165,23 @@ function feedOf({ id, call, reading, prefixes, view, except }: Fields): HolderFe
 }
 
 function watchedTexts(keys: HolderWatch['keys']): object {
-  return 'prefix' in keys ? { prefix: base64Of(keys.prefix) } : { all: [keys.key, ...keys.others].map(base64Of) };
+  if ('prefix' in keys) return { prefix: base64Of(keys.prefix) };
+  const { key, others, named } = keys;
+  return { all: [key, ...others].map(base64Of), text: named && base64Of(named.text), exactCount: named?.exactCount };
 }
 
-function watchOf({ keys, after, where, limit, isExact, rowText, reading }: Fields): HolderWatch | undefined {
-  const { prefix, all } = (keys ?? {}) as Fields;
+function watchOf({ keys, after, where, limit, isExact, reading }: Fields): HolderWatch | undefined {
+  const { prefix, all, text, exactCount } = (keys ?? {}) as Fields;
   if (!isText(after) || !isOptional(where, isText) || typeof isExact !== 'boolean') return undefined;
   if (!isText(reading)) return undefined;
   if (!isCount(limit) || limit < 1 || limit > changesMax) return undefined;
-  const watch = { after, where, limit, isExact, reading, ...(isText(rowText) && { rowText: bytesOf(rowText) }) };
+  const watch = { after, where, limit, isExact, reading };
   if (isText(prefix)) return { ...watch, keys: { prefix: bytesOf(prefix) } };
   const [key, ...others] = isNames(all) && all.length <= watchedKeysMax ? all.map(bytesOf) : [];
-  return key && { ...watch, keys: { key, others } };
+  if (!isOptional(exactCount, isCount)) return undefined;
+  return (
+    key && { ...watch, keys: { key, others, ...(isText(text) && { named: { text: bytesOf(text), exactCount } }) } }
+  );
 }
 
 export function encodeHeld(answer: HolderAnswer): Buffer {

@@ -166,10 +166,22 @@ export interface HolderFeed extends Pick<HolderQuery, 'prefixes' | 'view' | 'exc
   readonly reading: string;
 }
 
+/** The text by which a client has named a row. It may mean several decoded keys, such as `42` and `{"id":42}`. */
+export interface RowText {
+  readonly text: Buffer;
+  /** How many of the text's exact meanings count, if one of them is stored. Otherwise all meanings count. */
+  readonly exactCount: number | undefined;
+}
+
 export interface HolderWatch {
-  readonly keys: { readonly prefix: Buffer } | { readonly key: Buffer; readonly others: readonly Buffer[] };
-  /** The text by which the client has named a row. With it, spellings that the holder has dropped are watched too. */
-  readonly rowText?: Buffer | undefined;
+  readonly keys:
+    | { readonly prefix: Buffer }
+    | {
+        readonly key: Buffer;
+        readonly others: readonly Buffer[];
+        /** How the client has named a row. With it, spellings that the holder has dropped are watched too. */
+        readonly named?: RowText | undefined;
+      };
   /** Where the watch continues: `start`, `now`, or a position as text, with offsets for the requested partitions. */
   readonly after: string;
   readonly where: string | undefined;
@@ -182,7 +194,12 @@ export interface HolderWatch {
 
 /** A page of changes, without their keys and records. Its positions have the form of `HolderWatch.after`. */
 export interface HeldChanges {
-  readonly items: readonly { gone: KeyState['gone']; isUnmatched?: boolean | undefined; position: string }[];
+  readonly items: readonly {
+    gone: KeyState['gone'];
+    isUnmatched?: boolean | undefined;
+    isIdle?: boolean | undefined;
+    position: string;
+  }[];
   readonly position: string;
   readonly isCurrent: boolean;
 }

@@ -15,8 +15,9 @@ const repeatsMax = 8;
 /**
  * Reads keys whose values may be too large to copy at once, and passes each portion to `take` with the indexes of its
  * keys. A key whose row has changed before the last portion is read and passed again, so that the latest copies of all
- * keys are of one moment. If rows keep changing, it gives that up silently, because an error would reveal hidden rows.
- * Nor does it notice a missing row that is added before the last portion, and deleted again before the check.
+ * keys are of one moment. If rows keep changing or cannot be read again, it gives that up silently, because an error
+ * would reveal hidden rows. Nor does it notice a missing row that is added before the last portion, and deleted again
+ * before the check.
  */
 export async function readInPortions(
   keys: readonly Resolved[],

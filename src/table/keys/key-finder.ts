@@ -7,13 +7,13 @@ import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { type Consistency, type Deadline, local, waitMsOf } from '../consistency.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
-import type { Reading } from '../peers.ts';
+import type { Reading, RowText } from '../peers.ts';
 import type { ReadParts } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { errorAsAnswer } from '../slices.ts';
 import { View } from '../view.ts';
-import type { Departed } from '../watch/change.ts';
 import type { Writes } from '../write/writes.ts';
+import { DepartedKeys } from './departed-keys.ts';
 import { NewKeys } from './new-keys.ts';
 import { type Key, type Lookup, type Row, rowOfBytes } from './row.ts';
 
@@ -56,6 +56,7 @@ export class KeyFinder implements Lookup {
   readonly values: KeyValues;
   /** Asks the holders for stored keys. It is set only with SHARD. */
   gather: Gather | undefined;
+  readonly departed: DepartedKeys;
   readonly #options: KeyFinderOptions;
   readonly #newKeys: NewKeys;
   /**
@@ -65,14 +66,13 @@ export class KeyFinder implements Lookup {
    * to the order of key fields.
    */
   #short: { readonly lessons: number; readonly version: number; readonly ending: string | undefined } | undefined;
-  /** Caches the places of keys that have left memory, because every watcher of one row tests each of them. */
-  #departed: { readonly version: number; readonly places: WeakMap<Departed, string> } | undefined;
 
   constructor(options: KeyFinderOptions) {
     this.#options = options;
     this.values = options.values;
     const { key } = options.format.names;
     this.index = new KeyIndex({ ...options, skipsBytes: key === 'auto' });
+    this.departed = new DepartedKeys(this, options.store);
     this.#newKeys = new NewKeys({ ...options, index: this.index });
     if (key === 'connect') this.index.buildEarly();
   }
@@ -244,16 +244,13 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Returns the decoded keys, in the index's string form, that a client's `text` may refer to, even if no such row
-   * exists yet. For example, `42` may mean the number, the string `"42"`, or `{"id":42}`. They come in the order in
-   * which a look-up tries them.
+   * Says which decoded keys a client's `text` may refer to, even if no such row exists yet. For example, `42` may mean
+   * the number, the string `"42"`, or `{"id":42}`. `meaningsOf` lists them.
    */
-  candidates(text: Buffer, view: View, lookup: Lookup = this): readonly string[] {
-    const { exact, short } = this.values.meanings(text);
+  rowText(text: Buffer, view: View, lookup: Lookup = this): RowText {
     const value = this.#stored(text, lookup, view)?.value;
-    return value !== undefined && exact.includes(value)
-      ? exact.slice(0, exact.indexOf(value) + 1)
-      : [...exact, ...short];
+    const at = value === undefined ? -1 : this.values.meanings(text).exact.indexOf(value);
+    return { text, exactCount: at < 0 ? undefined : at + 1 };
   }
 
   /**
@@ -303,37 +300,6 @@ export class KeyFinder implements Lookup {
     if (!this.values.mayHaveValue(example) || (await this.valueOf(example)) === undefined) return;
     admission.begin();
     await agreement.agreeOnSpelling(example);
-  }
-
-  /**
-   * Returns a test for whether a key that has left memory is a spelling of a watched row. The index no longer has such
-   * a key, but the watcher may still have its value. `stored` has the row's remaining spellings. If there are none,
-   * `key` is only a guess, so every row counts that `text` may mean.
-   */
-  formerSpellingTest(
-    key: Buffer,
-    stored: readonly Buffer[],
-    text: Buffer | undefined,
-  ): (departed: Departed) => boolean {
-    const { store } = this.#options;
-    let watched: { readonly version: number; readonly places: ReadonlySet<string> } | undefined;
-    return (departed) => {
-      const version = this.placesVersion;
-      if (this.#departed?.version !== version) this.#departed = { version, places: new WeakMap() };
-      if (watched?.version !== version) {
-        const { exact = [], short = [] } = text !== undefined && stored.length === 0 ? this.values.meanings(text) : {};
-        const places = [key, ...stored].map((each) => this.index.placeOf(each));
-        watched = { version, places: new Set([...places, ...exact, ...short]) };
-      }
-      let place = this.#departed.places.get(departed);
-      if (place === undefined) {
-        const bytes = Buffer.from(departed.name, 'latin1');
-        if (store.look(bytes, Number.POSITIVE_INFINITY) !== undefined) return false;
-        place = this.index.placeOf(bytes);
-        this.#departed.places.set(departed, place);
-      }
-      return watched.places.has(place);
-    };
   }
 
   /** With SHARD, returns for each stored key the spellings of its row in all partitions, the current one first. */

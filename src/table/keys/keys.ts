@@ -2,12 +2,13 @@ import { partitionAt, rowKeyIn } from '../../formats/records/record-row.ts';
 import { hasCode, orThrow } from '../../runtime/errors.ts';
 import type { Consistency, Deadline } from '../consistency.ts';
 import type { Basics } from '../parts.ts';
+import type { RowText } from '../peers.ts';
 import type { OwnedWrite, RowTerms, WrittenRecord } from '../protocol/operation.ts';
 import type { ConsistentReads } from '../read/consistent-reads.ts';
 import { Scan, type ScanOptions } from '../read/scan.ts';
 import { errorAsAnswer } from '../slices.ts';
 import type { View } from '../view.ts';
-import type { Departed } from '../watch/change.ts';
+import type { FormerSpellings } from '../watch/change.ts';
 import type { Watch } from '../watch/watch-filter.ts';
 import type { Wait, Written } from '../write/after-append.ts';
 import type { Writes } from '../write/writes.ts';
@@ -154,13 +155,9 @@ export class Keys {
     return this.finder?.index.isSuperseded(key) ?? false;
   }
 
-  /** See `KeyFinder.formerSpellingTest`. Returns undefined if the table identifies keys by their bytes. */
-  formerSpellingTest(
-    key: Buffer,
-    stored: readonly Buffer[],
-    text: Buffer,
-  ): ((departed: Departed) => boolean) | undefined {
-    return this.finder?.formerSpellingTest(key, stored, text);
+  /** See `DepartedKeys.spellingsOf`. Returns undefined if the table identifies keys by their bytes. */
+  formerSpellings(keys: readonly Buffer[], named: RowText): FormerSpellings | undefined {
+    return this.finder?.departed.spellingsOf(keys, named);
   }
 
   /** Builds the key index, if the table has one, and waits for it. See `KeyFinder.ready`. */

@@ -5,6 +5,7 @@ import type { Change, ChangePage, WatchedKeys } from '../watch/change.ts';
 import { Decoded, firstSight } from '../watch/decoded.ts';
 import type { WatchRequest } from '../watch/watch-filter.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
+import { meaningsOf } from './departed-keys.ts';
 import type { KeyFinder } from './key-finder.ts';
 
 /** The options for a watch that treats all spellings of a key as one row, instead of as separate keys. */
@@ -38,7 +39,8 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
   const isWatched = (key: Buffer): boolean => ('prefix' in keys ? beginsWith(key, keys.prefix) : view.hasKey(key));
   const untilMs = clock.monotonicMs() + request.waitMs;
   for (let { after } = request; ; ) {
-    const page = await nextPage(options, { ...request, after, waitMs: Math.max(0, untilMs - clock.monotonicMs()) });
+    const waitMs = Math.max(0, untilMs - clock.monotonicMs());
+    const page = await nextPage(options, { ...request, after, waitMs }, isWatched);
     if (page === undefined) continue;
     // The page has changes of single spellings. They can be sent as they are if all their keys are watched, and no row
     // has several spellings (`respelled` is 0). But `respelled` does not count a spelling that has left memory,
@@ -63,7 +65,11 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
  * Returns the next changes of the watched keys, including those of their other spellings. Returns undefined if the
  * known spellings changed during the call; the caller must then repeat the request.
  */
-async function nextPage(options: RowWatchOptions, request: WatchRequest): Promise<ChangePage | undefined> {
+async function nextPage(
+  options: RowWatchOptions,
+  request: WatchRequest,
+  isWatched: (key: Buffer) => boolean,
+): Promise<ChangePage | undefined> {
   const { finder, text, view, watch } = options;
   const { index } = finder;
   const given = request.keys;
@@ -78,13 +84,21 @@ async function nextPage(options: RowWatchOptions, request: WatchRequest): Promis
   // or uncover the value of another.
   const needsAll = index.respelled > 0;
   const spellingsOf = isPart && needsAll ? (key: Buffer) => index.respelledAs(key) : undefined;
-  const values = text === undefined ? [] : finder.candidates(text, view);
+  const named = text && finder.rowText(text, view);
+  const values = named === undefined ? [] : meaningsOf(finder.values, named);
   const others = values.flatMap((value) =>
     index.spellings(value).flatMap(({ key }) => (view.hasKey(key) ? [key] : [])),
   );
-  const isFormer = 'key' in given && !finder.isPlain ? finder.formerSpellingTest(given.key, others, text) : undefined;
+  const former = 'key' in given && !finder.isPlain ? finder.departed.spellingsOf([given.key], named) : undefined;
+  const hadHidden: WatchedKeys['mayUncover'] = (removal, isMatched) => {
+    if (!isMatched && 'key' in given) return false;
+    if (!finder.isWhole) return true;
+    const heir = finder.departed.heirOf(removal);
+    return heir !== undefined && isWatched(heir);
+  };
+  const common = { spellingsOf, mayUncover: finder.haveSpellings ? hadHidden : undefined };
   const keys: WatchedKeys =
-    'key' in given ? { key: given.key, others, isFormer, spellingsOf } : { prefix: given.prefix, spellingsOf };
+    'key' in given ? { key: given.key, others, former, ...common } : { prefix: given.prefix, ...common };
   const news = needsIndex ? listen(options.store, values, request.signal) : undefined;
   try {
     const page = await watch({ ...request, keys, needsAll, signal: news?.signal ?? request.signal });
@@ -128,7 +142,7 @@ function rowChanges(
   const { index, values } = finder;
   const { key, record, gone, position } = change;
   const others = index.spellings(index.placeOf(key)).filter((each) => !each.key.equals(key));
-  if (others.length === 0) return isWatched(key) ? [change] : [];
+  if (others.length === 0) return isWatched(key) && !change.isIdle ? [change] : [];
   // Whether this change comes from a *walk*, in which the node lists the stored keys to the watcher, and not from a
   // recent write. A walk uses the key's own buffer as its cursor (`walk.after`), so comparing identities is enough.
   const isWalked = position.walk?.after === key;

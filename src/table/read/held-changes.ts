@@ -1,7 +1,7 @@
 import { Filter } from '../../query/filter.ts';
 import { nextTurn } from '../../runtime/turns.ts';
-import type { HeldChanges, HolderWatch } from '../peers.ts';
-import type { Change, Departed, WatchedKeys } from '../watch/change.ts';
+import type { HeldChanges, HolderWatch, RowText } from '../peers.ts';
+import type { Change, FormerSpellings, WatchedKeys } from '../watch/change.ts';
 import { KeptFilters } from '../watch/kept-filters.ts';
 import { changesOfMatches, WatchFilter, type WatchRequest } from '../watch/watch-filter.ts';
 import { formatWatchPosition, inPartitions, parseWatchPosition, type WatchPosition } from '../watch/watch-position.ts';
@@ -11,13 +11,8 @@ import { reachWatcher, type WatchedTable, watchStoredKeys } from './stored-keys.
 const filterKeptMs = 90_000;
 
 interface HeldTable extends WatchedTable {
-  readonly keys: {
-    formerSpellingTest(
-      key: Buffer,
-      stored: readonly Buffer[],
-      text: Buffer,
-    ): ((departed: Departed) => boolean) | undefined;
-  };
+  readonly keys: { formerSpellings(keys: readonly Buffer[], named: RowText): FormerSpellings | undefined };
+  homeOf(key: Buffer): number;
 }
 
 export interface ChangesForNode {
@@ -70,13 +65,23 @@ export class HeldWatches {
     const changes = query === undefined ? own : await changesOfMatches(query, own);
     const topic = source.positions.wholeName;
     const textOf = (position: WatchPosition) => formatWatchPosition({ ...inPartitions(position, partitions), topic });
-    const items = changes.map(({ gone, isUnmatched, position }) => ({ gone, isUnmatched, position: textOf(position) }));
+    const items = changes.map(({ gone, isUnmatched, isIdle, position }) => ({
+      gone,
+      isUnmatched,
+      isIdle,
+      position: textOf(position),
+    }));
     return { changes, facts: { items, position: textOf(page.position), isCurrent: page.isCurrent } };
   }
 
-  #keysOf({ keys, rowText }: HolderWatch): WatchedKeys {
-    if ('prefix' in keys || rowText === undefined) return keys;
-    return { ...keys, isFormer: this.#table.keys.formerSpellingTest(keys.key, keys.others, rowText) };
+  #keysOf({ keys, isExact }: HolderWatch): WatchedKeys {
+    const table = this.#table;
+    // Even with `isExact`, a removed record may have lain outside its home, because the table forgets such stray keys.
+    const mayUncover: WatchedKeys['mayUncover'] = ({ name, record }, isMatched) =>
+      isMatched && (!isExact || record.partition !== table.homeOf(Buffer.from(name, 'latin1')));
+    if ('prefix' in keys) return { ...keys, mayUncover };
+    const { key, others, named } = keys;
+    return { key, others, former: named && table.keys.formerSpellings([key], named), mayUncover };
   }
 
   /**

@@ -49,6 +49,7 @@ export interface TableHooks {
   /** Called whenever memory holds the whole topic, or a snapshot that is served until Kafka answers. */
   onComplete(): void;
   readonly spellingsToWake: ChangesOptions['spellingsOf'];
+  readonly keys: { readonly haveSpellings: boolean };
   readonly writes: {
     /** Writes tombstones for expired values. If it is undefined, expired values are only dropped from memory. */
     readonly deleter: Pick<ExpiredValues, 'found'> | undefined;
@@ -203,6 +204,7 @@ export class Replica extends TopicCopy implements Service {
       kept: [kept ?? [], age].flat().join(),
       onlyGrows: window !== undefined,
       spellingsOf: (key) => (table() === undefined ? [] : table()!.spellingsToWake(key)),
+      haveSpellings: () => table()?.keys.haveSpellings ?? false,
     });
     const parts = { ...options, lineage, changes: this.changes, overruns: this.overruns, counters: this.#counters };
     const keepsKeys = store.maxAgeMs !== undefined && options.keepsAgedKeys === true;

@@ -54,6 +54,7 @@ export async function latestChanges(options: LatestOptions, heard: readonly Hear
     const own = orThrow(copies[i]!);
     const hasOneSpelling = (spellings?.[i]?.length ?? 0) <= 1 && current[i]!.equals(change.key);
     const isAlone = hasOneSpelling && own.length === 1 && own[0]!.partition === change.record.partition;
+    if (change.isIdle && (isAlone || !bestOf(own)?.isLive)) return [];
     // A record that the watcher has passed is sent only if retention may have uncovered it, so that it is the latest.
     const mayBeUncovered = change.elsewhere === 'passed' && own[0]?.offset === change.record.offset;
     if (isAlone && change.elsewhere !== undefined && (!mayBeUncovered || sent.has(i))) return [];

@@ -1,5 +1,6 @@
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { type Consistency, local } from '../consistency.ts';
+import { meaningsOf } from '../keys/departed-keys.ts';
 import type { KeyFinder } from '../keys/key-finder.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import type { HolderAnswer, HolderWatch } from '../peers.ts';
@@ -102,27 +103,28 @@ export class ShardedWatch {
    * Fetches one page of changes from the holders. Returns undefined if stray keys or new spellings have appeared
    * meanwhile; the caller must then try again.
    */
-  async #page(request: WatchRequest, rows: WatchedRows | undefined): Promise<ChangePage | undefined> {
+  async #page(
+    request: WatchRequest,
+    rows: WatchedRows | undefined,
+    mayBeExact = true,
+  ): Promise<ChangePage | undefined> {
     const { holders } = this.#parts;
     const { query, limit } = request;
     const finderNow = () =>
       rows !== undefined && this.#table.keys.haveSpellings ? this.#table.keys.finder : undefined;
-    const isExactNow = (): boolean => finderNow() === undefined && holders.strayKeys?.size === 0;
+    const isExactNow = (): boolean => mayBeExact && finderNow() === undefined && holders.strayKeys?.size === 0;
     const [finder, isExact] = [finderNow(), isExactNow()];
     const keys = await this.#storedKeys(request, finder, rows);
     const where = isExact ? query?.filter.json : undefined;
-    const asked = {
-      keys,
-      where,
-      isExact,
-      rowText: finder && rows?.text,
-      limit,
-      reading: readingOf(this.#table.format),
-    };
+    const asked = { keys, where, isExact, limit, reading: readingOf(this.#table.format) };
     const shares = await this.#ask(request.after, asked, finder !== undefined, this.#onlyHome(request, rows));
     const heard = heardChanges(shares, limit);
     if (isExact) {
       if (!isExactNow()) return undefined;
+      // A key is no longer listed as stray once Kafka has removed its stray record, which may have hidden a value.
+      const wasStray = ({ key, record, gone }: Change): boolean =>
+        gone === 'expired' && record.partition !== this.#table.homeOf(key);
+      if (heard.changes.some(wasStray)) return this.#page(request, rows, false);
       const matched = (each: Change): Change => (each.gone ? each : { ...each, match: new Decoded(each.record) });
       return { ...heard, changes: query === undefined ? heard.changes : heard.changes.map(matched) };
     }
@@ -160,9 +162,10 @@ export class ShardedWatch {
     if ('prefix' in keys) return { prefix: keys.prefix };
     if (finder === undefined || rows?.text === undefined) return { key: keys.key, others: [] };
     const lookup = await finder.gather!([rows.text], [keys.key], this.#heard);
-    const values = new Set([...finder.candidates(rows.text, rows.view, lookup), finder.index.placeOf(keys.key)]);
+    const named = finder.rowText(rows.text, rows.view, lookup);
+    const values = new Set([...meaningsOf(finder.values, named), finder.index.placeOf(keys.key)]);
     const spellings = [...values].flatMap((value) => lookup.spellings(value).map(({ key }) => key));
-    return { key: keys.key, others: spellings };
+    return { key: keys.key, others: spellings, named };
   }
 
   async #ask(
@@ -218,10 +221,10 @@ function heardChanges(shares: readonly Share[], limit: number): ChangePage & { c
     const moveTo = (text: string): void => {
       parts[at] = { partitions: before.partitions, position: parseWatchPosition(text) };
     };
-    for (const [i, { gone, isUnmatched = false, position: text }] of items.slice(0, count).entries()) {
+    for (const [i, { gone, isUnmatched = false, isIdle = false, position: text }] of items.slice(0, count).entries()) {
       const former = changes.at(-1)?.position ?? positionOf(parts);
       moveTo(text);
-      const state = { key: answer.keys[i]!, record: answer.copies[i]![0]!.found!, gone, isUnmatched };
+      const state = { key: answer.keys[i]!, record: answer.copies[i]![0]!.found!, gone, isUnmatched, isIdle };
       const isListed = isFirstWalk(parts[at]!.position);
       const isAsked = before.partitions.includes(state.record.partition);
       const elsewhere = isAsked

@@ -22,7 +22,7 @@ interface Aging {
 const bytesMax = 16 * 1024 * 1024;
 /** The memory that an item takes besides its key. */
 const itemBytes = 160;
-/** The most aged rows that one page skips because the watcher does not watch them. */
+/** A page ends once skipping unwatched rows has cost this much. See `skipCostOf`. */
 const passedMax = 10_000;
 const empty = Buffer.alloc(0);
 

@@ -1,6 +1,7 @@
 import type { KeyState } from '../../store/store.ts';
 import type { Spelled } from '../index/spelled.ts';
 import type { Decoded, Transition } from './decoded.ts';
+import type { Removal } from './removals.ts';
 import type { WatchPosition } from './watch-position.ts';
 
 /** The new state of a key, and the position after the change. */
@@ -15,6 +16,8 @@ export interface Change extends KeyState {
   readonly match?: Decoded;
   /** True if the key is reported as deleted only because its value does not match the live query. */
   readonly isUnmatched?: boolean;
+  /** True if the key had no value here before. The change is only sent because of `WatchedKeys.mayUncover`. */
+  readonly isIdle?: boolean;
 }
 
 export interface ChangePage {
@@ -31,6 +34,13 @@ export interface Departed {
   readonly name: string;
 }
 
+/** The spellings of a watched row that have left memory. */
+export interface FormerSpellings {
+  /** Two watches with the same keys and the same name have the same former spellings. */
+  readonly name: string;
+  has(departed: Departed): boolean;
+}
+
 /** Tests whether a key is watched. `departed` is given if memory may no longer have the key. */
 export type Matcher = (name: string, departed?: Departed) => boolean;
 
@@ -39,8 +49,7 @@ export type WatchedKeys = (
   | {
       readonly key: Buffer;
       readonly others?: readonly Buffer[];
-      /** Tests whether a key that has left memory, and so is not among `others`, is a spelling of the watched row. */
-      readonly isFormer?: ((departed: Departed) => boolean) | undefined;
+      readonly former?: FormerSpellings | undefined;
     }
   | { readonly prefix: Buffer }
 ) & {
@@ -49,6 +58,11 @@ export type WatchedKeys = (
    * if a watched row may have a spelling that the watch does not cover, such as one outside the watched prefix.
    */
   readonly spellingsOf?: ((key: Buffer) => readonly Spelled[]) | undefined;
+  /**
+   * Tests whether a record that Kafka's retention has removed may have hidden a watched row's older value, under
+   * another spelling or at another node. The removal is then sent, even if it is idle or its key is not matched.
+   */
+  readonly mayUncover?: ((removal: Removal, isMatched: boolean) => boolean) | undefined;
 };
 
 /** Returns the watched keys in sorted order, or the prefix, as strings with one character for each byte. */
@@ -57,9 +71,9 @@ export function namesOf(keys: WatchedKeys): readonly string[] {
   return [...new Set([keys.key, ...(keys.others ?? [])].map((key) => key.toString('latin1')))].sort();
 }
 
-/** Returns how many skipped keys a test of a departed key counts for, because `isFormer` has to decode the key. */
+/** Returns the cost of skipping one departed key. It is higher if the key may have to be decoded. */
 export function skipCostOf(keys: WatchedKeys): number {
-  return 'key' in keys && keys.isFormer !== undefined ? 20 : 1;
+  return keys.mayUncover !== undefined || ('key' in keys && keys.former !== undefined) ? 20 : 1;
 }
 
 /** Returns a test for whether a key is watched. With `upTo`, keys that sort after `upTo` do not match. */
@@ -68,7 +82,7 @@ export function matcher(keys: WatchedKeys, upTo?: Buffer): Matcher {
   const wanted = namesOf(keys);
   const isWanted: Matcher =
     'key' in keys
-      ? (name, departed) => wanted.includes(name) || (departed !== undefined && keys.isFormer?.(departed) === true)
+      ? (name, departed) => wanted.includes(name) || (departed !== undefined && keys.former?.has(departed) === true)
       : (name) => name.startsWith(wanted[0]!);
   const matches: Matcher = last === undefined ? isWanted : (name, departed) => name <= last && isWanted(name, departed);
   const { spellingsOf } = keys;

@@ -23,6 +23,8 @@ export interface ChangesOptions extends PositionsOptions {
   readonly memory?: Pick<MemoryBudget, 'working'> | undefined;
   /** Returns the spellings of a changed key, so that their watchers are woken too. Undefined wakes all watchers. */
   readonly spellingsOf: (key: Buffer) => readonly { readonly key: Buffer }[] | undefined;
+  /** Whether a key may have several spellings, so that a tombstone may hide a value under other bytes. */
+  readonly haveSpellings?: () => boolean;
 }
 
 interface SharedPage {
@@ -210,7 +212,7 @@ export class Changes {
   removed(key: Buffer, record: StoredValue, isIdle: boolean): void {
     const name = key.toString('latin1');
     this.#removals.add({ name, record, isIdle });
-    if (!isIdle) this.#tell(name, undefined);
+    if (!isIdle || this.#options.haveSpellings?.()) this.#tell(name, undefined);
   }
 
   /**
@@ -352,10 +354,9 @@ export class Changes {
    */
   #sharedPage(after: WatchPosition, now: WatchPosition, selection: Selection): ChangePage {
     const { keys, interest } = selection;
-    // The former spellings of a row without a stored one depend on the watcher's text, which `name` below lacks.
-    const isOwn = keys.spellingsOf !== undefined || ('key' in keys && keys.isFormer && !keys.others?.length);
-    if (interest !== undefined || isOwn) return this.#recent.page(after.seen, now, selection);
-    const name = `${selection.limit} ${selection.isLive} ${'key' in keys ? `${keys.isFormer ? 'row' : 'key'} ${namesOf(keys).map((each) => `${each.length} ${each}`)}` : keys.prefix.toString('latin1')}`;
+    if (interest !== undefined || keys.spellingsOf !== undefined) return this.#recent.page(after.seen, now, selection);
+    const names = 'key' in keys ? ['key', keys.former?.name, ...namesOf(keys)] : namesOf(keys);
+    const name = JSON.stringify([selection.limit, selection.isLive, ...names]);
     const shared = this.#sharedPages.find((each) => each.after === after && each.name === name);
     if (shared !== undefined) return shared.page;
     const page = this.#recent.page(after.seen, now, selection);

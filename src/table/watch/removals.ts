@@ -9,8 +9,8 @@ export interface Removal {
   /** The metadata of the dropped record, such as its partition and offset. The value's bytes are not kept. */
   readonly record: StoredValue;
   /**
-   * True if the dropped record was a tombstone and the key's only copy, so that dropping it changed nothing at this
-   * node.
+   * True if the dropped record was a tombstone and the key's only copy, so that the key has no value here before or
+   * after the drop. Its row may get one back, under another spelling or at another node: see `WatchedKeys.mayUncover`.
    *
    * Such a removal still matters to a watcher that comes from another node. Suppose that an older value of the key lies
    * in another partition, and that the other node read it while it still had the tombstone. The tombstone hid the

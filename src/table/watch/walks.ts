@@ -12,7 +12,7 @@ import { type Walk, type WatchPosition, withStarts } from './watch-position.ts';
 
 type Parts = Pick<Basics, 'store' | 'clock'>;
 
-/** A page skips at most this many removals of unwatched keys, which takes less than a millisecond. */
+/** A page ends once skipping removals has cost this much, which is about a millisecond. See `skipCostOf`. */
 const passedRemovalsMax = 10_000;
 
 export function newWalk(since: Walk['since']): Walk {
@@ -114,12 +114,16 @@ export function withRemovals(
       return { changes, position: withStarts(now, told), isCurrent: false };
     }
     told[record.partition] = record.offset + 1;
-    const key = matches(name, removal) ? Buffer.from(name, 'latin1') : undefined;
-    const state =
-      key && (store.state(key, clock.nowMs()) ?? (isIdle ? undefined : { key, record, gone: 'expired' as const }));
-    if (state !== undefined) {
-      changes.push(changeOf(state, withStarts(now, [...told])));
-      bytes += name.length + state.record.latin1.length;
+    const isMatched = matches(name, removal);
+    const isTold = (isMatched && !isIdle) || keys.mayUncover?.(removal, isMatched) === true;
+    const key = isMatched || isTold ? Buffer.from(name, 'latin1') : undefined;
+    const state = key && store.state(key, clock.nowMs());
+    if (state !== undefined || isTold) {
+      const position = withStarts(now, [...told]);
+      changes.push(
+        state ? changeOf(state, position) : { key: key!, record, gone: 'expired', position, ...(isIdle && { isIdle }) },
+      );
+      bytes += name.length + (state?.record.latin1.length ?? 0);
     } else passed += skipCostOf(keys);
   }
   return { changes, position: now, isCurrent: true };

@@ -3,14 +3,13 @@ import { tableFormat } from '../../../../src/formats/formats.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../../src/table/consistency.ts';
 import type { WatchPosition } from '../../../../src/table/table.ts';
+import { retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
 import { type ShardNode, shardNodes } from '../../../support/rigs/shard-rig.ts';
 import { until } from '../../../support/until.ts';
 
 /** No node would choose the stored spelling for a new key. */
 const [asked, stored, other] = ['{"a":1,"b":2}', '{"b":2.0,"a":1}', '{"b":3,"a":1}'].map((text) => Buffer.from(text));
 const maxAgeMs = 3_600_000;
-
-type Written = readonly [partition: number, key: string, value: string | null, laterMs?: number];
 
 for (const isWhole of [true, false]) {
   describe(`a watch of one row of a ${isWhole ? 'whole' : 'divided'} table, whose spelling leaves memory`, () => {
@@ -60,33 +59,15 @@ for (const isWhole of [true, false]) {
 
     /** Watches `text`, and returns the changes after further writes and a removal of the records below `starts`. */
     async function changesAfter(text: string, first: readonly Written[], then: readonly Written[], starts: number[]) {
-      const format = () => tableFormat({ topic: 'topic', key: 'json', value: 'json', registry: undefined });
-      const settings = { retention: { isAllowed: true } };
-      const options = { partitions: 2, replicas: 1, format, settings, isWhole, topicId: 'Yw4k5mUqTLi5jCrGBpLzIw' };
-      const rig = await shardNodes(isWhole ? 1 : 2, options);
+      const rig = await retentionRig({ nodeCount: isWhole ? 1 : 2 });
+      const { watches, write } = rig;
       ({ nodes } = rig);
-      const atMs = Math.floor(rig.clock.nowMs());
-      const write = async (all: readonly Written[]) => {
-        for (const [partition, key, value, laterMs = 0] of all) {
-          rig.topic.appendForeign(
-            partition,
-            Buffer.from(key),
-            value === null ? null : Buffer.from(value),
-            atMs + laterMs,
-          );
-        }
-        await Promise.all(nodes.map(({ table }) => table.reach(linearizable)));
-      };
-      const { watches } = new TableApi(nodes[0]!.table);
       const pageOf = async (after: 'start' | WatchPosition) =>
         (await watches.rows({ text: Buffer.from(text) }))({ after, hasAllParts: !isWhole, limit: 10, waitMs: 0 });
       await write(first);
       const { position } = await pageOf((await pageOf('start')).position);
       await write(then);
-      for (const { log } of nodes) log.starts = starts;
-      const hasDropped = ({ shard, table }: ShardNode) =>
-        starts.every((start, at) => !shard.holds(at) || table.replica.lineage!.logStarts[at] === start);
-      await until(() => nodes.every(hasDropped));
+      await rig.dropBefore(starts);
       return (await pageOf(position)).changes.map(({ key, gone }) => `${gone ? 'delete' : 'put'} ${key}`);
     }
 

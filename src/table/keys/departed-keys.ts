@@ -1,0 +1,75 @@
+import type { KeyValues } from '../../formats/key-values.ts';
+import { getOrAdd } from '../../runtime/maps.ts';
+import type { Store } from '../../store/store.ts';
+import type { KeyIndex } from '../index/key-index.ts';
+import type { RowText } from '../peers.ts';
+import type { Departed, FormerSpellings } from '../watch/change.ts';
+
+interface Finder {
+  readonly index: KeyIndex;
+  readonly values: KeyValues;
+  readonly placesVersion: number;
+}
+
+/**
+ * A request for changes decodes this many keys that memory still has. Decoding serves all later watchers, but takes
+ * several times as long as a look at memory, so one that is far behind would block the node.
+ */
+const needlessDecodingsMax = 200;
+
+/** Returns the decoded keys that the text may mean, in the order in which a look-up tries them. */
+export function meaningsOf(values: KeyValues, { text, exactCount }: RowText): readonly string[] {
+  const { exact, short } = values.meanings(text);
+  return exactCount === undefined ? [...exact, ...short] : exact.slice(0, exactCount);
+}
+
+/** Tells watchers to which row a key belonged that has left memory, and so is no longer in the key index. */
+export class DepartedKeys {
+  readonly #finder: Finder;
+  readonly #store: Pick<Store, 'look'>;
+  /** Caches the keys' places in the index, because many watchers test the same keys. */
+  #cache: { readonly version: number; readonly places: WeakMap<Departed, string> } | undefined;
+
+  constructor(finder: Finder, store: Pick<Store, 'look'>) {
+    this.#finder = finder;
+    this.#store = store;
+  }
+
+  /** Returns the departed spellings of the rows of `keys`, and of the rows that `named` may mean. */
+  spellingsOf(keys: readonly Buffer[], named: RowText | undefined): FormerSpellings {
+    const finder = this.#finder;
+    let watched: { readonly version: number; readonly places: ReadonlySet<string> } | undefined;
+    let decodingsLeft = needlessDecodingsMax;
+    // A key that memory still has does not count. The watch names it by its bytes, unless the watcher may not see it.
+    const isStored = ({ name }: Departed): boolean =>
+      this.#store.look(Buffer.from(name, 'latin1'), Number.POSITIVE_INFINITY) !== undefined;
+    const has = (departed: Departed): boolean => {
+      const version = finder.placesVersion;
+      if (watched?.version !== version) {
+        const meanings = named === undefined ? [] : meaningsOf(finder.values, named);
+        watched = { version, places: new Set([...keys.map((key) => finder.index.placeOf(key)), ...meanings]) };
+      }
+      const place = this.#places.get(departed);
+      if (place === undefined) decodingsLeft -= 1;
+      if (place === undefined && decodingsLeft < 0 && isStored(departed)) return false;
+      return watched.places.has(place ?? this.#placeOf(departed)) && !isStored(departed);
+    };
+    return { name: named === undefined ? '' : `${named.exactCount} ${named.text.toString('latin1')}`, has };
+  }
+
+  /** Returns the spelling that holds the value of the key's row, if the row has a value. */
+  heirOf(departed: Departed): Buffer | undefined {
+    const [current] = this.#finder.index.spellings(this.#placeOf(departed));
+    return current?.copy.isLive ? current.key : undefined;
+  }
+
+  get #places(): WeakMap<Departed, string> {
+    const version = this.#finder.placesVersion;
+    if (this.#cache?.version !== version) this.#cache = { version, places: new WeakMap() };
+    return this.#cache.places;
+  }
+
+  #placeOf(departed: Departed): string {
+    return getOrAdd(this.#places, departed, () => this.#finder.index.placeOf(Buffer.from(departed.name, 'latin1')));
+  }
+}

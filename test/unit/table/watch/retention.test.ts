@@ -1,0 +1,173 @@
+import { expect } from 'chai';
+import { Filter } from '../../../../src/query/filter.ts';
+import { linearizable } from '../../../../src/table/consistency.ts';
+import type { WatchPosition } from '../../../../src/table/table.ts';
+import { WatchFilter } from '../../../../src/table/watch/watch-filter.ts';
+import { runCount } from '../../../support/generators/counts.ts';
+import { seedOr } from '../../../support/generators/seeds.ts';
+import { Random } from '../../../support/protocol/mutations.ts';
+import { type RetentionSetup, retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
+import { until } from '../../../support/until.ts';
+
+type Rig = Awaited<ReturnType<typeof retentionRig>>;
+
+const spellings = ['{"a":1,"b":2}', '{"b":2,"a":1}', '{"a":1, "b":2}'];
+const prefix = '{"a"';
+
+/** Returns a function that reads all pages up to the present, and returns their changes. */
+function follower({ nodes, watches }: Rig, watched: { text: string } | { prefix: string }, limit = 10, where?: string) {
+  const { format, replica } = nodes[0]!.table;
+  const query = where === undefined ? undefined : new WatchFilter(Filter.parse(where), format, replica.stopping);
+  const keys = 'text' in watched ? { text: Buffer.from(watched.text) } : { prefix: Buffer.from(watched.prefix) };
+  let after: 'start' | WatchPosition = 'start';
+  return async (): Promise<[key: string, value: string | undefined][]> => {
+    const changes: [string, string | undefined][] = [];
+    for (let isCurrent = false; !isCurrent; ) {
+      const page = await (await watches.rows(keys, true))({ after, query, hasAllParts: true, limit, waitMs: 0 });
+      for (const { key, record, gone } of page.changes) changes.push([`${key}`, gone ? undefined : record.latin1]);
+      ({ position: after, isCurrent } = page);
+    }
+    return changes;
+  };
+}
+
+/** Writes and drops records of one row at random. Each watcher must end with the last record that Kafka still has. */
+async function checkHistory(setup: RetentionSetup, seed: number): Promise<void> {
+  const random = new Random(seed);
+  const rig = await retentionRig(setup);
+  const limit = random.pick([1, 10]);
+  const watchers = [
+    { name: 'key', follow: follower(rig, { text: spellings[0]! }, limit) },
+    { name: 'table', follow: follower(rig, { prefix: '' }, limit) },
+    { name: 'prefix', follow: follower(rig, { prefix }, limit) },
+    { name: 'where', follow: follower(rig, { prefix: '' }, limit, '{"isEven":true}') },
+  ].map((each) => ({ ...each, rows: new Map<string, string>() }));
+  const starts = [0, 0];
+  const steps: string[] = [];
+  let kept: Written[] = [];
+  const check = async (): Promise<void> => {
+    const [, key, value] = kept.at(-1) ?? [];
+    steps.push(' check');
+    for (const { name, follow, rows } of watchers) {
+      for (const [each, now] of await follow()) {
+        if (now === undefined) rows.delete(each);
+        else rows.set(each, now);
+      }
+      const isLeftOut = name === 'prefix' ? !key?.startsWith(prefix) : name === 'where' && !value?.includes('true');
+      expect([...rows], `seed ${seed}, ${name}: ${steps}`).to.deep.equal(value && !isLeftOut ? [[key, value]] : []);
+    }
+  };
+  try {
+    for (let step = 0; step < 12; step += 1) {
+      const [kind, partition] = [random.pick(['write', 'write', 'drop']), random.below(2)];
+      const own = kept.filter(([each]) => each === partition);
+      if (kind === 'write') {
+        const key = setup.key === 'json' ? random.pick(spellings) : spellings[0]!;
+        const value = random.below(2) === 0 ? null : JSON.stringify({ step, isEven: step % 2 === 0 });
+        kept.push([partition, key, value, step]);
+        steps.push(` write ${kept.at(-1)}`);
+        await rig.write(kept.slice(-1));
+      } else if (kind === 'drop' && own.length > 0) {
+        const dropped = own.slice(0, random.pick([own.length, 1 + random.below(own.length)]));
+        kept = kept.filter((each) => !dropped.includes(each));
+        starts[partition]! += dropped.length;
+        steps.push(` drop before ${starts}`);
+        await rig.dropBefore(starts);
+      }
+      if (random.below(2) === 0) await check();
+    }
+    await check();
+  } finally {
+    await rig.stop();
+  }
+}
+
+describe("a watch of a topic whose old records Kafka's retention deletes", () => {
+  const tables = [{ nodeCount: 1 }, { nodeCount: 2 }, { nodeCount: 3, replicas: 2 }];
+  for (const table of tables) {
+    for (const key of ['json', 'string'] as const) {
+      it(`ends with the topic's last record, with ${key} keys on ${table.nodeCount} node(s)`, async () => {
+        const setup = { ...table, key, partitioner: 'auto' } as const;
+        for (let run = 0; run < runCount(1); run += 1) {
+          await Promise.all(Array.from({ length: 20 }, (_, i) => checkHistory(setup, seedOr(0) + 20 * run + i)));
+        }
+      }).timeout(0);
+    }
+  }
+
+  describe('in single cases', () => {
+    let rig: Rig;
+    afterEach(() => rig.stop());
+
+    for (const nodeCount of [1, 2]) {
+      it(`gets nothing for a removed tombstone that has hidden no value, on ${nodeCount} node(s)`, async () => {
+        rig = await retentionRig({ nodeCount });
+        await rig.write([
+          [0, spellings[0]!, null],
+          [1, spellings[1]!, null, 5],
+        ]);
+        const followers = [{ text: spellings[0]! }, { prefix }, { prefix: '' }].map((each) => follower(rig, each));
+        for (const follow of [...followers, ...followers]) await follow();
+        await rig.dropBefore([0, 1]);
+        for (const follow of followers) expect(await follow()).to.deep.equal([]);
+      });
+
+      for (const other of [
+        [1, '{"sku":42}', null],
+        [1, '{"id":"42"}', '2', 5],
+      ] as const) {
+        it(`loses the row of a short text that may also mean ${other[1]}, on ${nodeCount} node(s)`, async () => {
+          rig = await retentionRig({ nodeCount });
+          await rig.write([[0, '{"id":42}', '1']]);
+          const follow = follower(rig, { text: '42' });
+          expect(await follow()).to.deep.equal([['{"id":42}', '1']]);
+          await rig.write([other, [1, '{"sku":7}', '1', 9]]);
+          await rig.dropBefore([1, 0]);
+          expect(await follow()).to.deep.include(['{"id":42}', undefined]);
+        });
+      }
+
+      it(`gets nothing for another meaning of its text, if the exact one is stored, on ${nodeCount} node(s)`, async () => {
+        rig = await retentionRig({ nodeCount });
+        await rig.write([
+          [0, '{"id":42}', '1'],
+          [1, '42', '2'],
+        ]);
+        const follow = follower(rig, { text: '42' });
+        expect([...(await follow()), ...(await follow())].at(-1)).to.deep.equal(['42', '2']);
+        await rig.dropBefore([1, 0]);
+        expect(await follow()).to.deep.equal([]);
+      });
+    }
+
+    for (const value of [null, '2']) {
+      it(`gets the value that the stray record ${value} has hidden, although the key is no longer stray`, async () => {
+        rig = await retentionRig({ nodeCount: 2, key: 'string' });
+        const { table } = rig.nodes[0]!;
+        const home = table.homeOf(Buffer.from('k'));
+        await rig.write([
+          [home, 'k', '1'],
+          [1 - home, 'k', value, 5],
+        ]);
+        const followers = [{ text: 'k' }, { prefix: '' }].map((each) => follower(rig, each));
+        for (const follow of [...followers, ...followers]) await follow();
+        await rig.dropBefore([home, 1 - home]);
+        await until(() => rig.nodes.every((each) => each.table.strayKeys.length === 0));
+        await table.reach(linearizable);
+        for (const follow of followers) expect(await follow()).to.deep.equal([['k', '1']]);
+      });
+    }
+
+    it("has a client's cache forget that a row is missing, once its tombstone of another spelling is gone", async () => {
+      rig = await retentionRig({ nodeCount: 1 });
+      await rig.write([
+        [0, spellings[0]!, '1'],
+        [1, spellings[1]!, null, 5],
+      ]);
+      const told: string[] = [];
+      rig.watches.listen(Buffer.alloc(0), { changed: (key) => told.push(key), cleared: () => told.push('all') });
+      await rig.dropBefore([0, 1]);
+      expect(told).to.deep.equal([spellings[1]]);
+    });
+  });
+});
