@@ -202,6 +202,11 @@ export interface HeldChanges {
   }[];
   readonly position: string;
   readonly isCurrent: boolean;
+  /**
+   * Whether the page is void because `isExact` did not hold: Kafka has removed a record from outside its key's home,
+   * which may have hidden a value. The asking node cannot know that, because such a key no longer counts as stray.
+   */
+  readonly hasStrays?: boolean | undefined;
 }
 
 export type SentQuestion = HolderQuestion & { readonly timeoutMs: number };

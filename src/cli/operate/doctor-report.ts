@@ -179,13 +179,15 @@ export function topicsOf({ settings, tables }: NodeFacts): string[] {
 
 /**
  * Groups the nodes into clusters. Nodes that serve a common topic have to work together, while other nodes only share
- * the same Kafka. Nodes that announce different cluster names have to work together only if both write to the topic.
+ * the same Kafka. Nodes that were given different cluster names have to work together only if both write to the topic.
  */
 function clustersOf(facts: Facts, findings: Findings): Facts[] {
   const areApart = (topic: string, ...ids: string[]): boolean => {
     const pair = findings.nodes.filter(({ id }) => ids.includes(id));
     const names = new Set(pair.flatMap(({ firstTopic }) => firstTopic ?? []));
-    return names.size > 1 && pair.some((node) => isOnlyRead(topic, { nodes: [node] }));
+    // A cluster without CLUSTER_NAME is named after a topic, so such names may differ by accident.
+    const isChosen = [...names].some((name) => serving(name, facts).length === 0);
+    return names.size > 1 && isChosen && pair.some((node) => isOnlyRead(topic, { nodes: [node] }));
   };
   let clusters: Facts[] = [];
   for (const node of facts) {

@@ -2,6 +2,7 @@ import type { KeyValues } from '../../formats/key-values.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { Store } from '../../store/store.ts';
 import type { KeyIndex } from '../index/key-index.ts';
+import type { Spelled } from '../index/spelled.ts';
 import type { RowText } from '../peers.ts';
 import type { Departed, FormerSpellings } from '../watch/change.ts';
 
@@ -58,9 +59,9 @@ export class DepartedKeys {
   }
 
   /** Returns the spelling that holds the value of the key's row, if the row has a value. */
-  heirOf(departed: Departed): Buffer | undefined {
+  heirOf(departed: Departed): Spelled | undefined {
     const [current] = this.#finder.index.spellings(this.#placeOf(departed));
-    return current?.copy.isLive ? current.key : undefined;
+    return current?.copy.isLive ? current : undefined;
   }
 
   get #places(): WeakMap<Departed, string> {

@@ -3,6 +3,7 @@ import type { Basics } from '../parts.ts';
 import { beginsWith, type View } from '../view.ts';
 import type { Change, ChangePage, WatchedKeys } from '../watch/change.ts';
 import { Decoded, firstSight } from '../watch/decoded.ts';
+import { mayHaveHidden } from '../watch/removals.ts';
 import type { WatchRequest } from '../watch/watch-filter.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 import { meaningsOf } from './departed-keys.ts';
@@ -47,9 +48,10 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
     // although the row may live on under another one. So a page with such a change always goes through `rowChanges`.
     const hasLeft = ({ key, gone }: Change): boolean =>
       gone === 'expired' || (gone === 'deleted' && store.state(key, clock.nowMs()) === undefined);
-    const isAsItIs =
-      finder.index.respelled === 0 && page.changes.every((each) => !hasLeft(each) && isWatched(each.key));
-    if (page.changes.length === 0 || finder.isPlain || isAsItIs) return page;
+    const { isPlain } = finder;
+    const isAsItIs = (each: Change): boolean =>
+      isWatched(each.key) && (isPlain ? !each.isIdle : finder.index.respelled === 0 && !hasLeft(each));
+    if (page.changes.every(isAsItIs)) return page;
     const start = typeof after === 'object' ? after : undefined;
     const changes = page.changes.flatMap((change, i) =>
       rowChanges(options, change, page.changes[i - 1]?.position ?? start, isWatched),
@@ -91,10 +93,10 @@ async function nextPage(
   );
   const former = 'key' in given && !finder.isPlain ? finder.departed.spellingsOf([given.key], named) : undefined;
   const hadHidden: WatchedKeys['mayUncover'] = (removal, isMatched) => {
-    if (!isMatched && 'key' in given) return false;
+    if (isMatched ? !removal.isIdle : 'key' in given) return false;
     if (!finder.isWhole) return true;
     const heir = finder.departed.heirOf(removal);
-    return heir !== undefined && isWatched(heir);
+    return heir !== undefined && mayHaveHidden(removal.record, heir.copy) && isWatched(heir.key);
   };
   const common = { spellingsOf, mayUncover: finder.haveSpellings ? hadHidden : undefined };
   const keys: WatchedKeys =

@@ -45,9 +45,15 @@ export class HeldWatches {
 
   async #next(watch: HolderWatch, partitions: readonly number[], query: WatchFilter | undefined) {
     const { limit, isExact } = watch;
-    const keys = this.#keysOf(watch);
     const { changes: source } = this.#table.replica;
     const asked = new Set(partitions);
+    let hasStrays = false;
+    const mayUncover: WatchedKeys['mayUncover'] = ({ name, record: { partition } }, isMatched) => {
+      if (!isMatched || !isExact) return isMatched;
+      hasStrays ||= asked.has(partition) && partition !== this.#table.homeOf(Buffer.from(name, 'latin1'));
+      return false;
+    };
+    const keys = { ...this.#keysOf(watch), mayUncover };
     // Selects the changes to send. If a key may lie in several partitions, changes in the other partitions count too,
     // except during the first listing, because they may uncover the key's record in a requested partition.
     const isAsked = ({ record, position: { walk } }: Change): boolean =>
@@ -71,17 +77,13 @@ export class HeldWatches {
       isIdle,
       position: textOf(position),
     }));
-    return { changes, facts: { items, position: textOf(page.position), isCurrent: page.isCurrent } };
+    return { changes, facts: { items, position: textOf(page.position), isCurrent: page.isCurrent, hasStrays } };
   }
 
-  #keysOf({ keys, isExact }: HolderWatch): WatchedKeys {
-    const table = this.#table;
-    // Even with `isExact`, a removed record may have lain outside its home, because the table forgets such stray keys.
-    const mayUncover: WatchedKeys['mayUncover'] = ({ name, record }, isMatched) =>
-      isMatched && (!isExact || record.partition !== table.homeOf(Buffer.from(name, 'latin1')));
-    if ('prefix' in keys) return { ...keys, mayUncover };
+  #keysOf({ keys }: HolderWatch): WatchedKeys {
+    if ('prefix' in keys) return keys;
     const { key, others, named } = keys;
-    return { key, others, former: named && table.keys.formerSpellings([key], named), mayUncover };
+    return { key, others, former: named && this.#table.keys.formerSpellings([key], named) };
   }
 
   /**

@@ -7,6 +7,7 @@ import type { Holders } from '../read/holders.ts';
 import { withoutValue } from '../read/key-questions.ts';
 import type { Change } from '../watch/change.ts';
 import { firstSight } from '../watch/decoded.ts';
+import { mayHaveHidden } from '../watch/removals.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 
 /** A holder's change, with the watcher's position before and after it. */
@@ -54,14 +55,15 @@ export async function latestChanges(options: LatestOptions, heard: readonly Hear
     const own = orThrow(copies[i]!);
     const hasOneSpelling = (spellings?.[i]?.length ?? 0) <= 1 && current[i]!.equals(change.key);
     const isAlone = hasOneSpelling && own.length === 1 && own[0]!.partition === change.record.partition;
-    if (change.isIdle && (isAlone || !bestOf(own)?.isLive)) return [];
+    const best = bestOf(own);
+    if (change.isIdle && !(best?.isLive && mayHaveHidden(change.record, best))) return [];
     // A record that the watcher has passed is sent only if retention may have uncovered it, so that it is the latest.
     const mayBeUncovered = change.elsewhere === 'passed' && own[0]?.offset === change.record.offset;
     if (isAlone && change.elsewhere !== undefined && (!mayBeUncovered || sent.has(i))) return [];
     sent.add(i);
     if (!isAlone && replaced.size === replaced.add(`${isListed} ${i}`).size) return [];
     const { key: changed, record: written, gone } = change;
-    const state = isAlone ? { key: changed, record: written, gone } : stateOf(current[i]!, bestOf(own), change);
+    const state = isAlone ? { key: changed, record: written, gone } : stateOf(current[i]!, best, change);
     const isShown = isWatched(state.key);
     if (isListed) return isShown && state.gone === undefined ? [{ ...state, position, transition: firstSight }] : [];
     // The watcher may know the row under another spelling. Report each such key as deleted if it is shown differently.

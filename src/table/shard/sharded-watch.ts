@@ -121,10 +121,7 @@ export class ShardedWatch {
     const heard = heardChanges(shares, limit);
     if (isExact) {
       if (!isExactNow()) return undefined;
-      // A key is no longer listed as stray once Kafka has removed its stray record, which may have hidden a value.
-      const wasStray = ({ key, record, gone }: Change): boolean =>
-        gone === 'expired' && record.partition !== this.#table.homeOf(key);
-      if (heard.changes.some(wasStray)) return this.#page(request, rows, false);
+      if (shares.some(({ answer }) => answer.changes!.hasStrays)) return this.#page(request, rows, false);
       const matched = (each: Change): Change => (each.gone ? each : { ...each, match: new Decoded(each.record) });
       return { ...heard, changes: query === undefined ? heard.changes : heard.changes.map(matched) };
     }

@@ -1,5 +1,6 @@
 import { firstWhere } from '../../runtime/first-where.ts';
 import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
+import { type Copy, rankMs } from '../../store/copies.ts';
 import type { StoredValue } from '../../store/store.ts';
 
 /** A record that this node has dropped from its store, because Kafka's retention deleted it. */
@@ -17,6 +18,13 @@ export interface Removal {
    * value, so the watcher never got it. Now that the tombstone is gone, this node must send the value.
    */
   readonly isIdle?: boolean;
+}
+
+type Dated = Pick<Copy, 'partition' | 'timestampMs'>;
+
+/** Whether a dropped record may have won over a record of the same row that Kafka still has. */
+export function mayHaveHidden(dropped: Dated, kept: Dated): boolean {
+  return dropped.partition !== kept.partition && rankMs(dropped.timestampMs) >= rankMs(kept.timestampMs);
 }
 
 /**

@@ -12,7 +12,7 @@ import { type Walk, type WatchPosition, withStarts } from './watch-position.ts';
 
 type Parts = Pick<Basics, 'store' | 'clock'>;
 
-/** A page ends once skipping removals has cost this much, which is about a millisecond. See `skipCostOf`. */
+/** A page ends once skipping removals has cost this much, which takes a few milliseconds. See `skipCostOf`. */
 const passedRemovalsMax = 10_000;
 
 export function newWalk(since: Walk['since']): Walk {
@@ -115,7 +115,7 @@ export function withRemovals(
     }
     told[record.partition] = record.offset + 1;
     const isMatched = matches(name, removal);
-    const isTold = (isMatched && !isIdle) || keys.mayUncover?.(removal, isMatched) === true;
+    const isTold = keys.mayUncover?.(removal, isMatched) === true || (isMatched && !isIdle);
     const key = isMatched || isTold ? Buffer.from(name, 'latin1') : undefined;
     const state = key && store.state(key, clock.nowMs());
     if (state !== undefined || isTold) {

@@ -131,10 +131,16 @@ describe('the report of bitacora doctor', () => {
   it('lets a cluster that only reads a topic differ from the others of that topic', () => {
     const found = (...given: [cluster: string | undefined, refuses?: 'read_only'][]): string[] => {
       const nodes = given.map(([firstTopic, refuses], i) => {
-        const health = { named: new Map([['prices', { topic: 'prices', refuses }]]) } as unknown as Health;
+        const health = {
+          named: new Map(['prices', 'flags'].map((topic) => [topic, { topic, refuses }])),
+        } as unknown as Health;
         return { id: `n:${i}`, health, heardMs: 0, firstTopic };
       });
-      const factsOf = (i: number) => ({ ...facts, settings: { KEEP: `${i}` }, peers: { known: 0, reachable: 0 } });
+      const factsOf = (i: number) => ({
+        ...facts,
+        settings: { KAFKA_TOPIC: 'prices,flags', KEEP: `${i}` },
+        peers: { known: 0, reachable: 0 },
+      });
       const examination = { facts: new Map(nodes.map(({ id }, i) => [id, factsOf(i)])), topics: new Map() };
       return faultsOf({ ...findings, nodes }, examination).map(({ problem }) => problem.split(' ', 2).join(' '));
     };
@@ -142,6 +148,9 @@ describe('the report of bitacora doctor', () => {
     expect(found(['main'], ['pt', 'read_only'], ['es', 'read_only'])).to.deep.equal([]);
     expect(found(['main'], ['other'])).to.deep.equal(all);
     expect(found(['main'], ['main', 'read_only'])).to.deep.equal(all);
+    // A cluster that is named after a topic may have split by accident, through the order of KAFKA_TOPIC.
+    expect(found(['prices', 'read_only'], ['flags', 'read_only'])).to.deep.equal(all);
+    expect(found(['prices'], ['pt', 'read_only'])).to.deep.equal([]);
     expect(found(['main'], [undefined, 'read_only'])).to.deep.equal(all);
   });
 

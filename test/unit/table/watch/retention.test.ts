@@ -1,12 +1,20 @@
+import type { ServerResponse } from 'node:http';
 import { expect } from 'chai';
+import { tableFormat } from '../../../../src/formats/formats.ts';
+import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { Filter } from '../../../../src/query/filter.ts';
+import { systemClock } from '../../../../src/runtime/clock.ts';
+import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../../src/table/consistency.ts';
 import type { WatchPosition } from '../../../../src/table/table.ts';
 import { WatchFilter } from '../../../../src/table/watch/watch-filter.ts';
+import { scriptedRegistry } from '../../../support/fakes/scripted-registry.ts';
 import { runCount } from '../../../support/generators/counts.ts';
 import { seedOr } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
+import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
 import { type RetentionSetup, retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
+import { type ShardNode, shardNodes } from '../../../support/rigs/shard-rig.ts';
 import { until } from '../../../support/until.ts';
 
 type Rig = Awaited<ReturnType<typeof retentionRig>>;
@@ -15,8 +23,9 @@ const spellings = ['{"a":1,"b":2}', '{"b":2,"a":1}', '{"a":1, "b":2}'];
 const prefix = '{"a"';
 
 /** Returns a function that reads all pages up to the present, and returns their changes. */
-function follower({ nodes, watches }: Rig, watched: { text: string } | { prefix: string }, limit = 10, where?: string) {
-  const { format, replica } = nodes[0]!.table;
+function follower({ table }: ShardNode, watched: { text: string } | { prefix: string }, limit = 10, where?: string) {
+  const { format, replica } = table;
+  const { watches } = new TableApi(table);
   const query = where === undefined ? undefined : new WatchFilter(Filter.parse(where), format, replica.stopping);
   const keys = 'text' in watched ? { text: Buffer.from(watched.text) } : { prefix: Buffer.from(watched.prefix) };
   let after: 'start' | WatchPosition = 'start';
@@ -37,10 +46,10 @@ async function checkHistory(setup: RetentionSetup, seed: number): Promise<void> 
   const rig = await retentionRig(setup);
   const limit = random.pick([1, 10]);
   const watchers = [
-    { name: 'key', follow: follower(rig, { text: spellings[0]! }, limit) },
-    { name: 'table', follow: follower(rig, { prefix: '' }, limit) },
-    { name: 'prefix', follow: follower(rig, { prefix }, limit) },
-    { name: 'where', follow: follower(rig, { prefix: '' }, limit, '{"isEven":true}') },
+    { name: 'key', follow: follower(rig.nodes[0]!, { text: spellings[0]! }, limit) },
+    { name: 'table', follow: follower(rig.nodes[0]!, { prefix: '' }, limit) },
+    { name: 'prefix', follow: follower(rig.nodes[0]!, { prefix }, limit) },
+    { name: 'where', follow: follower(rig.nodes[0]!, { prefix: '' }, limit, '{"isEven":true}') },
   ].map((each) => ({ ...each, rows: new Map<string, string>() }));
   const starts = [0, 0];
   const steps: string[] = [];
@@ -95,22 +104,71 @@ describe("a watch of a topic whose old records Kafka's retention deletes", () =>
     }
   }
 
+  it('sends no key outside its prefix, if the keys turn out to be plain while it waits for a schema', async () => {
+    const unanswered: ServerResponse[] = [];
+    let isSlow = true;
+    const refuse = (response: ServerResponse) => response.writeHead(404).end('{"error_code":40403}');
+    const server = await scriptedRegistry({
+      'schemas/ids/7': (response) => (isSlow ? unanswered.push(response) : refuse(response)),
+    });
+    const registry = new SchemaRegistry({ url: server.url }, { clock: systemClock, logger: keepingLogger([]) });
+    const format = () => tableFormat({ topic: 'topic', key: 'auto', value: 'json', registry });
+    const settings = { retention: { isAllowed: true } };
+    const { nodes, topic } = await shardNodes(1, { partitions: 1, isWhole: true, format, settings });
+    const { table, log } = nodes[0]!;
+    const put = (...keys: string[]) => {
+      for (const key of keys) topic.appendForeign(0, Buffer.from(key), Buffer.from('1'), 0);
+      return table.reach(linearizable);
+    };
+    try {
+      await put('secret:gone', 'secret:again', 'public:a');
+      const follow = follower(nodes[0]!, { prefix: 'public:' });
+      await follow();
+      log.starts = [2];
+      await until(() => table.replica.lineage!.logStarts[0] === 2);
+      await put('secret:again', '\0\0\0\0\x07');
+      await until(() => unanswered.length > 0);
+      // The registry answers once the watch has given up its first wait, and has made its page.
+      const finder = table.keys.finder!;
+      const ready = finder.ready.bind(finder);
+      finder.ready = async (...given) => {
+        const isWhole = await ready(...given);
+        isSlow = false;
+        if (!isWhole) setImmediate(() => unanswered.splice(0).forEach(refuse));
+        return isWhole;
+      };
+      expect(await follow()).to.deep.equal([]);
+    } finally {
+      await table.stop();
+      registry.stop();
+      await server.stop();
+    }
+  });
+
   describe('in single cases', () => {
     let rig: Rig;
     afterEach(() => rig.stop());
 
     for (const nodeCount of [1, 2]) {
-      it(`gets nothing for a removed tombstone that has hidden no value, on ${nodeCount} node(s)`, async () => {
-        rig = await retentionRig({ nodeCount });
-        await rig.write([
-          [0, spellings[0]!, null],
-          [1, spellings[1]!, null, 5],
-        ]);
-        const followers = [{ text: spellings[0]! }, { prefix }, { prefix: '' }].map((each) => follower(rig, each));
-        for (const follow of [...followers, ...followers]) await follow();
-        await rig.dropBefore([0, 1]);
-        for (const follow of followers) expect(await follow()).to.deep.equal([]);
-      });
+      for (const [partition, value] of [
+        [1, null],
+        [0, '1'],
+        [1, '1'],
+      ] as const) {
+        it(`gets nothing for a tombstone that goes beside a later ${value} in partition ${partition}, on ${nodeCount} node(s)`, async () => {
+          rig = await retentionRig({ nodeCount });
+          await rig.write([
+            [0, spellings[1]!, null],
+            [partition, spellings[0]!, value, 5],
+          ]);
+          const followers = [{ text: spellings[0]! }, { prefix }, { prefix: '' }].map((each) =>
+            follower(rig.nodes[0]!, each),
+          );
+          for (const follow of [...followers, ...followers]) await follow();
+          await rig.dropBefore([1, 0]);
+          for (const follow of followers) expect(await follow()).to.deep.equal([]);
+        });
+      }
 
       for (const other of [
         [1, '{"sku":42}', null],
@@ -119,7 +177,7 @@ describe("a watch of a topic whose old records Kafka's retention deletes", () =>
         it(`loses the row of a short text that may also mean ${other[1]}, on ${nodeCount} node(s)`, async () => {
           rig = await retentionRig({ nodeCount });
           await rig.write([[0, '{"id":42}', '1']]);
-          const follow = follower(rig, { text: '42' });
+          const follow = follower(rig.nodes[0]!, { text: '42' });
           expect(await follow()).to.deep.equal([['{"id":42}', '1']]);
           await rig.write([other, [1, '{"sku":7}', '1', 9]]);
           await rig.dropBefore([1, 0]);
@@ -133,29 +191,33 @@ describe("a watch of a topic whose old records Kafka's retention deletes", () =>
           [0, '{"id":42}', '1'],
           [1, '42', '2'],
         ]);
-        const follow = follower(rig, { text: '42' });
+        const follow = follower(rig.nodes[0]!, { text: '42' });
         expect([...(await follow()), ...(await follow())].at(-1)).to.deep.equal(['42', '2']);
         await rig.dropBefore([1, 0]);
         expect(await follow()).to.deep.equal([]);
       });
     }
 
-    for (const value of [null, '2']) {
-      it(`gets the value that the stray record ${value} has hidden, although the key is no longer stray`, async () => {
-        rig = await retentionRig({ nodeCount: 2, key: 'string' });
-        const { table } = rig.nodes[0]!;
-        const home = table.homeOf(Buffer.from('k'));
-        await rig.write([
-          [home, 'k', '1'],
-          [1 - home, 'k', value, 5],
-        ]);
-        const followers = [{ text: 'k' }, { prefix: '' }].map((each) => follower(rig, each));
-        for (const follow of [...followers, ...followers]) await follow();
-        await rig.dropBefore([home, 1 - home]);
-        await until(() => rig.nodes.every((each) => each.table.strayKeys.length === 0));
-        await table.reach(linearizable);
-        for (const follow of followers) expect(await follow()).to.deep.equal([['k', '1']]);
-      });
+    for (const table of tables.slice(1)) {
+      for (const value of [null, '2']) {
+        it(`gets the value that a stray ${value} has hidden, after its key is forgotten, on ${table.nodeCount} nodes`, async () => {
+          rig = await retentionRig({ ...table, key: 'string' });
+          const { nodes } = rig;
+          const home = nodes[0]!.table.homeOf(Buffer.from('k'));
+          await rig.write([
+            [home, 'k', '1'],
+            [1 - home, 'k', value, 5],
+          ]);
+          const followers = nodes.flatMap((node) =>
+            [{ text: 'k' }, { prefix: '' }].map((each) => follower(node, each)),
+          );
+          for (const follow of [...followers, ...followers]) await follow();
+          await rig.dropBefore([home, 1 - home]);
+          await until(() => nodes.every((each) => each.table.strayKeys.length === 0));
+          for (const each of nodes) await each.table.reach(linearizable);
+          for (const follow of followers) expect((await follow()).at(-1)).to.deep.equal(['k', '1']);
+        });
+      }
     }
 
     it("has a client's cache forget that a row is missing, once its tombstone of another spelling is gone", async () => {
