@@ -2,7 +2,7 @@ import { DeferredMembership } from '../cluster/membership/deferred-membership.ts
 import { type ClusterTraces, findClusters } from '../cluster/membership/log-topic/find-cluster.ts';
 import { LogMembership } from '../cluster/membership/log-topic/log-membership.ts';
 import type { MemberSet } from '../cluster/membership/member-set.ts';
-import type { Membership } from '../cluster/membership/membership.ts';
+import { defaultClusterName, type Membership } from '../cluster/membership/membership.ts';
 import { StaticMembership } from '../cluster/membership/static-membership.ts';
 import { ZookeeperMembership } from '../cluster/membership/zookeeper/zookeeper-membership.ts';
 import type { KafkaClient } from '../kafka/client.ts';
@@ -13,7 +13,6 @@ import type { Logger } from '../runtime/logger.ts';
 import type { Config } from './config/config.ts';
 
 const zookeeperSessionTimeoutMs = 10_000;
-const defaultClusterName = 'bitacora';
 
 /**
  * Chooses how this node finds other nodes. `onNamed` gets the cluster's name once it is known, or undefined if the

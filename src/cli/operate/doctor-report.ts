@@ -1,3 +1,4 @@
+import { defaultClusterName } from '../../cluster/membership/membership.ts';
 import type { NodeFacts } from '../../cluster/node-facts.ts';
 import { keptPastText } from '../../kafka/follow/kept-past.ts';
 import { retentionNotice } from '../../kafka/follow/retention.ts';
@@ -182,11 +183,16 @@ export function topicsOf({ settings, tables }: NodeFacts): string[] {
  * the same Kafka. Nodes that were given different cluster names have to work together only if both write to the topic.
  */
 function clustersOf(facts: Facts, findings: Findings): Facts[] {
+  // A cluster without CLUSTER_NAME has one of these names, so they may differ by accident.
+  const defaultNames = new Set([
+    defaultClusterName,
+    ...facts.flatMap(([, each]) => topicsOf(each)),
+    ...findings.nodes.flatMap(({ served = [] }) => served.map(({ table }) => table)),
+  ]);
   const areApart = (topic: string, ...ids: string[]): boolean => {
     const pair = findings.nodes.filter(({ id }) => ids.includes(id));
     const names = new Set(pair.flatMap(({ firstTopic }) => firstTopic ?? []));
-    // A cluster without CLUSTER_NAME is named after a topic, so such names may differ by accident.
-    const isChosen = [...names].some((name) => serving(name, facts).length === 0);
+    const isChosen = [...names].some((name) => !defaultNames.has(name));
     return names.size > 1 && isChosen && pair.some((node) => isOnlyRead(topic, { nodes: [node] }));
   };
   let clusters: Facts[] = [];

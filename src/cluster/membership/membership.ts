@@ -66,3 +66,6 @@ export interface Membership {
 export function takenMessage(id: string): string {
   return `another node is alive under the id ${id}: give each node a NODENAME or API_PORT of its own`;
 }
+
+/** The name of a cluster that has its tables in CONFIG_FILE, and no CLUSTER_NAME. */
+export const defaultClusterName = 'bitacora';

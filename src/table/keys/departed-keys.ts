@@ -58,10 +58,9 @@ export class DepartedKeys {
     return { name: named === undefined ? '' : `${named.exactCount} ${named.text.toString('latin1')}`, has };
   }
 
-  /** Returns the spelling that holds the value of the key's row, if the row has a value. */
-  heirOf(departed: Departed): Spelled | undefined {
-    const [current] = this.#finder.index.spellings(this.#placeOf(departed));
-    return current?.copy.isLive ? current : undefined;
+  /** Returns the stored spellings of the key's row, the current one first. */
+  heirsOf(departed: Departed): readonly Spelled[] {
+    return this.#finder.index.spellings(this.#placeOf(departed));
   }
 
   get #places(): WeakMap<Departed, string> {

@@ -3,7 +3,7 @@ import type { Basics } from '../parts.ts';
 import { beginsWith, type View } from '../view.ts';
 import type { Change, ChangePage, WatchedKeys } from '../watch/change.ts';
 import { Decoded, firstSight } from '../watch/decoded.ts';
-import { mayHaveHidden } from '../watch/removals.ts';
+import { mayHaveChanged } from '../watch/removals.ts';
 import type { WatchRequest } from '../watch/watch-filter.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 import { meaningsOf } from './departed-keys.ts';
@@ -95,8 +95,10 @@ async function nextPage(
   const hadHidden: WatchedKeys['mayUncover'] = (removal, isMatched) => {
     if (isMatched ? !removal.isIdle : 'key' in given) return false;
     if (!finder.isWhole) return true;
-    const heir = finder.departed.heirOf(removal);
-    return heir !== undefined && mayHaveHidden(removal.record, heir.copy) && isWatched(heir.key);
+    const heirs = finder.departed.heirsOf(removal);
+    if (!heirs.some(({ key, copy }) => copy.isLive && isWatched(key))) return false;
+    // A watcher has not followed a key that is not matched, so an earlier record of that key may have hidden the row.
+    return !isMatched || mayHaveChanged(removal.record, heirs[0]!.copy, heirs.length);
   };
   const common = { spellingsOf, mayUncover: finder.haveSpellings ? hadHidden : undefined };
   const keys: WatchedKeys =

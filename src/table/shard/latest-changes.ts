@@ -7,7 +7,7 @@ import type { Holders } from '../read/holders.ts';
 import { withoutValue } from '../read/key-questions.ts';
 import type { Change } from '../watch/change.ts';
 import { firstSight } from '../watch/decoded.ts';
-import { mayHaveHidden } from '../watch/removals.ts';
+import { mayHaveChanged } from '../watch/removals.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 
 /** A holder's change, with the watcher's position before and after it. */
@@ -56,7 +56,7 @@ export async function latestChanges(options: LatestOptions, heard: readonly Hear
     const hasOneSpelling = (spellings?.[i]?.length ?? 0) <= 1 && current[i]!.equals(change.key);
     const isAlone = hasOneSpelling && own.length === 1 && own[0]!.partition === change.record.partition;
     const best = bestOf(own);
-    if (change.isIdle && !(best?.isLive && mayHaveHidden(change.record, best))) return [];
+    if (change.isIdle && !mayHaveChanged(change.record, best, spellings?.[i]?.length ?? 0)) return [];
     // A record that the watcher has passed is sent only if retention may have uncovered it, so that it is the latest.
     const mayBeUncovered = change.elsewhere === 'passed' && own[0]?.offset === change.record.offset;
     if (isAlone && change.elsewhere !== undefined && (!mayBeUncovered || sent.has(i))) return [];

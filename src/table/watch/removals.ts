@@ -1,7 +1,7 @@
 import { firstWhere } from '../../runtime/first-where.ts';
 import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
-import { type Copy, rankMs } from '../../store/copies.ts';
-import type { StoredValue } from '../../store/store.ts';
+import { rankMs } from '../../store/copies.ts';
+import type { KeyCopy, StoredValue } from '../../store/store.ts';
 
 /** A record that this node has dropped from its store, because Kafka's retention deleted it. */
 export interface Removal {
@@ -20,11 +20,18 @@ export interface Removal {
   readonly isIdle?: boolean;
 }
 
-type Dated = Pick<Copy, 'partition' | 'timestampMs'>;
-
-/** Whether a dropped record may have won over a record of the same row that Kafka still has. */
-export function mayHaveHidden(dropped: Dated, kept: Dated): boolean {
-  return dropped.partition !== kept.partition && rankMs(dropped.timestampMs) >= rankMs(kept.timestampMs);
+/**
+ * Whether dropping an idle tombstone may have changed its row. `current` is the record that counts now, and
+ * `spellingCount` says how many spellings are left. Among several, any record may decide which of the others counts.
+ */
+export function mayHaveChanged(
+  dropped: StoredValue,
+  current: Omit<KeyCopy, 'found'> | undefined,
+  spellingCount: number,
+): boolean {
+  if (spellingCount > 1) return true;
+  if (!current?.isLive) return false;
+  return dropped.partition !== current.partition && rankMs(dropped.timestampMs) >= rankMs(current.timestampMs);
 }
 
 /**

@@ -150,6 +150,7 @@ describe('the report of bitacora doctor', () => {
     expect(found(['main'], ['main', 'read_only'])).to.deep.equal(all);
     // A cluster that is named after a topic may have split by accident, through the order of KAFKA_TOPIC.
     expect(found(['prices', 'read_only'], ['flags', 'read_only'])).to.deep.equal(all);
+    expect(found(['prices'], ['bitacora', 'read_only'])).to.deep.equal(all);
     expect(found(['prices'], ['pt', 'read_only'])).to.deep.equal([]);
     expect(found(['main'], [undefined, 'read_only'])).to.deep.equal(all);
   });

@@ -40,7 +40,10 @@ function follower({ table }: ShardNode, watched: { text: string } | { prefix: st
   };
 }
 
-/** Writes and drops records of one row at random. Each watcher must end with the last record that Kafka still has. */
+/**
+ * Writes and drops records of one row at random. Each watcher must end with the last record that Kafka still has. With
+ * an odd seed the timestamps are random too, and a new watcher tells which record counts.
+ */
 async function checkHistory(setup: RetentionSetup, seed: number): Promise<void> {
   const random = new Random(seed);
   const rig = await retentionRig(setup);
@@ -51,11 +54,13 @@ async function checkHistory(setup: RetentionSetup, seed: number): Promise<void> 
     { name: 'prefix', follow: follower(rig.nodes[0]!, { prefix }, limit) },
     { name: 'where', follow: follower(rig.nodes[0]!, { prefix: '' }, limit, '{"isEven":true}') },
   ].map((each) => ({ ...each, rows: new Map<string, string>() }));
+  const isSkewed = seed % 2 === 1;
   const starts = [0, 0];
   const steps: string[] = [];
   let kept: Written[] = [];
   const check = async (): Promise<void> => {
-    const [, key, value] = kept.at(-1) ?? [];
+    const listed = async () => (await follower(rig.nodes[0]!, { prefix: '' })()).find(([, each]) => each);
+    const [key, value] = (isSkewed ? await listed() : (kept.at(-1)?.slice(1, 3) as string[] | undefined)) ?? [];
     steps.push(' check');
     for (const { name, follow, rows } of watchers) {
       for (const [each, now] of await follow()) {
@@ -73,7 +78,7 @@ async function checkHistory(setup: RetentionSetup, seed: number): Promise<void> 
       if (kind === 'write') {
         const key = setup.key === 'json' ? random.pick(spellings) : spellings[0]!;
         const value = random.below(2) === 0 ? null : JSON.stringify({ step, isEven: step % 2 === 0 });
-        kept.push([partition, key, value, step]);
+        kept.push([partition, key, value, isSkewed ? random.below(8) : step]);
         steps.push(` write ${kept.at(-1)}`);
         await rig.write(kept.slice(-1));
       } else if (kind === 'drop' && own.length > 0) {
@@ -161,7 +166,7 @@ describe("a watch of a topic whose old records Kafka's retention deletes", () =>
             [0, spellings[1]!, null],
             [partition, spellings[0]!, value, 5],
           ]);
-          const followers = [{ text: spellings[0]! }, { prefix }, { prefix: '' }].map((each) =>
+          const followers = [{ text: spellings[0]! }, { prefix: '{' }, { prefix: '' }].map((each) =>
             follower(rig.nodes[0]!, each),
           );
           for (const follow of [...followers, ...followers]) await follow();
@@ -169,6 +174,36 @@ describe("a watch of a topic whose old records Kafka's retention deletes", () =>
           for (const follow of followers) expect(await follow()).to.deep.equal([]);
         });
       }
+
+      it(`gets a value that comes back, although the removed tombstone has not won, on ${nodeCount} node(s)`, async () => {
+        const [a, b, c] = spellings as [string, string, string];
+        rig = await retentionRig({ nodeCount });
+        await rig.write([
+          [0, a, null, 6],
+          [0, b, '5', 2],
+          [1, c, null, 6],
+          [1, a, '6', 1],
+        ]);
+        const follow = follower(rig.nodes[0]!, { prefix: '' });
+        await follow();
+        await rig.dropBefore([1, 0]);
+        expect(await follow()).to.deep.include([b, '5']);
+      });
+
+      it(`gets a row back into its prefix, once a backdated record outside it is gone, on ${nodeCount} node(s)`, async () => {
+        const [inside, outside] = spellings as [string, string];
+        rig = await retentionRig({ nodeCount });
+        await rig.write([
+          [1, inside, '1', 5],
+          [0, outside, '2', 10],
+        ]);
+        const follow = follower(rig.nodes[0]!, { prefix });
+        await follow();
+        await follow();
+        await rig.write([[0, outside, '3', 1]]);
+        await rig.dropBefore([2, 0]);
+        expect((await follow()).at(-1)).to.deep.equal([inside, '1']);
+      });
 
       for (const other of [
         [1, '{"sku":42}', null],
