@@ -203,6 +203,7 @@ export class Replica extends TopicCopy implements Service {
       lineage,
       kept: [kept ?? [], age].flat().join(),
       onlyGrows: window !== undefined,
+      isDivided: !options.placement.isWhole,
       spellingsOf: (key) => (table() === undefined ? [] : table()!.spellingsToWake(key)),
       haveSpellings: () => table()?.keys.haveSpellings ?? false,
     });

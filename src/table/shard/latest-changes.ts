@@ -57,11 +57,15 @@ export async function latestChanges(options: LatestOptions, heard: readonly Hear
     const isAlone = hasOneSpelling && own.length === 1 && own[0]!.partition === change.record.partition;
     const best = bestOf(own);
     if (change.isIdle && !mayHaveChanged(change.record, best, spellings?.[i]?.length ?? 0)) return [];
+    // Once the latest state is sent, any change of the row in this page would be older. Even one that is alone may be,
+    // if Kafka's retention has since removed the row's records in other partitions.
+    if (replaced.has(`${isListed} ${i}`)) return [];
     // A record that the watcher has passed is sent only if retention may have uncovered it, so that it is the latest.
-    const mayBeUncovered = change.elsewhere === 'passed' && own[0]?.offset === change.record.offset;
-    if (isAlone && change.elsewhere !== undefined && (!mayBeUncovered || sent.has(i))) return [];
-    sent.add(i);
-    if (!isAlone && replaced.size === replaced.add(`${isListed} ${i}`).size) return [];
+    const isLatest = own[0]?.offset === change.record.offset;
+    const mayBeUncovered = change.elsewhere === 'passed' && isLatest && !sent.has(i);
+    if (isAlone && change.elsewhere !== undefined && !mayBeUncovered) return [];
+    if (!isAlone) replaced.add(`${isListed} ${i}`);
+    if (!isAlone || isLatest) sent.add(i);
     const { key: changed, record: written, gone } = change;
     const state = isAlone ? { key: changed, record: written, gone } : stateOf(current[i]!, best, change);
     const isShown = isWatched(state.key);

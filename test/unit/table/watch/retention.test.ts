@@ -255,6 +255,26 @@ describe("a watch of a topic whose old records Kafka's retention deletes", () =>
       }
     }
 
+    // Each record is its partition, key, value and time. In pages of 1, a holder's removals are cut short. In pages of
+    // 10, one holder's older change follows the latest state from another.
+    const histories = [
+      { limit: 1, records: '1,a,1,1 0,a,2,7 0,c,,6 1,a,,6 1,a,5,5 0,c,6,2', starts: [3, 0] },
+      { limit: 10, records: '1,a,1,1 0,a,2,7 1,a,3,2 1,a,4,2 1,a,5,3', starts: [1, 0] },
+    ];
+    for (const { limit, records, starts } of histories) {
+      it(`ends with a value that was hidden when it was written, in pages of ${limit} from two replicas`, async () => {
+        rig = await retentionRig({ nodeCount: 3, replicas: 2, key: 'string', partitioner: 'auto' });
+        const follow = follower(rig.nodes[0]!, { prefix: '' }, limit);
+        await follow();
+        await follow();
+        for (const [partition, key, value, laterMs] of records.split(' ').map((each) => each.split(','))) {
+          await rig.write([[Number(partition), key!, value || null, Number(laterMs)]]);
+        }
+        await rig.dropBefore(starts);
+        expect(new Map(await follow()).get('a')).to.equal('5');
+      });
+    }
+
     it("has a client's cache forget that a row is missing, once its tombstone of another spelling is gone", async () => {
       rig = await retentionRig({ nodeCount: 1 });
       await rig.write([
