@@ -31,34 +31,36 @@ export interface LatestOptions {
   readonly finder: KeyFinder | undefined;
   readonly showsBytes: boolean;
   isWatched(key: Buffer): boolean;
+  /** Whether a holder has reported that Kafka has removed the record. Another replica may still have it. */
+  isRemoved(copy: Pick<KeyCopy, 'partition' | 'offset'>): boolean;
 }
 
 /**
  * Turns the holders' changes into the changes for the watcher. If a row has records in only one partition and under one
- * spelling, its changes pass unaltered. For any other row, another node may have a newer record. So the row's first
- * change is replaced by its latest state, and its other changes are left out.
+ * spelling, its changes pass unaltered. For any other row, another node may have a newer record. So the key's first
+ * such change is replaced by the row's latest state, and the key's later changes in the page are left out.
  */
 export async function latestChanges(options: LatestOptions, heard: readonly HeardChange[]): Promise<Change[]> {
-  const { holders, consistency, finder, showsBytes, isWatched } = options;
+  const { holders, consistency, finder, showsBytes, isWatched, isRemoved } = options;
   const distinct = new Map(heard.map(({ key }) => [key.toString('latin1'), key]));
   const keys = [...distinct.values()];
   const places = new Map([...distinct.keys()].map((name, i) => [name, i]));
   const replaced = new Set<string>();
   const sent = new Set<number>();
-  const spellings = await finder?.spellingsEverywhere(keys, consistency);
+  const found = await finder?.spellingsEverywhere(keys, consistency);
+  const spellings = found?.map((all) => all.filter(({ copy }) => !isRemoved(copy)));
   const current = keys.map((key, i) => spellings?.[i]?.[0]?.key ?? key);
   const how = { partitions: holders.all, consistency, valueBytesMax: Number.POSITIVE_INFINITY };
   const { copies } = await holders.copies(current, how);
   return heard.flatMap((change): Change[] => {
     const { position, before, isListed } = change;
     const i = places.get(change.key.toString('latin1'))!;
-    const own = orThrow(copies[i]!);
+    const own = orThrow(copies[i]!).filter((copy) => !isRemoved(copy));
     const hasOneSpelling = (spellings?.[i]?.length ?? 0) <= 1 && current[i]!.equals(change.key);
     const isAlone = hasOneSpelling && own.length === 1 && own[0]!.partition === change.record.partition;
     const best = bestOf(own);
     if (change.isIdle && !mayHaveChanged(change.record, best, spellings?.[i]?.length ?? 0)) return [];
-    // Once the latest state is sent, any change of the row in this page would be older. Even one that is alone may be,
-    // if Kafka's retention has since removed the row's records in other partitions.
+    // Even a change that is alone is older than the latest state. Retention may have removed the key's other records.
     if (replaced.has(`${isListed} ${i}`)) return [];
     // A record that the watcher has passed is sent only if retention may have uncovered it, so that it is the latest.
     const isLatest = own[0]?.offset === change.record.offset;

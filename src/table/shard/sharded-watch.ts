@@ -17,7 +17,7 @@ import {
   type WatchPosition,
 } from '../watch/watch-position.ts';
 import { readingOf } from '../write/view-write.ts';
-import { type HeardChange, latestChanges } from './latest-changes.ts';
+import { type HeardChange, type LatestOptions, latestChanges } from './latest-changes.ts';
 import { PositionPoll } from './position-poll.ts';
 import type { ShardParts } from './sharded-reads.ts';
 import { OlderNodeError } from './share-questions.ts';
@@ -132,7 +132,11 @@ export class ShardedWatch {
     const watched = request.keys;
     const isWatched = (key: Buffer): boolean =>
       'prefix' in watched ? beginsWith(key, watched.prefix) : (rows?.view.hasKey(key) ?? true);
-    const options = { holders, consistency: this.#heard, finder, showsBytes: rows?.showsBytes ?? true, isWatched };
+    const parts = partsOf(heard.position, holders.all.length);
+    const isRemoved: LatestOptions['isRemoved'] = ({ partition, offset }) =>
+      offset < offsetIn(parts, 'starts', partition);
+    const showsBytes = rows?.showsBytes ?? true;
+    const options = { holders, consistency: this.#heard, finder, showsBytes, isWatched, isRemoved };
     const latest = await latestChanges(options, heard.changes);
     return { ...heard, changes: query === undefined ? latest : await changesOfMatches(query, latest) };
   }
@@ -226,7 +230,7 @@ function heardChanges(shares: readonly Share[], limit: number): ChangePage & { c
       const isAsked = before.partitions.includes(state.record.partition);
       const elsewhere = isAsked
         ? undefined
-        : state.record.offset < seenIn(parts, state.record.partition)
+        : state.record.offset < offsetIn(parts, 'seen', state.record.partition)
           ? 'passed'
           : 'ahead';
       changes.push({ ...state, position: positionOf(parts), before: former, isListed, elsewhere });
@@ -244,9 +248,9 @@ function beginningOf({ changes }: Share['answer']): WatchPosition {
   return { ...first, walk: { after: undefined, since: undefined, reached: first.walk?.reached } };
 }
 
-function seenIn(parts: readonly WatchPart[], partition: number): number {
+function offsetIn(parts: readonly WatchPart[], kind: 'seen' | 'starts', partition: number): number {
   const part = parts.find(({ partitions }) => partitions.includes(partition));
-  return part?.position.seen[part.partitions.indexOf(partition)] ?? 0;
+  return part?.position[kind]?.[part.partitions.indexOf(partition)] ?? 0;
 }
 
 function isFirstWalk({ walk }: WatchPosition): boolean {

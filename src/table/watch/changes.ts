@@ -25,7 +25,11 @@ export interface ChangesOptions extends PositionsOptions {
   readonly spellingsOf: (key: Buffer) => readonly { readonly key: Buffer }[] | undefined;
   /** Whether a key may have several spellings, so that a tombstone may hide a value under other bytes. */
   readonly haveSpellings?: () => boolean;
-  readonly isDivided?: boolean;
+  /**
+   * Whether a record counts as a change although it loses to one in another partition. A divided table with retention
+   * needs that: once the winner is removed, its holder leaves it to the loser's holder to send the uncovered record.
+   */
+  readonly keepsLosers?: () => boolean;
 }
 
 interface SharedPage {
@@ -130,8 +134,8 @@ export class Changes {
     const isSame = before?.partition === state.record.partition && before.offset === state.record.offset;
     // Ignore a record that changes nothing here, but only if Kafka has never deleted records of the topic. Otherwise a
     // watcher may come from a node that still had the deleted records. Its state of the key may differ, so it needs
-    // this change. So may a watcher of a divided table later, which hears of each partition's removals from one holder.
-    if (isSame && !this.#options.isDivided && !lineage()!.logStarts.some((start) => start > 0)) return;
+    // this change.
+    if (isSame && !this.#options.keepsLosers?.() && !lineage()!.logStarts.some((start) => start > 0)) return;
     const name = key.toString('latin1');
     if (!isSame) this.#tell(name, state.record);
     if (!this.#isKept) return;

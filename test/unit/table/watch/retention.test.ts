@@ -275,6 +275,25 @@ describe("a watch of a topic whose old records Kafka's retention deletes", () =>
       });
     }
 
+    for (const key of ['string', 'json'] as const) {
+      it(`loses a removed row with a ${key} key, although a replica that answers look-ups still has it`, async () => {
+        rig = await retentionRig({ nodeCount: 3, replicas: 2, key, partitioner: 'auto' });
+        const [first, late, last] = rig.nodes as [ShardNode, ShardNode, ShardNode];
+        const name = spellings[0]!;
+        await rig.write([
+          [0, name, '1', 1],
+          [1, name, '2', 2],
+        ]);
+        // A watch asks no node for changes that is building an index.
+        late.isBuilding = true;
+        const follow = follower(first, { prefix: '' });
+        expect([...(await follow()), ...(await follow())].at(-1)).to.deep.equal([name, '2']);
+        for (const { log } of [first, last]) log.starts = [1, 1];
+        await until(() => [first, last].every(({ table }, at) => table.replica.lineage!.logStarts[at] === 1));
+        expect((await follow()).at(-1)).to.deep.equal([name, undefined]);
+      });
+    }
+
     it("has a client's cache forget that a row is missing, once its tombstone of another spelling is gone", async () => {
       rig = await retentionRig({ nodeCount: 1 });
       await rig.write([
