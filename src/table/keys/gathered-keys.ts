@@ -5,7 +5,7 @@ import type { Consistency } from '../consistency.ts';
 import { ranked, type Spelled, spelledOf } from '../index/spelled.ts';
 import { keyBytesMax } from '../key-limits.ts';
 import type { Holders } from '../read/holders.ts';
-import type { KeyFinder } from './key-finder.ts';
+import type { IsRemoved, KeyFinder } from './key-finder.ts';
 import type { Lookup } from './row.ts';
 
 /**
@@ -24,6 +24,7 @@ export async function gatherKeys(
   given: readonly Buffer[],
   keys: readonly Buffer[],
   consistency: Consistency,
+  isRemoved: IsRemoved = () => false,
 ): Promise<Lookup> {
   const partitions = holders.all;
   const { values } = finder;
@@ -56,7 +57,9 @@ export async function gatherKeys(
   const asked = [...candidates.values()].filter(({ length }) => length >= bytesMin && length <= keyBytesMax);
   const { copies } = await holders.copies(asked, { partitions, consistency });
   const stored = copies.flatMap((each, i): Spelled[] => {
-    const bestFirst = orThrow(each).toSorted((a, b) => (beats(a, b) ? -1 : 1));
+    const bestFirst = orThrow(each)
+      .filter((copy) => !isRemoved(copy))
+      .sort((a, b) => (beats(a, b) ? -1 : 1));
     return bestFirst.length === 0 ? [] : [spelledOf(asked[i]!, bestFirst)];
   });
   // `placesOf` is called here for its side effect: it decodes the keys, and so teaches this node their schemas. If this

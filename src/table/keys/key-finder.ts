@@ -4,6 +4,7 @@ import type { KeyValues } from '../../formats/key-values.ts';
 import { integerText } from '../../formats/sort-text.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
+import type { Copy } from '../../store/copies.ts';
 import { type Consistency, type Deadline, local, waitMsOf } from '../consistency.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
@@ -46,7 +47,15 @@ export interface KeyFinderOptions extends ReadParts {
  * `keys` are encoded bytes. The result has every stored key that one of the texts may mean, and every spelling of each
  * of `keys`.
  */
-export type Gather = (texts: readonly Buffer[], keys: readonly Buffer[], consistency: Consistency) => Promise<Lookup>;
+export type Gather = (
+  texts: readonly Buffer[],
+  keys: readonly Buffer[],
+  consistency: Consistency,
+  isRemoved?: IsRemoved,
+) => Promise<Lookup>;
+
+/** Tests whether a holder has reported that Kafka has removed a record. Another replica may still have it. */
+export type IsRemoved = (copy: Pick<Copy, 'partition' | 'offset'>) => boolean;
 
 const sampledKeys = 16;
 
@@ -303,8 +312,12 @@ export class KeyFinder implements Lookup {
   }
 
   /** With SHARD, returns for each stored key the spellings of its row in all partitions, the current one first. */
-  async spellingsEverywhere(keys: readonly Buffer[], consistency: Consistency): Promise<(readonly Spelled[])[]> {
-    const lookup = await this.gather!([], keys, consistency);
+  async spellingsEverywhere(
+    keys: readonly Buffer[],
+    consistency: Consistency,
+    isRemoved?: IsRemoved,
+  ): Promise<(readonly Spelled[])[]> {
+    const lookup = await this.gather!([], keys, consistency, isRemoved);
     return keys.map((key) => lookup.spellings(this.index.placeOf(key)));
   }
 

@@ -2,7 +2,7 @@ import { orThrow } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, KeyState } from '../../store/store.ts';
 import type { Consistency } from '../consistency.ts';
-import type { KeyFinder } from '../keys/key-finder.ts';
+import type { IsRemoved, KeyFinder } from '../keys/key-finder.ts';
 import type { Holders } from '../read/holders.ts';
 import { withoutValue } from '../read/key-questions.ts';
 import type { Change } from '../watch/change.ts';
@@ -31,8 +31,7 @@ export interface LatestOptions {
   readonly finder: KeyFinder | undefined;
   readonly showsBytes: boolean;
   isWatched(key: Buffer): boolean;
-  /** Whether a holder has reported that Kafka has removed the record. Another replica may still have it. */
-  isRemoved(copy: Pick<KeyCopy, 'partition' | 'offset'>): boolean;
+  readonly isRemoved: IsRemoved;
 }
 
 /**
@@ -47,8 +46,7 @@ export async function latestChanges(options: LatestOptions, heard: readonly Hear
   const places = new Map([...distinct.keys()].map((name, i) => [name, i]));
   const replaced = new Set<string>();
   const sent = new Set<number>();
-  const found = await finder?.spellingsEverywhere(keys, consistency);
-  const spellings = found?.map((all) => all.filter(({ copy }) => !isRemoved(copy)));
+  const spellings = await finder?.spellingsEverywhere(keys, consistency, isRemoved);
   const current = keys.map((key, i) => spellings?.[i]?.[0]?.key ?? key);
   const how = { partitions: holders.all, consistency, valueBytesMax: Number.POSITIVE_INFINITY };
   const { copies } = await holders.copies(current, how);

@@ -1,7 +1,7 @@
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { type Consistency, local } from '../consistency.ts';
 import { meaningsOf } from '../keys/departed-keys.ts';
-import type { KeyFinder } from '../keys/key-finder.ts';
+import type { IsRemoved, KeyFinder } from '../keys/key-finder.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import type { HolderAnswer, HolderWatch } from '../peers.ts';
 import { notCaughtUp } from '../read/lookup.ts';
@@ -17,7 +17,7 @@ import {
   type WatchPosition,
 } from '../watch/watch-position.ts';
 import { readingOf } from '../write/view-write.ts';
-import { type HeardChange, type LatestOptions, latestChanges } from './latest-changes.ts';
+import { type HeardChange, latestChanges } from './latest-changes.ts';
 import { PositionPoll } from './position-poll.ts';
 import type { ShardParts } from './sharded-reads.ts';
 import { OlderNodeError } from './share-questions.ts';
@@ -133,8 +133,7 @@ export class ShardedWatch {
     const isWatched = (key: Buffer): boolean =>
       'prefix' in watched ? beginsWith(key, watched.prefix) : (rows?.view.hasKey(key) ?? true);
     const parts = partsOf(heard.position, holders.all.length);
-    const isRemoved: LatestOptions['isRemoved'] = ({ partition, offset }) =>
-      offset < offsetIn(parts, 'starts', partition);
+    const isRemoved: IsRemoved = ({ partition, offset }) => offset < offsetIn(parts, 'starts', partition);
     const showsBytes = rows?.showsBytes ?? true;
     const options = { holders, consistency: this.#heard, finder, showsBytes, isWatched, isRemoved };
     const latest = await latestChanges(options, heard.changes);

@@ -36,11 +36,12 @@ export async function retentionRig({ nodeCount, replicas = 1, key = 'json', part
       }
       await Promise.all(nodes.map(({ table }) => table.reach(linearizable)));
     },
-    async dropBefore(starts: readonly number[]): Promise<void> {
-      for (const { log } of nodes) log.starts = [...starts];
+    async dropBefore(starts: readonly number[], except?: ShardNode): Promise<void> {
+      const dropping = nodes.filter((each) => each !== except);
+      for (const { log } of dropping) log.starts = [...starts];
       const hasDropped = ({ shard, table }: ShardNode): boolean =>
         starts.every((start, at) => !shard.holds(at) || table.replica.lineage!.logStarts[at] === start);
-      await until(() => nodes.every(hasDropped));
+      await until(() => dropping.every(hasDropped));
     },
     stop: () => Promise.all(nodes.map(({ table }) => table.stop())),
   };

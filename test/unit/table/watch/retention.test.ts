@@ -47,6 +47,9 @@ function follower({ table }: ShardNode, watched: { text: string } | { prefix: st
 async function checkHistory(setup: RetentionSetup, seed: number): Promise<void> {
   const random = new Random(seed);
   const rig = await retentionRig(setup);
+  // A watch asks no node for changes that is building an index. Such a node still answers look-ups, and drops last.
+  const late = setup.replicas === 2 && seed % 4 < 2 ? rig.nodes[1] : undefined;
+  if (late !== undefined) late.isBuilding = true;
   const limit = random.pick([1, 10]);
   const watchers = [
     { name: 'key', follow: follower(rig.nodes[0]!, { text: spellings[0]! }, limit) },
@@ -58,15 +61,20 @@ async function checkHistory(setup: RetentionSetup, seed: number): Promise<void> 
   const starts = [0, 0];
   const steps: string[] = [];
   let kept: Written[] = [];
-  const check = async (): Promise<void> => {
-    const listed = async () => (await follower(rig.nodes[0]!, { prefix: '' })()).find(([, each]) => each);
-    const [key, value] = (isSkewed ? await listed() : (kept.at(-1)?.slice(1, 3) as string[] | undefined)) ?? [];
-    steps.push(' check');
-    for (const { name, follow, rows } of watchers) {
+  const followAll = async (): Promise<void> => {
+    for (const { follow, rows } of watchers) {
       for (const [each, now] of await follow()) {
         if (now === undefined) rows.delete(each);
         else rows.set(each, now);
       }
+    }
+  };
+  const check = async (): Promise<void> => {
+    const listed = async () => (await follower(rig.nodes[0]!, { prefix: '' })()).find(([, each]) => each);
+    const [key, value] = (isSkewed ? await listed() : (kept.at(-1)?.slice(1, 3) as string[] | undefined)) ?? [];
+    steps.push(' check');
+    await followAll();
+    for (const { name, rows } of watchers) {
       const isLeftOut = name === 'prefix' ? !key?.startsWith(prefix) : name === 'where' && !value?.includes('true');
       expect([...rows], `seed ${seed}, ${name}: ${steps}`).to.deep.equal(value && !isLeftOut ? [[key, value]] : []);
     }
@@ -86,6 +94,7 @@ async function checkHistory(setup: RetentionSetup, seed: number): Promise<void> 
         kept = kept.filter((each) => !dropped.includes(each));
         starts[partition]! += dropped.length;
         steps.push(` drop before ${starts}`);
+        if (late !== undefined) await rig.dropBefore(starts, late).then(followAll);
         await rig.dropBefore(starts);
       }
       if (random.below(2) === 0) await check();
@@ -278,18 +287,16 @@ describe("a watch of a topic whose old records Kafka's retention deletes", () =>
     for (const key of ['string', 'json'] as const) {
       it(`loses a removed row with a ${key} key, although a replica that answers look-ups still has it`, async () => {
         rig = await retentionRig({ nodeCount: 3, replicas: 2, key, partitioner: 'auto' });
-        const [first, late, last] = rig.nodes as [ShardNode, ShardNode, ShardNode];
+        const [first, late] = rig.nodes as [ShardNode, ShardNode];
         const name = spellings[0]!;
         await rig.write([
           [0, name, '1', 1],
           [1, name, '2', 2],
         ]);
-        // A watch asks no node for changes that is building an index.
         late.isBuilding = true;
         const follow = follower(first, { prefix: '' });
         expect([...(await follow()), ...(await follow())].at(-1)).to.deep.equal([name, '2']);
-        for (const { log } of [first, last]) log.starts = [1, 1];
-        await until(() => [first, last].every(({ table }, at) => table.replica.lineage!.logStarts[at] === 1));
+        await rig.dropBefore([1, 1], late);
         expect((await follow()).at(-1)).to.deep.equal([name, undefined]);
       });
     }
