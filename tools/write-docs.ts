@@ -176,6 +176,7 @@ function cliPage(): string {
     'Control characters appear as JSON’s escapes, such as `\\n`, and a terminal shows other bytes that are no text as `\\xff`. A backslash stays as it is.',
     'Commands take escapes in a key as text. For a key with `\\u0000` or `\\xff` that is not JSON, `set`, `delete` and a failed `get` also say how to name its bytes with `--key-encoding base64`. To get the exact bytes, send `get` or `consume` to a pipe or a file,',
     'or add `--raw` to `scan` or `watch`. `set` stores standard input byte for byte; `produce` and `import` read UTF-8 and UTF-16.',
+    'For the first key that reads as text but does not fit the table’s key format, `scan`, `watch` and the table of `query` say how to name it.',
     '',
   ].join('\n');
 }
