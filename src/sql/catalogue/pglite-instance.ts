@@ -1,8 +1,8 @@
 import { once } from 'node:events';
-import { createRequire } from 'node:module';
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import { packageFile } from '../../runtime/package-file.ts';
 import type { Cancelable } from '../cancellation.ts';
+import { endThread, evaluateInThreads } from './interrupts.ts';
 import { cancelName, type Request, type Result, type ThreadData } from './pglite-messages.ts';
 
 /** A request to PGlite, and what has become of it. */
@@ -95,23 +95,6 @@ export class PGliteInstance {
 
   async stop(): Promise<void> {
     this.#port.close();
-    await this.#worker.terminate();
+    await endThread(this.#worker);
   }
-}
-
-/**
- * Has all other threads evaluate an expression in the middle of whatever they are doing, because WebAssembly has no
- * signals. It uses V8's inspector, and opens no port. It does nothing if Node.js was built without the inspector.
- */
-function evaluateInThreads(expression: string): void {
-  if (!process.features.inspector) return;
-  const { Session } = createRequire(import.meta.url)('node:inspector') as typeof import('node:inspector');
-  const session = new Session();
-  session.connect();
-  session.on('NodeWorker.attachedToWorker', ({ params: { sessionId } }) => {
-    const message = JSON.stringify({ id: 1, method: 'Runtime.evaluate', params: { expression } });
-    session.post('NodeWorker.sendMessageToWorker', { sessionId, message });
-  });
-  session.post('NodeWorker.enable', { waitForDebuggerOnStart: false });
-  session.disconnect();
 }
