@@ -171,7 +171,12 @@ export class KeyFinder implements Lookup {
 
   /** Returns the row if it has a value in this node's memory. Otherwise it returns undefined; call `find` then. */
   recall(text: Buffer, view: View): Row | undefined {
-    const row = this.#isHere ? this.#stored(text, this, view) : undefined;
+    return this.#isHere ? this.liveRow(text, view) : undefined;
+  }
+
+  /** Returns the row that `text` means among the keys of `lookup`, if that row has a value. */
+  liveRow(text: Buffer, view: View, lookup: Lookup = this): Row | undefined {
+    const row = this.#stored(text, lookup, view);
     return row?.isAbsent ? undefined : row;
   }
 

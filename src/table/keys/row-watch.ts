@@ -1,3 +1,4 @@
+import type { StoredValue } from '../../store/store.ts';
 import { ranked, type Spelled } from '../index/spelled.ts';
 import type { Basics } from '../parts.ts';
 import { beginsWith, type View } from '../view.ts';
@@ -8,6 +9,7 @@ import type { WatchRequest } from '../watch/watch-filter.ts';
 import type { WatchPosition } from '../watch/watch-position.ts';
 import { meaningsOf } from './departed-keys.ts';
 import type { KeyFinder } from './key-finder.ts';
+import { MeantRow } from './meant-row.ts';
 
 /** The options for a watch that treats all spellings of a key as one row, instead of as separate keys. */
 export interface WatchedRows {
@@ -51,16 +53,26 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
     const { isPlain } = finder;
     const isAsItIs = (each: Change): boolean =>
       isWatched(each.key) && (isPlain ? !each.isIdle : finder.index.respelled === 0 && !hasLeft(each));
-    if (page.changes.every(isAsItIs)) return page;
+    const isAnyGone = page.changes.some(({ gone }) => gone !== undefined);
+    const meant = isAnyGone ? meantRow(options) : undefined;
+    if (meant === undefined && page.changes.every(isAsItIs)) return page;
     const start = typeof after === 'object' ? after : undefined;
     const changes = page.changes.flatMap((change, i) =>
-      rowChanges(options, change, page.changes[i - 1]?.position ?? start, isWatched),
+      rowChanges(options, meant?.marked(change) ?? change, page.changes[i - 1]?.position ?? start, isWatched),
     );
+    const hasPassed = ({ partition, offset }: StoredValue): boolean => offset < (page.position.seen[partition] ?? 0);
     // `rowChanges` may have found that nothing in the page concerns the watcher. Wait for the next page then, because
     // an empty response would tell the client that nothing had changed for the whole wait.
-    if (changes.length > 0) return { ...page, changes };
+    if (changes.length > 0) return meant?.appendedTo({ ...page, changes }, after, hasPassed) ?? { ...page, changes };
     after = page.position;
   }
+}
+
+/** Returns the row that the watched text means now, if it has a value. */
+function meantRow({ finder, text, view, store, clock }: RowWatchOptions): MeantRow | undefined {
+  const key = text !== undefined && finder.haveSpellings ? finder.liveRow(text, view)?.key : undefined;
+  const state = key && store.state(key, clock.nowMs());
+  return state && new MeantRow(state, finder.index);
 }
 
 /**
@@ -95,6 +107,7 @@ async function nextPage(
   const hadHidden: WatchedKeys['mayUncover'] = (removal, isMatched) => {
     if (isMatched ? !removal.isIdle : 'key' in given) return false;
     if (!finder.isWhole) return true;
+    if (meantRow(options)?.hasKey(Buffer.from(removal.name, 'latin1')) === false) return true;
     const heirs = finder.departed.heirsOf(removal);
     if (!heirs.some(({ key, copy }) => copy.isLive && isWatched(key))) return false;
     // A watcher has not followed a key that is not matched, so an earlier record of that key may have hidden the row.

@@ -1,5 +1,6 @@
 import { Filter } from '../../query/filter.ts';
 import { nextTurn } from '../../runtime/turns.ts';
+import type { StoredValue } from '../../store/store.ts';
 import type { HeldChanges, HolderWatch, RowText } from '../peers.ts';
 import type { Change, FormerSpellings, WatchedKeys } from '../watch/change.ts';
 import { KeptFilters } from '../watch/kept-filters.ts';
@@ -47,11 +48,15 @@ export class HeldWatches {
     const { limit, isExact } = watch;
     const { changes: source } = this.#table.replica;
     const asked = new Set(partitions);
+    // An exact watch relies on each key lying only in its home. The asking node may not know of a stray record, because
+    // the record is new or already gone. It asks again if this node has met one.
     let hasStrays = false;
-    const mayUncover: WatchedKeys['mayUncover'] = ({ name, record: { partition } }, isMatched) => {
-      if (!isMatched || !isExact) return isMatched;
-      hasStrays ||= asked.has(partition) && partition !== this.#table.homeOf(Buffer.from(name, 'latin1'));
-      return false;
+    const noteStray = (key: Buffer, { partition }: StoredValue): void => {
+      hasStrays ||= asked.has(partition) && partition !== this.#table.homeOf(key);
+    };
+    const mayUncover: WatchedKeys['mayUncover'] = ({ name, record }, isMatched) => {
+      if (isMatched && isExact) noteStray(Buffer.from(name, 'latin1'), record);
+      return isMatched && !isExact;
     };
     const keys = { ...this.#keysOf(watch), mayUncover };
     // Selects the changes to send. If a key may lie in several partitions, changes in the other partitions count too,
@@ -68,6 +73,7 @@ export class HeldWatches {
       page = await watchStoredKeys(this.#table, { keys, after, query, limit, waitMs: 0 });
     }
     const own = page.changes.filter(isAsked);
+    if (isExact) for (const { key, record } of own) noteStray(key, record);
     const changes = query === undefined ? own : await changesOfMatches(query, own);
     const topic = source.positions.wholeName;
     const textOf = (position: WatchPosition) => formatWatchPosition({ ...inPartitions(position, partitions), topic });

@@ -203,9 +203,6 @@ export class Replica extends TopicCopy implements Service {
       lineage,
       kept: [kept ?? [], age].flat().join(),
       onlyGrows: window !== undefined,
-      keepsLosers: () =>
-        !options.placement.isWhole &&
-        (options.retention?.isAllowed === true || this.topic?.cleanupPolicy !== 'compact'),
       spellingsOf: (key) => (table() === undefined ? [] : table()!.spellingsToWake(key)),
       haveSpellings: () => table()?.keys.haveSpellings ?? false,
     });

@@ -1,91 +1,182 @@
+// A row of a divided table may have records at several holders, in several partitions or under several spellings. A
+// holder's change then says little about the row, so this file compares it with the row's records everywhere.
+//
+// A watcher never gets a record that lies ahead of its position. The holder of that record may still send older ones,
+// and these would pass unaltered once retention has removed the row's other records.
+
 import { orThrow } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, KeyState } from '../../store/store.ts';
 import type { Consistency } from '../consistency.ts';
+import { ranked, type Spelled } from '../index/spelled.ts';
 import type { IsRemoved, KeyFinder } from '../keys/key-finder.ts';
 import type { Holders } from '../read/holders.ts';
 import { withoutValue } from '../read/key-questions.ts';
 import type { Change } from '../watch/change.ts';
 import { firstSight } from '../watch/decoded.ts';
 import { mayHaveChanged } from '../watch/removals.ts';
-import type { WatchPosition } from '../watch/watch-position.ts';
-
-/** A holder's change, with the watcher's position before and after it. */
-export interface HeardChange extends Change {
-  readonly before: WatchPosition;
-  /**
-   * Whether the change is part of the first listing of all keys, so that the watcher has no earlier state of the key.
-   */
-  readonly isListed: boolean;
-  /**
-   * Set if the record lies in a partition for which another holder was asked. `passed` means that the watcher's
-   * position is beyond the record, and `ahead` that the other holder is going to send the record.
-   */
-  readonly elsewhere: 'passed' | 'ahead' | undefined;
-}
+import { changesOfMatches, type WatchFilter } from '../watch/watch-filter.ts';
+import { type HeardChange, type HeardPage, hasPassed, knowsRemoved } from './heard-changes.ts';
 
 export interface LatestOptions {
   readonly holders: Holders;
   readonly consistency: Consistency;
   /** Finds all spellings of a key. It is set if the watcher gets rows whose keys may have several spellings. */
   readonly finder: KeyFinder | undefined;
+  readonly query: WatchFilter | undefined;
   readonly showsBytes: boolean;
   isWatched(key: Buffer): boolean;
-  readonly isRemoved: IsRemoved;
+}
+
+export interface LatestChanges {
+  readonly changes: Change[];
+  /** Whether a changed row was left out, because its latest record comes on a later page. */
+  readonly isIncomplete: boolean;
+}
+
+/** The records that the holders have of one row. */
+interface StoredRow {
+  /** The current spelling, and its winning record. */
+  readonly key: Buffer;
+  readonly best: KeyCopy | undefined;
+  readonly spellings: readonly Spelled[];
+  /** The last record of each spelling in each partition. */
+  readonly records: readonly Spelled[];
+}
+
+/** Turns the holders' changes into the changes for the watcher. */
+export async function latestChanges(options: LatestOptions, heard: HeardPage): Promise<LatestChanges> {
+  const rows = await storedRows(options, heard);
+  const countsAtItsTime = judgeOf(heard);
+  const changes: Change[] = [];
+  /** The keys for which the watcher has got the latest record of their row. */
+  const settled = new Set<string>();
+  const shown = new Set<string>();
+  const postponed = new Set<string>();
+  for (const change of heard.changes) {
+    const { key, record, gone, isElsewhere } = change;
+    const row = rows.get(nameOf(key))!;
+    const { best, records } = row;
+    if (change.isIdle && !mayHaveChanged(record, best, row.spellings.length)) continue;
+    const name = `${change.isListed} ${nameOf(key)}`;
+    const isAlone = records.length === 1 && isInPlaceOf(records[0]!, change);
+    const isLatest = best?.partition === record.partition && best.offset === record.offset && !isElsewhere;
+    const hasLatest = best === undefined || isLatest || hasPassed(change.parts, best);
+    let state: KeyState | undefined;
+    if (isAlone && !isElsewhere) state = { key, record, gone };
+    else if (hasLatest) state = settled.has(name) ? undefined : stateOf(row, change);
+    else if (countsAtItsTime(change, row)) state = { key, record, gone };
+    else {
+      if (!isAlone) postponed.add(nameOf(row.key));
+      changes.push(...(await deletionsMeanwhile(options, change, row)));
+    }
+    if (state === undefined) continue;
+    if (hasLatest) settled.add(name);
+    shown.add(nameOf(row.key));
+    changes.push(...changesTo(options, state, change, row));
+  }
+  return { changes, isIncomplete: [...postponed].some((name) => !shown.has(name)) };
+}
+
+/** Fetches the row of each changed key. It leaves out removed records, which a slower replica may still have. */
+async function storedRows({ holders, consistency, finder }: LatestOptions, heard: HeardPage) {
+  const isRemoved: IsRemoved = (copy) => knowsRemoved(heard.parts, copy);
+  const keys = distinct(heard.changes);
+  const found = await finder?.spellingsEverywhere(keys, consistency, isRemoved);
+  const spellingsOf = (i: number): readonly { key: Buffer }[] => (found?.[i]?.length ? found[i] : [{ key: keys[i]! }]);
+  const asked = distinct(keys.flatMap((_, i) => spellingsOf(i)));
+  const how = { partitions: holders.all, consistency, valueBytesMax: Number.POSITIVE_INFINITY };
+  const { copies } = await holders.copies(asked, how);
+  const copiesOf = new Map(asked.map((key, i) => [nameOf(key), orThrow(copies[i]!).filter((one) => !isRemoved(one))]));
+  const rowAt = (i: number): StoredRow => {
+    const { key } = spellingsOf(i)[0]!;
+    const records = spellingsOf(i).flatMap(({ key }) => copiesOf.get(nameOf(key))!.map((copy) => ({ key, copy })));
+    return { key, best: bestOf(copiesOf.get(nameOf(key))!), spellings: found?.[i] ?? [], records };
+  };
+  return new Map(keys.map((key, i) => [nameOf(key), rowAt(i)]));
 }
 
 /**
- * Turns the holders' changes into the changes for the watcher. If a row has records in only one partition and under one
- * spelling, its changes pass unaltered. For any other row, another node may have a newer record. So the key's first
- * such change is replaced by the row's latest state, and the key's later changes in the page are left out.
+ * Returns a test for whether a change wins over the row's other records, as far as the page reaches. Without it, the
+ * watcher of a busy row would get nothing, because the latest record would always lie ahead.
  */
-export async function latestChanges(options: LatestOptions, heard: readonly HeardChange[]): Promise<Change[]> {
-  const { holders, consistency, finder, showsBytes, isWatched, isRemoved } = options;
-  const distinct = new Map(heard.map(({ key }) => [key.toString('latin1'), key]));
-  const keys = [...distinct.values()];
-  const places = new Map([...distinct.keys()].map((name, i) => [name, i]));
-  const replaced = new Set<string>();
-  const sent = new Set<number>();
-  const spellings = await finder?.spellingsEverywhere(keys, consistency, isRemoved);
-  const current = keys.map((key, i) => spellings?.[i]?.[0]?.key ?? key);
-  const how = { partitions: holders.all, consistency, valueBytesMax: Number.POSITIVE_INFINITY };
-  const { copies } = await holders.copies(current, how);
-  return heard.flatMap((change): Change[] => {
-    const { position, before, isListed } = change;
-    const i = places.get(change.key.toString('latin1'))!;
-    const own = orThrow(copies[i]!).filter((copy) => !isRemoved(copy));
-    const hasOneSpelling = (spellings?.[i]?.length ?? 0) <= 1 && current[i]!.equals(change.key);
-    const isAlone = hasOneSpelling && own.length === 1 && own[0]!.partition === change.record.partition;
-    const best = bestOf(own);
-    if (change.isIdle && !mayHaveChanged(change.record, best, spellings?.[i]?.length ?? 0)) return [];
-    // Even a change that is alone is older than the latest state. Retention may have removed the key's other records.
-    if (replaced.has(`${isListed} ${i}`)) return [];
-    // A record that the watcher has passed is sent only if retention may have uncovered it, so that it is the latest.
-    const isLatest = own[0]?.offset === change.record.offset;
-    const mayBeUncovered = change.elsewhere === 'passed' && isLatest && !sent.has(i);
-    if (isAlone && change.elsewhere !== undefined && !mayBeUncovered) return [];
-    if (!isAlone) replaced.add(`${isListed} ${i}`);
-    if (!isAlone || isLatest) sent.add(i);
-    const { key: changed, record: written, gone } = change;
-    const state = isAlone ? { key: changed, record: written, gone } : stateOf(current[i]!, best, change);
-    const isShown = isWatched(state.key);
-    if (isListed) return isShown && state.gone === undefined ? [{ ...state, position, transition: firstSight }] : [];
-    // The watcher may know the row under another spelling. Report each such key as deleted if it is shown differently.
-    const textOf = (key: Buffer): string => (showsBytes ? key.toString('latin1') : finder!.values.textOf(key));
-    const others = (spellings?.[i] ?? []).filter(({ key, copy }) => !copy.isTombstone || key.equals(change.key));
-    const former = [
-      ...others.map(({ key }) => key),
-      ...(others.some(({ key }) => key.equals(change.key)) ? [] : [change.key]),
-    ].filter((key) => !key.equals(state.key) && isWatched(key) && !(isShown && textOf(key) === textOf(state.key)));
-    const record = withoutValue(state.record);
-    const all = [...former.map((key): KeyState => ({ key, record, gone: 'deleted' })), ...(isShown ? [state] : [])];
-    return all.map((each, at) => ({ ...each, position: at === all.length - 1 ? position : before }));
-  });
+function judgeOf({ changes, parts }: HeardPage): (change: HeardChange, row: StoredRow) => boolean {
+  const isOwnRecord = ({ isElsewhere, record }: HeardChange): boolean => !isElsewhere && !knowsRemoved(parts, record);
+  const placeOf = ({ key, copy }: Spelled): string => `${copy.partition} ${nameOf(key)}`;
+  let lastHeard: Map<string, Spelled> | undefined;
+  return (change, { records }) => {
+    if (!isOwnRecord(change)) return false;
+    lastHeard ??= new Map(
+      changes
+        .filter(isOwnRecord)
+        .map(spelledOf)
+        .map((each) => [placeOf(each), each]),
+    );
+    const own = spelledOf(change);
+    const rivals = records
+      .filter((each) => !isInPlaceOf(each, change))
+      .map((each) => (hasPassed(parts, each.copy) ? each : (lastHeard!.get(placeOf(each)) ?? each)));
+    return ranked([own, ...rivals])[0] === own;
+  };
 }
 
-function stateOf(key: Buffer, best: KeyCopy | undefined, { record, gone }: Change): KeyState {
+/** Returns the changes that bring the watcher to the row's `state`. */
+function changesTo(options: LatestOptions, state: KeyState, change: HeardChange, { spellings }: StoredRow): Change[] {
+  const { position, before, isListed } = change;
+  const isShown = options.isWatched(state.key);
+  if (isListed) return isShown && state.gone === undefined ? [{ ...state, position, transition: firstSight }] : [];
+  // The watcher may know the row under another spelling, which must be deleted.
+  const others = spellings.filter(({ key, copy }) => !copy.isTombstone && !key.equals(change.key));
+  const former = [...others, change].filter(({ key }) => isShownApart(options, key, state.key));
+  const record = withoutValue(state.record);
+  const all = [...former.map(({ key }): KeyState => ({ key, record, gone: 'deleted' })), ...(isShown ? [state] : [])];
+  return all.map((each, at) => ({ ...each, position: at === all.length - 1 ? position : before }));
+}
+
+/**
+ * Returns what the watcher must get of a change although the row's latest record comes later, because that record would
+ * not bring it.
+ */
+async function deletionsMeanwhile(options: LatestOptions, change: HeardChange, row: StoredRow): Promise<Change[]> {
+  const { key, record, gone, position, parts, isListed } = change;
+  if (isListed || !options.isWatched(key)) return [];
+  const deletion: Change = { key, record: withoutValue(record), gone: gone ?? 'deleted', position };
+  // The latest record deletes only the other spellings that still have a value.
+  const hasValue = row.spellings.some((each) => each.key.equals(key) && !each.copy.isTombstone);
+  if (!hasValue && isShownApart(options, key, row.key)) return [deletion];
+  if (options.query === undefined || !knowsRemoved(parts, record)) return [];
+  // Once the last stray record is gone, the holders apply the filter. They send nothing for a record that does not
+  // match, unless the one before it did, but the watcher may have the stray value.
+  const [latest] = await changesOfMatches(options.query, [{ ...stateOf(row, change), position }]);
+  return latest!.gone === undefined ? [] : [deletion];
+}
+
+/** Whether the watcher would keep an entry for `key` beside the row's entry under the spelling `current`. */
+function isShownApart({ finder, showsBytes, isWatched }: LatestOptions, key: Buffer, current: Buffer): boolean {
+  if (key.equals(current) || !isWatched(key)) return false;
+  return showsBytes || !isWatched(current) || finder!.values.textOf(key) !== finder!.values.textOf(current);
+}
+
+function stateOf({ key, best }: StoredRow, { record, gone }: Change): KeyState {
   if (best === undefined) return { key, record: withoutValue(record), gone: gone ?? 'deleted' };
   if (best.isLive) return { key, record: best.found!, gone: undefined };
   const isSame = best.partition === record.partition && best.offset === record.offset;
   return { key, record: withoutValue(best), gone: (isSame && gone) || (best.isTombstone ? 'deleted' : 'expired') };
+}
+
+/** Whether the stored record has the change's spelling and partition, so that it is the change or a successor. */
+function isInPlaceOf({ key, copy }: Spelled, change: Change): boolean {
+  return copy.partition === change.record.partition && key.equals(change.key);
+}
+
+function spelledOf({ key, record: { partition, offset, timestampMs }, gone }: Change): Spelled {
+  return { key, copy: { partition, offset, timestampMs, isTombstone: gone === 'deleted', isLive: gone === undefined } };
+}
+
+function distinct(all: readonly { readonly key: Buffer }[]): Buffer[] {
+  return [...new Map(all.map(({ key }) => [nameOf(key), key])).values()];
+}
+
+function nameOf(key: Buffer): string {
+  return key.toString('latin1');
 }

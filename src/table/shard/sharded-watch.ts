@@ -1,36 +1,33 @@
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
+import { bestOf } from '../../store/copies.ts';
 import { type Consistency, local } from '../consistency.ts';
 import { meaningsOf } from '../keys/departed-keys.ts';
 import type { IsRemoved, KeyFinder } from '../keys/key-finder.ts';
+import { MeantRow } from '../keys/meant-row.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import type { HolderAnswer, HolderWatch } from '../peers.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Table } from '../table.ts';
 import { beginsWith } from '../view.ts';
-import type { Change, ChangePage } from '../watch/change.ts';
+import { type Change, type ChangePage, namesOf } from '../watch/change.ts';
 import { Decoded } from '../watch/decoded.ts';
 import { changesOfMatches, type WatchRequest } from '../watch/watch-filter.ts';
-import {
-  formatWatchPosition,
-  parseWatchPosition,
-  type WatchPart,
-  type WatchPosition,
-} from '../watch/watch-position.ts';
+import { formatWatchPosition, type WatchPart } from '../watch/watch-position.ts';
 import { readingOf } from '../write/view-write.ts';
-import { type HeardChange, latestChanges } from './latest-changes.ts';
+import {
+  type HeardPage,
+  hasPassed,
+  heardChanges,
+  isFirstWalk,
+  knowsRemoved,
+  type Share,
+  type Unbegun,
+} from './heard-changes.ts';
+import { latestChanges } from './latest-changes.ts';
 import { PositionPoll } from './position-poll.ts';
 import type { ShardParts } from './sharded-reads.ts';
 import { OlderNodeError } from './share-questions.ts';
-import { narrowedTo, partsOf, positionOf } from './watch-parts.ts';
-
-/** Some partitions and the watcher's position in them. A new watcher has no position yet. */
-type Unbegun = Pick<WatchPart, 'partitions'> & { readonly position?: WatchPosition | undefined };
-
-/** One holder's page for some partitions. `before` is where the watcher was in them. */
-interface Share {
-  readonly before: Unbegun;
-  readonly answer: Required<Pick<HolderAnswer, 'keys' | 'copies' | 'changes'>>;
-}
+import { narrowedTo, partsOf } from './watch-parts.ts';
 
 const noPrefix = { prefix: Buffer.alloc(0) };
 /**
@@ -106,38 +103,61 @@ export class ShardedWatch {
   async #page(
     request: WatchRequest,
     rows: WatchedRows | undefined,
-    mayBeExact = true,
+    attempt: 'first' | 'inexact' | 'last' = 'first',
   ): Promise<ChangePage | undefined> {
     const { holders } = this.#parts;
     const { query, limit } = request;
     const finderNow = () =>
       rows !== undefined && this.#table.keys.haveSpellings ? this.#table.keys.finder : undefined;
-    const isExactNow = (): boolean => mayBeExact && finderNow() === undefined && holders.strayKeys?.size === 0;
+    const isExactNow = (): boolean => attempt === 'first' && finderNow() === undefined && holders.strayKeys?.size === 0;
     const [finder, isExact] = [finderNow(), isExactNow()];
     const keys = await this.#storedKeys(request, finder, rows);
     const where = isExact ? query?.filter.json : undefined;
     const asked = { keys, where, isExact, limit, reading: readingOf(this.#table.format) };
     const shares = await this.#ask(request.after, asked, finder !== undefined, this.#onlyHome(request, rows));
     const heard = heardChanges(shares, limit);
+    const { position, isCurrent } = heard;
     if (isExact) {
       if (!isExactNow()) return undefined;
-      if (shares.some(({ answer }) => answer.changes!.hasStrays)) return this.#page(request, rows, false);
+      if (shares.some(({ answer }) => answer.changes!.hasStrays)) return this.#page(request, rows, 'inexact');
       const matched = (each: Change): Change => (each.gone ? each : { ...each, match: new Decoded(each.record) });
-      return { ...heard, changes: query === undefined ? heard.changes : heard.changes.map(matched) };
+      return { changes: query === undefined ? heard.changes : heard.changes.map(matched), position, isCurrent };
     }
-    if (finder !== finderNow() || countOf(await this.#storedKeys(request, finder, rows)) > countOf(keys)) {
-      return undefined;
-    }
-    if (heard.changes.length === 0) return heard;
+    if (finder !== finderNow() || hasNewKey(await this.#storedKeys(request, finder, rows), keys)) return undefined;
+    if (heard.changes.length === 0) return { changes: [], position, isCurrent };
     const watched = request.keys;
     const isWatched = (key: Buffer): boolean =>
       'prefix' in watched ? beginsWith(key, watched.prefix) : (rows?.view.hasKey(key) ?? true);
-    const parts = partsOf(heard.position, holders.all.length);
-    const isRemoved: IsRemoved = ({ partition, offset }) => offset < offsetIn(parts, 'starts', partition);
-    const showsBytes = rows?.showsBytes ?? true;
-    const options = { holders, consistency: this.#heard, finder, showsBytes, isWatched, isRemoved };
-    const latest = await latestChanges(options, heard.changes);
-    return { ...heard, changes: query === undefined ? latest : await changesOfMatches(query, latest) };
+    const meant = finder && rows && (await this.#meantRow(heard, finder, rows));
+    const marked = meant === undefined ? heard : { ...heard, changes: heard.changes.map((each) => meant.marked(each)) };
+    const options = {
+      holders,
+      consistency: this.#heard,
+      finder,
+      query,
+      showsBytes: rows?.showsBytes ?? true,
+      isWatched,
+    };
+    const latest = await latestChanges(options, marked);
+    // A current page tells the watcher that it has every row. So ask again for a record that has arrived only just now.
+    if (latest.isIncomplete && isCurrent && attempt !== 'last') return this.#page(request, rows, 'last');
+    const plain = { changes: latest.changes, position, isCurrent };
+    const page = meant?.appendedTo(plain, request.after, (record) => hasPassed(heard.parts, record)) ?? plain;
+    return query === undefined ? page : { ...page, changes: await changesOfMatches(query, page.changes) };
+  }
+
+  /** Returns the row that the watched text means now, if it has a value and a key goes in this page. */
+  async #meantRow({ changes, parts }: HeardPage, finder: KeyFinder, rows: WatchedRows): Promise<MeantRow | undefined> {
+    if (rows.text === undefined || changes.every(({ gone }) => gone === undefined)) return undefined;
+    const { holders } = this.#parts;
+    const isRemoved: IsRemoved = (copy) => knowsRemoved(parts, copy);
+    const lookup = await finder.gather!([rows.text], [], this.#heard, isRemoved);
+    const key = finder.liveRow(rows.text, rows.view, lookup)?.key;
+    if (key === undefined) return undefined;
+    const how = { partitions: holders.all, consistency: this.#heard, valueBytesMax: Number.POSITIVE_INFINITY };
+    const { copies } = await holders.copies([key], how);
+    const record = bestOf(orThrow(copies[0]!).filter((copy) => !isRemoved(copy)))?.found;
+    return record && new MeantRow({ key, record, gone: undefined }, finder.index);
   }
 
   /** Returns the home of the watched key, if the watch is of one key and no other partition can have a change of it. */
@@ -158,10 +178,11 @@ export class ShardedWatch {
   /**
    * Returns the stored keys to watch. For a single key, they include every spelling of each row that its text may mean.
    */
-  async #storedKeys({ keys }: WatchRequest, finder: KeyFinder | undefined, rows: WatchedRows | undefined) {
+  async #storedKeys({ keys, after }: WatchRequest, finder: KeyFinder | undefined, rows: WatchedRows | undefined) {
     if ('prefix' in keys) return { prefix: keys.prefix };
     if (finder === undefined || rows?.text === undefined) return { key: keys.key, others: [] };
-    const lookup = await finder.gather!([rows.text], [keys.key], this.#heard);
+    const parts = typeof after === 'string' ? [] : partsOf(after, this.#parts.holders.all.length);
+    const lookup = await finder.gather!([rows.text], [keys.key], this.#heard, (copy) => knowsRemoved(parts, copy));
     const named = finder.rowText(rows.text, rows.view, lookup);
     const values = new Set([...meaningsOf(finder.values, named), finder.index.placeOf(keys.key)]);
     const spellings = [...values].flatMap((value) => lookup.spellings(value).map(({ key }) => key));
@@ -207,56 +228,6 @@ export class ShardedWatch {
 }
 
 /**
- * Concatenates the holders' pages. Each holder with changes gets an equal part of `limit`, so that a busy holder does
- * not delay the others.
- */
-function heardChanges(shares: readonly Share[], limit: number): ChangePage & { changes: HeardChange[] } {
-  const parts = shares.map(({ before, answer }) => ({ ...before, position: before.position ?? beginningOf(answer) }));
-  const changes: HeardChange[] = [];
-  let isCurrent = true;
-  const busy = shares.filter(({ answer }) => answer.keys.length > 0).length;
-  for (const [at, { before, answer }] of shares.entries()) {
-    const { items, position, isCurrent: isPartCurrent } = answer.changes!;
-    const count = Math.min(items.length, Math.ceil(limit / busy), limit - changes.length);
-    const moveTo = (text: string): void => {
-      parts[at] = { partitions: before.partitions, position: parseWatchPosition(text) };
-    };
-    for (const [i, { gone, isUnmatched = false, isIdle = false, position: text }] of items.slice(0, count).entries()) {
-      const former = changes.at(-1)?.position ?? positionOf(parts);
-      moveTo(text);
-      const state = { key: answer.keys[i]!, record: answer.copies[i]![0]!.found!, gone, isUnmatched, isIdle };
-      const isListed = isFirstWalk(parts[at]!.position);
-      const isAsked = before.partitions.includes(state.record.partition);
-      const elsewhere = isAsked
-        ? undefined
-        : state.record.offset < offsetIn(parts, 'seen', state.record.partition)
-          ? 'passed'
-          : 'ahead';
-      changes.push({ ...state, position: positionOf(parts), before: former, isListed, elsewhere });
-    }
-    if (count === items.length) moveTo(position);
-    isCurrent &&= count === items.length && isPartCurrent;
-  }
-  return { changes, position: positionOf(parts), isCurrent };
-}
-
-/** Returns the position at which a holder began to list its keys, which is before the first key. */
-function beginningOf({ changes }: Share['answer']): WatchPosition {
-  const first = parseWatchPosition(changes!.items[0]?.position ?? changes!.position);
-  if (changes!.items.length === 0) return first;
-  return { ...first, walk: { after: undefined, since: undefined, reached: first.walk?.reached } };
-}
-
-function offsetIn(parts: readonly WatchPart[], kind: 'seen' | 'starts', partition: number): number {
-  const part = parts.find(({ partitions }) => partitions.includes(partition));
-  return part?.position[kind]?.[part.partitions.indexOf(partition)] ?? 0;
-}
-
-function isFirstWalk({ walk }: WatchPosition): boolean {
-  return walk !== undefined && walk.since === undefined;
-}
-
-/**
  * Returns the error for a client that may read only some rows of a table whose keys have several spellings. Its watch
  * would have to follow spellings that the client may not see, and the position could reveal one.
  */
@@ -266,6 +237,8 @@ function mayShowHiddenKeys(): BitacoraError {
   return new BitacoraError('watch_partial', detail);
 }
 
-function countOf(keys: HolderWatch['keys']): number {
-  return 'key' in keys ? keys.others.length : 0;
+/** Whether `now` names a spelling that `asked` has not. */
+function hasNewKey(now: HolderWatch['keys'], asked: HolderWatch['keys']): boolean {
+  const names = new Set(namesOf(asked));
+  return namesOf(now).some((name) => !names.has(name));
 }

@@ -1,6 +1,9 @@
 import { tableFormat } from '../../../src/formats/formats.ts';
+import { Filter } from '../../../src/query/filter.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
+import type { WatchPosition } from '../../../src/table/table.ts';
+import { WatchFilter } from '../../../src/table/watch/watch-filter.ts';
 import { until } from '../until.ts';
 import { type ShardNode, shardNodes } from './shard-rig.ts';
 
@@ -44,5 +47,28 @@ export async function retentionRig({ nodeCount, replicas = 1, key = 'json', part
       await until(() => dropping.every(hasDropped));
     },
     stop: () => Promise.all(nodes.map(({ table }) => table.stop())),
+  };
+}
+
+/** Returns a function that reads pages up to the present, or at most `pagesMax`, and returns their changes. */
+export function follower(
+  { table }: ShardNode,
+  watched: { text: string } | { prefix: string },
+  limit = 10,
+  where?: string,
+) {
+  const { format, replica } = table;
+  const { watches } = new TableApi(table);
+  const query = where === undefined ? undefined : new WatchFilter(Filter.parse(where), format, replica.stopping);
+  const keys = 'text' in watched ? { text: Buffer.from(watched.text) } : { prefix: Buffer.from(watched.prefix) };
+  let after: 'start' | WatchPosition = 'start';
+  return async (pagesMax = Number.POSITIVE_INFINITY): Promise<[key: string, value: string | undefined][]> => {
+    const changes: [string, string | undefined][] = [];
+    for (let isCurrent = false, pages = 0; !isCurrent && pages < pagesMax; pages += 1) {
+      const page = await (await watches.rows(keys, true))({ after, query, hasAllParts: true, limit, waitMs: 0 });
+      for (const { key, record, gone } of page.changes) changes.push([`${key}`, gone ? undefined : record.latin1]);
+      ({ position: after, isCurrent } = page);
+    }
+    return changes;
   };
 }

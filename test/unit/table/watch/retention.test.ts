@@ -2,18 +2,14 @@ import type { ServerResponse } from 'node:http';
 import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
-import { Filter } from '../../../../src/query/filter.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
-import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../../src/table/consistency.ts';
-import type { WatchPosition } from '../../../../src/table/table.ts';
-import { WatchFilter } from '../../../../src/table/watch/watch-filter.ts';
 import { scriptedRegistry } from '../../../support/fakes/scripted-registry.ts';
 import { runCount } from '../../../support/generators/counts.ts';
 import { seedOr } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { keepingLogger } from '../../../support/rigs/replica-rig.ts';
-import { type RetentionSetup, retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
+import { follower, type RetentionSetup, retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
 import { type ShardNode, shardNodes } from '../../../support/rigs/shard-rig.ts';
 import { until } from '../../../support/until.ts';
 
@@ -21,24 +17,6 @@ type Rig = Awaited<ReturnType<typeof retentionRig>>;
 
 const spellings = ['{"a":1,"b":2}', '{"b":2,"a":1}', '{"a":1, "b":2}'];
 const prefix = '{"a"';
-
-/** Returns a function that reads all pages up to the present, and returns their changes. */
-function follower({ table }: ShardNode, watched: { text: string } | { prefix: string }, limit = 10, where?: string) {
-  const { format, replica } = table;
-  const { watches } = new TableApi(table);
-  const query = where === undefined ? undefined : new WatchFilter(Filter.parse(where), format, replica.stopping);
-  const keys = 'text' in watched ? { text: Buffer.from(watched.text) } : { prefix: Buffer.from(watched.prefix) };
-  let after: 'start' | WatchPosition = 'start';
-  return async (): Promise<[key: string, value: string | undefined][]> => {
-    const changes: [string, string | undefined][] = [];
-    for (let isCurrent = false; !isCurrent; ) {
-      const page = await (await watches.rows(keys, true))({ after, query, hasAllParts: true, limit, waitMs: 0 });
-      for (const { key, record, gone } of page.changes) changes.push([`${key}`, gone ? undefined : record.latin1]);
-      ({ position: after, isCurrent } = page);
-    }
-    return changes;
-  };
-}
 
 /**
  * Writes and drops records of one row at random. Each watcher must end with the last record that Kafka still has. With

@@ -1,0 +1,104 @@
+import { expect } from 'chai';
+import { runCount } from '../../../support/generators/counts.ts';
+import { seedOr } from '../../../support/generators/seeds.ts';
+import { Random } from '../../../support/protocol/mutations.ts';
+import { follower, type RetentionSetup, retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
+
+const spellingsOf = (row: number) => [`{"a":${row},"b":0}`, `{"b":0,"a":${row}}`];
+const rowOf = (key: string): number => JSON.parse(key).a;
+const stepOf = (value: string): number => JSON.parse(value).step;
+
+/**
+ * Writes and drops the records of two rows at random, while watchers read a few pages now and then. A watcher must never
+ * get a value that is older than one which it has got and Kafka still has, and it must end with Kafka's last records.
+ */
+async function checkOrder(setup: RetentionSetup, seed: number): Promise<void> {
+  const random = new Random(seed);
+  const rig = await retentionRig(setup);
+  const kinds = [{ watched: { prefix: '' } }, { watched: { text: spellingsOf(0)[0]! } }];
+  const watchers = [...kinds, { ...kinds[0]!, where: '{"isEven":true}' }].flatMap((kind: Kind) =>
+    [1, 3, 10].map((limit) => {
+      const begin = () => follower(random.pick(rig.nodes), kind.watched, limit, kind.where);
+      const name = JSON.stringify({ ...kind, limit });
+      return { ...kind, name, begin, follow: begin(), rows: new Map<string, string>(), got: [] as string[] };
+    }),
+  );
+  /** A watcher that is still listing keys must start again if Kafka removes a record that it has missed. */
+  const changesOf = (watcher: (typeof watchers)[number], pagesMax?: number) =>
+    watcher.follow(pagesMax).catch((error) => {
+      if (error.code !== 'position_gone' || starts.every((start) => start === 0)) throw error;
+      Object.assign(watcher, { follow: watcher.begin(), rows: new Map(), got: [] });
+      return watcher.follow(pagesMax);
+    });
+  const starts = [0, 0];
+  const steps: string[] = [];
+  let kept: Written[] = [];
+  const followAll = async (pagesMax?: number): Promise<void> => {
+    steps.push(` follow ${pagesMax ?? 'all'}`);
+    for (const watcher of watchers) {
+      const changes = await changesOf(watcher, pagesMax);
+      const { name, rows, got } = watcher;
+      for (const [key, value] of changes) {
+        rows.delete(key);
+        if (value === undefined) continue;
+        rows.set(key, value);
+        const isNewer = ([, each, text, step]: Written) =>
+          rowOf(each) === rowOf(key) && got.includes(text!) && step! > stepOf(value);
+        expect(kept.filter(isNewer), `seed ${seed}, ${name} got ${value} after ${steps}`).to.deep.equal([]);
+        got.push(value);
+      }
+    }
+  };
+  try {
+    if (seed % 2 === 0) await followAll();
+    for (let step = 0; step < 24; step += 1) {
+      const [kind, partition] = [random.below(8), random.below(2)];
+      const own = kept.filter(([each]) => each === partition);
+      if (kind === 0) await followAll(1 + random.below(3));
+      else if (kind === 1 && own.length > 0) {
+        const dropped = own.slice(0, random.pick([own.length, 1 + random.below(own.length)]));
+        kept = kept.filter((each) => !dropped.includes(each));
+        starts[partition]! += dropped.length;
+        steps.push(` drop before ${starts}`);
+        await rig.dropBefore(starts);
+      } else {
+        const key = spellingsOf(random.below(2))[setup.key === 'json' ? random.below(2) : 0]!;
+        const value = random.below(5) === 0 ? null : JSON.stringify({ step, isEven: step % 2 === 0 });
+        kept.push([partition, key, value, step]);
+        steps.push(` write ${kept.at(-1)}`);
+        await rig.write(kept.slice(-1));
+      }
+    }
+    await followAll();
+    const lasts = [0, 1].flatMap((row) => kept.filter(([, key]) => rowOf(key) === row).slice(-1));
+    for (const { name, watched, where, rows } of watchers) {
+      const isShown = ([, key, value]: Written) =>
+        value !== null && ('prefix' in watched || rowOf(key) === 0) && (where === undefined || value.includes('true'));
+      const expected = lasts.filter(isShown).map(([, key, value]) => [key, value]);
+      expect([...rows], `seed ${seed}, ${name}: ${steps}`).to.have.deep.members(expected);
+    }
+  } finally {
+    await rig.stop();
+  }
+}
+
+type Kind = { watched: Parameters<typeof follower>[1]; where?: string };
+
+describe('the order of the values that a watcher gets, if a row has records in several partitions', () => {
+  const tables = [{ nodeCount: 1 }, { nodeCount: 2 }, { nodeCount: 3, replicas: 2 }];
+  const formats = [
+    { key: 'json', partitioner: 'auto' },
+    { key: 'string', partitioner: 'auto' },
+    { key: 'string', partitioner: 'murmur2' },
+  ] as const;
+  for (const table of tables) {
+    for (const format of formats) {
+      it(`never goes back, with ${format.key} keys placed by ${format.partitioner} on ${table.nodeCount} node(s)`, async () => {
+        for (let run = 0; run < runCount(1); run += 1) {
+          const seeds = Array.from({ length: 10 }, (_, i) => seedOr(0) + 10 * run + i);
+          await Promise.all(seeds.map((seed) => checkOrder({ ...table, ...format }, seed)));
+        }
+      }).timeout(0);
+    }
+  }
+});
