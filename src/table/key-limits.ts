@@ -26,12 +26,14 @@ export function takesEmptyKey(format: KeyRules): boolean {
   return name.startsWith('protobuf') || name === 'registry';
 }
 
+/** Whether a table of this format can have a key of this length. */
+export function isKeyLength(length: number, format: KeyRules): boolean {
+  return length === 0 ? takesEmptyKey(format) : length <= keyBytesMax;
+}
+
 /** Throws if the key is too long, or if it is empty and the table's format has no such key. */
 export function checkKey({ length }: Buffer, format: KeyRules): void {
-  if (length === 0 && !takesEmptyKey(format)) {
-    throw new BitacoraError('key_empty', 'A key must have at least one byte.');
-  }
-  if (length > keyBytesMax) {
-    throw new BitacoraError('key_too_long', `The key has ${length} bytes; up to ${keyBytesMax} are allowed.`);
-  }
+  if (isKeyLength(length, format)) return;
+  if (length === 0) throw new BitacoraError('key_empty', 'A key must have at least one byte.');
+  throw new BitacoraError('key_too_long', `The key has ${length} bytes; up to ${keyBytesMax} are allowed.`);
 }

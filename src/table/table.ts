@@ -23,7 +23,7 @@ import { ViewChecks } from './execute/view-checks.ts';
 import { History } from './history/history.ts';
 import type { Partitioning } from './homes.ts';
 import { FieldIndexes, type IndexList } from './index/field-indexes.ts';
-import { checkKey, keyBytesMax, takesEmptyKey } from './key-limits.ts';
+import { checkKey, isKeyLength } from './key-limits.ts';
 import { Keys, RecordKeys } from './keys/keys.ts';
 import { KeysByValue } from './keys/keys-by-value.ts';
 import type { WatchedRows } from './keys/row-watch.ts';
@@ -582,7 +582,7 @@ export class Table implements Service, TableHooks {
       if (states[i] !== keyStates.unknown) continue;
       const length = ends[i]! - starts[i]!;
       isAbsent ??= replica.hasCaughtUp && !this.#lookups?.mayAsk;
-      if (length === 0 ? !takesEmptyKey(this.format) : length > keyBytesMax) states[i] = keyStates.unusual;
+      if (!isKeyLength(length, this.format)) states[i] = keyStates.unusual;
       else if (isAbsent) states[i] = keyStates.absent;
     }
   }

@@ -4,7 +4,7 @@ import { paced } from '../../runtime/turns.ts';
 import { endMsOf } from '../../store/expiry.ts';
 import type { ScanPage, StoredValue } from '../../store/store.ts';
 import { local, timed } from '../consistency.ts';
-import { keyBytesMax } from '../key-limits.ts';
+import { isKeyLength } from '../key-limits.ts';
 import { keysMeantEverywhere } from '../keys/shown-keys.ts';
 import { pageEntriesMax } from '../read/scan.ts';
 import type { Table } from '../table.ts';
@@ -105,7 +105,7 @@ export class ReadFeed {
   async #withKey(text: string): Promise<Entries> {
     const { table, keys: listed } = this.#options;
     const keys =
-      listed?.filter(({ length }) => length > 0 && length <= keyBytesMax) ??
+      listed?.filter(({ length }) => isKeyLength(length, table.format)) ??
       (await keysMeantEverywhere(table.keys, text, timed(local, table)));
     const names = [...new Set(keys.map((key) => key.toString('latin1')))];
     const meant = names.filter((name) => shownKey(table.format, name) === text);

@@ -1,5 +1,5 @@
 import type { KeyValues } from '../../formats/key-values.ts';
-import { getOrAdd } from '../../runtime/maps.ts';
+import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
 import type { Store } from '../../store/store.ts';
 import type { KeyIndex } from '../index/key-index.ts';
 import type { Spelled } from '../index/spelled.ts';
@@ -17,6 +17,10 @@ interface Finder {
  * several times as long as a look at memory, so one that is far behind would block the node.
  */
 const needlessDecodingsMax = 200;
+/** The cache of places is emptied when it reaches this size, which is enough for all removals that a node lists. */
+const cacheBytesMax = 16 * 1024 * 1024;
+/** A cached place takes about this much memory, besides the bytes of the key and of the place. */
+const placeBytes = 64;
 
 /** Returns the decoded keys that the text may mean, in the order in which a look-up tries them. */
 export function meaningsOf(values: KeyValues, { text, exactCount }: RowText): readonly string[] {
@@ -30,10 +34,14 @@ export class DepartedKeys {
   readonly #store: Pick<Store, 'look'>;
   /** Caches the keys' places in the index, because many watchers test the same keys. */
   #cache: { readonly version: number; readonly places: WeakMap<Departed, string> } | undefined;
+  /** Counts each place until the cache is emptied, because nothing tells when a departed key is forgotten. */
+  readonly #held: Holding;
 
-  constructor(finder: Finder, store: Pick<Store, 'look'>) {
+  constructor(finder: Finder, store: Pick<Store, 'look' | 'listeners'>, account = new WorkingMemory()) {
     this.#finder = finder;
     this.#store = store;
+    this.#held = account.open('caches', { giveWay: () => this.#clear() });
+    store.listeners.add({ cleared: () => this.#clear() });
   }
 
   /** Returns the departed spellings of the rows of `keys`, and of the rows that `named` may mean. */
@@ -65,11 +73,23 @@ export class DepartedKeys {
 
   get #places(): WeakMap<Departed, string> {
     const version = this.#finder.placesVersion;
-    if (this.#cache?.version !== version) this.#cache = { version, places: new WeakMap() };
+    if (this.#cache?.version !== version || this.#held.bytes >= cacheBytesMax) this.#clear();
+    this.#cache ??= { version, places: new WeakMap() };
     return this.#cache.places;
   }
 
   #placeOf(departed: Departed): string {
-    return getOrAdd(this.#places, departed, () => this.#finder.index.placeOf(Buffer.from(departed.name, 'latin1')));
+    const places = this.#places;
+    const known = places.get(departed);
+    if (known !== undefined) return known;
+    const place = this.#finder.index.placeOf(Buffer.from(departed.name, 'latin1'));
+    places.set(departed, place);
+    this.#held.add(placeBytes + departed.name.length + place.length);
+    return place;
+  }
+
+  #clear(): void {
+    this.#cache = undefined;
+    this.#held.release();
   }
 }

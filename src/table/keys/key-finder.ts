@@ -81,7 +81,7 @@ export class KeyFinder implements Lookup {
     this.values = options.values;
     const { key } = options.format.names;
     this.index = new KeyIndex({ ...options, skipsBytes: key === 'auto' });
-    this.departed = new DepartedKeys(this, options.store);
+    this.departed = new DepartedKeys(this, options.store, options.memory?.working.account);
     this.#newKeys = new NewKeys({ ...options, index: this.index });
     if (key === 'connect') this.index.buildEarly();
   }

@@ -1,6 +1,6 @@
 import { hasCode } from '../../runtime/errors.ts';
 import { type Consistency, type Deadline, local, sessionAfter } from '../consistency.ts';
-import { keyBytesMax, takesEmptyKey } from '../key-limits.ts';
+import { isKeyLength } from '../key-limits.ts';
 import type { Scan } from '../read/scan.ts';
 import { inSlicesOfBytes } from '../slices.ts';
 import type { View } from '../view.ts';
@@ -81,8 +81,7 @@ export class KeysByValue extends RowWrites {
     const isLocal = search.consistency.level === 'local';
     const isEarly = isLocal && !index.wasBuilt && finder.gather === undefined;
     if (isEarly || !this.haveSpellings) return keys.map(rowOfBytes);
-    const bytesMin = takesEmptyKey(this.options.format) ? 0 : 1;
-    const hasValidLength = ({ length }: Buffer): boolean => length >= bytesMin && length <= keyBytesMax;
+    const hasValidLength = ({ length }: Buffer): boolean => isKeyLength(length, this.options.format);
     if (!keys.every(hasValidLength)) {
       // A key of an invalid length is read by its bytes. The other keys of the request still find their rows.
       const valid = keys.filter(hasValidLength);

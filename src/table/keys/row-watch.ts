@@ -1,6 +1,7 @@
 import type { StoredValue } from '../../store/store.ts';
 import { ranked, type Spelled } from '../index/spelled.ts';
 import type { Basics } from '../parts.ts';
+import { withoutValue } from '../read/key-questions.ts';
 import { beginsWith, type View } from '../view.ts';
 import type { Change, ChangePage, WatchedKeys } from '../watch/change.ts';
 import { Decoded, firstSight } from '../watch/decoded.ts';
@@ -151,7 +152,7 @@ function listen({ listeners }: RowWatchOptions['store'], values: readonly string
  * there gets the change again.
  */
 function rowChanges(
-  { finder, showsBytes, store, clock }: RowWatchOptions,
+  { finder, showsBytes, view, store, clock }: RowWatchOptions,
   change: Change,
   before: WatchPosition | undefined,
   isWatched: (key: Buffer) => boolean,
@@ -196,7 +197,8 @@ function rowChanges(
       const former = isKnown ? new Decoded(store.state(each.key, Number.NEGATIVE_INFINITY)!.record) : undefined;
       return {
         key: each.key,
-        record: counting.record,
+        // The offset and time of a record that the client may not read are hidden too.
+        record: view.hasKey(first.key) ? counting.record : withoutValue(each.copy),
         gone: 'deleted',
         transition: former && { former, value: undefined },
         position: isLast ? position : (before ?? position),

@@ -2,6 +2,7 @@ import { tableFormat } from '../../../src/formats/formats.ts';
 import { Filter } from '../../../src/query/filter.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
+import type { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
 import type { WatchPosition } from '../../../src/table/table.ts';
 import { WatchFilter } from '../../../src/table/watch/watch-filter.ts';
 import { until } from '../until.ts';
@@ -16,16 +17,18 @@ export interface RetentionSetup {
   readonly replicas?: number;
   readonly key?: 'json' | 'string';
   readonly partitioner?: 'murmur2' | 'auto';
+  readonly memory?: MemoryBudget;
 }
 
 /** Starts nodes on a topic of two partitions, whose oldest records a test can delete as Kafka's retention does. */
-export async function retentionRig({ nodeCount, replicas = 1, key = 'json', partitioner = 'murmur2' }: RetentionSetup) {
+export async function retentionRig(setup: RetentionSetup) {
+  const { nodeCount, replicas = 1, key = 'json', partitioner = 'murmur2', memory } = setup;
   const { nodes, topic, clock } = await shardNodes(nodeCount, {
     partitions: 2,
     replicas,
     partitioner,
     format: () => tableFormat({ topic: 'topic', key, value: 'json', registry: undefined }),
-    settings: { retention: { isAllowed: true } },
+    settings: { retention: { isAllowed: true }, memory },
     isWhole: nodeCount === 1,
     topicId: 'Yw4k5mUqTLi5jCrGBpLzIw',
   });

@@ -2,8 +2,10 @@ import { expect } from 'chai';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../../src/table/consistency.ts';
+import { MemoryBudget } from '../../../../src/table/memory/memory-budget.ts';
 import type { WatchPosition } from '../../../../src/table/table.ts';
-import { retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
+import { View } from '../../../../src/table/view.ts';
+import { follower, retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
 import { type ShardNode, shardNodes } from '../../../support/rigs/shard-rig.ts';
 import { until } from '../../../support/until.ts';
 
@@ -88,3 +90,38 @@ for (const isWhole of [true, false]) {
     });
   });
 }
+
+describe('a watch of a whole table whose keys have several spellings', () => {
+  let rig: Awaited<ReturnType<typeof retentionRig>>;
+  afterEach(() => rig.stop());
+
+  it('counts the removed keys that it has decoded as working memory, until the table stops', async () => {
+    const memory = new MemoryBudget(2 ** 30);
+    const cached = () => memory.working.account.bytesOf('caches');
+    rig = await retentionRig({ nodeCount: 1, memory });
+    await rig.write(Array.from({ length: 100 }, (_, i) => [0, `{"a":${i},"b":"${'x'.repeat(100)}"}`, '1']));
+    const follow = follower(rig.nodes[0]!, { text: `${asked}` });
+    await follow();
+    await rig.dropBefore([100, 0]);
+    const before = cached();
+    await follow();
+    expect(cached() - before).to.be.above(100 * 200);
+    await rig.stop();
+    expect(cached()).to.equal(0);
+  });
+
+  it('does not show where or when a spelling was written that the client may not read', async () => {
+    rig = await retentionRig({ nodeCount: 1 });
+    await rig.write([[0, `${asked}`, '1']]);
+    const prefix = Buffer.from('{"a"');
+    const rows = { text: undefined, showsBytes: false, view: View.ofKeys([prefix]) };
+    const pageOf = (after: 'start' | WatchPosition) =>
+      rig.nodes[0]!.table.watch({ keys: { prefix }, after, limit: 10, waitMs: 0 }, rows);
+    const first = await pageOf('start');
+    await rig.write([[1, `${stored}`, '2', 5]]);
+    const { changes } = await pageOf(first.position);
+    const { timestampMs } = first.changes[0]!.record;
+    const shown = changes.map(({ key, gone, record }) => [key, gone, record.partition, record.timestampMs]);
+    expect(shown).to.deep.equal([[asked, 'deleted', 0, timestampMs]]);
+  });
+});

@@ -3,6 +3,7 @@ import { runCount } from '../../../support/generators/counts.ts';
 import { seedOr } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { follower, type RetentionSetup, retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
+import { until } from '../../../support/until.ts';
 
 const spellingsOf = (row: number) => [`{"a":${row},"b":0}`, `{"b":0,"a":${row}}`];
 const rowOf = (key: string): number => JSON.parse(key).a;
@@ -101,4 +102,75 @@ describe('the order of the values that a watcher gets, if a row has records in s
       }).timeout(0);
     }
   }
+});
+
+describe('a watch of a divided table, whose row has records in two partitions', () => {
+  let rig: Awaited<ReturnType<typeof retentionRig>>;
+  afterEach(() => rig.stop());
+  const valuesOf = (changes: [string, string | undefined][]) => changes.map(([, value]) => value);
+
+  /** Calls `write` each time the first node has got the holders' changes, before it looks up their rows. */
+  function beforeEachLookUp(write: () => Promise<void>): void {
+    const holders = rig.nodes[0]!.table.holders!;
+    const copies = holders.copies.bind(holders);
+    holders.copies = (...given) => write().then(() => copies(...given));
+  }
+
+  for (const partitions of [[1], [0, 1], [1, 0]]) {
+    it(`gets a value on each page, although a newer one always lies ahead in partition ${partitions}`, async () => {
+      rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+      let step = 0;
+      const write = (all = partitions) => rig.write(all.map((each) => [each, 'k', `${++step}`, step]));
+      await write([0, 1]);
+      beforeEachLookUp(write);
+      const follow = follower(rig.nodes[0]!, { prefix: '' });
+      const pages = [await follow(), await follow(), await follow()].map((each) => valuesOf(each).map(Number));
+      expect(pages.map(({ length }) => length)).not.to.include(0);
+      expect(pages.flat()).to.deep.equal(pages.flat().toSorted((a, b) => a - b));
+    });
+  }
+
+  it('is not up to date without the row, if that moves to the other partition during the look-up', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const follow = follower(rig.nodes[0]!, { prefix: '' });
+    await follow();
+    await rig.write([[0, 'k', '1']]);
+    const late: Written[] = [[1, 'k', '2', 5]];
+    beforeEachLookUp(() => rig.write(late.splice(0)));
+    expect(valuesOf(await follow())).to.deep.equal(['2']);
+  });
+
+  /** Waits until the nodes know of no stray key, so that the holders filter the changes themselves. */
+  async function dropStrays(starts: readonly number[]): Promise<void> {
+    await rig.dropBefore(starts);
+    await until(() => rig.nodes.every(({ table }) => table.strayKeys.length === 0));
+    await rig.write([]);
+    await until(() => rig.nodes[0]!.table.holders!.strayKeys?.size === 0);
+  }
+
+  it('loses a stray value that matched its filter, although the latest record lies ahead when the stray goes', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string' });
+    const { table } = rig.nodes[0]!;
+    const key = [...'abcdef'].find((each) => table.homeOf(Buffer.from(each)) === 1)!;
+    await rig.write([[0, key, '{"n":1}', 9]]);
+    const follow = follower(rig.nodes[0]!, { prefix: '' }, 1, '{"n":1}');
+    expect(valuesOf(await follow()).at(-1)).to.equal('{"n":1}');
+    await rig.write([[1, key, '{"n":2}', 1]]);
+    await dropStrays([1, 0]);
+    expect(new Map([[key, 'stale'], ...(await follow())]).get(key)).to.equal(undefined);
+  });
+
+  it('gets no older stray value after a newer one, although the stray key is forgotten by then', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string' });
+    const { table } = rig.nodes[0]!;
+    const key = [...'abcdef'].find((each) => table.homeOf(Buffer.from(each)) === 0)!;
+    const follow = follower(rig.nodes[0]!, { prefix: '' }, 1);
+    await follow();
+    await rig.write([
+      [1, key, '1', 1],
+      [0, key, '2', 2],
+    ]);
+    await dropStrays([0, 1]);
+    expect(new Set(valuesOf(await follow()))).to.deep.equal(new Set(['2']));
+  });
 });
