@@ -152,8 +152,10 @@ describe('a watch of a divided table, whose row has records in two partitions', 
     rig = await retentionRig({ nodeCount: 2, key: 'string' });
     const { table } = rig.nodes[0]!;
     const key = [...'abcdef'].find((each) => table.homeOf(Buffer.from(each)) === 1)!;
-    await rig.write([[0, key, '{"n":1}', 9]]);
     const follow = follower(rig.nodes[0]!, { prefix: '' }, 1, '{"n":1}');
+    await table.holders!.listedStrayKeys();
+    await follow();
+    await rig.write([[0, key, '{"n":1}', 9]]);
     expect(valuesOf(await follow()).at(-1)).to.equal('{"n":1}');
     await rig.write([[1, key, '{"n":2}', 1]]);
     await dropStrays([1, 0]);
