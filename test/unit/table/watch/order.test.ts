@@ -10,8 +10,8 @@ const rowOf = (key: string): number => JSON.parse(key).a;
 const stepOf = (value: string): number => JSON.parse(value).step;
 
 /**
- * Writes and drops the records of two rows at random, while watchers read a few pages now and then. A watcher must never
- * get a value that is older than one which it has got and Kafka still has, and it must end with Kafka's last records.
+ * Writes and drops the records of two rows at random, while watchers read a few pages now and then. A watcher must
+ * never get a value older than one that it has got and Kafka still has. It must end with Kafka's last records.
  */
 async function checkOrder(setup: RetentionSetup, seed: number): Promise<void> {
   const random = new Random(seed);
