@@ -203,10 +203,12 @@ export interface HeldChanges {
   readonly position: string;
   readonly isCurrent: boolean;
   /**
-   * Whether the page is void because `isExact` did not hold: Kafka has removed a record from outside its key's home,
-   * which may have hidden a value. The asking node cannot know that, because such a key no longer counts as stray.
+   * Whether the page is void because `isExact` did not hold: a record outside its key's home was written or removed.
+   * The asking node cannot know that if the key no longer counts as stray.
    */
   readonly hasStrays?: boolean | undefined;
+  /** Whether the holder also sends a change for a record that loses to one in another partition. Older ones may not. */
+  readonly sendsLosers?: boolean | undefined;
 }
 
 export type SentQuestion = HolderQuestion & { readonly timeoutMs: number };

@@ -1,10 +1,12 @@
 import type { KeyValues } from '../../formats/key-values.ts';
 import { type Holding, WorkingMemory } from '../../runtime/working-memory.ts';
-import type { Store } from '../../store/store.ts';
 import type { KeyIndex } from '../index/key-index.ts';
 import type { Spelled } from '../index/spelled.ts';
+import type { Basics } from '../parts.ts';
 import type { RowText } from '../peers.ts';
 import type { Departed, FormerSpellings } from '../watch/change.ts';
+
+type Parts = Pick<Basics, 'store' | 'clock' | 'memory'>;
 
 interface Finder {
   readonly index: KeyIndex;
@@ -17,9 +19,10 @@ interface Finder {
  * several times as long as a look at memory, so one that is far behind would block the node.
  */
 const needlessDecodingsMax = 200;
-/** The cache of places is emptied when it reaches this size, which is enough for all removals that a node lists. */
-const cacheBytesMax = 16 * 1024 * 1024;
-/** A cached place takes about this much memory, besides the bytes of the key and of the place. */
+/** The cache of places is emptied at this size, which is twice that of the list of removals, or after this time. */
+const cacheBytesMax = 32 * 1024 * 1024;
+const cacheLifeMs = 60_000;
+/** A cached place takes about this much memory besides its characters. */
 const placeBytes = 64;
 
 /** Returns the decoded keys that the text may mean, in the order in which a look-up tries them. */
@@ -31,17 +34,19 @@ export function meaningsOf(values: KeyValues, { text, exactCount }: RowText): re
 /** Tells watchers to which row a key belonged that has left memory, and so is no longer in the key index. */
 export class DepartedKeys {
   readonly #finder: Finder;
-  readonly #store: Pick<Store, 'look'>;
+  readonly #parts: Parts;
   /** Caches the keys' places in the index, because many watchers test the same keys. */
-  #cache: { readonly version: number; readonly places: WeakMap<Departed, string> } | undefined;
+  #cache: { readonly version: number; readonly places: WeakMap<Departed, string>; cancelEnd(): void } | undefined;
   /** Counts each place until the cache is emptied, because nothing tells when a departed key is forgotten. */
   readonly #held: Holding;
 
-  constructor(finder: Finder, store: Pick<Store, 'look' | 'listeners'>, account = new WorkingMemory()) {
+  constructor(finder: Finder, parts: Parts) {
     this.#finder = finder;
-    this.#store = store;
-    this.#held = account.open('caches', { giveWay: () => this.#clear() });
-    store.listeners.add({ cleared: () => this.#clear() });
+    this.#parts = parts;
+    this.#held = (parts.memory?.working.account ?? new WorkingMemory()).open('caches', {
+      giveWay: () => this.#clear(),
+    });
+    parts.store.listeners.add({ cleared: () => this.#clear() });
   }
 
   /** Returns the departed spellings of the rows of `keys`, and of the rows that `named` may mean. */
@@ -51,7 +56,7 @@ export class DepartedKeys {
     let decodingsLeft = needlessDecodingsMax;
     // A key that memory still has does not count. The watch names it by its bytes, unless the watcher may not see it.
     const isStored = ({ name }: Departed): boolean =>
-      this.#store.look(Buffer.from(name, 'latin1'), Number.POSITIVE_INFINITY) !== undefined;
+      this.#parts.store.look(Buffer.from(name, 'latin1'), Number.POSITIVE_INFINITY) !== undefined;
     const has = (departed: Departed): boolean => {
       const version = finder.placesVersion;
       if (watched?.version !== version) {
@@ -74,7 +79,11 @@ export class DepartedKeys {
   get #places(): WeakMap<Departed, string> {
     const version = this.#finder.placesVersion;
     if (this.#cache?.version !== version || this.#held.bytes >= cacheBytesMax) this.#clear();
-    this.#cache ??= { version, places: new WeakMap() };
+    this.#cache ??= {
+      version,
+      places: new WeakMap(),
+      cancelEnd: this.#parts.clock.after(cacheLifeMs, () => this.#clear()),
+    };
     return this.#cache.places;
   }
 
@@ -82,13 +91,16 @@ export class DepartedKeys {
     const places = this.#places;
     const known = places.get(departed);
     if (known !== undefined) return known;
-    const place = this.#finder.index.placeOf(Buffer.from(departed.name, 'latin1'));
+    const decoded = this.#finder.index.placeOf(Buffer.from(departed.name, 'latin1'));
+    // Copy the string, because V8 would keep all the pieces from which it was joined.
+    const place = Buffer.from(decoded, 'latin1').toString('latin1');
     places.set(departed, place);
-    this.#held.add(placeBytes + departed.name.length + place.length);
+    this.#held.add(placeBytes + place.length);
     return place;
   }
 
   #clear(): void {
+    this.#cache?.cancelEnd();
     this.#cache = undefined;
     this.#held.release();
   }

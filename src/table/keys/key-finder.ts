@@ -5,6 +5,7 @@ import { integerText } from '../../formats/sort-text.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import type { Copy } from '../../store/copies.ts';
+import { endMsOf, hasExpired } from '../../store/expiry.ts';
 import { type Consistency, type Deadline, local, waitMsOf } from '../consistency.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
@@ -81,7 +82,7 @@ export class KeyFinder implements Lookup {
     this.values = options.values;
     const { key } = options.format.names;
     this.index = new KeyIndex({ ...options, skipsBytes: key === 'auto' });
-    this.departed = new DepartedKeys(this, options.store, options.memory?.working.account);
+    this.departed = new DepartedKeys(this, options);
     this.#newKeys = new NewKeys({ ...options, index: this.index });
     if (key === 'connect') this.index.buildEarly();
   }
@@ -262,7 +263,8 @@ export class KeyFinder implements Lookup {
    * the number, the string `"42"`, or `{"id":42}`. `meaningsOf` lists them.
    */
   rowText(text: Buffer, view: View, lookup: Lookup = this): RowText {
-    const value = this.#stored(text, lookup, view)?.value;
+    const row = this.#stored(text, lookup, view);
+    const value = row === undefined || this.#hasAged(row) ? undefined : row.value;
     const at = value === undefined ? -1 : this.values.meanings(text).exact.indexOf(value);
     return { text, exactCount: at < 0 ? undefined : at + 1 };
   }
@@ -411,13 +413,14 @@ export class KeyFinder implements Lookup {
   /**
    * Returns the stored row that best matches a client's key text. A text can match several rows: `42` matches the key
    * `42` exactly, and `{"id":42}` as a short form. An exact match wins even if it is deleted, so that repeating a
-   * deletion does not delete the next best match.
+   * deletion does not delete the next best match. One that has aged does not, because it is about to leave memory.
    */
   #stored(text: Buffer, lookup: Lookup, view: View): Row | undefined {
     const likely = this.#shortMeaning(text);
     const found = likely === undefined ? undefined : liveAmong([likely], lookup, view);
     if (found !== undefined) return found;
     const { exact, short } = this.values.meanings(text);
+    let aged: Row | undefined;
     for (const value of exact) {
       const spellings = lookup.spellings(value);
       const [first] = spellings;
@@ -427,14 +430,25 @@ export class KeyFinder implements Lookup {
       // such as `{"id":42}`, then a bare key such as `42` was written by mistake. Skip its tombstone, so that the text
       // `42` still finds the real row.
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
-      if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
+      if (isMistake) continue;
+      const absent = { key: first.key, value, spellings, isAbsent: true };
+      if (!this.#hasAged(absent)) return aged ?? absent;
+      aged ??= absent;
     }
     const { values } = this;
     const isBytes =
       view.hasKey(text) &&
       lookup.exactly(text)?.copy.isLive &&
       (values.takesText ? !values.valueOf(text, false) : values.isJsonWithoutValue(text));
-    return isBytes ? rowOfBytes(text) : liveAmong(short, lookup, view);
+    return isBytes ? rowOfBytes(text) : (liveAmong(short, lookup, view) ?? aged);
+  }
+
+  /** Whether the row is absent because its record is older than `maxAge`. */
+  #hasAged({ isAbsent, spellings }: Row): boolean {
+    if (!isAbsent) return false;
+    const { store, clock } = this.#options;
+    const { isTombstone, timestampMs } = spellings[0]!.copy;
+    return !isTombstone && hasExpired(endMsOf({ timestampMs, expiresAtMs: undefined }, store.maxAgeMs), clock.nowMs());
   }
 
   #rowOfKey(key: Buffer, value: string | undefined, lookup: Lookup, view: View): Row {

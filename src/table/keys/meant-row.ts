@@ -20,7 +20,7 @@ export class MeantRow {
     return this.#index.placeOf(key) === this.#index.placeOf(this.state.key);
   }
 
-  /** Marks another row's removed tombstone as a change that counts, because the text has meant that deleted row. */
+  /** Turns the removal of another row's tombstone into a deletion, because that tombstone may have hidden this row. */
   marked<T extends Change>(change: T): T {
     return change.isIdle && !this.hasKey(change.key) ? { ...change, isIdle: false } : change;
   }

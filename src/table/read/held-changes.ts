@@ -49,7 +49,7 @@ export class HeldWatches {
     const { changes: source } = this.#table.replica;
     const asked = new Set(partitions);
     // An exact watch relies on each key lying only in its home. The asking node may not know of a stray record, because
-    // the record is new or already gone. It asks again if this node has met one.
+    // the record is new or already gone. `hasStrays` makes it ask again without `isExact`.
     let hasStrays = false;
     const noteStray = (key: Buffer, { partition }: StoredValue): void => {
       hasStrays ||= asked.has(partition) && partition !== this.#table.homeOf(key);
@@ -83,7 +83,8 @@ export class HeldWatches {
       isIdle,
       position: textOf(position),
     }));
-    return { changes, facts: { items, position: textOf(page.position), isCurrent: page.isCurrent, hasStrays } };
+    const { position, isCurrent } = page;
+    return { changes, facts: { items, position: textOf(position), isCurrent, hasStrays, sendsLosers: true } };
   }
 
   #keysOf({ keys }: HolderWatch): WatchedKeys {

@@ -1,8 +1,8 @@
 // A row of a divided table may have records at several holders, in several partitions or under several spellings. A
 // holder's change then says little about the row, so this file compares it with the row's records everywhere.
 //
-// A watcher never gets a record that lies ahead of its position. The holder of that record may still send older ones,
-// and these would pass unaltered once retention has removed the row's other records.
+// A change is never replaced by a record that lies ahead of the watcher's position. The holder of that record may still
+// send older ones, and these would pass unaltered once retention has removed the row's other records.
 
 import { orThrow } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
@@ -26,13 +26,21 @@ export interface LatestOptions {
   readonly query: WatchFilter | undefined;
   readonly showsBytes: boolean;
   isWatched(key: Buffer): boolean;
+  /** Whether each holder is sure to send a record that lies ahead. Otherwise such a record must be sent at once. */
+  readonly mayPostpone: boolean;
+  /** The rows as an earlier attempt at this page has found them. */
+  readonly earlier: StoredRows | undefined;
 }
 
 export interface LatestChanges {
   readonly changes: Change[];
   /** Whether a changed row was left out, because its latest record comes on a later page. */
   readonly isIncomplete: boolean;
+  readonly rows: StoredRows;
 }
+
+/** Maps each changed key, and each other spelling of it, to its row. */
+export type StoredRows = ReadonlyMap<string, StoredRow>;
 
 /** The records that the holders have of one row. */
 interface StoredRow {
@@ -61,12 +69,18 @@ export async function latestChanges(options: LatestOptions, heard: HeardPage): P
     const name = `${change.isListed} ${nameOf(key)}`;
     const isAlone = records.length === 1 && isInPlaceOf(records[0]!, change);
     const isLatest = best?.partition === record.partition && best.offset === record.offset && !isElsewhere;
-    const hasLatest = best === undefined || isLatest || hasPassed(change.parts, best);
+    const hasLatest =
+      best === undefined || isLatest || hasPassed(change.parts, best) || !(options.mayPostpone || isAlone);
+    if (settled.has(name) && !(isAlone && isLatest)) continue;
+    // A row that keeps moving to other partitions always has its latest record ahead. But an earlier one will do.
+    const earlier = shown.has(nameOf(row.key)) ? undefined : options.earlier?.get(nameOf(key));
     let state: KeyState | undefined;
     if (isAlone && !isElsewhere) state = { key, record, gone };
-    else if (hasLatest) state = settled.has(name) ? undefined : stateOf(row, change);
+    else if (hasLatest) state = stateOf(row, change);
     else if (countsAtItsTime(change, row)) state = { key, record, gone };
-    else {
+    else if (earlier?.best && hasPassed(change.parts, earlier.best) && !knowsRemoved(heard.parts, earlier.best)) {
+      state = stateOf(earlier, change);
+    } else {
       if (!isAlone) postponed.add(nameOf(row.key));
       changes.push(...(await deletionsMeanwhile(options, change, row)));
     }
@@ -75,11 +89,11 @@ export async function latestChanges(options: LatestOptions, heard: HeardPage): P
     shown.add(nameOf(row.key));
     changes.push(...changesTo(options, state, change, row));
   }
-  return { changes, isIncomplete: [...postponed].some((name) => !shown.has(name)) };
+  return { changes, rows, isIncomplete: [...postponed].some((name) => !shown.has(name)) };
 }
 
 /** Fetches the row of each changed key. It leaves out removed records, which a slower replica may still have. */
-async function storedRows({ holders, consistency, finder }: LatestOptions, heard: HeardPage) {
+async function storedRows({ holders, consistency, finder }: LatestOptions, heard: HeardPage): Promise<StoredRows> {
   const isRemoved: IsRemoved = (copy) => knowsRemoved(heard.parts, copy);
   const keys = distinct(heard.changes);
   const found = await finder?.spellingsEverywhere(keys, consistency, isRemoved);
@@ -88,17 +102,19 @@ async function storedRows({ holders, consistency, finder }: LatestOptions, heard
   const how = { partitions: holders.all, consistency, valueBytesMax: Number.POSITIVE_INFINITY };
   const { copies } = await holders.copies(asked, how);
   const copiesOf = new Map(asked.map((key, i) => [nameOf(key), orThrow(copies[i]!).filter((one) => !isRemoved(one))]));
-  const rowAt = (i: number): StoredRow => {
+  const rows = new Map<string, StoredRow>();
+  for (const [i, changed] of keys.entries()) {
     const { key } = spellingsOf(i)[0]!;
     const records = spellingsOf(i).flatMap(({ key }) => copiesOf.get(nameOf(key))!.map((copy) => ({ key, copy })));
-    return { key, best: bestOf(copiesOf.get(nameOf(key))!), spellings: found?.[i] ?? [], records };
-  };
-  return new Map(keys.map((key, i) => [nameOf(key), rowAt(i)]));
+    const row = { key, best: bestOf(copiesOf.get(nameOf(key))!), spellings: found?.[i] ?? [], records };
+    for (const each of [{ key: changed }, ...row.spellings]) rows.set(nameOf(each.key), row);
+  }
+  return rows;
 }
 
 /**
- * Returns a test for whether a change wins over the row's other records, as far as the page reaches. Without it, the
- * watcher of a busy row would get nothing, because the latest record would always lie ahead.
+ * Returns a test for whether a change wins over the row's other records, as far as the page reaches. Such a
+ * change can be sent as it is, although the latest record of a busy row lies ahead.
  */
 function judgeOf({ changes, parts }: HeardPage): (change: HeardChange, row: StoredRow) => boolean {
   const isOwnRecord = ({ isElsewhere, record }: HeardChange): boolean => !isElsewhere && !knowsRemoved(parts, record);
@@ -134,8 +150,8 @@ function changesTo(options: LatestOptions, state: KeyState, change: HeardChange,
 }
 
 /**
- * Returns what the watcher must get of a change although the row's latest record comes later, because that record would
- * not bring it.
+ * Returns a deletion for a change whose row is left to a later page, if the watcher would otherwise keep an outdated
+ * entry for good.
  */
 async function deletionsMeanwhile(options: LatestOptions, change: HeardChange, row: StoredRow): Promise<Change[]> {
   const { key, record, gone, position, parts, isListed } = change;

@@ -23,7 +23,7 @@ import {
   type Share,
   type Unbegun,
 } from './heard-changes.ts';
-import { latestChanges } from './latest-changes.ts';
+import { latestChanges, type StoredRows } from './latest-changes.ts';
 import { PositionPoll } from './position-poll.ts';
 import type { ShardParts } from './sharded-reads.ts';
 import { OlderNodeError } from './share-questions.ts';
@@ -44,6 +44,8 @@ export class ShardedWatch {
   readonly #parts: ShardParts;
   readonly #table: Table;
   readonly #poll: PositionPoll;
+  /** Covers the records that pages have left to later ones, so that a slower replica does not answer without them. */
+  #awaited: Consistency = local;
 
   constructor(parts: ShardParts, table: Table) {
     this.#parts = parts;
@@ -98,18 +100,18 @@ export class ShardedWatch {
 
   /**
    * Fetches one page of changes from the holders. Returns undefined if stray keys or new spellings have appeared
-   * meanwhile; the caller must then try again.
+   * meanwhile; the caller must then try again. A second attempt is never exact, and gets the rows that the first found.
    */
   async #page(
     request: WatchRequest,
     rows: WatchedRows | undefined,
-    attempt: 'first' | 'inexact' | 'last' = 'first',
+    again?: { readonly earlier: StoredRows | undefined },
   ): Promise<ChangePage | undefined> {
     const { holders } = this.#parts;
     const { query, limit } = request;
     const finderNow = () =>
       rows !== undefined && this.#table.keys.haveSpellings ? this.#table.keys.finder : undefined;
-    const isExactNow = (): boolean => attempt === 'first' && finderNow() === undefined && holders.strayKeys?.size === 0;
+    const isExactNow = (): boolean => again === undefined && finderNow() === undefined && holders.strayKeys?.size === 0;
     const [finder, isExact] = [finderNow(), isExactNow()];
     const keys = await this.#storedKeys(request, finder, rows);
     const where = isExact ? query?.filter.json : undefined;
@@ -119,7 +121,9 @@ export class ShardedWatch {
     const { position, isCurrent } = heard;
     if (isExact) {
       if (!isExactNow()) return undefined;
-      if (shares.some(({ answer }) => answer.changes!.hasStrays)) return this.#page(request, rows, 'inexact');
+      if (shares.some(({ answer }) => answer.changes!.hasStrays)) {
+        return this.#page(request, rows, { earlier: undefined });
+      }
       const matched = (each: Change): Change => (each.gone ? each : { ...each, match: new Decoded(each.record) });
       return { changes: query === undefined ? heard.changes : heard.changes.map(matched), position, isCurrent };
     }
@@ -137,10 +141,15 @@ export class ShardedWatch {
       query,
       showsBytes: rows?.showsBytes ?? true,
       isWatched,
+      mayPostpone: shares.every(({ answer }) => answer.changes!.sendsLosers),
+      earlier: again?.earlier,
     };
     const latest = await latestChanges(options, marked);
+    if (latest.isIncomplete) this.#awaited = this.#heard;
     // A current page tells the watcher that it has every row. So ask again for a record that has arrived only just now.
-    if (latest.isIncomplete && isCurrent && attempt !== 'last') return this.#page(request, rows, 'last');
+    if (latest.isIncomplete && isCurrent && again?.earlier === undefined) {
+      return this.#page(request, rows, { earlier: latest.rows });
+    }
     const plain = { changes: latest.changes, position, isCurrent };
     const page = meant?.appendedTo(plain, request.after, (record) => hasPassed(heard.parts, record)) ?? plain;
     return query === undefined ? page : { ...page, changes: await changesOfMatches(query, page.changes) };
@@ -202,10 +211,16 @@ export class ShardedWatch {
       // If keys have several spellings, ask for the changes of all keys after the first listing. A row leaves the
       // prefix when it is written under a spelling outside the prefix, perhaps at another node.
       const keys = haveSpellings && !isListing && 'prefix' in asked.keys ? noPrefix : asked.keys;
-      const how = { consistency: local, needsIndexes: true };
-      const shares = await holders.ask<HolderAnswer>(part.partitions, how, (send, some) => {
-        const from = typeof after === 'string' ? after : formatWatchPosition(narrowedTo(part as WatchPart, some));
-        return send({ kind: 'watch', watch: { ...asked, keys, after: from } });
+      const askWith = (consistency: Consistency) =>
+        holders.ask<HolderAnswer>(part.partitions, { consistency, needsIndexes: true }, (send, some) => {
+          const from = typeof after === 'string' ? after : formatWatchPosition(narrowedTo(part as WatchPart, some));
+          return send({ kind: 'watch', watch: { ...asked, keys, after: from } });
+        });
+      const shares = await askWith(onlyHome === undefined ? this.#awaited : local).catch((error: unknown) => {
+        // The topic has lost the awaited records. The holders judge whether the watcher's position is still valid.
+        if (!hasCode(error, 'position_unknown')) throw error;
+        this.#awaited = local;
+        return askWith(local);
       });
       return shares.map(({ partitions, answer }) => {
         const before = { partitions, position: part.position && narrowedTo(part as WatchPart, partitions) };

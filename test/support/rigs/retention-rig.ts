@@ -2,7 +2,7 @@ import { tableFormat } from '../../../src/formats/formats.ts';
 import { Filter } from '../../../src/query/filter.ts';
 import { TableApi } from '../../../src/table/api/table-api.ts';
 import { linearizable } from '../../../src/table/consistency.ts';
-import type { MemoryBudget } from '../../../src/table/memory/memory-budget.ts';
+import type { OpenTableOptions } from '../../../src/table/open-table.ts';
 import type { WatchPosition } from '../../../src/table/table.ts';
 import { WatchFilter } from '../../../src/table/watch/watch-filter.ts';
 import { until } from '../until.ts';
@@ -17,30 +17,32 @@ export interface RetentionSetup {
   readonly replicas?: number;
   readonly key?: 'json' | 'string';
   readonly partitioner?: 'murmur2' | 'auto';
-  readonly memory?: MemoryBudget;
+  readonly partitions?: number;
+  readonly settings?: Partial<OpenTableOptions>;
 }
 
-/** Starts nodes on a topic of two partitions, whose oldest records a test can delete as Kafka's retention does. */
+/** Starts nodes on a topic whose oldest records a test can delete as Kafka's retention does. */
 export async function retentionRig(setup: RetentionSetup) {
-  const { nodeCount, replicas = 1, key = 'json', partitioner = 'murmur2', memory } = setup;
+  const { nodeCount, replicas = 1, key = 'json', partitioner = 'murmur2', partitions = 2, settings } = setup;
   const { nodes, topic, clock } = await shardNodes(nodeCount, {
-    partitions: 2,
+    partitions,
     replicas,
     partitioner,
     format: () => tableFormat({ topic: 'topic', key, value: 'json', registry: undefined }),
-    settings: { retention: { isAllowed: true }, memory },
+    settings: { retention: { isAllowed: true }, ...settings },
     isWhole: nodeCount === 1,
     topicId: 'Yw4k5mUqTLi5jCrGBpLzIw',
   });
   const atMs = Math.floor(clock.nowMs());
   return {
     nodes,
+    clock,
     watches: new TableApi(nodes[0]!.table).watches,
-    async write(all: readonly Written[]): Promise<void> {
+    async write(all: readonly Written[], except?: ShardNode): Promise<void> {
       for (const [partition, name, value, laterMs = 0] of all) {
         topic.appendForeign(partition, Buffer.from(name), value === null ? null : Buffer.from(value), atMs + laterMs);
       }
-      await Promise.all(nodes.map(({ table }) => table.reach(linearizable)));
+      await Promise.all(nodes.map((each) => each === except || each.table.reach(linearizable)));
     },
     async dropBefore(starts: readonly number[], except?: ShardNode): Promise<void> {
       const dropping = nodes.filter((each) => each !== except);

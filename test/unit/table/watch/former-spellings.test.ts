@@ -98,14 +98,14 @@ describe('a watch of a whole table whose keys have several spellings', () => {
   it('counts the removed keys that it has decoded as working memory, until the table stops', async () => {
     const memory = new MemoryBudget(2 ** 30);
     const cached = () => memory.working.account.bytesOf('caches');
-    rig = await retentionRig({ nodeCount: 1, memory });
+    rig = await retentionRig({ nodeCount: 1, settings: { memory } });
     await rig.write(Array.from({ length: 100 }, (_, i) => [0, `{"a":${i},"b":"${'x'.repeat(100)}"}`, '1']));
     const follow = follower(rig.nodes[0]!, { text: `${asked}` });
     await follow();
     await rig.dropBefore([100, 0]);
     const before = cached();
     await follow();
-    expect(cached() - before).to.be.above(100 * 200);
+    expect(cached() - before).to.be.above(100 * 100);
     await rig.stop();
     expect(cached()).to.equal(0);
   });

@@ -104,7 +104,7 @@ describe('the order of the values that a watcher gets, if a row has records in s
   }
 });
 
-describe('a watch of a divided table, whose row has records in two partitions', () => {
+describe('a watch of a divided table, whose row has records in several partitions', () => {
   let rig: Awaited<ReturnType<typeof retentionRig>>;
   afterEach(() => rig.stop());
   const valuesOf = (changes: [string, string | undefined][]) => changes.map(([, value]) => value);
@@ -129,6 +129,52 @@ describe('a watch of a divided table, whose row has records in two partitions', 
       expect(pages.flat()).to.deep.equal(pages.flat().toSorted((a, b) => a - b));
     });
   }
+
+  it('gets a value on each page, although each look-up finds the row in yet another partition', async () => {
+    rig = await retentionRig({ nodeCount: 2, partitions: 12, key: 'string', partitioner: 'auto' });
+    let step = 0;
+    const write = () => rig.write([[step % 12, 'k', `${++step}`, step]]);
+    const follow = follower(rig.nodes[0]!, { prefix: '' });
+    await follow();
+    await write();
+    beforeEachLookUp(write);
+    const pages = [await follow(), await follow(), await follow()];
+    expect(pages.map((each) => valuesOf(each))).to.deep.equal([['2'], ['4'], ['6']]);
+  });
+
+  it('is not up to date without the row, although the replica that it asks for changes lacks the latest record', async () => {
+    rig = await retentionRig({ nodeCount: 3, replicas: 2, key: 'string', partitioner: 'auto' });
+    const [fast, slow] = rig.nodes.filter(({ shard }) => shard.holds(1));
+    await rig.write([[0, 'k', '1']]);
+    // A node that builds an index answers look-ups, but is not asked for changes.
+    fast!.isBuilding = true;
+    await slow!.log.holdReader();
+    const caughtUp = rig.write([[1, 'k', '2', 5]], slow);
+    await until(() => fast!.table.replica.position(1) === 1);
+    const { questions } = slow!;
+    const changes = follower(rig.nodes[0]!, { prefix: '' })();
+    await until(() => slow!.questions >= questions + 2);
+    slow!.log.releaseReader();
+    await caughtUp;
+    expect(valuesOf(await changes).at(-1)).to.equal('2');
+  });
+
+  it('gets a record that lies ahead at once, if an older holder may never send it', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const { table } = rig.nodes[1]!;
+    const hold = table.hold.bind(table);
+    table.hold = async (question) => {
+      const answer = await hold(question);
+      return answer.changes ? { ...answer, changes: { ...answer.changes, sendsLosers: undefined } } : answer;
+    };
+    const follow = follower(rig.nodes[0]!, { prefix: '' }, 1);
+    await follow();
+    await rig.write([
+      [0, 'k', '1'],
+      [1, 'k', '2', 5],
+    ]);
+    expect(valuesOf(await follow(1))).to.deep.equal(['2']);
+  });
 
   it('is not up to date without the row, if that moves to the other partition during the look-up', async () => {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { follower, retentionRig } from '../../../support/rigs/retention-rig.ts';
+import { until } from '../../../support/until.ts';
 
 const record = '{"id":42}';
 
@@ -46,6 +47,24 @@ describe('a watch of the text 42, if the topic has both 42 and {"id":42}', () =>
       const [deletion] = (await next({ ...how, after: position })).changes;
       const { changes } = await next({ ...how, after: deletion!.position });
       expect(`${changes.at(-1)?.key}`).to.equal(record);
+    });
+
+    it(`gets the other row once 42 has aged, although its key stays in memory, on ${table.nodeCount} node(s)`, async () => {
+      const maxAgeMs = 3_600_000;
+      rig = await retentionRig({ ...table, partitioner: 'auto', settings: { maxAgeMs, keepsAgedKeys: true } });
+      await rig.write([
+        [0, record, '1', 10 * maxAgeMs],
+        [1, '42', '2'],
+      ]);
+      const follow = follower(rig.nodes[0]!, { text: '42' });
+      const changes = await follow();
+      expect(changes.at(-1)).to.deep.equal(['42', '2']);
+      const nowMs = rig.clock.nowMs.bind(rig.clock);
+      rig.clock.nowMs = () => nowMs() + maxAgeMs;
+      await until(
+        async () => changes.push(...(await follow())) > 0 && changes.some(([, value]) => value === undefined),
+      );
+      expect(changes.at(-1)).to.deep.equal([record, '1']);
     });
 
     it(`gets only the deletion while the tombstone of 42 counts, on ${table.nodeCount} node(s)`, async () => {
