@@ -151,12 +151,15 @@ describe('a watch of a divided table, whose row has records in several partition
     await slow!.log.holdReader();
     const caughtUp = rig.write([[1, 'k', '2', 5]], slow);
     await until(() => fast!.table.replica.position(1) === 1);
-    const { questions } = slow!;
-    const changes = follower(rig.nodes[0]!, { prefix: '' })();
-    await until(() => slow!.questions >= questions + 2);
+    const hold = slow!.table.hold.bind(slow!.table);
+    slow!.table.hold = (question) => {
+      if (question.kind === 'watch' && question.consistency.level === 'session') slow!.log.releaseReader();
+      return hold(question);
+    };
+    const changes = await follower(rig.nodes[0]!, { prefix: '' })();
     slow!.log.releaseReader();
     await caughtUp;
-    expect(valuesOf(await changes).at(-1)).to.equal('2');
+    expect(valuesOf(changes).at(-1)).to.equal('2');
   });
 
   it('gets a record that lies ahead at once, if an older holder may never send it', async () => {
