@@ -50,10 +50,20 @@ export function heardChanges(shares: readonly Share[], limit: number): HeardPage
     for (const [i, { gone, isUnmatched = false, isIdle = false, position: text }] of items.slice(0, count).entries()) {
       const former = changes.at(-1)?.position ?? positionOf(parts);
       moveTo(text);
-      const state = { key: answer.keys[i]!, record: answer.copies[i]![0]!.found!, gone, isUnmatched, isIdle };
-      const isListed = isFirstWalk(parts[at]!.position);
-      const isElsewhere = !before.partitions.includes(state.record.partition);
-      changes.push({ ...state, position: positionOf(parts), before: former, parts, isListed, isElsewhere });
+      const record = answer.copies[i]![0]!.found!;
+      // The change is built field by field, because a spread is slow and a listing does this for every key.
+      changes.push({
+        key: answer.keys[i]!,
+        record,
+        gone,
+        isUnmatched,
+        isIdle,
+        position: positionOf(parts),
+        before: former,
+        parts,
+        isListed: isFirstWalk(parts[at]!.position),
+        isElsewhere: !before.partitions.includes(record.partition),
+      });
     }
     if (count === items.length) moveTo(position);
     isCurrent &&= count === items.length && isPartCurrent;

@@ -139,14 +139,17 @@ function judgeOf({ changes, parts }: HeardPage): (change: HeardChange, row: Stor
 /** Returns the changes that bring the watcher to the row's `state`. */
 function changesTo(options: LatestOptions, state: KeyState, change: HeardChange, { spellings }: StoredRow): Change[] {
   const { position, before, isListed } = change;
-  const isShown = options.isWatched(state.key);
-  if (isListed) return isShown && state.gone === undefined ? [{ ...state, position, transition: firstSight }] : [];
+  const { key: current, record, gone } = state;
+  const isShown = options.isWatched(current);
+  if (isListed) return isShown && !gone ? [{ key: current, record, gone, position, transition: firstSight }] : [];
   // The watcher may know the row under another spelling, which must be deleted.
   const others = spellings.filter(({ key, copy }) => !copy.isTombstone && !key.equals(change.key));
-  const former = [...others, change].filter(({ key }) => isShownApart(options, key, state.key));
-  const record = withoutValue(state.record);
-  const all = [...former.map(({ key }): KeyState => ({ key, record, gone: 'deleted' })), ...(isShown ? [state] : [])];
-  return all.map((each, at) => ({ ...each, position: at === all.length - 1 ? position : before }));
+  const former = [...others, change].filter(({ key }) => isShownApart(options, key, current));
+  const deletions = former.map(({ key }, at): Change => {
+    const isLast = !isShown && at === former.length - 1;
+    return { key, record: withoutValue(record), gone: 'deleted', position: isLast ? position : before };
+  });
+  return isShown ? [...deletions, { key: current, record, gone, position }] : deletions;
 }
 
 /**

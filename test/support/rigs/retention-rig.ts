@@ -38,11 +38,11 @@ export async function retentionRig(setup: RetentionSetup) {
     nodes,
     clock,
     watches: new TableApi(nodes[0]!.table).watches,
-    async write(all: readonly Written[], except?: ShardNode): Promise<void> {
+    async write(all: readonly Written[]): Promise<void> {
       for (const [partition, name, value, laterMs = 0] of all) {
         topic.appendForeign(partition, Buffer.from(name), value === null ? null : Buffer.from(value), atMs + laterMs);
       }
-      await Promise.all(nodes.map((each) => each === except || each.table.reach(linearizable)));
+      await Promise.all(nodes.map(({ table }) => table.reach(linearizable)));
     },
     async dropBefore(starts: readonly number[], except?: ShardNode): Promise<void> {
       const dropping = nodes.filter((each) => each !== except);

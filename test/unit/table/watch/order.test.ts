@@ -149,7 +149,7 @@ describe('a watch of a divided table, whose row has records in several partition
     // A node that builds an index answers look-ups, but is not asked for changes.
     fast!.isBuilding = true;
     await slow!.log.holdReader();
-    const caughtUp = rig.write([[1, 'k', '2', 5]], slow);
+    slow!.log.inner.appendForeign(1, Buffer.from('k'), Buffer.from('2'), Date.now() + 1_000);
     await until(() => fast!.table.replica.position(1) === 1);
     const hold = slow!.table.hold.bind(slow!.table);
     slow!.table.hold = (question) => {
@@ -158,7 +158,6 @@ describe('a watch of a divided table, whose row has records in several partition
     };
     const changes = await follower(rig.nodes[0]!, { prefix: '' })();
     slow!.log.releaseReader();
-    await caughtUp;
     expect(valuesOf(changes).at(-1)).to.equal('2');
   });
 
