@@ -5,7 +5,6 @@ import { integerText } from '../../formats/sort-text.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import type { Copy } from '../../store/copies.ts';
-import { endMsOf, hasExpired } from '../../store/expiry.ts';
 import { type Consistency, type Deadline, local, waitMsOf } from '../consistency.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
@@ -38,6 +37,7 @@ export interface KeyFinderOptions extends ReadParts {
    * writes.
    */
   readonly isOwner?: boolean;
+  readonly keepsAgedKeys?: boolean | undefined;
   readonly values: KeyValues;
   readonly writes: Writes;
   read(key: Buffer, consistency: Consistency): Reading | Promise<Reading>;
@@ -172,12 +172,7 @@ export class KeyFinder implements Lookup {
 
   /** Returns the row if it has a value in this node's memory. Otherwise it returns undefined; call `find` then. */
   recall(text: Buffer, view: View): Row | undefined {
-    return this.#isHere ? this.liveRow(text, view) : undefined;
-  }
-
-  /** Returns the row that `text` means among the keys of `lookup`, if that row has a value. */
-  liveRow(text: Buffer, view: View, lookup: Lookup = this): Row | undefined {
-    const row = this.#stored(text, lookup, view);
+    const row = this.#isHere ? this.#stored(text, this, view) : undefined;
     return row?.isAbsent ? undefined : row;
   }
 
@@ -263,10 +258,30 @@ export class KeyFinder implements Lookup {
    * the number, the string `"42"`, or `{"id":42}`. `meaningsOf` lists them.
    */
   rowText(text: Buffer, view: View, lookup: Lookup = this): RowText {
-    const row = this.#stored(text, lookup, view);
-    const value = row === undefined || this.#hasAged(row) ? undefined : row.value;
+    const value = this.#stored(text, this.#withoutAged(lookup), view)?.value;
     const at = value === undefined ? -1 : this.values.meanings(text).exact.indexOf(value);
     return { text, exactCount: at < 0 ? undefined : at + 1 };
+  }
+
+  /** Returns the key of the row that a watch of `text` follows, if that row has a value. */
+  watchedKey(text: Buffer, view: View, lookup: Lookup = this): Buffer | undefined {
+    const row = this.#stored(text, this.#withoutAged(lookup), view);
+    return row?.isAbsent ? undefined : row?.key;
+  }
+
+  /**
+   * Leaves out the rows that have aged and are about to leave memory. A watcher is told when a row ages, but not when
+   * it leaves, so it must turn to the next meaning of its text at once.
+   */
+  #withoutAged(lookup: Lookup): Lookup {
+    const { store, keepsAgedKeys } = this.#options;
+    if (store.maxAgeMs === undefined || keepsAgedKeys) return lookup;
+    const hasAged = ({ copy }: Spelled): boolean => !copy.isLive && (!copy.isTombstone || copy.isLeftOut === true);
+    const spellings = (value: string): readonly Spelled[] => {
+      const all = lookup.spellings(value);
+      return all[0] !== undefined && hasAged(all[0]) ? [] : all;
+    };
+    return { spellings, exactly: (key) => lookup.exactly(key) };
   }
 
   /**
@@ -413,14 +428,13 @@ export class KeyFinder implements Lookup {
   /**
    * Returns the stored row that best matches a client's key text. A text can match several rows: `42` matches the key
    * `42` exactly, and `{"id":42}` as a short form. An exact match wins even if it is deleted, so that repeating a
-   * deletion does not delete the next best match. One that has aged does not, because it is about to leave memory.
+   * deletion does not delete the next best match.
    */
   #stored(text: Buffer, lookup: Lookup, view: View): Row | undefined {
     const likely = this.#shortMeaning(text);
     const found = likely === undefined ? undefined : liveAmong([likely], lookup, view);
     if (found !== undefined) return found;
     const { exact, short } = this.values.meanings(text);
-    let aged: Row | undefined;
     for (const value of exact) {
       const spellings = lookup.spellings(value);
       const [first] = spellings;
@@ -430,25 +444,14 @@ export class KeyFinder implements Lookup {
       // such as `{"id":42}`, then a bare key such as `42` was written by mistake. Skip its tombstone, so that the text
       // `42` still finds the real row.
       const isMistake = short.length > 0 && this.#options.format.names.key !== 'json';
-      if (isMistake) continue;
-      const absent = { key: first.key, value, spellings, isAbsent: true };
-      if (!this.#hasAged(absent)) return aged ?? absent;
-      aged ??= absent;
+      if (!isMistake) return { key: first.key, value, spellings, isAbsent: true };
     }
     const { values } = this;
     const isBytes =
       view.hasKey(text) &&
       lookup.exactly(text)?.copy.isLive &&
       (values.takesText ? !values.valueOf(text, false) : values.isJsonWithoutValue(text));
-    return isBytes ? rowOfBytes(text) : (liveAmong(short, lookup, view) ?? aged);
-  }
-
-  /** Whether the row is absent because its record is older than `maxAge`. */
-  #hasAged({ isAbsent, spellings }: Row): boolean {
-    if (!isAbsent) return false;
-    const { store, clock } = this.#options;
-    const { isTombstone, timestampMs } = spellings[0]!.copy;
-    return !isTombstone && hasExpired(endMsOf({ timestampMs, expiresAtMs: undefined }, store.maxAgeMs), clock.nowMs());
+    return isBytes ? rowOfBytes(text) : liveAmong(short, lookup, view);
   }
 
   #rowOfKey(key: Buffer, value: string | undefined, lookup: Lookup, view: View): Row {

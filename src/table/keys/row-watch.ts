@@ -71,7 +71,7 @@ export async function watchRows(options: RowWatchOptions, request: WatchRequest)
 
 /** Returns the row that the watched text means now, if it has a value. */
 function meantRow({ finder, text, view, store, clock }: RowWatchOptions): MeantRow | undefined {
-  const key = text !== undefined && finder.haveSpellings ? finder.liveRow(text, view)?.key : undefined;
+  const key = text !== undefined && finder.haveSpellings ? finder.watchedKey(text, view) : undefined;
   const state = key && store.state(key, clock.nowMs());
   return state && new MeantRow(state, finder.index);
 }

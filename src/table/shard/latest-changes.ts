@@ -1,8 +1,8 @@
 // A row of a divided table may have records at several holders, in several partitions or under several spellings. A
 // holder's change then says little about the row, so this file compares it with the row's records everywhere.
 //
-// A change is never replaced by a record that lies ahead of the watcher's position. The holder of that record may still
-// send older ones, and these would pass unaltered once retention has removed the row's other records.
+// A record that lies ahead of the watcher's position is left to a later page, if the holders allow that. Its holder may
+// still send older ones, and these would pass unaltered once retention has removed the row's other records.
 
 import { orThrow } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
@@ -72,7 +72,8 @@ export async function latestChanges(options: LatestOptions, heard: HeardPage): P
     const hasLatest =
       best === undefined || isLatest || hasPassed(change.parts, best) || !(options.mayPostpone || isAlone);
     if (settled.has(name) && !(isAlone && isLatest)) continue;
-    // A row that keeps moving to other partitions always has its latest record ahead. But an earlier one will do.
+    // A row that keeps moving between partitions always has its latest record ahead. It gets the record that the
+    // earlier attempt found, once the page has passed that.
     const earlier = shown.has(nameOf(row.key)) ? undefined : options.earlier?.get(nameOf(key));
     let state: KeyState | undefined;
     if (isAlone && !isElsewhere) state = { key, record, gone };
@@ -98,10 +99,16 @@ async function storedRows({ holders, consistency, finder }: LatestOptions, heard
   const keys = distinct(heard.changes);
   const found = await finder?.spellingsEverywhere(keys, consistency, isRemoved);
   const spellingsOf = (i: number): readonly { key: Buffer }[] => (found?.[i]?.length ? found[i] : [{ key: keys[i]! }]);
-  const asked = distinct(keys.flatMap((_, i) => spellingsOf(i)));
-  const how = { partitions: holders.all, consistency, valueBytesMax: Number.POSITIVE_INFINITY };
-  const { copies } = await holders.copies(asked, how);
-  const copiesOf = new Map(asked.map((key, i) => [nameOf(key), orThrow(copies[i]!).filter((one) => !isRemoved(one))]));
+  const fetch = async (asked: readonly Buffer[], valueBytesMax: number) => {
+    if (asked.length === 0) return [];
+    const { copies } = await holders.copies(asked, { partitions: holders.all, consistency, valueBytesMax });
+    return asked.map((key, i) => [nameOf(key), orThrow(copies[i]!).filter((copy) => !isRemoved(copy))] as const);
+  };
+  // Only the current spelling needs its values.
+  const copiesOf = new Map([
+    ...(await fetch(distinct(keys.flatMap((_, i) => spellingsOf(i).slice(1))), 0)),
+    ...(await fetch(distinct(keys.map((_, i) => spellingsOf(i)[0]!)), Number.POSITIVE_INFINITY)),
+  ]);
   const rows = new Map<string, StoredRow>();
   for (const [i, changed] of keys.entries()) {
     const { key } = spellingsOf(i)[0]!;

@@ -44,8 +44,6 @@ export class ShardedWatch {
   readonly #parts: ShardParts;
   readonly #table: Table;
   readonly #poll: PositionPoll;
-  /** Covers the records that pages have left to later ones, so that a slower replica does not answer without them. */
-  #awaited: Consistency = local;
 
   constructor(parts: ShardParts, table: Table) {
     this.#parts = parts;
@@ -100,7 +98,8 @@ export class ShardedWatch {
 
   /**
    * Fetches one page of changes from the holders. Returns undefined if stray keys or new spellings have appeared
-   * meanwhile; the caller must then try again. A second attempt is never exact, and gets the rows that the first found.
+   * meanwhile; the caller must then try again. `again` is set if this method repeats itself: without exact holders, and
+   * then perhaps with the rows that it has found.
    */
   async #page(
     request: WatchRequest,
@@ -116,7 +115,9 @@ export class ShardedWatch {
     const keys = await this.#storedKeys(request, finder, rows);
     const where = isExact ? query?.filter.json : undefined;
     const asked = { keys, where, isExact, limit, reading: readingOf(this.#table.format) };
-    const shares = await this.#ask(request.after, asked, finder !== undefined, this.#onlyHome(request, rows));
+    const consistency = again?.earlier === undefined ? local : this.#heard;
+    const onlyHome = this.#onlyHome(request, rows);
+    const shares = await this.#ask(request.after, asked, consistency, finder !== undefined, onlyHome);
     const heard = heardChanges(shares, limit);
     const { position, isCurrent } = heard;
     if (isExact) {
@@ -145,9 +146,9 @@ export class ShardedWatch {
       earlier: again?.earlier,
     };
     const latest = await latestChanges(options, marked);
-    if (latest.isIncomplete) this.#awaited = this.#heard;
-    // A current page tells the watcher that it has every row. So ask again for a record that has arrived only just now.
-    if (latest.isIncomplete && isCurrent && again?.earlier === undefined) {
+    // The record that a row was left to may have arrived only just now, or be missing at a slower replica. Ask holders
+    // that have it, or this page or a later one would be current without the row.
+    if (latest.isIncomplete && again?.earlier === undefined) {
       return this.#page(request, rows, { earlier: latest.rows });
     }
     const plain = { changes: latest.changes, position, isCurrent };
@@ -161,7 +162,7 @@ export class ShardedWatch {
     const { holders } = this.#parts;
     const isRemoved: IsRemoved = (copy) => knowsRemoved(parts, copy);
     const lookup = await finder.gather!([rows.text], [], this.#heard, isRemoved);
-    const key = finder.liveRow(rows.text, rows.view, lookup)?.key;
+    const key = finder.watchedKey(rows.text, rows.view, lookup);
     if (key === undefined) return undefined;
     const how = { partitions: holders.all, consistency: this.#heard, valueBytesMax: Number.POSITIVE_INFINITY };
     const { copies } = await holders.copies([key], how);
@@ -201,6 +202,7 @@ export class ShardedWatch {
   async #ask(
     after: WatchRequest['after'],
     asked: Omit<HolderWatch, 'after'>,
+    consistency: Consistency,
     haveSpellings: boolean,
     onlyHome: number | undefined,
   ): Promise<Share[]> {
@@ -211,16 +213,10 @@ export class ShardedWatch {
       // If keys have several spellings, ask for the changes of all keys after the first listing. A row leaves the
       // prefix when it is written under a spelling outside the prefix, perhaps at another node.
       const keys = haveSpellings && !isListing && 'prefix' in asked.keys ? noPrefix : asked.keys;
-      const askWith = (consistency: Consistency) =>
-        holders.ask<HolderAnswer>(part.partitions, { consistency, needsIndexes: true }, (send, some) => {
-          const from = typeof after === 'string' ? after : formatWatchPosition(narrowedTo(part as WatchPart, some));
-          return send({ kind: 'watch', watch: { ...asked, keys, after: from } });
-        });
-      const shares = await askWith(onlyHome === undefined ? this.#awaited : local).catch((error: unknown) => {
-        // The topic has lost the awaited records. The holders judge whether the watcher's position is still valid.
-        if (!hasCode(error, 'position_unknown')) throw error;
-        this.#awaited = local;
-        return askWith(local);
+      const how = { consistency, needsIndexes: true };
+      const shares = await holders.ask<HolderAnswer>(part.partitions, how, (send, some) => {
+        const from = typeof after === 'string' ? after : formatWatchPosition(narrowedTo(part as WatchPart, some));
+        return send({ kind: 'watch', watch: { ...asked, keys, after: from } });
       });
       return shares.map(({ partitions, answer }) => {
         const before = { partitions, position: part.position && narrowedTo(part as WatchPart, partitions) };

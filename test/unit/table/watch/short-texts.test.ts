@@ -49,23 +49,27 @@ describe('a watch of the text 42, if the topic has both 42 and {"id":42}', () =>
       expect(`${changes.at(-1)?.key}`).to.equal(record);
     });
 
-    it(`gets the other row once 42 has aged, although its key stays in memory, on ${table.nodeCount} node(s)`, async () => {
-      const maxAgeMs = 3_600_000;
-      rig = await retentionRig({ ...table, partitioner: 'auto', settings: { maxAgeMs, keepsAgedKeys: true } });
-      await rig.write([
-        [0, record, '1', 10 * maxAgeMs],
-        [1, '42', '2'],
-      ]);
-      const follow = follower(rig.nodes[0]!, { text: '42' });
-      const changes = await follow();
-      expect(changes.at(-1)).to.deep.equal(['42', '2']);
-      const nowMs = rig.clock.nowMs.bind(rig.clock);
-      rig.clock.nowMs = () => nowMs() + maxAgeMs;
-      await until(
-        async () => changes.push(...(await follow())) > 0 && changes.some(([, value]) => value === undefined),
-      );
-      expect(changes.at(-1)).to.deep.equal([record, '1']);
-    });
+    for (const keepsAgedKeys of [false, true]) {
+      const what = keepsAgedKeys ? 'only the deletion if 42 ages and is kept' : 'the other row as soon as 42 ages';
+      it(`gets ${what}, on ${table.nodeCount} node(s)`, async () => {
+        const maxAgeMs = 3_600_000;
+        rig = await retentionRig({ ...table, partitioner: 'auto', settings: { maxAgeMs, keepsAgedKeys } });
+        await rig.write([
+          [0, record, '1', 10 * maxAgeMs],
+          [1, '42', '2'],
+        ]);
+        const follow = follower(rig.nodes[0]!, { text: '42' });
+        const changes = await follow();
+        expect(changes.at(-1)).to.deep.equal(['42', '2']);
+        const nowMs = rig.clock.nowMs.bind(rig.clock);
+        rig.clock.nowMs = () => nowMs() + maxAgeMs;
+        await until(async () => {
+          changes.push(...(await follow()));
+          return changes.some(([, value]) => value === undefined);
+        });
+        expect(changes.at(-1)).to.deep.equal(keepsAgedKeys ? ['42', undefined] : [record, '1']);
+      });
+    }
 
     it(`gets only the deletion while the tombstone of 42 counts, on ${table.nodeCount} node(s)`, async () => {
       rig = await retentionRig(table);
