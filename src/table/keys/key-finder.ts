@@ -5,10 +5,12 @@ import { integerText } from '../../formats/sort-text.ts';
 import { withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import type { Copy } from '../../store/copies.ts';
+import { endMsOf, hasExpired } from '../../store/expiry.ts';
 import { type Consistency, type Deadline, local, waitMsOf } from '../consistency.ts';
 import { KeyIndex } from '../index/key-index.ts';
 import { type Spelled, spelledOf } from '../index/spelled.ts';
 import type { Reading, RowText } from '../peers.ts';
+import { clocksDifferMsMax } from '../protocol/records.ts';
 import type { ReadParts } from '../read/consistent-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import { errorAsAnswer } from '../slices.ts';
@@ -270,13 +272,17 @@ export class KeyFinder implements Lookup {
   }
 
   /**
-   * Leaves out the rows that have aged and are about to leave memory. A watcher is told when a row ages, but not when
-   * it leaves, so it must turn to the next meaning of its text at once.
+   * Leaves out the rows that have aged. A watcher is told when a row ages, but not when it leaves memory, so it must
+   * turn to the next meaning of its text at once. With `keepsAgedKeys` the row stays, and the text keeps its meaning.
    */
   #withoutAged(lookup: Lookup): Lookup {
-    const { store, keepsAgedKeys } = this.#options;
+    const { store, keepsAgedKeys, clock } = this.#options;
     if (store.maxAgeMs === undefined || keepsAgedKeys) return lookup;
-    const hasAged = ({ copy }: Spelled): boolean => !copy.isLive && (!copy.isTombstone || copy.isLeftOut === true);
+    // The holder has judged by its own clock that the value is gone. This clock only rules out other causes.
+    const hasAged = ({ copy: { isLive, isTombstone, isLeftOut, timestampMs } }: Spelled): boolean =>
+      !isLive &&
+      (!isTombstone || isLeftOut === true) &&
+      hasExpired(endMsOf({ timestampMs, expiresAtMs: undefined }, store.maxAgeMs), clock.nowMs() + clocksDifferMsMax);
     const spellings = (value: string): readonly Spelled[] => {
       const all = lookup.spellings(value);
       return all[0] !== undefined && hasAged(all[0]) ? [] : all;

@@ -1,5 +1,5 @@
-// A text such as `42` may mean several rows, for example `42` and `{"id":42}`. A watch of that text follows the row
-// that a read would find. When that row goes, a read finds the next one, although no record has changed it.
+// A text such as `42` may mean several rows, for example `42` and `{"id":42}`. When the first of them goes, the text
+// means the next one. Its watcher must then get that row, although no record has changed it.
 
 import type { KeyState, StoredValue } from '../../store/store.ts';
 import type { KeyIndex } from '../index/key-index.ts';

@@ -67,7 +67,7 @@ export interface HomeRecord extends AppendRecord {
 export const noCopies: readonly KeyCopy[] = [];
 
 /** The clocks of nodes and brokers may differ by this much. */
-const clocksDifferMsMax = 60_000;
+export const clocksDifferMsMax = 60_000;
 
 /**
  * This margin is taken off the retention of tombstones, to allow for clocks that differ and for the time that reading

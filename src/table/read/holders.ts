@@ -439,8 +439,10 @@ export class Holders {
       const reason = first?.answer instanceof BitacoraError ? first.answer : failure;
       const others = this.#spread(part, ask, [...tried, holder.id], needsIndexes, reason);
       if (first !== undefined) return others;
+      // A holder needs longer than the peer timeout to find out that the topic has lost a position. Keep that answer,
+      // because only it makes `ask` forget such positions.
       const atLast = asking.answer.then((each) =>
-        isFinal(each) ? [{ partitions: part, answer: each as T, holder }] : others,
+        isFinal(each) || hasCode(each, 'position_unknown') ? [{ partitions: part, answer: each as T, holder }] : others,
       );
       const instead = others.then((found) => (found.every((share) => isFinal(share.answer)) ? found : atLast));
       return Promise.race([atLast, instead]);

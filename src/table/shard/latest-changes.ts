@@ -1,8 +1,8 @@
 // A row of a divided table may have records at several holders, in several partitions or under several spellings. A
 // holder's change then says little about the row, so this file compares it with the row's records everywhere.
 //
-// A record that lies ahead of the watcher's position is left to a later page, if the holders allow that. Its holder may
-// still send older ones, and these would pass unaltered once retention has removed the row's other records.
+// A record that lies ahead of the watcher's position is left to a later page (see `mayPostpone`). Its holder may still
+// send older ones, and these would pass unaltered once retention has removed the row's other records.
 
 import { orThrow } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
@@ -94,7 +94,8 @@ export async function latestChanges(options: LatestOptions, heard: HeardPage): P
 }
 
 /** Fetches the row of each changed key. It leaves out removed records, which a slower replica may still have. */
-async function storedRows({ holders, consistency, finder }: LatestOptions, heard: HeardPage): Promise<StoredRows> {
+async function storedRows(options: LatestOptions, heard: HeardPage, isRepeat = false): Promise<StoredRows> {
+  const { holders, consistency, finder } = options;
   const isRemoved: IsRemoved = (copy) => knowsRemoved(heard.parts, copy);
   const keys = distinct(heard.changes);
   const found = await finder?.spellingsEverywhere(keys, consistency, isRemoved);
@@ -109,6 +110,10 @@ async function storedRows({ holders, consistency, finder }: LatestOptions, heard
     ...(await fetch(distinct(keys.flatMap((_, i) => spellingsOf(i).slice(1))), 0)),
     ...(await fetch(distinct(keys.map((_, i) => spellingsOf(i)[0]!)), Number.POSITIVE_INFINITY)),
   ]);
+  // If retention has removed a current spelling's record between the requests, another spelling may count now.
+  const isDropped = ({ key, copy }: Spelled): boolean =>
+    !copiesOf.get(nameOf(key))!.some(({ partition, offset }) => partition === copy.partition && offset >= copy.offset);
+  if (!isRepeat && found?.some((all) => all.length > 1 && isDropped(all[0]!))) return storedRows(options, heard, true);
   const rows = new Map<string, StoredRow>();
   for (const [i, changed] of keys.entries()) {
     const { key } = spellingsOf(i)[0]!;

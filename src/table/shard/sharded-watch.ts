@@ -98,8 +98,8 @@ export class ShardedWatch {
 
   /**
    * Fetches one page of changes from the holders. Returns undefined if stray keys or new spellings have appeared
-   * meanwhile; the caller must then try again. `again` is set if this method repeats itself: without exact holders, and
-   * then perhaps with the rows that it has found.
+   * meanwhile; the caller must then try again. `again` is set on a repeat within this method, which is never exact.
+   * `earlier` has the rows that the previous attempt has found.
    */
   async #page(
     request: WatchRequest,
@@ -115,8 +115,9 @@ export class ShardedWatch {
     const keys = await this.#storedKeys(request, finder, rows);
     const where = isExact ? query?.filter.json : undefined;
     const asked = { keys, where, isExact, limit, reading: readingOf(this.#table.format) };
-    const consistency = again?.earlier === undefined ? local : this.#heard;
     const onlyHome = this.#onlyHome(request, rows);
+    // A page may leave a row to a later one, whose holders must then have the record that the look-up has found.
+    const consistency = again === undefined && (isExact || onlyHome !== undefined) ? local : this.#heard;
     const shares = await this.#ask(request.after, asked, consistency, finder !== undefined, onlyHome);
     const heard = heardChanges(shares, limit);
     const { position, isCurrent } = heard;
@@ -146,9 +147,8 @@ export class ShardedWatch {
       earlier: again?.earlier,
     };
     const latest = await latestChanges(options, marked);
-    // The record that a row was left to may have arrived only just now, or be missing at a slower replica. Ask holders
-    // that have it, or this page or a later one would be current without the row.
-    if (latest.isIncomplete && again?.earlier === undefined) {
+    // A current page tells the watcher that it has every row. So ask again for a record that has arrived only just now.
+    if (latest.isIncomplete && isCurrent && again?.earlier === undefined) {
       return this.#page(request, rows, { earlier: latest.rows });
     }
     const plain = { changes: latest.changes, position, isCurrent };
@@ -213,10 +213,15 @@ export class ShardedWatch {
       // If keys have several spellings, ask for the changes of all keys after the first listing. A row leaves the
       // prefix when it is written under a spelling outside the prefix, perhaps at another node.
       const keys = haveSpellings && !isListing && 'prefix' in asked.keys ? noPrefix : asked.keys;
-      const how = { consistency, needsIndexes: true };
-      const shares = await holders.ask<HolderAnswer>(part.partitions, how, (send, some) => {
-        const from = typeof after === 'string' ? after : formatWatchPosition(narrowedTo(part as WatchPart, some));
-        return send({ kind: 'watch', watch: { ...asked, keys, after: from } });
+      const askWith = (consistency: Consistency) =>
+        holders.ask<HolderAnswer>(part.partitions, { consistency, needsIndexes: true }, (send, some) => {
+          const from = typeof after === 'string' ? after : formatWatchPosition(narrowedTo(part as WatchPart, some));
+          return send({ kind: 'watch', watch: { ...asked, keys, after: from } });
+        });
+      const shares = await askWith(consistency).catch((error: unknown) => {
+        // The topic has lost records. The holders judge whether the watcher's position is still valid.
+        if (!hasCode(error, 'position_unknown')) throw error;
+        return askWith(local);
       });
       return shares.map(({ partitions, answer }) => {
         const before = { partitions, position: part.position && narrowedTo(part as WatchPart, partitions) };

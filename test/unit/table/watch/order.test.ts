@@ -1,7 +1,10 @@
 import { expect } from 'chai';
+import { linearizable, sessionOf } from '../../../../src/table/consistency.ts';
+import { MemoryLog } from '../../../support/fakes/memory-log.ts';
 import { runCount } from '../../../support/generators/counts.ts';
 import { seedOr } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
+import { maxMessageBytes } from '../../../support/rigs/replica-rig.ts';
 import { follower, type RetentionSetup, retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
 import { until } from '../../../support/until.ts';
 
@@ -145,6 +148,8 @@ describe('a watch of a divided table, whose row has records in several partition
   it('is not up to date without the row, although the replica that it asks for changes lacks the latest record', async () => {
     rig = await retentionRig({ nodeCount: 3, replicas: 2, key: 'string', partitioner: 'auto' });
     const [fast, slow] = rig.nodes.filter(({ shard }) => shard.holds(1));
+    const follow = follower(rig.nodes[0]!, { prefix: '' }, 1);
+    await follow();
     await rig.write([[0, 'k', '1']]);
     // A node that builds an index answers look-ups, but is not asked for changes.
     fast!.isBuilding = true;
@@ -153,10 +158,10 @@ describe('a watch of a divided table, whose row has records in several partition
     await until(() => fast!.table.replica.position(1) === 1);
     const hold = slow!.table.hold.bind(slow!.table);
     slow!.table.hold = (question) => {
-      if (question.kind === 'watch' && question.consistency.level === 'session') slow!.log.releaseReader();
+      if (question.kind === 'watch' && sessionOf(question.consistency)?.get(1) === 1) slow!.log.releaseReader();
       return hold(question);
     };
-    const changes = await follower(rig.nodes[0]!, { prefix: '' })();
+    const changes = await follow();
     slow!.log.releaseReader();
     expect(valuesOf(changes).at(-1)).to.equal('2');
   });
@@ -186,6 +191,40 @@ describe('a watch of a divided table, whose row has records in several partition
     const late: Written[] = [[1, 'k', '2', 5]];
     beforeEachLookUp(() => rig.write(late.splice(0)));
     expect(valuesOf(await follow())).to.deep.equal(['2']);
+  });
+
+  it('gets no older spelling if retention removes the current record during the look-up', async () => {
+    const [a, b] = spellingsOf(0) as [string, string];
+    rig = await retentionRig({ nodeCount: 2, partitioner: 'auto' });
+    const follow = follower(rig.nodes[0]!, { prefix: '' });
+    await rig.write([
+      [0, b, '1', 1],
+      [0, a, '2', 2],
+    ]);
+    await follow();
+    await rig.write([[1, b, '3', 3]]);
+    let lookUps = 0;
+    beforeEachLookUp(async () => (++lookUps === 2 ? rig.dropBefore([0, 1]) : undefined));
+    expect(valuesOf(await follow()).filter(Boolean)).to.deep.equal(['2']);
+  });
+
+  it('must start again, and can, after a partition that its node does not keep has lost records', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const [asking, holder] = rig.nodes;
+    const follow = follower(asking!, { prefix: '' });
+    for (const key of 'abc') holder!.log.inner.appendForeign(1, Buffer.from(key), Buffer.from('1'), Date.now());
+    await holder!.table.reach(linearizable);
+    await follow();
+    const shorter = new MemoryLog('topic');
+    await shorter.create({ partitions: 2, maxMessageBytes });
+    shorter.appendForeign(1, Buffer.from('a'), Buffer.from('1'), Date.now());
+    const { replica } = holder!.table;
+    const { lineage } = replica;
+    for (const { log } of rig.nodes) await log.remake(shorter);
+    holder!.log.loseLineage('truncated');
+    await until(() => replica.lineage !== lineage && replica.hasCaughtUp);
+    expect(await follow().catch(({ code }) => code)).to.equal('position_gone');
+    expect(new Map(await follower(asking!, { prefix: '' })())).to.deep.equal(new Map([['a', '1']]));
   });
 
   /** Waits until the nodes know of no stray key, so that the holders filter the changes themselves. */

@@ -79,6 +79,16 @@ describe('a watch of the text 42, if the topic has both 42 and {"id":42}', () =>
     });
   }
 
+  it('gets only the deletion if a young 42 ends by its own expiry, in a table with maxAge', async () => {
+    rig = await retentionRig({ nodeCount: 1, settings: { maxAgeMs: 3_600_000 } });
+    const follow = await watcherOf('{"n":2}');
+    const nowMs = Math.floor(rig.clock.nowMs());
+    const headers = new Map([['bitacora-expires-at', Buffer.from(`${nowMs - 1}`)]]);
+    rig.nodes[0]!.log.inner.appendForeign(1, Buffer.from('42'), Buffer.from('3'), nowMs, headers);
+    await rig.write([]);
+    expect(new Map(await follow())).to.deep.equal(new Map([['42', undefined]]));
+  });
+
   it("gets the other row's writes while a slower replica still has 42", async () => {
     rig = await retentionRig({ nodeCount: 3, replicas: 2, partitioner: 'auto' });
     const late = rig.nodes[1]!;
