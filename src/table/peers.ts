@@ -207,7 +207,7 @@ export interface HeldChanges {
    * The asking node cannot know that if the key no longer counts as stray.
    */
   readonly hasStrays?: boolean | undefined;
-  /** Whether the holder also sends a change for a record that loses to one in another partition. Older ones may not. */
+  /** The holder's `Changes.keepsLosers`. Older holders do not say. */
   readonly sendsLosers?: boolean | undefined;
 }
 

@@ -278,11 +278,12 @@ export class KeyFinder implements Lookup {
   #withoutAged(lookup: Lookup): Lookup {
     const { store, keepsAgedKeys, clock } = this.#options;
     if (store.maxAgeMs === undefined || keepsAgedKeys) return lookup;
-    // The holder has judged by its own clock that the value is gone. This clock only rules out other causes.
+    // A value is also gone by its own expiry or by `keepWhere`, so test its age. A holder's clock may be ahead.
+    const aheadMs = this.gather === undefined ? 0 : Math.min(clocksDifferMsMax, store.maxAgeMs / 10);
     const hasAged = ({ copy: { isLive, isTombstone, isLeftOut, timestampMs } }: Spelled): boolean =>
       !isLive &&
       (!isTombstone || isLeftOut === true) &&
-      hasExpired(endMsOf({ timestampMs, expiresAtMs: undefined }, store.maxAgeMs), clock.nowMs() + clocksDifferMsMax);
+      hasExpired(endMsOf({ timestampMs, expiresAtMs: undefined }, store.maxAgeMs), clock.nowMs() + aheadMs);
     const spellings = (value: string): readonly Spelled[] => {
       const all = lookup.spellings(value);
       return all[0] !== undefined && hasAged(all[0]) ? [] : all;

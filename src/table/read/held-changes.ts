@@ -84,7 +84,8 @@ export class HeldWatches {
       position: textOf(position),
     }));
     const { position, isCurrent } = page;
-    return { changes, facts: { items, position: textOf(position), isCurrent, hasStrays, sendsLosers: true } };
+    const sendsLosers = source.keepsLosers;
+    return { changes, facts: { items, position: textOf(position), isCurrent, hasStrays, sendsLosers } };
   }
 
   #keysOf({ keys }: HolderWatch): WatchedKeys {

@@ -36,6 +36,8 @@ interface How {
   readonly timeoutMs?: number;
   /** Whether to avoid holders that are still building their indexes. */
   readonly needsIndexes?: boolean;
+  /** Whether to repeat failed requests only as long as a local read does, whatever the consistency. */
+  readonly retriesBriefly?: boolean;
   /** Whether to pass over holders whose memory may be torn. Each is asked only once, because that state may last. */
   readonly avoidsTorn?: boolean | undefined;
 }
@@ -309,7 +311,8 @@ export class Holders {
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + timeoutMs;
     // A local read retries only briefly, instead of waiting until its deadline.
-    const retryUntilMs = consistency.level === 'local' ? startedMs + 2 * peers.timeoutMs : deadlineMs;
+    const retryUntilMs =
+      consistency.level === 'local' || how.retriesBriefly ? startedMs + 2 * peers.timeoutMs : deadlineMs;
     const leftMs = () => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
     const probeMs = Math.max(peers.timeoutMs, probeTimeoutMsMin);
     const askOne: AskHolder<T> = (holder, part) => {
@@ -331,7 +334,6 @@ export class Holders {
       const failed = shares.filter(({ answer }) => !isFinal(answer));
       answered.push(...shares.filter((share) => !failed.includes(share)));
       const lost = failed.find(({ answer }) => hasCode(answer, 'position_unknown'));
-      if (lost !== undefined) this.#positions = undefined;
       if (lost !== undefined && sessionOf(consistency) !== undefined) throw lost.answer;
       const isOver = how.avoidsTorn || clock.monotonicMs() + retryEveryMs >= retryUntilMs;
       if (failed.length === 0 || isOver) return [...answered, ...failed];
@@ -375,6 +377,7 @@ export class Holders {
         timeoutMs,
         ...what,
       });
+      if (answer instanceof BitacoraError) this.#forgetLost(answer, consistency);
       if (answer === undefined || answer instanceof BitacoraError) return answer;
       asked.age?.note(answer.ageMs ?? 0);
       for (const [i, partition] of partitions.entries()) {
@@ -384,6 +387,20 @@ export class Holders {
       if (holder !== this.self && answer.strayMark !== undefined) this.#strays.hear(holder, answer.strayMark);
       return answer;
     };
+  }
+
+  /**
+   * Forgets this node's positions in partitions that have lost them, which it cannot notice by itself. A position that
+   * only a client's session has named says nothing about this node's.
+   */
+  #forgetLost({ ends }: BitacoraError, sent: Consistency): void {
+    for (const [partition, end] of ends ?? []) {
+      const position = sessionOf(sent)?.get(partition) ?? 0;
+      if (position <= end) continue;
+      for (const known of [this.#known.required, this.#known.heard]) {
+        if ((known.get(partition) ?? 0) >= position) known.delete(partition);
+      }
+    }
   }
 
   /**
@@ -439,10 +456,8 @@ export class Holders {
       const reason = first?.answer instanceof BitacoraError ? first.answer : failure;
       const others = this.#spread(part, ask, [...tried, holder.id], needsIndexes, reason);
       if (first !== undefined) return others;
-      // A holder needs longer than the peer timeout to find out that the topic has lost a position. Keep that answer,
-      // because only it makes `ask` forget such positions.
       const atLast = asking.answer.then((each) =>
-        isFinal(each) || hasCode(each, 'position_unknown') ? [{ partitions: part, answer: each as T, holder }] : others,
+        isFinal(each) ? [{ partitions: part, answer: each as T, holder }] : others,
       );
       const instead = others.then((found) => (found.every((share) => isFinal(share.answer)) ? found : atLast));
       return Promise.race([atLast, instead]);

@@ -203,6 +203,9 @@ export class Replica extends TopicCopy implements Service {
       lineage,
       kept: [kept ?? [], age].flat().join(),
       onlyGrows: window !== undefined,
+      keepsLosers: () =>
+        !options.placement.isWhole &&
+        (options.retention?.isAllowed === true || this.topic?.cleanupPolicy !== 'compact'),
       spellingsOf: (key) => (table() === undefined ? [] : table()!.spellingsToWake(key)),
       haveSpellings: () => table()?.keys.haveSpellings ?? false,
     });

@@ -1,8 +1,8 @@
 // A row of a divided table may have records at several holders, in several partitions or under several spellings. A
 // holder's change then says little about the row, so this file compares it with the row's records everywhere.
 //
-// A record that lies ahead of the watcher's position is left to a later page (see `mayPostpone`). Its holder may still
-// send older ones, and these would pass unaltered once retention has removed the row's other records.
+// With retention, a record that lies ahead of the watcher's position is left to a later page. Its holder may still send
+// older ones, and these would pass unaltered once retention has removed the row's other records.
 
 import { orThrow } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
@@ -26,7 +26,7 @@ export interface LatestOptions {
   readonly query: WatchFilter | undefined;
   readonly showsBytes: boolean;
   isWatched(key: Buffer): boolean;
-  /** Whether each holder is sure to send a record that lies ahead. Otherwise such a record must be sent at once. */
+  /** Whether the topic has retention, and each holder is sure to send a record that lies ahead. */
   readonly mayPostpone: boolean;
   /** The rows as an earlier attempt at this page has found them. */
   readonly earlier: StoredRows | undefined;

@@ -85,7 +85,12 @@ export class ShardedWatch {
         throw new BitacoraError('watch_partial', 'A watch of all parts needs topic ids, which Kafka has from 2.8 on.');
       }
       if (rows?.view.hidesRows && this.#table.keys.haveSpellings) throw mayShowHiddenKeys();
-      const page = await this.#page({ ...request, after }, rows);
+      const nextPage = () => this.#page({ ...request, after }, rows);
+      // If the topic has lost offsets that this node has heard of, `Holders` has now forgotten them. The holders then
+      // judge whether the watcher's own position is still valid.
+      const page = await nextPage().catch((error: unknown) =>
+        hasCode(error, 'position_unknown') ? nextPage() : Promise.reject(error),
+      );
       if (page === undefined) continue;
       const leftMs = untilMs - clock.monotonicMs();
       if (page.changes.length > 0 || after === 'now' || leftMs <= 0 || signal?.aborted) return page;
@@ -106,7 +111,7 @@ export class ShardedWatch {
     rows: WatchedRows | undefined,
     again?: { readonly earlier: StoredRows | undefined },
   ): Promise<ChangePage | undefined> {
-    const { holders } = this.#parts;
+    const { holders, replica } = this.#parts;
     const { query, limit } = request;
     const finderNow = () =>
       rows !== undefined && this.#table.keys.haveSpellings ? this.#table.keys.finder : undefined;
@@ -116,8 +121,9 @@ export class ShardedWatch {
     const where = isExact ? query?.filter.json : undefined;
     const asked = { keys, where, isExact, limit, reading: readingOf(this.#table.format) };
     const onlyHome = this.#onlyHome(request, rows);
-    // A page may leave a row to a later one, whose holders must then have the record that the look-up has found.
-    const consistency = again === undefined && (isExact || onlyHome !== undefined) ? local : this.#heard;
+    // With retention, a page may leave a row to a later one, which needs a replica that has its record.
+    const mayAwaitRow = replica.changes.keepsLosers && (again !== undefined || (!isExact && onlyHome === undefined));
+    const consistency = mayAwaitRow ? this.#heard : local;
     const shares = await this.#ask(request.after, asked, consistency, finder !== undefined, onlyHome);
     const heard = heardChanges(shares, limit);
     const { position, isCurrent } = heard;
@@ -213,15 +219,10 @@ export class ShardedWatch {
       // If keys have several spellings, ask for the changes of all keys after the first listing. A row leaves the
       // prefix when it is written under a spelling outside the prefix, perhaps at another node.
       const keys = haveSpellings && !isListing && 'prefix' in asked.keys ? noPrefix : asked.keys;
-      const askWith = (consistency: Consistency) =>
-        holders.ask<HolderAnswer>(part.partitions, { consistency, needsIndexes: true }, (send, some) => {
-          const from = typeof after === 'string' ? after : formatWatchPosition(narrowedTo(part as WatchPart, some));
-          return send({ kind: 'watch', watch: { ...asked, keys, after: from } });
-        });
-      const shares = await askWith(consistency).catch((error: unknown) => {
-        // The topic has lost records. The holders judge whether the watcher's position is still valid.
-        if (!hasCode(error, 'position_unknown')) throw error;
-        return askWith(local);
+      const how = { consistency, needsIndexes: true, retriesBriefly: true };
+      const shares = await holders.ask<HolderAnswer>(part.partitions, how, (send, some) => {
+        const from = typeof after === 'string' ? after : formatWatchPosition(narrowedTo(part as WatchPart, some));
+        return send({ kind: 'watch', watch: { ...asked, keys, after: from } });
       });
       return shares.map(({ partitions, answer }) => {
         const before = { partitions, position: part.position && narrowedTo(part as WatchPart, partitions) };

@@ -25,6 +25,8 @@ export interface ChangesOptions extends PositionsOptions {
   readonly spellingsOf: (key: Buffer) => readonly { readonly key: Buffer }[] | undefined;
   /** Whether a key may have several spellings, so that a tombstone may hide a value under other bytes. */
   readonly haveSpellings?: () => boolean;
+  /** See `Changes.keepsLosers`. */
+  readonly keepsLosers?: () => boolean;
 }
 
 interface SharedPage {
@@ -106,6 +108,14 @@ export class Changes {
     return this.#isKept || store.listeners.withChanged.length > 0;
   }
 
+  /**
+   * Whether a record counts as a change although it loses to one in another partition. A divided table with retention
+   * needs that: once the winner is removed, its holder leaves it to the loser's holder to send the uncovered record.
+   */
+  get keepsLosers(): boolean {
+    return this.#options.keepsLosers?.() ?? false;
+  }
+
   get #isWaitedFor(): boolean {
     return this.#waits.size > 0 || this.#interested.size > 0;
   }
@@ -123,14 +133,14 @@ export class Changes {
   applied(key: Buffer, { partition, offset }: Version, former: Version | KeyState | undefined): void {
     const formerState = former !== undefined && 'record' in former ? former : undefined;
     const before = formerState?.record ?? (former as Version | undefined);
-    const { store, placement, lineage, clock, recentBytesMax = defaultRecentBytesMax } = this.#options;
+    const { store, lineage, clock, recentBytesMax = defaultRecentBytesMax } = this.#options;
     const state = store.state(key, clock.nowMs())!;
     // The key's state is unchanged if the record lost to a newer copy in another partition.
     const isSame = before?.partition === state.record.partition && before.offset === state.record.offset;
     // Ignore a record that changes nothing here, but only if Kafka has never deleted records of the topic. Otherwise a
     // watcher may come from a node that still had the deleted records. Its state of the key may differ, so it needs
-    // this change. So does the watcher of a divided table, which may be waiting for this record from this node.
-    if (isSame && placement.isWhole && !lineage()!.logStarts.some((start) => start > 0)) return;
+    // this change.
+    if (isSame && !this.keepsLosers && !lineage()!.logStarts.some((start) => start > 0)) return;
     const name = key.toString('latin1');
     if (!isSame) this.#tell(name, state.record);
     if (!this.#isKept) return;

@@ -129,9 +129,10 @@ export class ShardNode {
     try {
       return parseHeld({ status: 200, headers: {}, body: encodeHeld(await this.table.hold(received!)) }, question);
     } catch (error) {
-      const { code, detail } = error as BitacoraError;
+      const { code, detail, ends = [] } = error as BitacoraError;
+      const headers = { 'bitacora-position': [...ends].map((each) => each.join(':')).join() };
       return parseHeld(
-        { status: errorTable[code].status, headers: {}, body: Buffer.from(JSON.stringify({ code, detail })) },
+        { status: errorTable[code].status, headers, body: Buffer.from(JSON.stringify({ code, detail })) },
         question,
       );
     }

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { systemClock } from '../../../../src/runtime/clock.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { bounded, type Consistency, linearizable } from '../../../../src/table/consistency.ts';
 import type { Holder, HolderAnswer } from '../../../../src/table/peers.ts';
@@ -77,4 +78,32 @@ describe('a query for a partition that two other nodes keep', () => {
       expect(await run(tooSlow, 60_000, wellForMs)).to.deep.equal({ answer: empty, asked: [0, 1] });
     });
   }
+});
+
+describe('a holder that says that partition 0 ends at offset 3', () => {
+  /** Returns the positions that the node requires of the partitions 0 and 1 after a read with `session`. */
+  async function requiredAfter(written: number, session: number): Promise<number[]> {
+    const answer = new BitacoraError('position_unknown', 'Start a new session.', { ends: new Map([[0, 3]]) });
+    const holder = { id: 'node', placement: new Shard(0, 1, 1), hold: async () => answer };
+    const holders = new Holders({
+      placement: { holds: () => false },
+      readTimeoutMs: 5_000,
+      clock: systemClock,
+      peers: { timeoutMs: 250, holders: () => [holder] },
+      replica: { topic: { topic: 't' }, memoryName: 't', staleMsOf: () => undefined },
+    } as unknown as HoldersOptions);
+    for (const partition of [0, 1]) holders.noteApplied(partition, written);
+    const consistency = { level: 'session', positions: new Map([[0, session]]) } as const;
+    const asked = holders.ask([0], { consistency }, (send) => send({ kind: 'keys' }));
+    expect(await asked.catch((error) => error)).to.equal(answer);
+    return [holders.required(0), holders.required(1)];
+  }
+
+  it('makes the node forget its own later write there, and no other', async () => {
+    expect(await requiredAfter(5, 1)).to.deep.equal([0, 5]);
+  });
+
+  it("does not make the node forget its writes if only a client's session is beyond that", async () => {
+    expect(await requiredAfter(2, 9)).to.deep.equal([2, 2]);
+  });
 });

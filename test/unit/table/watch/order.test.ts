@@ -183,6 +183,17 @@ describe('a watch of a divided table, whose row has records in several partition
     expect(valuesOf(await follow(1))).to.deep.equal(['2']);
   });
 
+  it('gets a record that lies ahead at once, if the topic has no retention', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto', settings: { retention: {} } });
+    const follow = follower(rig.nodes[0]!, { prefix: '' }, 1);
+    await follow();
+    await rig.write([
+      [0, 'k', '1'],
+      [1, 'k', '2', 5],
+    ]);
+    expect(valuesOf(await follow(1))).to.deep.equal(['2']);
+  });
+
   it('is not up to date without the row, if that moves to the other partition during the look-up', async () => {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
     const follow = follower(rig.nodes[0]!, { prefix: '' });
@@ -223,7 +234,10 @@ describe('a watch of a divided table, whose row has records in several partition
     for (const { log } of rig.nodes) await log.remake(shorter);
     holder!.log.loseLineage('truncated');
     await until(() => replica.lineage !== lineage && replica.hasCaughtUp);
-    expect(await follow().catch(({ code }) => code)).to.equal('position_gone');
+    // The holder may find out only after the asking node has given up on it. A client tries again after that error.
+    const codeOf = () => follow().catch(({ code }) => code);
+    const first = await codeOf();
+    expect(first === 'partition_unavailable' ? await codeOf() : first).to.equal('position_gone');
     expect(new Map(await follower(asking!, { prefix: '' })())).to.deep.equal(new Map([['a', '1']]));
   });
 
