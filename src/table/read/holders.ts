@@ -329,14 +329,17 @@ export class Holders {
       return { answer: ask(send, part), isAtWork };
     };
     const answered: Share<T>[] = [];
-    for (let left = partitions; ; ) {
+    for (let left = partitions, hasForgotten = false; ; ) {
       const shares = await this.#spread(left, askOne, [], how.needsIndexes ?? false);
       const failed = shares.filter(({ answer }) => !isFinal(answer));
       answered.push(...shares.filter((share) => !failed.includes(share)));
       const lost = failed.find(({ answer }) => hasCode(answer, 'position_unknown'));
       if (lost !== undefined && sessionOf(consistency) !== undefined) throw lost.answer;
       const isOver = how.avoidsTorn || clock.monotonicMs() + retryEveryMs >= retryUntilMs;
-      if (failed.length === 0 || isOver) return [...answered, ...failed];
+      // Without a session, the lost position was this node's own. It is forgotten now, so one more request can succeed.
+      const isWorthRepeating: boolean = lost !== undefined && !hasForgotten;
+      if (failed.length === 0 || (isOver && !isWorthRepeating)) return [...answered, ...failed];
+      hasForgotten ||= isWorthRepeating;
       left = failed.flatMap((share) => share.partitions);
       peers.recheck?.();
       await pause(clock, retryEveryMs);
@@ -366,6 +369,7 @@ export class Holders {
     const { heard } = this.#known;
     return async (what) => {
       const timeoutMs = leftMs();
+      const forgetLost = this.#forgetter(partitions, consistency);
       const answer = await holder.hold({
         topic,
         topicId,
@@ -377,7 +381,7 @@ export class Holders {
         timeoutMs,
         ...what,
       });
-      if (answer instanceof BitacoraError) this.#forgetLost(answer, consistency);
+      if (hasCode(answer, 'position_unknown')) forgetLost(answer);
       if (answer === undefined || answer instanceof BitacoraError) return answer;
       asked.age?.note(answer.ageMs ?? 0);
       for (const [i, partition] of partitions.entries()) {
@@ -390,17 +394,22 @@ export class Holders {
   }
 
   /**
-   * Forgets this node's positions in partitions that have lost them, which it cannot notice by itself. A position that
-   * only a client's session has named says nothing about this node's.
+   * Returns a function that takes a holder's `position_unknown`, and forgets this node's positions that the partitions
+   * have lost. Call this method before the request, because a later position may rightly lie beyond the holder's ends.
    */
-  #forgetLost({ ends }: BitacoraError, sent: Consistency): void {
-    for (const [partition, end] of ends ?? []) {
-      const position = sessionOf(sent)?.get(partition) ?? 0;
-      if (position <= end) continue;
-      for (const known of [this.#known.required, this.#known.heard]) {
-        if ((known.get(partition) ?? 0) >= position) known.delete(partition);
+  #forgetter(partitions: readonly number[], sent: Consistency): (error: BitacoraError) => void {
+    const { required, heard } = this.#known;
+    const before = partitions.map((each) => [required.get(each) ?? 0, heard.get(each) ?? 0] as const);
+    return ({ ends }) => {
+      // The ends of very many partitions do not fit the answer. A client's session may then be the cause.
+      const isOwn = (each: number, i: number): boolean => (sessionOf(sent)?.get(each) ?? 0) <= Math.max(...before[i]!);
+      const unnamedEnd = !ends?.size && partitions.every(isOwn) ? 0 : Number.POSITIVE_INFINITY;
+      for (const [i, partition] of partitions.entries()) {
+        const end = ends?.get(partition) ?? unnamedEnd;
+        if (before[i]![0] > end) required.delete(partition);
+        if (before[i]![1] > end) heard.delete(partition);
       }
-    }
+    };
   }
 
   /**
@@ -456,8 +465,9 @@ export class Holders {
       const reason = first?.answer instanceof BitacoraError ? first.answer : failure;
       const others = this.#spread(part, ask, [...tried, holder.id], needsIndexes, reason);
       if (first !== undefined) return others;
+      // By default, `position_unknown` always comes late, because the holder first waits for the position.
       const atLast = asking.answer.then((each) =>
-        isFinal(each) ? [{ partitions: part, answer: each as T, holder }] : others,
+        isFinal(each) || hasCode(each, 'position_unknown') ? [{ partitions: part, answer: each as T, holder }] : others,
       );
       const instead = others.then((found) => (found.every((share) => isFinal(share.answer)) ? found : atLast));
       return Promise.race([atLast, instead]);

@@ -26,7 +26,7 @@ export interface LatestOptions {
   readonly query: WatchFilter | undefined;
   readonly showsBytes: boolean;
   isWatched(key: Buffer): boolean;
-  /** Whether the topic has retention, and each holder is sure to send a record that lies ahead. */
+  /** Whether the topic may have retention, and each holder is sure to send a record that lies ahead. */
   readonly mayPostpone: boolean;
   /** The rows as an earlier attempt at this page has found them. */
   readonly earlier: StoredRows | undefined;

@@ -82,8 +82,8 @@ describe('a query for a partition that two other nodes keep', () => {
 
 describe('a holder that says that partition 0 ends at offset 3', () => {
   /** Returns the positions that the node requires of the partitions 0 and 1 after a read with `session`. */
-  async function requiredAfter(written: number, session: number): Promise<number[]> {
-    const answer = new BitacoraError('position_unknown', 'Start a new session.', { ends: new Map([[0, 3]]) });
+  async function requiredAfter(written: number, session: number, ends = new Map([[0, 3]])): Promise<number[]> {
+    const answer = new BitacoraError('position_unknown', 'Start a new session.', { ends });
     const holder = { id: 'node', placement: new Shard(0, 1, 1), hold: async () => answer };
     const holders = new Holders({
       placement: { holds: () => false },
@@ -101,9 +101,12 @@ describe('a holder that says that partition 0 ends at offset 3', () => {
 
   it('makes the node forget its own later write there, and no other', async () => {
     expect(await requiredAfter(5, 1)).to.deep.equal([0, 5]);
+    expect(await requiredAfter(5, 9)).to.deep.equal([0, 5]);
+    expect(await requiredAfter(5, 1, new Map())).to.deep.equal([0, 5]);
   });
 
   it("does not make the node forget its writes if only a client's session is beyond that", async () => {
     expect(await requiredAfter(2, 9)).to.deep.equal([2, 2]);
+    expect(await requiredAfter(2, 9, new Map())).to.deep.equal([2, 2]);
   });
 });

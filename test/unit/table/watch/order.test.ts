@@ -184,7 +184,12 @@ describe('a watch of a divided table, whose row has records in several partition
   });
 
   it('gets a record that lies ahead at once, if the topic has no retention', async () => {
-    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto', settings: { retention: {} } });
+    rig = await retentionRig({
+      nodeCount: 2,
+      key: 'string',
+      partitioner: 'auto',
+      settings: { retention: { isAllowed: false } },
+    });
     const follow = follower(rig.nodes[0]!, { prefix: '' }, 1);
     await follow();
     await rig.write([
@@ -226,6 +231,7 @@ describe('a watch of a divided table, whose row has records in several partition
     for (const key of 'abc') holder!.log.inner.appendForeign(1, Buffer.from(key), Buffer.from('1'), Date.now());
     await holder!.table.reach(linearizable);
     await follow();
+    asking!.table.holders!.noteApplied(1, 2);
     const shorter = new MemoryLog('topic');
     await shorter.create({ partitions: 2, maxMessageBytes });
     shorter.appendForeign(1, Buffer.from('a'), Buffer.from('1'), Date.now());
@@ -234,10 +240,9 @@ describe('a watch of a divided table, whose row has records in several partition
     for (const { log } of rig.nodes) await log.remake(shorter);
     holder!.log.loseLineage('truncated');
     await until(() => replica.lineage !== lineage && replica.hasCaughtUp);
-    // The holder may find out only after the asking node has given up on it. A client tries again after that error.
-    const codeOf = () => follow().catch(({ code }) => code);
-    const first = await codeOf();
-    expect(first === 'partition_unavailable' ? await codeOf() : first).to.equal('position_gone');
+    expect(await follow().catch(({ code }) => code)).to.equal('position_gone');
+    asking!.table.holders!.noteApplied(1, 3);
+    expect((await asking!.table.read(Buffer.from('a'))).found?.latin1).to.equal('1');
     expect(new Map(await follower(asking!, { prefix: '' })())).to.deep.equal(new Map([['a', '1']]));
   });
 
