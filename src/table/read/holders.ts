@@ -334,9 +334,12 @@ export class Holders {
       const failed = shares.filter(({ answer }) => !isFinal(answer));
       answered.push(...shares.filter((share) => !failed.includes(share)));
       const lost = failed.find(({ answer }) => hasCode(answer, 'position_unknown'));
-      if (lost !== undefined && sessionOf(consistency) !== undefined) throw lost.answer;
+      const seen = sessionOf(consistency);
+      const ends = (lost?.answer as BitacoraError | undefined)?.ends;
+      const concernsSession = !ends?.size || hasForgotten || [...ends].some(([p, end]) => (seen?.get(p) ?? 0) > end);
+      if (lost !== undefined && seen !== undefined && concernsSession) throw lost.answer;
       const isOver = how.avoidsTorn || clock.monotonicMs() + retryEveryMs >= retryUntilMs;
-      // Without a session, the lost position was this node's own. It is forgotten now, so one more request can succeed.
+      // Any other lost position was this node's own. It is forgotten now, so one more request can succeed.
       const isWorthRepeating: boolean = lost !== undefined && !hasForgotten;
       if (failed.length === 0 || (isOver && !isWorthRepeating)) return [...answered, ...failed];
       hasForgotten ||= isWorthRepeating;
@@ -406,8 +409,9 @@ export class Holders {
       const unnamedEnd = !ends?.size && partitions.every(isOwn) ? 0 : Number.POSITIVE_INFINITY;
       for (const [i, partition] of partitions.entries()) {
         const end = ends?.get(partition) ?? unnamedEnd;
-        if (before[i]![0] > end) required.delete(partition);
-        if (before[i]![1] > end) heard.delete(partition);
+        // Another holder's answer may have been first, and a write may have followed. Writes up to `end` still count.
+        if (before[i]![0] > end && required.get(partition) === before[i]![0]) required.set(partition, end);
+        if (before[i]![1] > end && heard.get(partition) === before[i]![1]) heard.delete(partition);
       }
     };
   }
@@ -462,7 +466,8 @@ export class Holders {
       const asking = ask(holder, part);
       const first = await this.#inTime(asking);
       if (isFinal(first?.answer)) return [{ partitions: part, answer: first!.answer!, holder }];
-      const reason = first?.answer instanceof BitacoraError ? first.answer : failure;
+      const reason =
+        first?.answer instanceof BitacoraError && !hasCode(failure, 'position_unknown') ? first.answer : failure;
       const others = this.#spread(part, ask, [...tried, holder.id], needsIndexes, reason);
       if (first !== undefined) return others;
       // By default, `position_unknown` always comes late, because the holder first waits for the position.

@@ -81,10 +81,11 @@ describe('a query for a partition that two other nodes keep', () => {
 });
 
 describe('a holder that says that partition 0 ends at offset 3', () => {
-  /** Returns the positions that the node requires of the partitions 0 and 1 after a read with `session`. */
-  async function requiredAfter(written: number, session: number, ends = new Map([[0, 3]])): Promise<number[]> {
-    const answer = new BitacoraError('position_unknown', 'Start a new session.', { ends });
-    const holder = { id: 'node', placement: new Shard(0, 1, 1), hold: async () => answer };
+  const lostAt = (ends: [number, number][]) => new BitacoraError('position_unknown', 'Lost.', { ends: new Map(ends) });
+
+  /** Returns the `Holders` of a node that has written up to `written` in the partitions 0 and 1, and a way to read. */
+  function nodeWith(written: number, hold: () => Promise<unknown>) {
+    const holder = { id: 'node', placement: new Shard(0, 1, 1), hold };
     const holders = new Holders({
       placement: { holds: () => false },
       readTimeoutMs: 5_000,
@@ -93,20 +94,42 @@ describe('a holder that says that partition 0 ends at offset 3', () => {
       replica: { topic: { topic: 't' }, memoryName: 't', staleMsOf: () => undefined },
     } as unknown as HoldersOptions);
     for (const partition of [0, 1]) holders.noteApplied(partition, written);
-    const consistency = { level: 'session', positions: new Map([[0, session]]) } as const;
-    const asked = holders.ask([0], { consistency }, (send) => send({ kind: 'keys' }));
-    expect(await asked.catch((error) => error)).to.equal(answer);
-    return [holders.required(0), holders.required(1)];
+    const read = (session: number) =>
+      holders
+        .ask([0], { consistency: { level: 'session', positions: new Map([[0, session]]) } }, (send) =>
+          send({ kind: 'keys' }),
+        )
+        .then(
+          () => 'answered',
+          ({ code }) => code,
+        );
+    return { holders, read, required: () => [holders.required(0), holders.required(1)] };
   }
 
-  it('makes the node forget its own later write there, and no other', async () => {
-    expect(await requiredAfter(5, 1)).to.deep.equal([0, 5]);
-    expect(await requiredAfter(5, 9)).to.deep.equal([0, 5]);
-    expect(await requiredAfter(5, 1, new Map())).to.deep.equal([0, 5]);
-  });
+  const cases: [string, written: number, session: number, ends: [number, number][], string, number[]][] = [
+    ["only the node's own write", 5, 1, [[0, 3]], 'answered', [3, 5]],
+    ["only a client's session", 2, 9, [[0, 3]], 'position_unknown', [2, 2]],
+    ['both', 5, 9, [[0, 3]], 'position_unknown', [3, 5]],
+    ["the node's write, without naming the end", 5, 1, [], 'position_unknown', [0, 5]],
+    ["a client's session, without naming the end", 2, 9, [], 'position_unknown', [2, 2]],
+  ];
+  for (const [name, written, session, ends, outcome, after] of cases) {
+    it(`leaves the node requiring ${after} if it refuses ${name}`, async () => {
+      const answers = [lostAt(ends)];
+      const { read, required } = nodeWith(written, async () => answers.pop() ?? { positions: [3], owners: [] });
+      expect([await read(session), required()]).to.deep.equal([outcome, after]);
+    });
+  }
 
-  it("does not make the node forget its writes if only a client's session is beyond that", async () => {
-    expect(await requiredAfter(2, 9)).to.deep.equal([2, 2]);
-    expect(await requiredAfter(2, 9, new Map())).to.deep.equal([2, 2]);
+  it('does not make the node forget a write that has followed an earlier such answer', async () => {
+    const answers: ((answer: unknown) => void)[] = [];
+    const { holders, read, required } = nodeWith(5, () => new Promise((resolve) => answers.push(resolve)));
+    const [first, second] = [read(9), read(9)];
+    answers[0]!(lostAt([[0, 3]]));
+    await first;
+    holders.noteApplied(0, 4);
+    answers[1]!(lostAt([[0, 3]]));
+    await second;
+    expect(required()).to.deep.equal([4, 5]);
   });
 });
