@@ -145,26 +145,28 @@ describe('a watch of a divided table, whose row has records in several partition
     expect(pages.map((each) => valuesOf(each))).to.deep.equal([['2'], ['4'], ['6']]);
   });
 
-  it('is not up to date without the row, although the replica that it asks for changes lacks the latest record', async () => {
-    rig = await retentionRig({ nodeCount: 3, replicas: 2, key: 'string', partitioner: 'auto' });
-    const [fast, slow] = rig.nodes.filter(({ shard }) => shard.holds(1));
-    const follow = follower(rig.nodes[0]!, { prefix: '' }, 1);
-    await follow();
-    await rig.write([[0, 'k', '1']]);
-    // A node that builds an index answers look-ups, but is not asked for changes.
-    fast!.isBuilding = true;
-    await slow!.log.holdReader();
-    slow!.log.inner.appendForeign(1, Buffer.from('k'), Buffer.from('2'), Date.now() + 1_000);
-    await until(() => fast!.table.replica.position(1) === 1);
-    const hold = slow!.table.hold.bind(slow!.table);
-    slow!.table.hold = (question) => {
-      if (question.kind === 'watch' && sessionOf(question.consistency)?.get(1) === 1) slow!.log.releaseReader();
-      return hold(question);
-    };
-    const changes = await follow();
-    slow!.log.releaseReader();
-    expect(valuesOf(changes).at(-1)).to.equal('2');
-  });
+  for (const stage of ['listing', 'changes']) {
+    it(`is not up to date without the row after its ${stage}, although the replica that it asks for changes lacks the latest record`, async () => {
+      rig = await retentionRig({ nodeCount: 3, replicas: 2, key: 'string', partitioner: 'auto' });
+      const [fast, slow] = rig.nodes.filter(({ shard }) => shard.holds(1));
+      const follow = follower(rig.nodes[0]!, { prefix: '' }, stage === 'listing' ? 10 : 1);
+      if (stage === 'changes') await follow();
+      await rig.write([[0, 'k', '1']]);
+      // A node that builds an index answers look-ups, but is not asked for changes.
+      fast!.isBuilding = true;
+      await slow!.log.holdReader();
+      slow!.log.inner.appendForeign(1, Buffer.from('k'), Buffer.from('2'), Date.now() + 1_000);
+      await until(() => fast!.table.replica.position(1) === 1);
+      const hold = slow!.table.hold.bind(slow!.table);
+      slow!.table.hold = (question) => {
+        if (question.kind === 'watch' && sessionOf(question.consistency)?.get(1) === 1) slow!.log.releaseReader();
+        return hold(question);
+      };
+      const changes = await follow();
+      slow!.log.releaseReader();
+      expect(valuesOf(changes).at(-1)).to.equal('2');
+    });
+  }
 
   it('gets a record that lies ahead at once, if an older holder may never send it', async () => {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
