@@ -207,8 +207,6 @@ export interface HeldChanges {
    * The asking node cannot know that if the key no longer counts as stray.
    */
   readonly hasStrays?: boolean | undefined;
-  /** The holder's `Changes.keepsLosers`. Older holders do not say. */
-  readonly sendsLosers?: boolean | undefined;
 }
 
 export type SentQuestion = HolderQuestion & { readonly timeoutMs: number };

@@ -279,7 +279,7 @@ export class KeyFinder implements Lookup {
     const { store, keepsAgedKeys, clock } = this.#options;
     if (store.maxAgeMs === undefined || keepsAgedKeys) return lookup;
     // A value is also gone by its own expiry or by `keepWhere`, so test its age. A holder's clock may be ahead.
-    const aheadMs = this.gather === undefined ? 0 : Math.min(clocksDifferMsMax, store.maxAgeMs / 10);
+    const aheadMs = this.gather === undefined ? 0 : clocksDifferMsMax;
     const hasAged = ({ copy: { isLive, isTombstone, isLeftOut, timestampMs } }: Spelled): boolean =>
       !isLive &&
       (!isTombstone || isLeftOut === true) &&

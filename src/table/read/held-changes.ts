@@ -84,8 +84,7 @@ export class HeldWatches {
       position: textOf(position),
     }));
     const { position, isCurrent } = page;
-    const sendsLosers = source.keepsLosers;
-    return { changes, facts: { items, position: textOf(position), isCurrent, hasStrays, sendsLosers } };
+    return { changes, facts: { items, position: textOf(position), isCurrent, hasStrays } };
   }
 
   #keysOf({ keys }: HolderWatch): WatchedKeys {

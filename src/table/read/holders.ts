@@ -36,8 +36,6 @@ interface How {
   readonly timeoutMs?: number;
   /** Whether to avoid holders that are still building their indexes. */
   readonly needsIndexes?: boolean;
-  /** Whether to repeat failed requests only as long as a local read does, whatever the consistency. */
-  readonly retriesBriefly?: boolean;
   /** Whether to pass over holders whose memory may be torn. Each is asked only once, because that state may last. */
   readonly avoidsTorn?: boolean | undefined;
 }
@@ -207,6 +205,9 @@ export class Holders {
       partitions: this.all.filter((partition) => !this.holds(partition)),
       consistency: positions === undefined ? local : { level: 'session', positions: new Map(positions.entries()) },
       valueBytesMax: withValues ? Number.POSITIVE_INFINITY : 0,
+    }).catch((error: unknown) => {
+      // These positions are the node's own, so an error about a session would mislead the client.
+      throw hasCode(error, 'position_unknown') ? notCaughtUp('Kafka has lost some of its records.') : error;
     });
     return copies.map(orThrow);
   }
@@ -311,8 +312,7 @@ export class Holders {
     const startedMs = clock.monotonicMs();
     const deadlineMs = startedMs + timeoutMs;
     // A local read retries only briefly, instead of waiting until its deadline.
-    const retryUntilMs =
-      consistency.level === 'local' || how.retriesBriefly ? startedMs + 2 * peers.timeoutMs : deadlineMs;
+    const retryUntilMs = consistency.level === 'local' ? startedMs + 2 * peers.timeoutMs : deadlineMs;
     const leftMs = () => Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
     const probeMs = Math.max(peers.timeoutMs, probeTimeoutMsMin);
     const askOne: AskHolder<T> = (holder, part) => {
@@ -372,7 +372,7 @@ export class Holders {
     const { heard } = this.#known;
     return async (what) => {
       const timeoutMs = leftMs();
-      const forgetLost = this.#forgetter(partitions, consistency);
+      const forgetLost = sessionOf(consistency) && this.#forgetter(partitions, consistency);
       const answer = await holder.hold({
         topic,
         topicId,
@@ -384,7 +384,7 @@ export class Holders {
         timeoutMs,
         ...what,
       });
-      if (hasCode(answer, 'position_unknown')) forgetLost(answer);
+      if (hasCode(answer, 'position_unknown')) forgetLost?.(answer);
       if (answer === undefined || answer instanceof BitacoraError) return answer;
       asked.age?.note(answer.ageMs ?? 0);
       for (const [i, partition] of partitions.entries()) {

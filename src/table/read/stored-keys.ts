@@ -34,7 +34,8 @@ export async function watchStoredKeys(table: WatchedTable, request: WatchRequest
 
 /** Waits until memory has reached the watcher's position. Returns undefined if there is no need to wait. */
 export function reachWatcher({ replica, reads }: WatchedTable, after: WatchPosition): Promise<void> | undefined {
-  const reached = after.walk?.reached ?? after.seen;
+  const { walk, seen, ahead } = after;
+  const reached = (walk?.reached ?? seen).map((offset, partition) => Math.max(offset, ahead?.ends[partition] ?? 0));
   const behind = [...reached.keys()].filter((partition) => replica.position(partition) < reached[partition]!);
   const reach = async (): Promise<void> => {
     for (let from = 0; from < behind.length; from += waitsAtOnceMax) {

@@ -1,4 +1,5 @@
 import type { Copy } from '../../store/copies.ts';
+import type { IsRemoved } from '../keys/key-finder.ts';
 import type { HolderAnswer } from '../peers.ts';
 import type { Change, ChangePage } from '../watch/change.ts';
 import { parseWatchPosition, type WatchPart, type WatchPosition } from '../watch/watch-position.ts';
@@ -87,9 +88,9 @@ export function hasPassed(parts: readonly WatchPart[], record: Pick<Copy, 'parti
   return record.offset < offsetIn(parts, 'seen', record.partition);
 }
 
-/** Whether a watcher at this position has been told that Kafka has removed the record. */
-export function knowsRemoved(parts: readonly WatchPart[], record: Pick<Copy, 'partition' | 'offset'>): boolean {
-  return record.offset < offsetIn(parts, 'starts', record.partition);
+/** Returns a test for the records whose removal a watcher has been told of. A slower replica may still have them. */
+export function removedAt({ parts }: Pick<HeardPage, 'parts'>): IsRemoved {
+  return ({ partition, offset }) => offset < offsetIn(parts, 'starts', partition);
 }
 
 function offsetIn(parts: readonly WatchPart[], kind: 'seen' | 'starts', partition: number): number {

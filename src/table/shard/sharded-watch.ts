@@ -1,4 +1,4 @@
-import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode, knownError, orThrow } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import { type Consistency, local } from '../consistency.ts';
 import { meaningsOf } from '../keys/departed-keys.ts';
@@ -11,6 +11,7 @@ import type { Table } from '../table.ts';
 import { beginsWith } from '../view.ts';
 import { type Change, type ChangePage, namesOf } from '../watch/change.ts';
 import { Decoded } from '../watch/decoded.ts';
+import { gone } from '../watch/positions.ts';
 import { changesOfMatches, type WatchRequest } from '../watch/watch-filter.ts';
 import { formatWatchPosition, type WatchPart } from '../watch/watch-position.ts';
 import { readingOf } from '../write/view-write.ts';
@@ -19,12 +20,13 @@ import {
   hasPassed,
   heardChanges,
   isFirstWalk,
-  knowsRemoved,
+  removedAt,
   type Share,
   type Unbegun,
 } from './heard-changes.ts';
-import { latestChanges, type StoredRows } from './latest-changes.ts';
+import { copiesOf, latestChanges } from './latest-changes.ts';
 import { PositionPoll } from './position-poll.ts';
+import { SentAhead } from './sent-ahead.ts';
 import type { ShardParts } from './sharded-reads.ts';
 import { OlderNodeError } from './share-questions.ts';
 import { narrowedTo, partsOf } from './watch-parts.ts';
@@ -85,12 +87,7 @@ export class ShardedWatch {
         throw new BitacoraError('watch_partial', 'A watch of all parts needs topic ids, which Kafka has from 2.8 on.');
       }
       if (rows?.view.hidesRows && this.#table.keys.haveSpellings) throw mayShowHiddenKeys();
-      const nextPage = () => this.#page({ ...request, after }, rows);
-      // If the topic has lost offsets that this node has heard of, `Holders` has now forgotten them. The holders then
-      // judge whether the watcher's own position is still valid.
-      const page = await nextPage().catch((error: unknown) =>
-        hasCode(error, 'position_unknown') ? nextPage() : Promise.reject(error),
-      );
+      const page = await this.#checkedPage({ ...request, after }, rows);
       if (page === undefined) continue;
       const leftMs = untilMs - clock.monotonicMs();
       if (page.changes.length > 0 || after === 'now' || leftMs <= 0 || signal?.aborted) return page;
@@ -101,78 +98,74 @@ export class ShardedWatch {
     }
   }
 
+  /** Works like `#page`, but reports offsets that the topic has lost as `position_gone`. */
+  async #checkedPage(request: WatchRequest, rows: WatchedRows | undefined): Promise<ChangePage | undefined> {
+    // A lost offset may be only this node's, and `Holders` has then forgotten it. So ask once more.
+    for (let attempt = 0; attempt < 2; attempt += 1) {
+      const page = await this.#page(request, rows).catch(knownError);
+      if (!hasCode(page, 'position_unknown')) return orThrow(page);
+    }
+    throw gone('the topic has lost records');
+  }
+
   /**
    * Fetches one page of changes from the holders. Returns undefined if stray keys or new spellings have appeared
-   * meanwhile; the caller must then try again. `again` is set on a repeat within this method, which is never exact.
-   * `earlier` has the rows that the previous attempt has found.
+   * meanwhile; the caller must then try again.
    */
   async #page(
     request: WatchRequest,
     rows: WatchedRows | undefined,
-    again?: { readonly earlier: StoredRows | undefined },
+    mayBeExact = true,
   ): Promise<ChangePage | undefined> {
-    const { holders, replica } = this.#parts;
-    const { query, limit } = request;
+    const { holders } = this.#parts;
+    const { after, query, limit } = request;
+    const parts = typeof after === 'string' ? [] : partsOf(after, holders.all.length);
+    const ahead = new SentAhead(typeof after === 'string' ? undefined : after.ahead, parts);
     const finderNow = () =>
       rows !== undefined && this.#table.keys.haveSpellings ? this.#table.keys.finder : undefined;
-    const isExactNow = (): boolean => again === undefined && finderNow() === undefined && holders.strayKeys?.size === 0;
+    const isExactNow = (): boolean =>
+      mayBeExact && ahead.earlier === undefined && finderNow() === undefined && holders.strayKeys?.size === 0;
     const [finder, isExact] = [finderNow(), isExactNow()];
-    const keys = await this.#storedKeys(request, finder, rows);
+    const storedKeys = () => this.#storedKeys(request, finder, rows, this.#session(ahead), removedAt({ parts }));
+    const keys = await storedKeys();
     const where = isExact ? query?.filter.json : undefined;
     const asked = { keys, where, isExact, limit, reading: readingOf(this.#table.format) };
-    const onlyHome = this.#onlyHome(request, rows);
-    // With retention, a page may leave a row to a later one, which needs a replica that has its record.
-    const mayAwaitRow = replica.changes.keepsLosers && (again !== undefined || (!isExact && onlyHome === undefined));
-    const consistency = mayAwaitRow ? this.#heard : local;
-    const shares = await this.#ask(request.after, asked, consistency, finder !== undefined, onlyHome);
+    const shares = await this.#ask(after, asked, finder !== undefined, this.#onlyHome(request, rows));
     const heard = heardChanges(shares, limit);
     const { position, isCurrent } = heard;
     if (isExact) {
       if (!isExactNow()) return undefined;
-      if (shares.some(({ answer }) => answer.changes!.hasStrays)) {
-        return this.#page(request, rows, { earlier: undefined });
-      }
+      if (shares.some(({ answer }) => answer.changes!.hasStrays)) return this.#page(request, rows, false);
       const matched = (each: Change): Change => (each.gone ? each : { ...each, match: new Decoded(each.record) });
       return { changes: query === undefined ? heard.changes : heard.changes.map(matched), position, isCurrent };
     }
-    if (finder !== finderNow() || hasNewKey(await this.#storedKeys(request, finder, rows), keys)) return undefined;
-    if (heard.changes.length === 0) return { changes: [], position, isCurrent };
+    if (finder !== finderNow() || hasNewKey(await storedKeys(), keys)) return undefined;
+    if (heard.changes.length === 0) return ahead.notedIn({ changes: [], position, isCurrent }, heard.parts);
     const watched = request.keys;
     const isWatched = (key: Buffer): boolean =>
       'prefix' in watched ? beginsWith(key, watched.prefix) : (rows?.view.hasKey(key) ?? true);
-    const meant = finder && rows && (await this.#meantRow(heard, finder, rows));
+    const meant = finder && rows && (await this.#meantRow(heard, finder, rows, this.#session(ahead)));
     const marked = meant === undefined ? heard : { ...heard, changes: heard.changes.map((each) => meant.marked(each)) };
-    const options = {
-      holders,
-      consistency: this.#heard,
-      finder,
-      query,
-      showsBytes: rows?.showsBytes ?? true,
-      isWatched,
-      mayPostpone: shares.every(({ answer }) => answer.changes!.sendsLosers),
-      earlier: again?.earlier,
-    };
-    const latest = await latestChanges(options, marked);
-    // A current page tells the watcher that it has every row. So ask again for a record that has arrived only just now.
-    if (latest.isIncomplete && isCurrent && again?.earlier === undefined) {
-      return this.#page(request, rows, { earlier: latest.rows });
-    }
-    const plain = { changes: latest.changes, position, isCurrent };
-    const page = meant?.appendedTo(plain, request.after, (record) => hasPassed(heard.parts, record)) ?? plain;
+    const showsBytes = rows?.showsBytes ?? true;
+    const options = { holders, consistency: this.#session(ahead), finder, showsBytes, isWatched, ahead };
+    const latest = { changes: await latestChanges(options, marked), position, isCurrent };
+    const extended = meant?.appendedTo(latest, after, (record) => hasPassed(heard.parts, record)) ?? latest;
+    const page = ahead.notedIn(extended, heard.parts);
     return query === undefined ? page : { ...page, changes: await changesOfMatches(query, page.changes) };
   }
 
   /** Returns the row that the watched text means now, if it has a value and a key goes in this page. */
-  async #meantRow({ changes, parts }: HeardPage, finder: KeyFinder, rows: WatchedRows): Promise<MeantRow | undefined> {
-    if (rows.text === undefined || changes.every(({ gone }) => gone === undefined)) return undefined;
-    const { holders } = this.#parts;
-    const isRemoved: IsRemoved = (copy) => knowsRemoved(parts, copy);
-    const lookup = await finder.gather!([rows.text], [], this.#heard, isRemoved);
-    const key = finder.watchedKey(rows.text, rows.view, lookup);
+  async #meantRow(
+    heard: HeardPage,
+    finder: KeyFinder,
+    { text, view }: WatchedRows,
+    consistency: Consistency,
+  ): Promise<MeantRow | undefined> {
+    if (text === undefined || heard.changes.every((change) => change.gone === undefined)) return undefined;
+    const key = finder.watchedKey(text, view, await finder.gather!([text], [], consistency, removedAt(heard)));
     if (key === undefined) return undefined;
-    const how = { partitions: holders.all, consistency: this.#heard, valueBytesMax: Number.POSITIVE_INFINITY };
-    const { copies } = await holders.copies([key], how);
-    const record = bestOf(orThrow(copies[0]!).filter((copy) => !isRemoved(copy)))?.found;
+    const [copies] = await copiesOf({ holders: this.#parts.holders, consistency }, [key], heard);
+    const record = bestOf(copies!)?.found;
     return record && new MeantRow({ key, record, gone: undefined }, finder.index);
   }
 
@@ -183,22 +176,29 @@ export class ShardedWatch {
   }
 
   /**
-   * A session with the highest positions in the holders' answers so far. A read with it cannot return an older state of
-   * a key than this node has already sent.
+   * Returns a session with the highest positions in the holders' answers so far, and with the records that the watcher
+   * has got ahead. A read with it cannot return an older state of a key than the watcher has.
    */
-  get #heard(): Consistency {
+  #session({ earlier }: SentAhead): Consistency {
     const { holders } = this.#parts;
-    return { level: 'session', positions: new Map(holders.all.map((each) => [each, holders.position(each)])) };
+    const positionIn = (partition: number): number =>
+      Math.max(holders.position(partition), earlier?.ends[partition] ?? 0);
+    return { level: 'session', positions: new Map(holders.all.map((each) => [each, positionIn(each)])) };
   }
 
   /**
    * Returns the stored keys to watch. For a single key, they include every spelling of each row that its text may mean.
    */
-  async #storedKeys({ keys, after }: WatchRequest, finder: KeyFinder | undefined, rows: WatchedRows | undefined) {
+  async #storedKeys(
+    { keys }: WatchRequest,
+    finder: KeyFinder | undefined,
+    rows: WatchedRows | undefined,
+    consistency: Consistency,
+    isRemoved: IsRemoved,
+  ) {
     if ('prefix' in keys) return { prefix: keys.prefix };
     if (finder === undefined || rows?.text === undefined) return { key: keys.key, others: [] };
-    const parts = typeof after === 'string' ? [] : partsOf(after, this.#parts.holders.all.length);
-    const lookup = await finder.gather!([rows.text], [keys.key], this.#heard, (copy) => knowsRemoved(parts, copy));
+    const lookup = await finder.gather!([rows.text], [keys.key], consistency, isRemoved);
     const named = finder.rowText(rows.text, rows.view, lookup);
     const values = new Set([...meaningsOf(finder.values, named), finder.index.placeOf(keys.key)]);
     const spellings = [...values].flatMap((value) => lookup.spellings(value).map(({ key }) => key));
@@ -208,7 +208,6 @@ export class ShardedWatch {
   async #ask(
     after: WatchRequest['after'],
     asked: Omit<HolderWatch, 'after'>,
-    consistency: Consistency,
     haveSpellings: boolean,
     onlyHome: number | undefined,
   ): Promise<Share[]> {
@@ -219,7 +218,7 @@ export class ShardedWatch {
       // If keys have several spellings, ask for the changes of all keys after the first listing. A row leaves the
       // prefix when it is written under a spelling outside the prefix, perhaps at another node.
       const keys = haveSpellings && !isListing && 'prefix' in asked.keys ? noPrefix : asked.keys;
-      const how = { consistency, needsIndexes: true, retriesBriefly: true };
+      const how = { consistency: local, needsIndexes: true };
       const shares = await holders.ask<HolderAnswer>(part.partitions, how, (send, some) => {
         const from = typeof after === 'string' ? after : formatWatchPosition(narrowedTo(part as WatchPart, some));
         return send({ kind: 'watch', watch: { ...asked, keys, after: from } });

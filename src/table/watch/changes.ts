@@ -25,7 +25,10 @@ export interface ChangesOptions extends PositionsOptions {
   readonly spellingsOf: (key: Buffer) => readonly { readonly key: Buffer }[] | undefined;
   /** Whether a key may have several spellings, so that a tombstone may hide a value under other bytes. */
   readonly haveSpellings?: () => boolean;
-  /** See `Changes.keepsLosers`. */
+  /**
+   * Whether a record counts as a change although it loses to one in another partition. A divided table with retention
+   * needs that: once the winner is removed, its holder leaves it to the loser's holder to send the uncovered record.
+   */
   readonly keepsLosers?: () => boolean;
 }
 
@@ -108,14 +111,6 @@ export class Changes {
     return this.#isKept || store.listeners.withChanged.length > 0;
   }
 
-  /**
-   * Whether a record counts as a change although it loses to one in another partition. A divided table with retention
-   * needs that: once the winner is removed, its holder leaves it to the loser's holder to send the uncovered record.
-   */
-  get keepsLosers(): boolean {
-    return this.#options.keepsLosers?.() ?? false;
-  }
-
   get #isWaitedFor(): boolean {
     return this.#waits.size > 0 || this.#interested.size > 0;
   }
@@ -140,7 +135,7 @@ export class Changes {
     // Ignore a record that changes nothing here, but only if Kafka has never deleted records of the topic. Otherwise a
     // watcher may come from a node that still had the deleted records. Its state of the key may differ, so it needs
     // this change.
-    if (isSame && !this.keepsLosers && !lineage()!.logStarts.some((start) => start > 0)) return;
+    if (isSame && !this.#options.keepsLosers?.() && !lineage()!.logStarts.some((start) => start > 0)) return;
     const name = key.toString('latin1');
     if (!isSame) this.#tell(name, state.record);
     if (!this.#isKept) return;
@@ -350,7 +345,9 @@ export class Changes {
     if (after === 'now') return { changes: [], position: now, isCurrent: true };
     const walkFrom = (from: WatchPosition) => walkPage(this.#options, this.#recent, from, now, selection);
     if (after === 'start') return walkFrom({ ...now, walk: newWalk(undefined) });
-    const isRecent = this.#recent.hasAllSince(after.seen);
+    // A watcher from a divided table may have later records than `seen`. A walk sends it no older ones.
+    const isAhead = after.ahead?.ends.some((end, partition) => end > (after.seen[partition] ?? 0)) ?? false;
+    const isRecent = !isAhead && this.#recent.hasAllSince(after.seen);
     this.positions.check(after, now, isRecent);
     const { timeMs, seen, walk } = after;
     if (walk === undefined && isRecent) return this.#sharedPage(after, now, selection);

@@ -28,7 +28,20 @@ export interface WatchPosition {
    * does so at its own pace.
    */
   readonly parts?: readonly WatchPart[] | undefined;
+  /** Set if a divided table has sent the watcher records that lie beyond `seen`. */
+  readonly ahead?: Ahead | undefined;
 }
+
+/** Describes the records that a watcher has got before its position has reached them. */
+export interface Ahead {
+  /** By partition, the offset after the last such record, or 0. */
+  readonly ends: readonly number[];
+  /** The CRC-32 of each record's key. If it is undefined, any key may have such a record. */
+  readonly keys: readonly number[] | undefined;
+}
+
+/** A position names at most this many keys in `ahead`, so that it still fits into an HTTP header. */
+export const aheadKeysMax = 256;
 
 /**
  * Says how far a watcher has been told of rows that have passed `maxAge`. In partition p, it knows of the rows that
@@ -70,6 +83,7 @@ const partitionsMax = 100_000;
 const separator = '~';
 const partSeparator = '!';
 const ageSeparator = '*';
+const aheadSeparator = '@';
 /**
  * Stands for the key without bytes, because an empty field means that a walk has sent no key. It decodes to no bytes.
  */
@@ -80,7 +94,12 @@ const emptyKey = '-';
  * The partitions' first offsets (`starts`) are appended to the field with the time, so that nodes of older releases can
  * still parse the text. Those nodes do not know `starts`, and ignore extra numbers in that field.
  */
-export function formatWatchPosition({ topic, timeMs, seen, starts, aged, walk, parts }: WatchPosition): string {
+export function formatWatchPosition(position: WatchPosition): string {
+  const { topic, timeMs, seen, starts, aged, walk, parts, ahead } = position;
+  if (ahead !== undefined) {
+    const vectors = ahead.keys === undefined ? [ahead.ends] : [ahead.ends, ahead.keys];
+    return [formatWatchPosition({ ...position, ahead: undefined }), ...vectors.map(vectorText)].join(aheadSeparator);
+  }
   if (parts !== undefined) {
     return parts
       .flatMap((part) => [vectorText(part.partitions), formatWatchPosition(part.position)])
@@ -101,6 +120,7 @@ export function formatWatchPosition({ topic, timeMs, seen, starts, aged, walk, p
 
 /** Parses the text that `formatWatchPosition` makes. Throws `parameter_invalid` if it is malformed. */
 export function parseWatchPosition(text: string): WatchPosition {
+  if (text.includes(aheadSeparator)) return parseAhead(text.split(aheadSeparator, 4));
   if (text.includes(partSeparator)) return parseParts(text.split(partSeparator));
   if (text.includes(ageSeparator)) return parseAged(text.split(ageSeparator, 4));
   const [topic = '', time = '', seen = '', after, since = '', reached, ...rest] = text.split(separator, 7);
@@ -115,6 +135,12 @@ export function parseWatchPosition(text: string): WatchPosition {
     reached: reached === undefined ? undefined : vectorOf(reached),
   };
   return { ...position, walk };
+}
+
+function parseAhead([rest = '', ends = '', hashes, ...more]: readonly string[]): WatchPosition {
+  const keys = hashes === undefined ? undefined : vectorOf(hashes);
+  if (more.length > 0 || (keys?.length ?? 0) > aheadKeysMax) throw invalid();
+  return { ...parseWatchPosition(rest), ahead: { ends: vectorOf(ends), keys } };
 }
 
 function parseAged([rest = '', times = '', offsets = '', ...more]: readonly string[]): WatchPosition {

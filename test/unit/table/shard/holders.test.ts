@@ -5,6 +5,7 @@ import { bounded, type Consistency, linearizable } from '../../../../src/table/c
 import type { Holder, HolderAnswer } from '../../../../src/table/peers.ts';
 import { Shard } from '../../../../src/table/placement.ts';
 import { Holders, type HoldersOptions } from '../../../../src/table/read/holders.ts';
+import { strayMarks } from '../../../../src/table/stray-keys.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
 const empty: HolderAnswer = { partitions: 1, positions: [0], owners: [], copies: [], keys: [], after: undefined };
@@ -91,7 +92,8 @@ describe('a holder that says that partition 0 ends at offset 3', () => {
       readTimeoutMs: 5_000,
       clock: systemClock,
       peers: { timeoutMs: 250, holders: () => [holder] },
-      replica: { topic: { topic: 't' }, memoryName: 't', staleMsOf: () => undefined },
+      homes: { strayMark: () => strayMarks.any },
+      replica: { partitions: 2, topic: { topic: 't' }, memoryName: 't', staleMsOf: () => undefined },
     } as unknown as HoldersOptions);
     for (const partition of [0, 1]) holders.noteApplied(partition, written);
     const read = (session: number) =>
@@ -120,6 +122,12 @@ describe('a holder that says that partition 0 ends at offset 3', () => {
       expect([await read(session), required()]).to.deep.equal([outcome, after]);
     });
   }
+
+  it("makes a write that needs the node's own lost positions fail with an error that says to try again", async () => {
+    const { holders } = nodeWith(0, async () => lostAt([[0, 3]]));
+    const copies = holders.elsewhere([Buffer.from('k')], { positions: [9] });
+    expect(await copies.catch(({ code }) => code)).to.equal('not_caught_up');
+  });
 
   it('does not make the node forget a write that has followed an earlier such answer', async () => {
     const answers: ((answer: unknown) => void)[] = [];

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { linearizable, sessionOf } from '../../../../src/table/consistency.ts';
+import { linearizable } from '../../../../src/table/consistency.ts';
 import { MemoryLog } from '../../../support/fakes/memory-log.ts';
 import { runCount } from '../../../support/generators/counts.ts';
 import { seedOr } from '../../../support/generators/seeds.ts';
@@ -133,17 +133,21 @@ describe('a watch of a divided table, whose row has records in several partition
     });
   }
 
-  it('gets a value on each page, although each look-up finds the row in yet another partition', async () => {
-    rig = await retentionRig({ nodeCount: 2, partitions: 12, key: 'string', partitioner: 'auto' });
-    let step = 0;
-    const write = () => rig.write([[step % 12, 'k', `${++step}`, step]]);
-    const follow = follower(rig.nodes[0]!, { prefix: '' });
-    await follow();
-    await write();
-    beforeEachLookUp(write);
-    const pages = [await follow(), await follow(), await follow()];
-    expect(pages.map((each) => valuesOf(each))).to.deep.equal([['2'], ['4'], ['6']]);
-  });
+  for (const othersPerWrite of [0, 12]) {
+    it(`gets a value on each page, although each look-up finds the row in yet another partition, beside ${othersPerWrite} other keys`, async () => {
+      rig = await retentionRig({ nodeCount: 2, partitions: 12, key: 'string', partitioner: 'auto' });
+      let step = 0;
+      const others = () => Array.from({ length: othersPerWrite }, (_, i): Written => [0, `${step}-${i}`, '0']);
+      // The other keys are a backlog at the holder of the even partitions.
+      const write = () => rig.write([[(2 * step + 1) % 12, 'k', `${++step}`, step], ...others()]);
+      const follow = follower(rig.nodes[0]!, { prefix: '' });
+      await follow();
+      await write();
+      beforeEachLookUp(write);
+      const pages = [await follow(1), await follow(1), await follow(1)];
+      expect(pages.map((page) => valuesOf(page.filter(([key]) => key === 'k')))).to.deep.equal([['2'], ['3'], ['4']]);
+    });
+  }
 
   for (const stage of ['listing', 'changes']) {
     it(`is not up to date without the row after its ${stage}, although the replica that it asks for changes lacks the latest record`, async () => {
@@ -157,49 +161,11 @@ describe('a watch of a divided table, whose row has records in several partition
       await slow!.log.holdReader();
       slow!.log.inner.appendForeign(1, Buffer.from('k'), Buffer.from('2'), Date.now() + 1_000);
       await until(() => fast!.table.replica.position(1) === 1);
-      const hold = slow!.table.hold.bind(slow!.table);
-      slow!.table.hold = (question) => {
-        if (question.kind === 'watch' && sessionOf(question.consistency)?.get(1) === 1) slow!.log.releaseReader();
-        return hold(question);
-      };
       const changes = await follow();
       slow!.log.releaseReader();
       expect(valuesOf(changes).at(-1)).to.equal('2');
     });
   }
-
-  it('gets a record that lies ahead at once, if an older holder may never send it', async () => {
-    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
-    const { table } = rig.nodes[1]!;
-    const hold = table.hold.bind(table);
-    table.hold = async (question) => {
-      const answer = await hold(question);
-      return answer.changes ? { ...answer, changes: { ...answer.changes, sendsLosers: undefined } } : answer;
-    };
-    const follow = follower(rig.nodes[0]!, { prefix: '' }, 1);
-    await follow();
-    await rig.write([
-      [0, 'k', '1'],
-      [1, 'k', '2', 5],
-    ]);
-    expect(valuesOf(await follow(1))).to.deep.equal(['2']);
-  });
-
-  it('gets a record that lies ahead at once, if the topic has no retention', async () => {
-    rig = await retentionRig({
-      nodeCount: 2,
-      key: 'string',
-      partitioner: 'auto',
-      settings: { retention: { isAllowed: false } },
-    });
-    const follow = follower(rig.nodes[0]!, { prefix: '' }, 1);
-    await follow();
-    await rig.write([
-      [0, 'k', '1'],
-      [1, 'k', '2', 5],
-    ]);
-    expect(valuesOf(await follow(1))).to.deep.equal(['2']);
-  });
 
   it('is not up to date without the row, if that moves to the other partition during the look-up', async () => {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });

@@ -21,6 +21,8 @@ describe('the position of a watch as text', () => {
       { ...plain, walk: { after: Buffer.alloc(0), since: undefined, reached: undefined } },
       { ...plain, walk: { after, since: [1, 2], reached: undefined } },
       { ...plain, walk: { after, since: undefined, reached: [3] } },
+      { ...plain, ahead: { ends: [0, 40], keys: undefined } },
+      { ...plain, aged: { timesMs: [5], offsets: [1] }, ahead: { ends: [7], keys: [0, 2 ** 32 - 1] } },
     ]) {
       expect(parseWatchPosition(formatWatchPosition(position))).to.deep.equal(position);
     }
@@ -39,6 +41,10 @@ describe('the position of a watch as text', () => {
       'a b~1~1',
       'a~1~zzzzzzzzzzz',
       'a~1~1~*~1',
+      'a~1~1@',
+      'a~1~1@1@',
+      'a~1~1@1@1@1',
+      `a~1~1@1@${'1.'.repeat(256)}1`,
     ];
     for (const text of [...texts, 'a~1~1~~1~', 'a~1~1~~1~1~1', `a~1~${'1.'.repeat(100_000)}1`]) {
       expect(() => parseWatchPosition(text), text.slice(0, 20)).to.throw(BitacoraError, 'parameter_invalid');

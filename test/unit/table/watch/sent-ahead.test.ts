@@ -1,0 +1,107 @@
+import { expect } from 'chai';
+import { TableApi } from '../../../../src/table/api/table-api.ts';
+import { wholeTable } from '../../../../src/table/placement.ts';
+import { formatWatchPosition, parseWatchPosition } from '../../../../src/table/watch/watch-position.ts';
+import { retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
+import { ShardNode } from '../../../support/rigs/shard-rig.ts';
+import { until } from '../../../support/until.ts';
+
+describe('a watcher of a divided table that gets a record ahead of its position', () => {
+  let rig: Awaited<ReturnType<typeof retentionRig>>;
+  afterEach(() => rig.stop());
+
+  /** Reads one page. `id` continues after the page, and `lastId` after its last event. */
+  async function pageAt({ table }: ShardNode, id: string | undefined, limit = 1_000) {
+    const next = await new TableApi(table).watches.rows({ prefix: Buffer.alloc(0) });
+    const after = id === undefined ? 'now' : parseWatchPosition(id);
+    const { changes, position, isCurrent } = await next({ after, hasAllParts: true, limit, waitMs: 0 });
+    const events = changes.map(({ key, record, gone }) => `${key}=${gone ?? record.latin1}`);
+    const lastId = formatWatchPosition(changes.at(-1)?.position ?? position);
+    return { events, id: formatWatchPosition(position), lastId, isCurrent };
+  }
+
+  const series = (key: string, ...values: number[]) => values.map((each): Written => [1, key, `${each}`, each]);
+
+  /** Returns a page with `k=5`, which lies behind `k=3` and `k=4` in partition 1. */
+  async function pageAhead(before: readonly Written[] = []) {
+    const { id } = await pageAt(rig.nodes[0]!, undefined);
+    await rig.write([[0, 'k', '2', 2], ...before, ...series('k', 3, 4, 5)]);
+    const page = await pageAt(rig.nodes[0]!, id, 1);
+    expect(page.events).to.deep.equal(['k=5']);
+    return page;
+  }
+
+  for (const partitioner of ['auto', 'murmur2'] as const) {
+    for (const from of ['id', 'lastId'] as const) {
+      it(`gets no older value once the other record is gone, from its ${from} at another node, with ${partitioner}`, async () => {
+        rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner });
+        const page = await pageAhead();
+        await rig.dropBefore([1, 0]);
+        const { events, id } = await pageAt(rig.nodes[1]!, page[from]);
+        expect(new Set(events)).to.deep.equal(new Set(['k=5']));
+        expect(id).not.to.include('@');
+      });
+    }
+  }
+
+  it('gets every change of the other keys', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const { id } = await pageAhead(series('other', 1, 2, 3));
+    const { events } = await pageAt(rig.nodes[0]!, id);
+    expect(events).to.deep.equal(['other=1', 'other=2', 'other=3', 'k=5']);
+  });
+
+  it('gets no older value of more keys than its position can name', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const keys = Array.from({ length: 300 }, (_, i) => `k${i}`);
+    let { id } = await pageAt(rig.nodes[0]!, undefined);
+    await rig.write(keys.map((key) => [0, key, '2', 2]));
+    await rig.write([...series('busy', ...Array(1_000).fill(1)), ...keys.flatMap((key) => series(key, 4, 5))]);
+    for (const got = new Set<string>(); !keys.every((key) => got.has(`${key}=5`)); ) {
+      const page = await pageAt(rig.nodes[0]!, id);
+      expect(page.isCurrent).to.equal(false);
+      for (const each of page.events) got.add(each);
+      ({ id } = page);
+    }
+    expect(id).to.match(/^[^@]+@[^@]+$/);
+    await rig.dropBefore([300, 0]);
+    for (let isCurrent = false, events: string[]; !isCurrent; ) {
+      ({ id, isCurrent, events } = await pageAt(rig.nodes[0]!, id, 7));
+      expect(events.filter((each) => each.endsWith('=4'))).to.deep.equal([]);
+    }
+  });
+
+  it('gets no older value at a node whose replica lacks that record', async () => {
+    rig = await retentionRig({ nodeCount: 3, replicas: 2, key: 'string', partitioner: 'auto' });
+    const [first, fast, slow] = rig.nodes as [ShardNode, ShardNode, ShardNode];
+    const { id } = await pageAt(first, undefined);
+    await rig.write([
+      [0, 'k', '1', 1],
+      [0, 'k', '2', 2],
+    ]);
+    await slow.log.holdReader();
+    slow.log.inner.appendForeign(1, Buffer.from('k'), Buffer.from('3'), Date.now() + 1_000);
+    await until(() => fast.table.replica.position(1) === 1);
+    const page = await pageAt(first, id, 1);
+    expect([page.events, (await pageAt(slow, page.id)).events]).to.deep.equal([['k=3'], ['k=3']]);
+    slow.log.releaseReader();
+  });
+
+  it('gets no older value at a node that has the whole table', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const whole = new ShardNode(wholeTable, rig.nodes[0]!.log.inner, [], 'auto', rig.clock);
+    whole.log.describedAs = rig.nodes[0]!.log.describedAs;
+    rig.nodes.push(whole);
+    await whole.table.run();
+    await whole.table.replica.caughtUp;
+    await pageAt(whole, undefined);
+    expect((await pageAt(whole, (await pageAhead()).id)).events).to.deep.equal(['k=5']);
+  });
+
+  it('must start again if the topic does not have that record', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const { id } = await pageAt(rig.nodes[0]!, undefined);
+    await rig.write([[0, 'k', '1']]);
+    expect(await pageAt(rig.nodes[0]!, `${id}@0.z`).catch(({ code }) => code)).to.equal('position_gone');
+  });
+});
