@@ -44,6 +44,42 @@ describe('a watcher of a divided table that gets a record ahead of its position'
     }
   }
 
+  it('gets no older value in the same page', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const { id } = await pageAt(rig.nodes[0]!, undefined);
+    await rig.write([[0, 'k', '2', 2], ...series('k', 3, 4, 5)]);
+    await rig.dropBefore([1, 0]);
+    expect(new Set((await pageAt(rig.nodes[0]!, id)).events)).to.deep.equal(new Set(['k=5']));
+  });
+
+  it('gets no older value after the last stray key is forgotten', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string' });
+    const node = rig.nodes[0]!;
+    const key = [...'abcdef'].find((each) => node.table.homeOf(Buffer.from(each)) === 1)!;
+    const { id } = await pageAt(node, undefined);
+    await rig.write([[0, key, '2', 2], ...series(key, 3, 4, 5)]);
+    const first = await pageAt(node, id, 1);
+    await rig.dropBefore([1, 0]);
+    const removal = await pageAt(node, first.id, 1);
+    await until(() => node.table.holders!.strayKeys?.size === 0);
+    const { events } = await pageAt(node, removal.id);
+    expect(new Set([...first.events, ...removal.events, ...events])).to.deep.equal(new Set([`${key}=5`]));
+  });
+
+  it('gets every change of a busy key again, once it has passed that record', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const node = rig.nodes[0]!;
+    const first = await pageAhead();
+    await rig.dropBefore([1, 0]);
+    const removal = await pageAt(node, first.id, 1);
+    const holders = node.table.holders!;
+    const copies = holders.copies.bind(holders);
+    const late = series('k', 6, 7);
+    holders.copies = (...given) => rig.write(late.splice(0)).then(() => copies(...given));
+    const { id } = await pageAt(node, removal.id);
+    expect((await pageAt(node, id)).events).to.deep.equal(['k=6', 'k=7']);
+  });
+
   it('gets every change of the other keys', async () => {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
     const { id } = await pageAhead(series('other', 1, 2, 3));
@@ -87,7 +123,8 @@ describe('a watcher of a divided table that gets a record ahead of its position'
     slow.log.releaseReader();
   });
 
-  it('gets no older value at a node that has the whole table', async () => {
+  /** Starts the nodes of a divided table, and returns a further node that has the whole table. */
+  async function startWithWhole(): Promise<ShardNode> {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
     const whole = new ShardNode(wholeTable, rig.nodes[0]!.log.inner, [], 'auto', rig.clock);
     whole.log.describedAs = rig.nodes[0]!.log.describedAs;
@@ -95,13 +132,20 @@ describe('a watcher of a divided table that gets a record ahead of its position'
     await whole.table.run();
     await whole.table.replica.caughtUp;
     await pageAt(whole, undefined);
+    return whole;
+  }
+
+  it('gets no older value at a node that has the whole table', async () => {
+    const whole = await startWithWhole();
     expect((await pageAt(whole, (await pageAhead()).id)).events).to.deep.equal(['k=5']);
   });
 
   it('must start again if the topic does not have that record', async () => {
-    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const whole = await startWithWhole();
     const { id } = await pageAt(rig.nodes[0]!, undefined);
     await rig.write([[0, 'k', '1']]);
-    expect(await pageAt(rig.nodes[0]!, `${id}@0.z`).catch(({ code }) => code)).to.equal('position_gone');
+    for (const node of [rig.nodes[0]!, whole]) {
+      expect(await pageAt(node, `${id}@0.z`).catch(({ code }) => code)).to.equal('position_gone');
+    }
   });
 });
