@@ -46,6 +46,7 @@ export class HeldWatches {
 
   async #next(watch: HolderWatch, partitions: readonly number[], query: WatchFilter | undefined) {
     const { limit, isExact } = watch;
+    const { store, clock } = this.#table;
     const { changes: source } = this.#table.replica;
     const asked = new Set(partitions);
     // An exact watch relies on each key lying only in its home. The asking node may not know of a stray record, because
@@ -60,9 +61,13 @@ export class HeldWatches {
     };
     const keys = { ...this.#keysOf(watch), mayUncover };
     // Selects the changes to send. If a key may lie in several partitions, changes in the other partitions count too,
-    // except during the first listing, because they may uncover the key's record in a requested partition.
-    const isAsked = ({ record, position: { walk } }: Change): boolean =>
-      asked.has(record.partition) || !(isExact || (walk !== undefined && walk.since === undefined));
+    // because they may uncover the key's record in a requested partition. The first listing needs only the keys that
+    // have such a record. The holder of the winning record may not have read it yet, and would not list the key.
+    const isAsked = ({ key, record, position: { walk } }: Change): boolean => {
+      if (asked.has(record.partition) || isExact) return asked.has(record.partition);
+      const isListing = walk !== undefined && walk.since === undefined;
+      return !isListing || store.copies(key, clock.nowMs()).some(({ partition }) => asked.has(partition));
+    };
     let after = await this.#ownPosition(watch, partitions);
     let page = await watchStoredKeys(this.#table, { keys, after, query, limit, waitMs: 0 });
     // Read on until there is a change to send, or a requested partition's offset has moved. The answer has only those

@@ -201,15 +201,17 @@ export class Holders {
   ): Promise<readonly (readonly KeyCopy[])[]> {
     const { withValues, onlyPuts, positions } = how;
     if (this.areAtHome(keys, !onlyPuts)) return keys.map(() => []);
-    const { copies } = await this.copies(keys, {
-      partitions: this.all.filter((partition) => !this.holds(partition)),
-      consistency: positions === undefined ? local : { level: 'session', positions: new Map(positions.entries()) },
-      valueBytesMax: withValues ? Number.POSITIVE_INFINITY : 0,
-    }).catch((error: unknown) => {
-      // These positions are the node's own, so an error about a session would mislead the client.
-      throw hasCode(error, 'position_unknown') ? notCaughtUp('Kafka has lost some of its records.') : error;
-    });
-    return copies.map(orThrow);
+    try {
+      const { copies } = await this.copies(keys, {
+        partitions: this.all.filter((partition) => !this.holds(partition)),
+        consistency: positions === undefined ? local : { level: 'session', positions: new Map(positions.entries()) },
+        valueBytesMax: withValues ? Number.POSITIVE_INFINITY : 0,
+      });
+      return copies.map(orThrow);
+    } catch (error) {
+      // No client has named these positions, so an error about a session would mislead it.
+      throw hasCode(error, 'position_unknown') ? notCaughtUp('Kafka has lost records that this write needs.') : error;
+    }
   }
 
   /**
@@ -409,7 +411,8 @@ export class Holders {
       const unnamedEnd = !ends?.size && partitions.every(isOwn) ? 0 : Number.POSITIVE_INFINITY;
       for (const [i, partition] of partitions.entries()) {
         const end = ends?.get(partition) ?? unnamedEnd;
-        // Another holder's answer may have been first, and a write may have followed. Writes up to `end` still count.
+        // Leave a position that has changed since the request, because a later write may have set it. Reads must still
+        // include the writes that Kafka has kept, so `required` drops only to `end`.
         if (before[i]![0] > end && required.get(partition) === before[i]![0]) required.set(partition, end);
         if (before[i]![1] > end && heard.get(partition) === before[i]![1]) heard.delete(partition);
       }

@@ -22,7 +22,7 @@ export interface LatestOptions {
   readonly finder: KeyFinder | undefined;
   readonly showsBytes: boolean;
   isWatched(key: Buffer): boolean;
-  /** Gets each record that is sent before the watcher's position has reached it. */
+  /** Gets the records that a row's latest state covers, if the watcher's position has not reached them. */
   readonly ahead: SentAhead;
 }
 
@@ -60,14 +60,15 @@ export async function latestChanges(options: LatestOptions, heard: HeardPage): P
       if (isLatest || !ahead.mayOvertake(key, record)) return changesTo(options, { key, record, gone }, change, row);
       if (isFollowed(change)) return [];
     }
-    const isAhead = best !== undefined && !hasPassed(change.parts, best);
     // Another holder is going to send this record.
-    if (isAlone && isElsewhere && isAhead) return [];
+    if (isAlone && isElsewhere && !hasPassed(change.parts, best!)) return [];
     if (settled.has(name)) return [];
     settled.add(name);
-    const changes = changesTo(options, stateOf(row, change), change, row);
-    if (isAhead && options.isWatched(row.key)) ahead.add(row.key, best);
-    return changes;
+    // Note the losing records too. If the winner is removed, the watcher must get one of them, and no older one.
+    for (const each of [...spellings, ...row.copies.map((copy) => ({ key: row.key, copy }))]) {
+      if (!hasPassed(change.parts, each.copy)) ahead.add(each.key, each.copy);
+    }
+    return changesTo(options, stateOf(row, change), change, row);
   });
 }
 
@@ -90,11 +91,13 @@ async function storedRows(options: LatestOptions, heard: HeardPage, isRepeat = f
   const rows = (await copiesOf(options, current, heard)).map(
     (copies, i): StoredRow => ({ key: current[i]!, copies, best: bestOf(copies), spellings: found?.[i] ?? [] }),
   );
-  // If retention has removed a current spelling's record between the requests, another spelling may count now.
-  const hasLostRecord = ({ copies, spellings: [first, second] }: StoredRow): boolean =>
-    second !== undefined &&
-    !copies.some(({ partition, offset }) => partition === first!.copy.partition && offset >= first!.copy.offset);
-  if (!isRepeat && rows.some(hasLostRecord)) return storedRows(options, heard, true);
+  // The spellings are outdated if a row has got its first record between the requests, or has lost its current one.
+  const isOutdated = ({ copies, spellings: [first, second] }: StoredRow): boolean =>
+    first === undefined
+      ? copies.length > 0
+      : second !== undefined &&
+        !copies.some(({ partition, offset }) => partition === first.copy.partition && offset >= first.copy.offset);
+  if (found !== undefined && !isRepeat && rows.some(isOutdated)) return storedRows(options, heard, true);
   return new Map(keys.map((key, i) => [nameOf(key), rows[i]!]));
 }
 

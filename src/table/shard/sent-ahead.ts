@@ -5,6 +5,7 @@ import { type Ahead, aheadKeysMax, type WatchPart } from '../watch/watch-positio
 import { hasPassed } from './heard-changes.ts';
 
 type Place = Pick<Copy, 'partition' | 'offset'>;
+type Sent = Place & { readonly key: Buffer };
 
 /**
  * The records that a watcher of a divided table has got before its position has reached them, during one page. Their
@@ -14,8 +15,8 @@ export class SentAhead {
   /** The records from earlier pages, if the watcher has yet to pass one. */
   readonly earlier: Ahead | undefined;
   readonly #earlierKeys: ReadonlySet<number> | undefined;
-  /** The records of this page, by key. */
-  readonly #sent = new Map<string, Place>();
+  /** The records of this page, by partition and key. */
+  readonly #sent = new Map<string, Sent>();
 
   /** `ahead` and `parts` are from the watcher's position before the page. */
   constructor(ahead: Ahead | undefined, parts: readonly WatchPart[]) {
@@ -23,14 +24,14 @@ export class SentAhead {
     this.#earlierKeys = this.earlier?.keys && new Set(this.earlier.keys);
   }
 
-  add(key: Buffer, record: Place): void {
-    this.#sent.set(key.toString('latin1'), record);
+  add(key: Buffer, { partition, offset }: Place): void {
+    this.#sent.set(nameOf(key, partition), { key, partition, offset });
   }
 
   /** Whether the watcher may have got a later record of this key from the same partition. */
   mayOvertake(key: Buffer, { partition, offset }: Place): boolean {
-    const sent = this.#sent.size === 0 ? undefined : this.#sent.get(key.toString('latin1'));
-    if (sent?.partition === partition && offset < sent.offset) return true;
+    const sent = this.#sent.size === 0 ? undefined : this.#sent.get(nameOf(key, partition));
+    if (sent !== undefined && offset < sent.offset) return true;
     return offset + 1 < (this.earlier?.ends[partition] ?? 0) && (this.#earlierKeys?.has(crc32(key)) ?? true);
   }
 
@@ -47,16 +48,19 @@ export class SentAhead {
 
   #leftAt(parts: readonly WatchPart[]): Ahead | undefined {
     const earlier = this.earlier && unpassed(this.earlier, parts);
-    const sent = new Map([...this.#sent].filter(([, record]) => !hasPassed(parts, record)));
-    if (sent.size === 0) return earlier;
-    const hashes = [...sent.keys()].map((name) => crc32(Buffer.from(name, 'latin1')));
-    const keys = [...new Set([...(earlier?.keys ?? []), ...hashes])];
+    const sent = [...this.#sent.values()].filter((record) => !hasPassed(parts, record));
+    if (sent.length === 0) return earlier;
+    const keys = [...new Set([...(earlier?.keys ?? []), ...sent.map(({ key }) => crc32(key))])];
     const areNamed = keys.length <= aheadKeysMax && (earlier === undefined || earlier.keys !== undefined);
-    return { ends: raised(earlier?.ends ?? [], sent.values()), keys: areNamed ? keys : undefined };
+    return { ends: raised(earlier?.ends ?? [], sent), keys: areNamed ? keys : undefined };
   }
 }
 
-/** Leaves out the partitions in which the position has passed all records, and those that it does not have. */
+function nameOf(key: Buffer, partition: number): string {
+  return `${partition} ${key.toString('latin1')}`;
+}
+
+/** Returns `ahead` without the partitions in which the position `parts` has passed all of its records. */
 function unpassed({ ends, keys }: Ahead, parts: readonly WatchPart[]): Ahead | undefined {
   const left = parts.flatMap(({ partitions, position }) =>
     partitions.flatMap((partition, i) => {

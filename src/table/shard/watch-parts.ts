@@ -6,7 +6,8 @@ import { type AgeCursor, inPartitions, type WatchPart, type WatchPosition } from
 
 /** Splits a position into its parts. Partitions that were added to the topic later join the first part, at offset 0. */
 export function partsOf(position: WatchPosition, count: number): WatchPart[] {
-  const known = Math.max(count, position.seen.findLastIndex((offset) => offset > 0) + 1);
+  const countIn = (offsets: readonly number[] = []): number => offsets.findLastIndex((offset) => offset > 0) + 1;
+  const known = Math.max(count, countIn(position.seen), countIn(position.ahead?.ends));
   const all = Array.from({ length: known }, (_, partition) => partition);
   if (position.parts === undefined) return [{ partitions: all, position: inPartitions(position, all) }];
   const [first, ...others] = position.parts;

@@ -28,7 +28,7 @@ export interface WatchPosition {
    * does so at its own pace.
    */
   readonly parts?: readonly WatchPart[] | undefined;
-  /** Set if a divided table has sent the watcher records that lie beyond `seen`. */
+  /** Set if a divided table has sent the watcher records that lie beyond `seen`, or beyond `parts`. */
   readonly ahead?: Ahead | undefined;
 }
 

@@ -6,6 +6,7 @@ import { seedOr } from '../../../support/generators/seeds.ts';
 import { Random } from '../../../support/protocol/mutations.ts';
 import { maxMessageBytes } from '../../../support/rigs/replica-rig.ts';
 import { follower, type RetentionSetup, retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
+import type { ShardNode } from '../../../support/rigs/shard-rig.ts';
 import { until } from '../../../support/until.ts';
 
 const spellingsOf = (row: number) => [`{"a":${row},"b":0}`, `{"b":0,"a":${row}}`];
@@ -166,6 +167,18 @@ describe('a watch of a divided table, whose row has records in several partition
       expect(valuesOf(changes).at(-1)).to.equal('2');
     });
   }
+
+  it('lists the row, although only the other holder has read its winning record', async () => {
+    rig = await retentionRig({ nodeCount: 3, replicas: 2, partitions: 3, key: 'string', partitioner: 'auto' });
+    const [first, slow] = rig.nodes as [ShardNode, ShardNode];
+    const shared = [0, 1, 2].find((each) => first.shard.holds(each) && slow.shard.holds(each))!;
+    await rig.write([[[0, 1, 2].find((each) => !slow.shard.holds(each))!, 'k', '1']]);
+    await slow.log.holdReader();
+    slow.log.inner.appendForeign(shared, Buffer.from('k'), Buffer.from('2'), Date.now() + 1_000);
+    await until(() => first.table.replica.position(shared) === 1);
+    expect(new Map(await follower(slow, { prefix: '' })()).has('k')).to.equal(true);
+    slow.log.releaseReader();
+  });
 
   it('is not up to date without the row, if that moves to the other partition during the look-up', async () => {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });

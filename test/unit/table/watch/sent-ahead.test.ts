@@ -123,6 +123,22 @@ describe('a watcher of a divided table that gets a record ahead of its position'
     slow.log.releaseReader();
   });
 
+  it('gets no older value of another partition once that record is gone', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const { id } = await pageAt(rig.nodes[0]!, undefined);
+    await rig.write([...[1, 2, 3].map((each): Written => [0, 'k', `${each}`, each]), ...series('k', 5)]);
+    const first = await pageAt(rig.nodes[0]!, id, 1);
+    await rig.dropBefore([0, 1]);
+    const { events } = await pageAt(rig.nodes[0]!, first.id);
+    expect([...new Set([...first.events, ...events])]).to.deep.equal(['k=5', 'k=3']);
+  });
+
+  it('keeps its note at a node that does not know the partition of that record yet', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const { id } = await pageAt(rig.nodes[0]!, undefined);
+    expect((await pageAt(rig.nodes[0]!, `${id}@0.0.5`)).id).to.match(/@0\.0\.5$/);
+  });
+
   /** Starts the nodes of a divided table, and returns a further node that has the whole table. */
   async function startWithWhole(): Promise<ShardNode> {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
