@@ -7,6 +7,8 @@ export interface Spelled {
   readonly copy: KeyCopy;
   /** Whether the record is a tombstone that hides an older value in another partition. */
   readonly hidesValue?: boolean;
+  /** The record in each partition. It is set only for keys that were gathered from the holders of a divided table. */
+  readonly copies?: readonly KeyCopy[];
 }
 
 /**

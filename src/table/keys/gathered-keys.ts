@@ -60,7 +60,7 @@ export async function gatherKeys(
     const bestFirst = orThrow(each)
       .filter((copy) => !isRemoved(copy))
       .sort((a, b) => (beats(a, b) ? -1 : 1));
-    return bestFirst.length === 0 ? [] : [spelledOf(asked[i]!, bestFirst)];
+    return bestFirst.length === 0 ? [] : [{ ...spelledOf(asked[i]!, bestFirst), copies: bestFirst }];
   });
   // `placesOf` is called here for its side effect: it decodes the keys, and so teaches this node their schemas. If this
   // node knows no key schema yet, decode all keys in the other nodes' answers (`named`). An answer may include an

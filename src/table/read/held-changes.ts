@@ -61,8 +61,8 @@ export class HeldWatches {
     };
     const keys = { ...this.#keysOf(watch), mayUncover };
     // Selects the changes to send. If a key may lie in several partitions, changes in the other partitions count too,
-    // because they may uncover the key's record in a requested partition. The first listing needs only the keys that
-    // have such a record. The holder of the winning record may not have read it yet, and would not list the key.
+    // because they may uncover the key's record in a requested partition. The first listing needs only keys that also
+    // have a record in a requested partition. The node that is asked for the winner may not have read it yet.
     const isAsked = ({ key, record, position: { walk } }: Change): boolean => {
       if (asked.has(record.partition) || isExact) return asked.has(record.partition);
       const isListing = walk !== undefined && walk.since === undefined;

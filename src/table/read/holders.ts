@@ -210,7 +210,9 @@ export class Holders {
       return copies.map(orThrow);
     } catch (error) {
       // No client has named these positions, so an error about a session would mislead it.
-      throw hasCode(error, 'position_unknown') ? notCaughtUp('Kafka has lost records that this write needs.') : error;
+      if (!hasCode(error, 'position_unknown')) throw error;
+      const detail = 'Kafka has lost records that this write must see first. Check the brokers, and try again later.';
+      throw new BitacoraError('not_caught_up', detail);
     }
   }
 

@@ -22,7 +22,7 @@ export interface LatestOptions {
   readonly finder: KeyFinder | undefined;
   readonly showsBytes: boolean;
   isWatched(key: Buffer): boolean;
-  /** Gets the records that a row's latest state covers, if the watcher's position has not reached them. */
+  /** Gets the records of each row that is sent as its latest state, if the position has not reached them. */
   readonly ahead: SentAhead;
 }
 
@@ -64,9 +64,10 @@ export async function latestChanges(options: LatestOptions, heard: HeardPage): P
     if (isAlone && isElsewhere && !hasPassed(change.parts, best!)) return [];
     if (settled.has(name)) return [];
     settled.add(name);
+    const all = [...spellings, row];
     // Note the losing records too. If the winner is removed, the watcher must get one of them, and no older one.
-    for (const each of [...spellings, ...row.copies.map((copy) => ({ key: row.key, copy }))]) {
-      if (!hasPassed(change.parts, each.copy)) ahead.add(each.key, each.copy);
+    for (const each of [change, ...all].some((one) => options.isWatched(one.key)) ? all : []) {
+      for (const copy of each.copies ?? []) if (!hasPassed(change.parts, copy)) ahead.add(each.key, copy);
     }
     return changesTo(options, stateOf(row, change), change, row);
   });

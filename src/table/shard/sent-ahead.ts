@@ -8,8 +8,9 @@ type Place = Pick<Copy, 'partition' | 'offset'>;
 type Sent = Place & { readonly key: Buffer };
 
 /**
- * The records that a watcher of a divided table has got before its position has reached them, during one page. Their
- * holders go on to send older records of the same keys, which the watcher must not get.
+ * Notes records that lie ahead of a watcher's position, although the watcher has already got the latest state of their
+ * rows. Their holders go on to send older records of the same keys, which the watcher must not get. Each page of a
+ * divided table has its own instance.
  */
 export class SentAhead {
   /** The records from earlier pages, if the watcher has yet to pass one. */
@@ -28,7 +29,7 @@ export class SentAhead {
     this.#sent.set(nameOf(key, partition), { key, partition, offset });
   }
 
-  /** Whether the watcher may have got a later record of this key from the same partition. */
+  /** Whether a later record of this key in the same partition may have been noted. */
   mayOvertake(key: Buffer, { partition, offset }: Place): boolean {
     const sent = this.#sent.size === 0 ? undefined : this.#sent.get(nameOf(key, partition));
     if (sent !== undefined && offset < sent.offset) return true;

@@ -13,7 +13,7 @@ import { type Change, type ChangePage, namesOf } from '../watch/change.ts';
 import { Decoded } from '../watch/decoded.ts';
 import { gone } from '../watch/positions.ts';
 import { changesOfMatches, type WatchRequest } from '../watch/watch-filter.ts';
-import { formatWatchPosition, type WatchPart } from '../watch/watch-position.ts';
+import { formatWatchPosition, type WatchPart, type WatchPosition } from '../watch/watch-position.ts';
 import { readingOf } from '../write/view-write.ts';
 import {
   type HeardPage,
@@ -119,7 +119,7 @@ export class ShardedWatch {
   ): Promise<ChangePage | undefined> {
     const { holders } = this.#parts;
     const { after, query, limit } = request;
-    const parts = typeof after === 'string' ? [] : partsOf(after, holders.all.length);
+    const parts = typeof after === 'string' ? [] : this.#knownParts(after);
     const ahead = new SentAhead(typeof after === 'string' ? undefined : after.ahead, parts);
     const finderNow = () =>
       rows !== undefined && this.#table.keys.haveSpellings ? this.#table.keys.finder : undefined;
@@ -152,6 +152,16 @@ export class ShardedWatch {
     const extended = meant?.appendedTo(latest, after, (record) => hasPassed(heard.parts, record)) ?? latest;
     const page = ahead.notedIn(extended, heard.parts);
     return query === undefined ? page : { ...page, changes: await changesOfMatches(query, page.changes) };
+  }
+
+  /** Splits a position into its parts. Throws if it names a partition in which this node would not look for rows. */
+  #knownParts(position: WatchPosition): WatchPart[] {
+    const { holders, replica } = this.#parts;
+    const count = holders.all.length;
+    const parts = partsOf(position, count);
+    if (parts.every(({ partitions }) => partitions.every((partition) => partition < count))) return parts;
+    replica.changes.positions.recognizeWhole(position);
+    throw notCaughtUp('It does not know all partitions of this position yet.');
   }
 
   /** Returns the row that the watched text means now, if it has a value and a key goes in this page. */

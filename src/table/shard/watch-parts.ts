@@ -4,7 +4,10 @@
 
 import { type AgeCursor, inPartitions, type WatchPart, type WatchPosition } from '../watch/watch-position.ts';
 
-/** Splits a position into its parts. Partitions that were added to the topic later join the first part, at offset 0. */
+/**
+ * Splits a position into its parts. Partitions that were added to the topic later join the first part, at offset 0. The
+ * parts have more than `count` partitions if the position names more.
+ */
 export function partsOf(position: WatchPosition, count: number): WatchPart[] {
   const countIn = (offsets: readonly number[] = []): number => offsets.findLastIndex((offset) => offset > 0) + 1;
   const known = Math.max(count, countIn(position.seen), countIn(position.ahead?.ends));

@@ -9,7 +9,7 @@ import { Agings } from './agings.ts';
 import { type ChangePage, matcher, namesOf } from './change.ts';
 import { Decoded, type Transition } from './decoded.ts';
 import { Interests } from './interests.ts';
-import { gone, Positions, type PositionsOptions } from './positions.ts';
+import { Positions, type PositionsOptions } from './positions.ts';
 import { RecentChanges, Recorded, type Selection } from './recent-changes.ts';
 import { Removals } from './removals.ts';
 import { WaitingWatchers } from './waiting-watchers.ts';
@@ -298,9 +298,7 @@ export class Changes {
   ownPosition(given: WatchPosition, partitions: readonly number[]): WatchPosition {
     const { positions } = this;
     const now = positions.now(positions.caughtUp());
-    if (given.topic !== positions.wholeName) {
-      throw gone('the topic was recreated, or the watch did not cover all parts');
-    }
+    positions.recognizeWhole(given);
     const among = (others: readonly number[]) => (offsets: readonly number[]) => {
       const all = Array.from(now.seen, (_, partition) => others[partition] ?? 0);
       for (const [i, partition] of partitions.entries()) all[partition] = offsets[i] ?? 0;

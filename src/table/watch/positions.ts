@@ -65,6 +65,11 @@ export class Positions {
     return topic === this.#namesOf(this.caughtUp().topic).own;
   }
 
+  /** Throws `position_gone` unless the position belongs to a watch of all partitions of the topic in memory. */
+  recognizeWhole({ topic }: WatchPosition): void {
+    if (topic !== this.wholeName) throw gone('the topic was recreated, or the watch did not cover all parts');
+  }
+
   /** Throws `position_gone` if the position belongs to another topic than the one in memory. */
   recognize({ topic, timeMs, parts }: WatchPosition): void {
     if (parts !== undefined) throw gone('only nodes of a divided table continue this list of keys, with parts=all');

@@ -28,11 +28,11 @@ export interface WatchPosition {
    * does so at its own pace.
    */
   readonly parts?: readonly WatchPart[] | undefined;
-  /** Set if a divided table has sent the watcher records that lie beyond `seen`, or beyond `parts`. */
+  /** Set if a divided table has sent the latest state of rows that have records beyond `seen`, or beyond `parts`. */
   readonly ahead?: Ahead | undefined;
 }
 
-/** Describes the records that a watcher has got before its position has reached them. */
+/** Describes the records that lie ahead of a position, although the watcher has their rows' latest state. */
 export interface Ahead {
   /** By partition, the offset after the last such record, or 0. */
   readonly ends: readonly number[];

@@ -133,10 +133,43 @@ describe('a watcher of a divided table that gets a record ahead of its position'
     expect([...new Set([...first.events, ...events])]).to.deep.equal(['k=5', 'k=3']);
   });
 
-  it('keeps its note at a node that does not know the partition of that record yet', async () => {
+  it('is asked to try again at a node that does not know a partition yet, unless the topic is another one', async () => {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
     const { id } = await pageAt(rig.nodes[0]!, undefined);
-    expect((await pageAt(rig.nodes[0]!, `${id}@0.0.5`)).id).to.match(/@0\.0\.5$/);
+    const codes = [`${id}@0.0.5`, `${id}.5`, `other${id}.5`].map((each) =>
+      pageAt(rig.nodes[0]!, each).catch(({ code }) => code),
+    );
+    expect(await Promise.all(codes)).to.deep.equal(['not_caught_up', 'not_caught_up', 'position_gone']);
+  });
+
+  const [a, b] = ['{"a":1,"b":2}', '{"b":2,"a":1}'];
+
+  it('gets no older value of another spelling once that record is gone', async () => {
+    rig = await retentionRig({ nodeCount: 2, partitioner: 'auto' });
+    const { id } = await pageAt(rig.nodes[0]!, undefined);
+    await rig.write([...[1, 2, 3, 4].map((each): Written => [0, b, `${each}`, each]), [1, b, '5', 5], [1, a, '6', 6]]);
+    const first = await pageAt(rig.nodes[0]!, id, 1);
+    expect(first.events.at(-1)).to.equal(`${a}=6`);
+    await rig.dropBefore([0, 2]);
+    const { events } = await pageAt(rig.nodes[0]!, first.id);
+    expect(new Set(events.filter((each) => each.startsWith(b)))).to.deep.equal(new Set([`${b}=4`]));
+  });
+
+  it('ends its page with the row, if that comes back between the look-ups of spellings and of values', async () => {
+    rig = await retentionRig({ nodeCount: 2, partitioner: 'auto' });
+    const node = rig.nodes[0]!;
+    const spaced = '{"a":1, "b":2}';
+    await rig.write([
+      [0, a, '1', 1],
+      [1, spaced, '2', 2],
+    ]);
+    const { id } = await pageAt(node, undefined);
+    await rig.dropBefore([1, 1]);
+    const holders = node.table.holders!;
+    const copies = holders.copies.bind(holders);
+    const late: Written[] = [[0, a, '3', 3]];
+    holders.copies = (keys, how) => rig.write(how.valueBytesMax ? late.splice(0) : []).then(() => copies(keys, how));
+    expect((await pageAt(node, id)).events.at(-1)).to.equal(`${a}=3`);
   });
 
   /** Starts the nodes of a divided table, and returns a further node that has the whole table. */
