@@ -82,7 +82,12 @@ export { type SplitKey, splitExamplesMax } from './split-keys.ts';
 export type { Change, ChangePage, WatchedKeys } from './watch/change.ts';
 export type { KeyListener } from './watch/key-listeners.ts';
 export type { WatchRequest } from './watch/watch-filter.ts';
-export { formatWatchPosition, parseWatchPosition, type WatchPosition } from './watch/watch-position.ts';
+export {
+  formatPagePosition,
+  formatWatchPosition,
+  parseWatchPosition,
+  type WatchPosition,
+} from './watch/watch-position.ts';
 export type { Wait, Written } from './write/after-append.ts';
 export { isTime } from './write/operations.ts';
 export type { Rehomed, RehomeRequest } from './write/rehome.ts';

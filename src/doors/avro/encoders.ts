@@ -5,7 +5,7 @@ import { type KeyRun, keyStates } from '../../store/key-run.ts';
 import type { RangeScan, TableApi } from '../../table/api/table-api.ts';
 import {
   type ChangePage,
-  formatWatchPosition,
+  formatPagePosition,
   type Memory,
   type Reading,
   type ScanPage,
@@ -176,7 +176,7 @@ export const scanEncoder: Encoder<LazyPage> = {
 /** Encodes the Avro type `ChangePage`. */
 export const changesEncoder: Encoder<WithTopic<ChangePage>> = {
   encode({ changes, position, isCurrent, topic }, buffer, start) {
-    const id = formatWatchPosition(position);
+    const id = formatPagePosition(position);
     let bytesMax = overheadBytesMax + id.length + topicBytesMax(topic);
     for (const { key, record } of changes) bytesMax += key.length + storedBytesMax(record);
     const missing = bytesMax - (buffer.length - start);

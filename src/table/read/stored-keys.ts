@@ -3,7 +3,7 @@ import { checkKey } from '../key-limits.ts';
 import type { ChangePage } from '../watch/change.ts';
 import { gone } from '../watch/positions.ts';
 import type { WatchRequest } from '../watch/watch-filter.ts';
-import type { WatchPosition } from '../watch/watch-position.ts';
+import { endsOf, type WatchPosition } from '../watch/watch-position.ts';
 import type { ReadParts } from './consistent-reads.ts';
 import { Scan, type ScanOptions } from './scan.ts';
 
@@ -35,7 +35,9 @@ export async function watchStoredKeys(table: WatchedTable, request: WatchRequest
 /** Waits until memory has reached the watcher's position. Returns undefined if there is no need to wait. */
 export function reachWatcher({ replica, reads }: WatchedTable, after: WatchPosition): Promise<void> | undefined {
   const { walk, seen, ahead } = after;
-  const reached = (walk?.reached ?? seen).map((offset, partition) => Math.max(offset, ahead?.ends[partition] ?? 0));
+  const ends = ahead && endsOf(ahead);
+  const passed = walk?.reached ?? seen;
+  const reached = ends ? passed.map((offset, partition) => Math.max(offset, ends[partition] ?? 0)) : passed;
   const behind = [...reached.keys()].filter((partition) => replica.position(partition) < reached[partition]!);
   const reach = async (): Promise<void> => {
     for (let from = 0; from < behind.length; from += waitsAtOnceMax) {

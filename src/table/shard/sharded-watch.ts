@@ -13,7 +13,7 @@ import { type Change, type ChangePage, namesOf } from '../watch/change.ts';
 import { Decoded } from '../watch/decoded.ts';
 import { gone } from '../watch/positions.ts';
 import { changesOfMatches, type WatchRequest } from '../watch/watch-filter.ts';
-import { formatWatchPosition, type WatchPart, type WatchPosition } from '../watch/watch-position.ts';
+import { endsOf, formatWatchPosition, type WatchPart, type WatchPosition } from '../watch/watch-position.ts';
 import { readingOf } from '../write/view-write.ts';
 import {
   type HeardPage,
@@ -191,8 +191,8 @@ export class ShardedWatch {
    */
   #session({ earlier }: SentAhead): Consistency {
     const { holders } = this.#parts;
-    const positionIn = (partition: number): number =>
-      Math.max(holders.position(partition), earlier?.ends[partition] ?? 0);
+    const ends = endsOf(earlier);
+    const positionIn = (partition: number): number => Math.max(holders.position(partition), ends[partition] ?? 0);
     return { level: 'session', positions: new Map(holders.all.map((each) => [each, positionIn(each)])) };
   }
 

@@ -2,15 +2,15 @@
 // holder lists its keys independently. Once no part is listing keys any more, the parts are joined into one position,
 // like that of an undivided table.
 
-import { type AgeCursor, inPartitions, type WatchPart, type WatchPosition } from '../watch/watch-position.ts';
+import { type AgeCursor, endsOf, inPartitions, type WatchPart, type WatchPosition } from '../watch/watch-position.ts';
 
 /**
  * Splits a position into its parts. Partitions that were added to the topic later join the first part, at offset 0. The
  * parts have more than `count` partitions if the position names more.
  */
 export function partsOf(position: WatchPosition, count: number): WatchPart[] {
-  const countIn = (offsets: readonly number[] = []): number => offsets.findLastIndex((offset) => offset > 0) + 1;
-  const known = Math.max(count, countIn(position.seen), countIn(position.ahead?.ends));
+  const countIn = (offsets: readonly number[]): number => offsets.findLastIndex((offset) => offset > 0) + 1;
+  const known = Math.max(count, countIn(position.seen), countIn(endsOf(position.ahead)));
   const all = Array.from({ length: known }, (_, partition) => partition);
   if (position.parts === undefined) return [{ partitions: all, position: inPartitions(position, all) }];
   const [first, ...others] = position.parts;

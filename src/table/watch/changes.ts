@@ -15,7 +15,7 @@ import { Removals } from './removals.ts';
 import { WaitingWatchers } from './waiting-watchers.ts';
 import { newWalk, walkPage, withRemovals } from './walks.ts';
 import type { WatchRequest } from './watch-filter.ts';
-import { type WatchPosition, withinPartitions, withOffsets, withStarts } from './watch-position.ts';
+import { endsOf, type WatchPosition, withinPartitions, withOffsets, withStarts } from './watch-position.ts';
 
 export interface ChangesOptions extends PositionsOptions {
   /** How many bytes of recent changes to keep, for all watchers together. */
@@ -344,7 +344,7 @@ export class Changes {
     const walkFrom = (from: WatchPosition) => walkPage(this.#options, this.#recent, from, now, selection);
     if (after === 'start') return walkFrom({ ...now, walk: newWalk(undefined) });
     // A watcher from a divided table may have later records than `seen`. A walk sends it no older ones.
-    const isAhead = after.ahead?.ends.some((end, partition) => end > (after.seen[partition] ?? 0)) ?? false;
+    const isAhead = after.ahead !== undefined && endsOf(after.ahead).some((end, each) => end > (after.seen[each] ?? 0));
     const isRecent = !isAhead && this.#recent.hasAllSince(after.seen);
     this.positions.check(after, now, isRecent);
     const { timeMs, seen, walk } = after;

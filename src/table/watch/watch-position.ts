@@ -34,14 +34,30 @@ export interface WatchPosition {
 
 /** Describes the records that lie ahead of a position, although the watcher has their rows' latest state. */
 export interface Ahead {
-  /** By partition, the offset after the last such record, or 0. */
+  /** By partition, an offset below which any key may have such a record, or 0. */
   readonly ends: readonly number[];
-  /** The CRC-32 of each record's key. If it is undefined, any key may have such a record. */
-  readonly keys: readonly number[] | undefined;
+  /** Further such records, whose keys are known. */
+  readonly records: readonly AheadRecord[];
 }
 
-/** A position names at most this many keys in `ahead`, so that it still fits into an HTTP header. */
-export const aheadKeysMax = 256;
+export interface AheadRecord {
+  readonly partition: number;
+  readonly offset: number;
+  /** The CRC-32 of the record's key. */
+  readonly keyHash: number;
+}
+
+/** A position has at most this many `records` ahead. They then take about as much memory as a page of changes. */
+export const aheadRecordsMax = 4_096;
+
+/** Returns, by partition, the offset after the last record that lies ahead, or 0. */
+export function endsOf(ahead: Ahead | undefined): number[] {
+  const ends = [...(ahead?.ends ?? [])];
+  for (const { partition, offset } of ahead?.records ?? []) {
+    ends[partition] = Math.max(ends[partition] ?? 0, offset + 1);
+  }
+  return Array.from(ends, (end) => end ?? 0);
+}
 
 /**
  * Says how far a watcher has been told of rows that have passed `maxAge`. In partition p, it knows of the rows that
@@ -97,8 +113,7 @@ const emptyKey = '-';
 export function formatWatchPosition(position: WatchPosition): string {
   const { topic, timeMs, seen, starts, aged, walk, parts, ahead } = position;
   if (ahead !== undefined) {
-    const vectors = ahead.keys === undefined ? [ahead.ends] : [ahead.ends, ahead.keys];
-    return [formatWatchPosition({ ...position, ahead: undefined }), ...vectors.map(vectorText)].join(aheadSeparator);
+    return [formatWatchPosition({ ...position, ahead: undefined }), vectorText(endsOf(ahead))].join(aheadSeparator);
   }
   if (parts !== undefined) {
     return parts
@@ -118,7 +133,19 @@ export function formatWatchPosition(position: WatchPosition): string {
   return [fields.join(separator), times, vectorText(aged.offsets)].join(ageSeparator);
 }
 
-/** Parses the text that `formatWatchPosition` makes. Throws `parameter_invalid` if it is malformed. */
+/**
+ * Works like `formatWatchPosition`, but keeps the keys of the records ahead, so that the text may be too long for a
+ * header. A client that sends its position back for each page needs them to get every change of the other keys.
+ */
+export function formatPagePosition(position: WatchPosition): string {
+  const { ends, records = [] } = position.ahead ?? {};
+  if (records.length === 0) return formatWatchPosition(position);
+  const numbers = records.flatMap(({ partition, offset, keyHash }) => [partition, offset, keyHash]);
+  const rest = formatWatchPosition({ ...position, ahead: { ends: ends?.length ? ends : [0], records: [] } });
+  return [rest, vectorText(numbers)].join(aheadSeparator);
+}
+
+/** Parses the text that these two functions make. Throws `parameter_invalid` if it is malformed. */
 export function parseWatchPosition(text: string): WatchPosition {
   if (text.includes(aheadSeparator)) return parseAhead(text.split(aheadSeparator, 4));
   if (text.includes(partSeparator)) return parseParts(text.split(partSeparator));
@@ -137,10 +164,14 @@ export function parseWatchPosition(text: string): WatchPosition {
   return { ...position, walk };
 }
 
-function parseAhead([rest = '', ends = '', hashes, ...more]: readonly string[]): WatchPosition {
-  const keys = hashes === undefined ? undefined : vectorOf(hashes);
-  if (more.length > 0 || (keys?.length ?? 0) > aheadKeysMax) throw invalid();
-  return { ...parseWatchPosition(rest), ahead: { ends: vectorOf(ends), keys } };
+function parseAhead([rest = '', ends = '', named, ...more]: readonly string[]): WatchPosition {
+  const numbers = named === undefined ? [] : vectorOf(named);
+  if (more.length > 0 || numbers.length % 3 !== 0 || numbers.length > 3 * aheadRecordsMax) throw invalid();
+  const records = Array.from({ length: numbers.length / 3 }, (_, i): AheadRecord => {
+    return { partition: numbers[3 * i]!, offset: numbers[3 * i + 1]!, keyHash: numbers[3 * i + 2]! };
+  });
+  if (records.some(({ partition }) => partition >= partitionsMax)) throw invalid();
+  return { ...parseWatchPosition(rest), ahead: { ends: vectorOf(ends), records } };
 }
 
 function parseAged([rest = '', times = '', offsets = '', ...more]: readonly string[]): WatchPosition {

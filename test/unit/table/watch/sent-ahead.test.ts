@@ -1,7 +1,11 @@
 import { expect } from 'chai';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import { wholeTable } from '../../../../src/table/placement.ts';
-import { formatWatchPosition, parseWatchPosition } from '../../../../src/table/watch/watch-position.ts';
+import {
+  formatPagePosition,
+  formatWatchPosition,
+  parseWatchPosition,
+} from '../../../../src/table/watch/watch-position.ts';
 import { retentionRig, type Written } from '../../../support/rigs/retention-rig.ts';
 import { ShardNode } from '../../../support/rigs/shard-rig.ts';
 import { until } from '../../../support/until.ts';
@@ -17,7 +21,7 @@ describe('a watcher of a divided table that gets a record ahead of its position'
     const { changes, position, isCurrent } = await next({ after, hasAllParts: true, limit, waitMs: 0 });
     const events = changes.map(({ key, record, gone }) => `${key}=${gone ?? record.latin1}`);
     const lastId = formatWatchPosition(changes.at(-1)?.position ?? position);
-    return { events, id: formatWatchPosition(position), lastId, isCurrent };
+    return { events, id: formatPagePosition(position), lastId, isCurrent };
   }
 
   const series = (key: string, ...values: number[]) => values.map((each): Written => [1, key, `${each}`, each]);
@@ -87,22 +91,44 @@ describe('a watcher of a divided table that gets a record ahead of its position'
     expect(events).to.deep.equal(['other=1', 'other=2', 'other=3', 'k=5']);
   });
 
+  it('gets every change of another key while it stays behind, however many keys pass', async () => {
+    rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+    const solo = new Set<string>();
+    let { id } = await pageAt(rig.nodes[0]!, undefined);
+    let isCurrent = false;
+    const follow = async (): Promise<void> => {
+      const page = await pageAt(rig.nodes[0]!, id, 250);
+      for (const each of page.events) if (each.startsWith('solo')) solo.add(each);
+      ({ id, isCurrent } = page);
+    };
+    await rig.write(series('first', ...Array(500).fill(1)));
+    for (let round = 0; round < 50; round += 1) {
+      const keys = Array.from({ length: 100 }, (_, i) => `k${round}-${i}`);
+      await rig.write([...keys.map((key): Written => [0, key, '1', 1]), ...keys.flatMap((key) => series(key, 2))]);
+      await rig.write(series('solo', ...Array.from({ length: 25 }, (_, i) => 25 * round + i)));
+      await follow();
+      expect(isCurrent).to.equal(false);
+    }
+    while (!isCurrent) await follow();
+    expect(solo.size).to.equal(50 * 25);
+  });
+
   it('gets no older value of more keys than its position can name', async () => {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
-    const keys = Array.from({ length: 300 }, (_, i) => `k${i}`);
+    const keys = Array.from({ length: 4_200 }, (_, i) => `k${i}`);
     let { id } = await pageAt(rig.nodes[0]!, undefined);
     await rig.write(keys.map((key) => [0, key, '2', 2]));
-    await rig.write([...series('busy', ...Array(1_000).fill(1)), ...keys.flatMap((key) => series(key, 4, 5))]);
+    await rig.write([...series('busy', ...Array(5_000).fill(1)), ...keys.flatMap((key) => series(key, 4, 5))]);
     for (const got = new Set<string>(); !keys.every((key) => got.has(`${key}=5`)); ) {
       const page = await pageAt(rig.nodes[0]!, id);
       expect(page.isCurrent).to.equal(false);
       for (const each of page.events) got.add(each);
       ({ id } = page);
     }
-    expect(id).to.match(/^[^@]+@[^@]+$/);
-    await rig.dropBefore([300, 0]);
+    expect(parseWatchPosition(id).ahead!.ends[1]).to.be.above(0);
+    await rig.dropBefore([4_200, 0]);
     for (let isCurrent = false, events: string[]; !isCurrent; ) {
-      ({ id, isCurrent, events } = await pageAt(rig.nodes[0]!, id, 7));
+      ({ id, isCurrent, events } = await pageAt(rig.nodes[0]!, id, 77));
       expect(events.filter((each) => each.endsWith('=4'))).to.deep.equal([]);
     }
   });

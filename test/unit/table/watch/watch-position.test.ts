@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import {
+  formatPagePosition,
   formatWatchPosition,
   parseWatchPosition,
   type WatchPosition,
@@ -21,11 +22,17 @@ describe('the position of a watch as text', () => {
       { ...plain, walk: { after: Buffer.alloc(0), since: undefined, reached: undefined } },
       { ...plain, walk: { after, since: [1, 2], reached: undefined } },
       { ...plain, walk: { after, since: undefined, reached: [3] } },
-      { ...plain, ahead: { ends: [0, 40], keys: undefined } },
-      { ...plain, aged: { timesMs: [5], offsets: [1] }, ahead: { ends: [7], keys: [0, 2 ** 32 - 1] } },
+      { ...plain, ahead: { ends: [0, 40], records: [] } },
+      { ...plain, aged: { timesMs: [5], offsets: [1] }, ahead: { ends: [7], records: [] } },
     ]) {
       expect(parseWatchPosition(formatWatchPosition(position))).to.deep.equal(position);
     }
+  });
+
+  it('names the keys of records ahead only for a page', () => {
+    const position = { ...plain, ahead: { ends: [7], records: [{ partition: 2, offset: 9, keyHash: 2 ** 32 - 1 }] } };
+    expect(parseWatchPosition(formatPagePosition(position))).to.deep.equal(position);
+    expect(parseWatchPosition(formatWatchPosition(position)).ahead).to.deep.equal({ ends: [7, 0, 10], records: [] });
   });
 
   it('is refused if it is not one', () => {
@@ -44,7 +51,9 @@ describe('the position of a watch as text', () => {
       'a~1~1@',
       'a~1~1@1@',
       'a~1~1@1@1@1',
-      `a~1~1@1@${'1.'.repeat(256)}1`,
+      'a~1~1@1@1.1',
+      'a~1~1@1@zzzz.1.1',
+      `a~1~1@1@${'1.'.repeat(3 * 4_096)}1.1.1`,
     ];
     for (const text of [...texts, 'a~1~1~~1~', 'a~1~1~~1~1~1', `a~1~${'1.'.repeat(100_000)}1`]) {
       expect(() => parseWatchPosition(text), text.slice(0, 20)).to.throw(BitacoraError, 'parameter_invalid');
