@@ -57,7 +57,8 @@ export async function latestChanges(options: LatestOptions, heard: HeardPage): P
       const isLatest = best!.offset === record.offset;
       if (isLatest) settled.add(name);
       // The row may have had other records when an earlier change was replaced by its latest state.
-      if (isLatest || !ahead.mayOvertake(key, record)) return changesTo(options, { key, record, gone }, change, row);
+      if (!isLatest && ahead.hasLater(key, record)) return [];
+      if (isLatest || !ahead.mayHaveLater(record)) return changesTo(options, { key, record, gone }, change, row);
       if (isFollowed(change)) return [];
     }
     // Another holder is going to send this record.

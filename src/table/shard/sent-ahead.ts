@@ -31,10 +31,14 @@ export class SentAhead {
     if (record.offset > (this.#records.get(name)?.offset ?? -1)) this.#records.set(name, record);
   }
 
-  /** Whether a later record of this key in the same partition may have been noted. */
-  mayOvertake(key: Buffer, { partition, offset }: Place): boolean {
-    if (offset + 1 < (this.earlier?.ends[partition] ?? 0)) return true;
+  /** Whether a later record of this key in the same partition is noted. */
+  hasLater(key: Buffer, { partition, offset }: Place): boolean {
     return this.#records.size > 0 && offset < (this.#records.get(nameOf(partition, crc32(key)))?.offset ?? 0);
+  }
+
+  /** Whether a later record in the same partition is noted without its key. */
+  mayHaveLater({ partition, offset }: Place): boolean {
+    return offset + 1 < (this.earlier?.ends[partition] ?? 0);
   }
 
   /**

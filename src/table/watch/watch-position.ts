@@ -36,7 +36,7 @@ export interface WatchPosition {
 export interface Ahead {
   /** By partition, an offset below which any key may have such a record, or 0. */
   readonly ends: readonly number[];
-  /** Further such records, whose keys are known. */
+  /** Further such records, whose keys are known. `ends` has an entry for each of their partitions. */
   readonly records: readonly AheadRecord[];
 }
 
@@ -138,10 +138,10 @@ export function formatWatchPosition(position: WatchPosition): string {
  * header. A client that sends its position back for each page needs them to get every change of the other keys.
  */
 export function formatPagePosition(position: WatchPosition): string {
-  const { ends, records = [] } = position.ahead ?? {};
+  const { ends = [], records = [] } = position.ahead ?? {};
   if (records.length === 0) return formatWatchPosition(position);
   const numbers = records.flatMap(({ partition, offset, keyHash }) => [partition, offset, keyHash]);
-  const rest = formatWatchPosition({ ...position, ahead: { ends: ends?.length ? ends : [0], records: [] } });
+  const rest = formatWatchPosition({ ...position, ahead: { ends, records: [] } });
   return [rest, vectorText(numbers)].join(aheadSeparator);
 }
 
@@ -170,8 +170,9 @@ function parseAhead([rest = '', ends = '', named, ...more]: readonly string[]): 
   const records = Array.from({ length: numbers.length / 3 }, (_, i): AheadRecord => {
     return { partition: numbers[3 * i]!, offset: numbers[3 * i + 1]!, keyHash: numbers[3 * i + 2]! };
   });
-  if (records.some(({ partition }) => partition >= partitionsMax)) throw invalid();
-  return { ...parseWatchPosition(rest), ahead: { ends: vectorOf(ends), records } };
+  const ahead = { ends: vectorOf(ends), records };
+  if (records.some(({ partition }) => partition >= ahead.ends.length)) throw invalid();
+  return { ...parseWatchPosition(rest), ahead };
 }
 
 function parseAged([rest = '', times = '', offsets = '', ...more]: readonly string[]): WatchPosition {

@@ -91,6 +91,23 @@ describe('a watcher of a divided table that gets a record ahead of its position'
     expect(events).to.deep.equal(['other=1', 'other=2', 'other=3', 'k=5']);
   });
 
+  for (const from of ['id', 'lastId'] as const) {
+    it(`gets every change of a busy key again although it stays behind, from its ${from}`, async () => {
+      rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
+      let id = (await pageAhead(series('k', ...Array(30).fill(3))))[from];
+      await rig.dropBefore([1, 0]);
+      const got: string[] = [];
+      for (let round = 1; round <= 20; round += 1) {
+        await rig.write(series('k', ...Array.from({ length: 10 }, (_, i) => 10 * round + i)));
+        const page = await pageAt(rig.nodes[0]!, id, 10);
+        expect(page.isCurrent).to.equal(false);
+        got.push(...page.events);
+        ({ id } = page);
+      }
+      expect(got).to.include.members(Array.from({ length: 50 }, (_, i) => `k=${100 + i}`));
+    });
+  }
+
   it('gets every change of another key while it stays behind, however many keys pass', async () => {
     rig = await retentionRig({ nodeCount: 2, key: 'string', partitioner: 'auto' });
     const solo = new Set<string>();

@@ -30,7 +30,10 @@ describe('the position of a watch as text', () => {
   });
 
   it('names the keys of records ahead only for a page', () => {
-    const position = { ...plain, ahead: { ends: [7], records: [{ partition: 2, offset: 9, keyHash: 2 ** 32 - 1 }] } };
+    const position = {
+      ...plain,
+      ahead: { ends: [7, 0, 0], records: [{ partition: 2, offset: 9, keyHash: 2 ** 32 - 1 }] },
+    };
     expect(parseWatchPosition(formatPagePosition(position))).to.deep.equal(position);
     expect(parseWatchPosition(formatWatchPosition(position)).ahead).to.deep.equal({ ends: [7, 0, 10], records: [] });
   });
@@ -52,8 +55,8 @@ describe('the position of a watch as text', () => {
       'a~1~1@1@',
       'a~1~1@1@1@1',
       'a~1~1@1@1.1',
-      'a~1~1@1@zzzz.1.1',
-      `a~1~1@1@${'1.'.repeat(3 * 4_096)}1.1.1`,
+      'a~1~1@1@1.1.1',
+      `a~1~1@1.1@${'1.'.repeat(3 * 4_096)}1.1.1`,
     ];
     for (const text of [...texts, 'a~1~1~~1~', 'a~1~1~~1~1~1', `a~1~${'1.'.repeat(100_000)}1`]) {
       expect(() => parseWatchPosition(text), text.slice(0, 20)).to.throw(BitacoraError, 'parameter_invalid');
