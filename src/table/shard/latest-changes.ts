@@ -22,7 +22,7 @@ export interface LatestOptions {
   readonly finder: KeyFinder | undefined;
   readonly showsBytes: boolean;
   isWatched(key: Buffer): boolean;
-  /** Gets the records of each row that is sent as its latest state, if the position has not reached them. */
+  /** The notes of the watcher's position, to which this page adds its own. */
   readonly ahead: SentAhead;
 }
 
@@ -65,13 +65,21 @@ export async function latestChanges(options: LatestOptions, heard: HeardPage): P
     if (isAlone && isElsewhere && !hasPassed(change.parts, best!)) return [];
     if (settled.has(name)) return [];
     settled.add(name);
-    const all = [...spellings, row];
-    // Note the losing records too. If the winner is removed, the watcher must get one of them, and no older one.
-    for (const each of [change, ...all].some((one) => options.isWatched(one.key)) ? all : []) {
-      for (const copy of each.copies ?? []) if (!hasPassed(change.parts, copy)) ahead.add(each.key, copy);
-    }
+    noteAhead(options, change, row);
     return changesTo(options, stateOf(row, change), change, row);
   });
+}
+
+/**
+ * Notes the records of a watched row that the position has not reached. That includes the losing ones: if the winner is
+ * removed, the watcher must get one of those, and no older record.
+ */
+function noteAhead({ ahead, isWatched }: LatestOptions, change: HeardChange, row: StoredRow): void {
+  const spellings = [...row.spellings, row];
+  if (![change, ...spellings].some(({ key }) => isWatched(key))) return;
+  for (const { key, copies = [] } of spellings) {
+    for (const copy of copies) if (!hasPassed(change.parts, copy)) ahead.add(key, copy);
+  }
 }
 
 /** Returns a test for whether the page has a later record of a change's key, from the same partition's holder. */

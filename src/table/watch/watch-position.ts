@@ -36,7 +36,7 @@ export interface WatchPosition {
 export interface Ahead {
   /** By partition, an offset below which any key may have such a record, or 0. */
   readonly ends: readonly number[];
-  /** Further such records, whose keys are known. `ends` has an entry for each of their partitions. */
+  /** Further such records, whose keys are known. In a position, `ends` has an entry for each of their partitions. */
   readonly records: readonly AheadRecord[];
 }
 
@@ -145,7 +145,7 @@ export function formatPagePosition(position: WatchPosition): string {
   return [rest, vectorText(numbers)].join(aheadSeparator);
 }
 
-/** Parses the text that these two functions make. Throws `parameter_invalid` if it is malformed. */
+/** Parses the text of `formatWatchPosition` or `formatPagePosition`. Throws `parameter_invalid` if it is malformed. */
 export function parseWatchPosition(text: string): WatchPosition {
   if (text.includes(aheadSeparator)) return parseAhead(text.split(aheadSeparator, 4));
   if (text.includes(partSeparator)) return parseParts(text.split(partSeparator));

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { changesEncoder } from '../../../../src/doors/avro/encoders.ts';
 import { BitacoraError } from '../../../../src/runtime/errors.ts';
 import {
   formatPagePosition,
@@ -36,6 +37,13 @@ describe('the position of a watch as text', () => {
     };
     expect(parseWatchPosition(formatPagePosition(position))).to.deep.equal(position);
     expect(parseWatchPosition(formatWatchPosition(position)).ahead).to.deep.equal({ ends: [7, 0, 10], records: [] });
+  });
+
+  it('keeps those keys in a page of the Avro port', () => {
+    const position = { ...plain, ahead: { ends: [0], records: [{ partition: 0, offset: 9, keyHash: 77 }] } };
+    const buffer = Buffer.alloc(1_024);
+    const end = changesEncoder.encode({ changes: [], position, isCurrent: true, topic: undefined }, buffer, 0);
+    expect(buffer.toString('latin1', 0, end)).to.include('@0@0.9.25');
   });
 
   it('is refused if it is not one', () => {
