@@ -40,10 +40,14 @@ export class TwinLiveResults {
 
   /** Returns the faults of the first results, in which also hints, the index and `examined` must be equal. */
   async open(): Promise<string[]> {
-    for (const { cluster } of this.#twins) {
-      await new HttpLiveClient('the application', cluster.doors(0), this.#queries).open();
-      this.#own.push(await new HttpLiveClient('the token', cluster.doors(0, 'part'), this.#queries).open());
-    }
+    // Open both tables' queries together. All nodes share one thread, and a divided table runs its queries every
+    // second, so one table's repeated runs would slow the other's first results.
+    const openAll = (name: string, token?: 'part') =>
+      Promise.all(
+        this.#twins.map(({ cluster }) => new HttpLiveClient(name, cluster.doors(0, token), this.#queries).open()),
+      );
+    await openAll('the application');
+    this.#own.push(...(await openAll('the token', 'part')));
     const faults = this.#compare((client, name) => client.stream.eventsOf(name).find(({ result }) => result)!.result);
     return [...faults, ...(await this.#addToSockets())];
   }
