@@ -18,7 +18,7 @@ const root = fileURLToPath(new URL('../../..', import.meta.url));
 const buildWithinMs = 600_000;
 
 /** The commits that users may run, oldest first. docs/UPGRADING.md has what is promised to them. */
-export const releases = ['42f3d97', '825b14c0', '5d5a4538', '72cf484d', '0a158ad7', 'f43fe1c7'] as const;
+export const releases = ['42f3d97', '825b14c0', '5d5a4538', '72cf484d', '0a158ad7', 'f43fe1c7', '149b4f1a8'] as const;
 
 /** A built bitacora: an old one, or the one of this checkout. */
 export class Build {
@@ -87,8 +87,8 @@ export class Build {
 
 export const current = new Build(root);
 
-/** `buildOf` for a test, which gets the time for it. */
-export function released(context: Context, commit: string = releases[0]): Promise<Build> {
+/** Builds the latest release for a test, which gets the time for it. */
+export function released(context: Context, commit: string = releases.at(-1)!): Promise<Build> {
   context.timeout(buildWithinMs);
   return buildOf(commit);
 }
