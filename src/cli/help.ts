@@ -7,7 +7,9 @@ const widthMax = 110;
 /** Returns the help of one command, such as the output of `bitacora topics create --help`. */
 export function commandHelp(command: Command): string {
   const { path, summary, takes, isServer, unlistedFlags = {}, notes = [], examples = [] } = command;
-  const flags = Object.fromEntries(Object.entries(command.flags).filter(([name]) => !(name in unlistedFlags)));
+  const flags = Object.fromEntries(
+    Object.entries(command.flags).filter(([name, flag]) => !(name in unlistedFlags || flag.isUnlisted)),
+  );
   // The options for the connection to Kafka get their own section, because all commands other than servers share them.
   const isShared = (name: string) => !isServer && name in kafkaOptions;
   const own = Object.fromEntries(Object.entries(flags).filter(([name]) => !isShared(name)));

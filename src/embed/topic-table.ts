@@ -235,7 +235,6 @@ export class TopicTable<V, K = string> extends Openable {
       columns,
       partitions: createWithPartitions ?? 1,
       keepPastMs,
-      defaultPastMs: defaults?.keepPastMs,
       whyNotCreate: async () =>
         createWithPartitions === undefined
           ? `topic "${topic}" does not exist. Create it, or set createWithPartitions`

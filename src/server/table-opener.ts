@@ -77,7 +77,6 @@ export function tableOpener(parts: OpenerParts): Opener {
       openLog,
       partitions: settings.kafkaPartitions,
       keepPastMs: settings.keepPast,
-      defaultPastMs: config.defaults?.keepPastMs,
       whyNotCreate: () => whyNotCreate(parts, settings),
       retention,
       readOnly: settings.readOnly,

@@ -4,7 +4,7 @@ import { findRows } from '../formats/packed-rows.ts';
 import { type RegistryConnection, SchemaRegistry } from '../formats/registry.ts';
 import { textOfJson } from '../formats/text-of-json.ts';
 import { KafkaClient } from '../kafka/client.ts';
-import { keptPastFault } from '../kafka/follow/kept-past.ts';
+import { defaultPastMs, keptPastFault } from '../kafka/follow/kept-past.ts';
 import { unfit } from '../kafka/follow/topic-guard.ts';
 import { type Log, RecordRun, type TopicDescription } from '../kafka/log.ts';
 import type { KafkaConnection } from '../kafka/options.ts';
@@ -31,7 +31,6 @@ export interface TopicLoadOptions
     'topic' | 'keyFormat' | 'valueFormat' | 'kafkaPartitions' | 'partitioner' | 'allowRetention'
   > {
   readonly keepPast?: number | undefined;
-  readonly defaultPastMs?: number | undefined;
   readonly kafka: KafkaConnection;
   readonly schemaRegistry: RegistryConnection | undefined;
   readonly schemaFiles?: SchemaFiles | undefined;
@@ -157,7 +156,7 @@ export class TopicLoad {
   async begin(): Promise<void> {
     await this.#mark('started');
     if (this.#description !== undefined) return;
-    const { kafkaPartitions: partitions, keepPast: keepPastMs, defaultPastMs, valueBytesMax } = this.#options;
+    const { kafkaPartitions: partitions, keepPast: keepPastMs, valueBytesMax } = this.#options;
     await this.#log.create({
       partitions,
       keepPastMs,

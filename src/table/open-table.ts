@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { defaultPastMs } from '../kafka/follow/kept-past.ts';
 import { ArenaStore, type ArenaStoreOptions, sizesFor } from '../store/arena-store.ts';
 import { type HashSeed, keyHash } from '../store/key-hash.ts';
 import type { SnapshotPaths } from '../store/snapshot/kept-snapshots.ts';
@@ -31,8 +32,6 @@ export interface OpenTableOptions extends Omit<TableParts, Made | 'missLookup'>,
   readonly partitions: number;
   /** How long the topic should keep old values. A missing topic is created so, and an existing one is checked. */
   readonly keepPastMs?: number | undefined;
-  /** Stands in for an absent `keepPastMs`, but only when the topic is created. */
-  readonly defaultPastMs?: number | undefined;
   readonly partitioner: PartitionerChoice;
   /** Whether the table keeps its keys in order. Scans need that, and it takes memory. */
   readonly ordered: boolean;
@@ -80,7 +79,7 @@ export function openTable(options: OpenTableOptions): Table {
     settings: {
       partitions,
       keepPastMs: options.keepPastMs,
-      defaultPastMs: options.defaultPastMs,
+      defaultPastMs,
       maxMessageBytes: maxMessageBytesFor(valueBytesMax),
     },
   });

@@ -8,7 +8,6 @@ import { HostedBroker } from '../../broker/hosted-broker.ts';
 import type { KafkaConnection } from '../../kafka/options.ts';
 import { pause, systemClock } from '../../runtime/clock.ts';
 import { createLogger } from '../../runtime/logger.ts';
-import { newestDefaults } from '../../runtime/options/defaults.ts';
 import { readOptions } from '../../runtime/options/read-options.ts';
 import { npxFolder } from '../../runtime/package-file.ts';
 import { listen } from '../../runtime/port.ts';
@@ -109,7 +108,6 @@ async function configOf(folder: string, brokerList: string, apiPort: number): Pr
   await writeFile(
     path,
     JSON.stringify({
-      defaults: newestDefaults,
       brokerList,
       dataDir: folder,
       ...ports,

@@ -22,7 +22,6 @@ import { tableOptions } from '../../server/config/table-options.ts';
 import { command } from '../command.ts';
 import { configFileArgument } from '../dispatch.ts';
 import { textTable } from '../print/output.ts';
-import { defaultsReport, defaultsText } from './config-defaults.ts';
 import { checkStep } from './config-step.ts';
 import { withCredentials } from './start-command.ts';
 
@@ -53,7 +52,6 @@ export const configCommand = command({
   notes: [
     'Takes the same flags, variables and file as "bitacora start", and makes the same checks, but opens no port. It connects to Kafka and the nodes only with --step. Secrets are hidden.',
     'ACCESS_FILE, the certificates of the API and the keys of issuers may exist only on the node’s machine. If one of them cannot be read here, that is a warning, unless you add --strict.',
-    'It also lists what the setting "defaults" changes, or would change.',
     'Exit code 0 means that the options are valid, 1 that they are not, or that the step is not safe.',
   ],
   examples: ['bitacora config check bitacora.yaml'],
@@ -68,10 +66,13 @@ export const configCommand = command({
     const isShown = ({ value, source }: Row): boolean => value !== '' && (flags.all || source !== byDefault);
     const sourceOf = (name: string): string => sourceText(sources.get(name));
     const nodeRows = Object.entries<Option>(options)
-      .filter(([name]) => name !== 'configFile' && !(name === 'kafkaTopic' && config.hasTablesFromFile))
+      .filter(
+        ([name, { isUnlisted }]) =>
+          !isUnlisted && name !== 'configFile' && !(name === 'kafkaTopic' && config.hasTablesFromFile),
+      )
       .map(([name, option]) => ({
         name,
-        value: valueText(option, sources.get(name), environment, flags.defaults?.options[name]),
+        value: valueText(option, sources.get(name), environment),
         source: sourceOf(name),
       }));
     const rowsOf = (table: TableSettings): Row[] => {
@@ -115,7 +116,6 @@ export const configCommand = command({
         const audiences = [audience].flat().map(shown).join(', ');
         return { name, url: shown(url), audience: audiences, audienceClaim, keys: shown(keysFile) };
       }),
-      defaults: defaultsReport(flags, file, sources),
       unused: unusedIn(file),
       warnings: [
         ...views.flatMap(({ table, view }) => indexWarning(table, view) ?? []),
@@ -150,7 +150,6 @@ export const configCommand = command({
       ...(viewRows.length > 0 ? [textTable(['VIEW', 'TABLE', 'CLAIMS TEST', 'FIELDS', 'RELATIONS'], viewRows)] : []),
       ...(ruleRows.length > 0 ? [textTable(['VIEW', 'SETTING', 'VALUE'], ruleRows)] : []),
       ...(issuerRows.length > 0 ? [textTable(['ISSUER', 'URL', 'AUDIENCE', 'KEYS'], issuerRows)] : []),
-      ...(report.defaults.changes.length > 0 ? [defaultsText(report.defaults)] : []),
       ...report.unused.map(({ source, reason }) => `${source} is not used: ${reason}.`),
       ...report.warnings,
       ...(step?.lines ?? []),
@@ -235,13 +234,8 @@ function sourceText(source: string | undefined): string {
   return source?.replace(/: \w+$/, '').replace(/^the text in /, '') ?? byDefault;
 }
 
-function valueText(
-  option: Option,
-  source: string | undefined,
-  variables: NodeJS.ProcessEnv,
-  defaultText = option.default,
-): string {
-  if (source === undefined) return defaultText ?? option.defaultNote ?? '';
+function valueText(option: Option, source: string | undefined, variables: NodeJS.ProcessEnv): string {
+  if (source === undefined) return option.default ?? option.defaultNote ?? '';
   // Values from a client.properties file are hidden too. Two of its lines may be joined by mistake, so any value may
   // contain a secret.
   if (option.secret || option.hidden || source === options.kafkaConfigFile.env) return hidden;

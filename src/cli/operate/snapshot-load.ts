@@ -1,7 +1,7 @@
 import { hasOnlyRows } from '../../formats/kept/kept-fields.ts';
 import { schemaHeadersIn, withoutSchemaId } from '../../formats/schema-id.ts';
 import { TopicAdmin } from '../../kafka/admin.ts';
-import { keptPastFault } from '../../kafka/follow/kept-past.ts';
+import { defaultPastMs, keptPastFault } from '../../kafka/follow/kept-past.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import { options } from '../../server/config/options.ts';
 import { ArenaStore } from '../../store/arena-store.ts';
@@ -64,7 +64,7 @@ export const snapshotLoadCommand = kafkaCommand({
       const keepPastMs =
         flags.keepPast ??
         (await withBrokers(connection, `create topic "${topic}"`, (brokers) =>
-          new TopicAdmin({ brokers, topic, clock: brokers.clock }).defaultLagMs(flags.defaults?.keepPastMs),
+          new TopicAdmin({ brokers, topic, clock: brokers.clock }).defaultLagMs(defaultPastMs),
         ));
       const configs = [
         ['cleanup.policy', 'compact'],

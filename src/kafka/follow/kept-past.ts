@@ -6,6 +6,9 @@ import { alter, type TopicFault } from './topic-guard.ts';
 /** The values of the setting `keepPast`: up to ten years. */
 export const keepPastType = milliseconds(0, 315_360_000_000);
 
+/** A table's new topic keeps the past this long, unless `keepPast` is set, or Kafka refuses it or keeps more. */
+export const defaultPastMs = 86_400_000;
+
 /**
  * Returns how long Kafka keeps a value after it was overwritten or deleted, and so how far back an undo is sure to
  * work. It is infinite if Kafka removes nothing, and undefined if this user may not read the topic's settings.

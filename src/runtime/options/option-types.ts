@@ -49,6 +49,8 @@ export interface Option<T = unknown> {
   readonly default?: string;
   /** Shown instead of `default` when the default depends on other options. */
   readonly defaultNote?: string;
+  /** Help texts and the manual leave the option out. */
+  readonly isUnlisted?: true;
   /** The flag may be repeated. */
   readonly many?: true;
   /** The word after the flag is its value even if it begins with one dash, as in `--sort -price`. */
@@ -88,6 +90,8 @@ export interface FileSetting {
 export interface Switch {
   readonly help: string;
   readonly short?: string;
+  /** Help texts leave the flag out. */
+  readonly isUnlisted?: true;
 }
 
 export function text(pattern: RegExp, label: string, placeholder = 'TEXT'): OptionType<string> {

@@ -1,7 +1,6 @@
 import { parseArgs } from 'node:util';
 import { FatalError } from '../errors.ts';
 import { existingPath, mayHaveSecret, oddities, tidied } from './as-typed.ts';
-import type { Defaults } from './defaults.ts';
 import { optionText, readOptionBytes } from './option-files.ts';
 import { isEmptyAsTyped, type Option, type OptionType, type SettingsFile, type Switch } from './option-types.ts';
 import { foreignWarning, nameIn, prefixed, variablesOf, withoutServiceLinks } from './variable-names.ts';
@@ -98,7 +97,6 @@ export function readOption(
  * Reads options from the flags, the environment and `file`, in that order of precedence. A variable with the prefix
  * `BITACORA_` overrides one without it. An empty variable counts as unset. An invalid flag throws a `UsageError`, and
  * an invalid variable a `FatalError`. The message is one line that says what is wrong and what was expected.
- * If the option `defaults` is set, its set replaces the defaults of the other options.
  */
 export function readOptions<const O extends Options>(
   options: O,
@@ -153,10 +151,6 @@ export function readOptions<const O extends Options>(
         unset.push([name, option]);
       }
     }
-  }
-  for (const [name, { env, type }] of unset) {
-    const text = (values.defaults as Defaults | undefined)?.options[name];
-    if (env !== undefined && text !== undefined) values[name] = type.parse(text);
   }
   for (const [env, { text }] of file) {
     if (!given.has(env) && isEmptyAsTyped(variables[env] ?? '')) variables[env] = text;

@@ -4,6 +4,7 @@ import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { defaultTopic } from '../../node/table-settings.ts';
 import { logLevels } from '../../runtime/log-levels.ts';
 import { defaultsType } from '../../runtime/options/defaults.ts';
+import { fixedOption, fixedType } from '../../runtime/options/fixed-settings.ts';
 import {
   boolean,
   eachTopic,
@@ -12,6 +13,7 @@ import {
   hostPortList,
   integer,
   nodeOfSeveral,
+  type OptionType,
   oneOf,
   onOff,
   originList,
@@ -44,7 +46,9 @@ export const options = {
   defaults: {
     env: 'BITACORA_DEFAULTS',
     type: defaultsType,
-    help: 'Gives other settings the safer defaults of this release. Set it in every new installation. A setting that you make yourself wins. See docs/UPGRADING.md.',
+    default: '0.5',
+    help: 'Always 0.5.',
+    isUnlisted: true,
   },
   ...kafkaOptions,
   ...embeddedBrokerOptions,
@@ -68,10 +72,9 @@ export const options = {
     help: 'Unless PEERS or ZOOKEEPER_HOST is set, nodes find each other through the topic CLUSTER_NAME-members. With tables in CONFIG_FILE, they also record swaps there; with PEERS or ZOOKEEPER_HOST, only if this is set.',
   },
   strictClusterName: {
-    env: 'BITACORA_STRICT_CLUSTER_NAME',
-    type: boolean,
-    default: 'false',
-    help: 'With tables in CONFIG_FILE, demand CLUSTER_NAME before the node joins a cluster that is named after one of them. Such a cluster otherwise changes its name once all nodes have stopped.',
+    ...fixedOption('strictClusterName', 'BITACORA_STRICT_CLUSTER_NAME'),
+    type: fixedType('strictClusterName') as OptionType<boolean>,
+    default: 'true',
   },
   createTopic: {
     env: 'CREATE_TOPIC',
@@ -126,7 +129,7 @@ export const options = {
   keepPast: {
     env: 'KEEP_PAST',
     type: keepPastType,
-    defaultNote: 'as Kafka is set up',
+    defaultNote: '1d for a topic that the node creates',
     help: 'How long Kafka should keep overwritten and deleted values for an undo, such as 7d. A topic that this node creates gets it as min.compaction.lag.ms. An existing topic that keeps less is reported, and not altered. 0 asks for nothing.',
   },
   apiPort: { env: 'API_PORT', type: integer(1, 65535), default: '8082', help: 'Port of the HTTP API.' },
@@ -157,8 +160,8 @@ export const options = {
   redisAtomicMset: {
     env: 'REDIS_ATOMIC_MSET',
     type: boolean,
-    default: 'false',
-    help: 'Make each MSET atomic, and refuse one that cannot be, as with keys in several partitions. The table then gets owners, which need more rights in Kafka. See docs/REDIS.md.',
+    default: 'true',
+    help: 'Make each MSET atomic, and refuse one that cannot be, as with keys in several partitions. The table then gets owners, which need more rights in Kafka. false: set each key by itself. See docs/REDIS.md.',
   },
   redisPrefixes: {
     env: 'BITACORA_REDIS_PREFIXES',
@@ -298,10 +301,9 @@ export const options = {
     help: 'When to ask other nodes for a key that this node does not have. behind: only until this node has read the whole topic. Unless this is never, a node that is behind may also ask for all keys of a batch. With SHARD, this has no effect: other nodes are asked for what this one does not keep.',
   },
   strictAtomicReads: {
-    env: 'BITACORA_STRICT_ATOMIC_READS',
-    type: boolean,
-    default: 'false',
-    help: 'Refuse a read of several keys if no node can answer it at one moment, as when a single node is catching up. Otherwise such a read may show a part of a transaction. It does not apply to reads through views.',
+    ...fixedOption('strictAtomicReads', 'BITACORA_STRICT_ATOMIC_READS'),
+    type: fixedType('strictAtomicReads') as OptionType<boolean>,
+    default: 'true',
   },
   peerTimeoutMs: {
     env: 'PEER_TIMEOUT_MS',
@@ -353,15 +355,14 @@ export const options = {
     help: 'Types for fields that have no schema, such as ts=time,created=epoch_ms,price=number. Queries then compare them as times or numbers. See docs/QUERIES.md.',
   },
   strictColumns: {
-    env: 'BITACORA_STRICT_COLUMNS',
-    type: boolean,
-    default: 'false',
-    help: 'In SQL, a value that does not fit its declared type is NULL. Without this, the column widens to text or json. See docs/SQL.md.',
+    ...fixedOption('strictColumns', 'BITACORA_STRICT_COLUMNS'),
+    type: fixedType('strictColumns') as OptionType<boolean>,
+    default: 'true',
   },
   newestSchema: {
     env: 'BITACORA_NEWEST_SCHEMA',
     type: boolean,
-    defaultNote: 'false',
+    defaultNote: 'true for each table that can have it',
     help: 'Give rows of older schemas the defaults and alias names of the newest one. See docs/FORMATS.md.',
   },
   snapshotIntervalMs: {
@@ -377,10 +378,9 @@ export const options = {
     help: 'Memory for tables. Once keys and values take 90% of it, the node refuses all writes but deletions (507). If the topic does not fit, the node is not ready and says how much it needs.',
   },
   fitMemory: {
-    env: 'BITACORA_FIT_MEMORY',
-    type: boolean,
-    default: 'false',
-    help: 'Choose the defaults of MEMORY_MAX, BITACORA_SQL_MEMORY_MAX and BITACORA_SQL_PROCESSES_MAX so that all parts of the node fit into its container or machine together. See docs/PRODUCTION.md.',
+    ...fixedOption('fitMemory', 'BITACORA_FIT_MEMORY'),
+    type: fixedType('fitMemory') as OptionType<boolean>,
+    default: 'true',
   },
   valueBytesMax: {
     env: 'VALUE_BYTES_MAX',
@@ -407,10 +407,9 @@ export const options = {
     help: 'How far the node may lag behind Kafka, or without Kafka behind a ready peer, before it reports that it is not ready. Older answers get the header Bitacora-Stale-Ms.',
   },
   strictReadiness: {
-    env: 'BITACORA_STRICT_READINESS',
-    type: boolean,
-    default: 'false',
-    help: 'Make strict=true the default of /health/ready, which then waits until a first look-up, scan or indexed query works on every table.',
+    ...fixedOption('strictReadiness', 'BITACORA_STRICT_READINESS'),
+    type: fixedType('strictReadiness') as OptionType<boolean>,
+    default: 'true',
   },
   readyFromSnapshot: {
     env: 'READY_FROM_SNAPSHOT',

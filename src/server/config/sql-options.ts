@@ -15,7 +15,7 @@ export const sqlOptions = {
   sqlRecords: {
     env: 'BITACORA_SQL_RECORDS',
     type: oneOf('memory', 'log', 'complete'),
-    default: 'memory',
+    default: 'complete',
     help: 'What SQL does if memory lacks older records of a table: see only memory, read the log within its limits, or read the log and fail beyond them. It applies to HTTP and agents, and is the default of bitacora.records on the SQL port.',
   },
   sqlTimeoutMs: {

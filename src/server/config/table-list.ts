@@ -199,8 +199,7 @@ function settingsOf(values: Values, name: string, own: FileTable['own'] = {}): T
     ...own,
   };
   const canFill = hasSchemaVersions(values, table) && !missesSchemas(values, table);
-  const byDefault = canFill && values.defaults?.newestSchema === true;
-  return { ...table, newestSchema: own.newestSchema ?? values.newestSchema ?? byDefault };
+  return { ...table, newestSchema: own.newestSchema ?? values.newestSchema ?? canFill };
 }
 
 /**

@@ -6,7 +6,6 @@ import type { KafkaConnection } from '../../kafka/options.ts';
 import { kafkaOptions } from '../../kafka/settings/kafka-options.ts';
 import { membersSuffix } from '../../runtime/access.ts';
 import { mayHaveSecret } from '../../runtime/options/as-typed.ts';
-import { newestDefaults } from '../../runtime/options/defaults.ts';
 import { fileNameOf } from '../../runtime/options/file-options.ts';
 import { type Option, topicName } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
@@ -57,11 +56,9 @@ export function suggestedYaml(config: SuggestConfig, tables: readonly SuggestedT
   const peers = `peers: ${options.apiHost.default}:${options.apiPort.default}`;
   const lines = [
     '# Save this as bitacora.yaml, and run: bitacora start --config-file bitacora.yaml',
-    `defaults: "${newestDefaults}"`,
     ...connectionLines(config),
     'readOnly: true # Remove this line to allow writes.',
     '# The node joins nodes that already serve these topics. To keep the name of their cluster, set "clusterName".',
-    'strictClusterName: false',
     `# Nodes find each other in a topic NAME${membersSuffix}, which they create. With their addresses in "peers", they need none.`,
     needsPeers ? peers : `# ${peers}`,
     'tables:',
@@ -127,7 +124,7 @@ function tableLines(table: SuggestedTable, hasRegistry: boolean): string[] {
     rows: rows === 'records' ? rows : undefined,
     since: since === undefined ? undefined : duration(since),
     allowRetention: allowRetention && rows !== 'records' ? 'true' : undefined,
-    // The defaults turn this on, so the file must say if the guess or the user has decided against it.
+    // This is on by default, so the file must say if the guess or the user has decided against it.
     newestSchema: hasVersions(valueFormat ?? 'auto', hasRegistry) ? String(table.newestSchema ?? false) : undefined,
   };
   return [

@@ -50,7 +50,6 @@ export async function openTopic(
       : ownSettings({ ...flags, readOnly: false } as unknown as ValuesOf<typeof options>, file!, entry);
   const settings = {
     ...flags,
-    defaultPastMs: flags.defaults?.keepPastMs,
     keyFormat: formatOf(flags.keyFormat, name),
     valueFormat: formatOf(flags.valueFormat, name),
     // A flag on the command line wins over the table's setting in the file, because the flag is meant for this very
