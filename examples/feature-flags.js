@@ -6,7 +6,7 @@ import express from 'express';
 
 const { BROKER_LIST = 'localhost:9092', PORT = '3000' } = process.env;
 const brokers = BROKER_LIST.split(',');
-const flags = await openTable({ brokers, defaults: '0.5', topic: 'flags', value: json(), createWithPartitions: 1 });
+const flags = await openTable({ brokers, topic: 'flags', value: json(), createWithPartitions: 1 });
 
 const app = express();
 app.get('/', (_request, response) => {

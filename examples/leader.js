@@ -1,11 +1,11 @@
 // However many processes run this, one of them does the job. If it dies, another takes over. It needs a node
-// (BITACORA_DEFAULTS=0.5 npm start), and something that restarts it after an error.
+// (npm start), and something that restarts it after an error.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'bitacora-db/client';
 
 const { NODE = 'localhost:8182' } = process.env;
 const name = `process ${process.pid}`;
-const db = await connect({ nodes: [NODE], defaults: '0.5' });
+const db = await connect({ nodes: [NODE] });
 
 /** Must take less than the 10 seconds after which another process may take over. */
 async function doJob() {

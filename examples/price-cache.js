@@ -4,7 +4,7 @@ import { json, openTable } from 'bitacora-db';
 
 const { BROKER_LIST = 'localhost:9092' } = process.env;
 const brokers = BROKER_LIST.split(',');
-const prices = await openTable({ brokers, defaults: '0.5', topic: 'prices', value: json(), createWithPartitions: 1 });
+const prices = await openTable({ brokers, topic: 'prices', value: json(), createWithPartitions: 1 });
 
 /** Stands for a service that takes its time. */
 async function askSupplier(product) {

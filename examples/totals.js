@@ -1,5 +1,5 @@
 // What each customer has spent, kept up to date in the table "spent-by-customer".
-// Run it with: bitacora stream examples/totals.js --defaults 0.5
+// Run it with: bitacora stream examples/totals.js
 import { json, stream } from 'bitacora-db';
 
 export const totals = stream('orders', json())

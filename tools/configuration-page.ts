@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs';
 import { brokerOptions } from '../src/broker/options.ts';
-import { defaultSets, newestDefaults } from '../src/runtime/options/defaults.ts';
 import type { Option } from '../src/runtime/options/option-types.ts';
 import { flagOf } from '../src/runtime/options/read-options.ts';
 import { options } from '../src/server/config/options.ts';
@@ -12,7 +11,7 @@ type NamedOption = readonly [name: string, option: Option];
 const groups: readonly { title: string; variables: RegExp; page?: string }[] = [
   {
     title: 'The first options',
-    variables: /^(BROKER_LIST|KAFKA_TOPIC|VALUE_FORMAT|SCHEMA_REGISTRY_URL|API_PORT|CONFIG_FILE|DEFAULTS)$/,
+    variables: /^(BROKER_LIST|KAFKA_TOPIC|VALUE_FORMAT|SCHEMA_REGISTRY_URL|API_PORT|CONFIG_FILE)$/,
   },
   {
     title: 'Topics and rows',
@@ -23,7 +22,7 @@ const groups: readonly { title: string; variables: RegExp; page?: string }[] = [
   { title: 'Formats and schemas', variables: /^(KEY_FORMAT|SCHEMA_|NEWEST_SCHEMA)/, page: 'FORMATS.md' },
   { title: 'Queries', variables: /^(ORDERED_INDEX|INDEXES|TYPES)$/, page: 'QUERIES.md' },
   { title: 'The log', variables: /^LOG_BYTES_/, page: 'LOG.md' },
-  { title: 'SQL', variables: /^(SQL_|STRICT_COLUMNS)/, page: 'SQL.md' },
+  { title: 'SQL', variables: /^SQL_/, page: 'SQL.md' },
   { title: 'Redis', variables: /^REDIS_/, page: 'REDIS.md' },
   {
     title: 'Network and access',
@@ -32,8 +31,7 @@ const groups: readonly { title: string; variables: RegExp; page?: string }[] = [
   },
   {
     title: 'Cluster',
-    variables:
-      /^(CLUSTER_NAME|STRICT_CLUSTER_NAME|NODENAME|ZOOKEEPER_HOST|PEER|SHARD|REPLICAS|MISS_LOOKUP|STRICT_ATOMIC_READS)/,
+    variables: /^(CLUSTER_NAME|NODENAME|ZOOKEEPER_HOST|PEER|SHARD|REPLICAS|MISS_LOOKUP)/,
     page: 'CLUSTER.md',
   },
   { title: 'Embedded broker', variables: /^(BROKER_|ACCEPT_DATA_LOSS)/, page: 'BROKER.md' },
@@ -42,20 +40,6 @@ const groups: readonly { title: string; variables: RegExp; page?: string }[] = [
 
 /** Table settings that need a row of their own, although a node may have an option of the same name. */
 const describedSettings: ReadonlySet<string> = new Set(['memoryMax', 'types', 'indexes']);
-
-const fitted = '[what fits](PRODUCTION.md#sizing) into the container or machine';
-
-/** The defaults that the setting `defaults` changes. UPGRADING.md has the older ones. */
-export const recommended: Readonly<Record<string, string>> = {
-  ...Object.fromEntries(
-    Object.entries(defaultSets[newestDefaults].options).map(([name, value]) => [name, `\`${value}\``]),
-  ),
-  newestSchema: '`true` for each table that can have it',
-  keepPast: 'one day for a new topic',
-  memoryMax: fitted,
-  sqlMemoryMax: fitted,
-  sqlProcessesMax: `${fitted}, up to 4`,
-};
 
 /** Returns the label of an option's type without the parts that "How to write values" explains once. */
 export function shortLabel(label: string): string {
@@ -74,7 +58,7 @@ export function withoutPointer(help: string): string {
 }
 
 export function configurationPage(): string {
-  const ofNode = Object.entries<Option>(options);
+  const ofNode = Object.entries<Option>(options).filter(([, option]) => !option.isUnlisted);
   const ofBroker = Object.entries<Option>(brokerOptions);
   const nodeRows = new Set(ofNode.map(rowOf));
   const isNodeOption = (option: NamedOption) => nodeRows.has(rowOf(option));
@@ -111,8 +95,7 @@ function tableOf(listed: readonly NamedOption[]): string {
 }
 
 function rowOf([name, option]: NamedOption): string {
-  const own = option.defaultNote ?? (option.default === undefined ? undefined : `\`${option.default}\``);
-  const fallback = recommended[name] ?? own;
+  const fallback = option.defaultNote ?? (option.default === undefined ? undefined : `\`${option.default}\``);
   const flag = option.secret ? '' : `<br>\`${flagOf(name, option)}\``;
   const meaning = withoutPointer(option.help) + (fallback === undefined ? '' : ` Default: ${fallback}.`);
   return `| \`${option.env}\`${flag} | ${shortLabel(option.type.label)} | ${meaning} |`;

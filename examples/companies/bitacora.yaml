@@ -1,4 +1,3 @@
-defaults: "0.5"
 issuers:
   shop: { url: http://localhost:8081, audience: bitacora, consoleClient: console }
 allowedOrigins: [http://localhost:8080]

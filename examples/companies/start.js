@@ -48,7 +48,7 @@ for (const event of ['SIGINT', 'SIGTERM', 'exit']) process.on(event, () => node.
 while (!(await fetch(`${nodeUrl}/health/ready`).catch(() => undefined))?.ok) await sleep(100);
 
 const sasl = { mechanism: 'plain', username: 'debezium', password };
-const database = await openDatabase({ defaults: '0.5', brokers: [`localhost:${BROKER_PORT}`], sasl });
+const database = await openDatabase({ brokers: [`localhost:${BROKER_PORT}`], sasl });
 runShop(nodeUrl, shopToken, database).catch((error) => {
   // The watch also breaks when Ctrl-C stops the node.
   if (!node.killed) throw error;

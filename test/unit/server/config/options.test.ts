@@ -7,7 +7,7 @@ import type { Option } from '../../../../src/runtime/options/option-types.ts';
 import { flagOf } from '../../../../src/runtime/options/read-options.ts';
 import { prefixed } from '../../../../src/runtime/options/variable-names.ts';
 import { options } from '../../../../src/server/config/options.ts';
-import { configurationPage, recommended, shortLabel, withoutPointer } from '../../../../tools/configuration-page.ts';
+import { configurationPage, shortLabel, withoutPointer } from '../../../../tools/configuration-page.ts';
 import { complaintOf, configOf, valuesOf } from '../../../support/nodes/arguments.ts';
 
 type OptionName = keyof typeof options;
@@ -319,7 +319,7 @@ describe('--help and the documentation', () => {
       const row = page.split('\n').find((line) => line.startsWith(`| \`${option.env}\``));
       if (!option.secret) expect(row, env).to.include(flag);
       expect(row, env).to.include(shortLabel(option.type.label)).and.include(withoutPointer(option.help));
-      if (fallback !== undefined) expect(row).to.include(recommended[name] ?? fallback);
+      if (fallback !== undefined) expect(row).to.include(fallback);
     }
   });
 
