@@ -7,7 +7,8 @@ import { flushDisks, newTopic } from '../support/topics.ts';
 
 export async function broker(stage: Stage): Promise<Figure[]> {
   // The flag restores the default, which the tests' broker shortens.
-  const embedded = await EmbeddedBroker.launch({ flags: ['--compaction-interval-ms', '15000'] });
+  // Kafka does not wait for the disk either.
+  const embedded = await EmbeddedBroker.launch({ flags: ['--flush', 'interval', '--compaction-interval-ms', '15000'] });
   stage.defer(() => embedded.stop());
   const topic = await newTopic(stage, {});
   await createTopic(embedded, topic);

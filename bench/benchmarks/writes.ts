@@ -70,7 +70,7 @@ async function durable(stage: Stage, keys: number): Promise<Figure> {
   const redis = await startRedis(stage, ['--appendonly', 'yes', '--appendfsync', 'always']);
   const port = await freePort();
   const ports = { BROKER_PORT: String(await freePort()), REDIS_PORT: String(port) };
-  await stage.startNode({ ...ports, BROKER_FLUSH: 'acks-all', DATA_DIR: stage.file('durable') });
+  await stage.startNode({ ...ports, DATA_DIR: stage.file('durable') });
   flushDisks();
   const sets = { words: ['SET', randomKey, valueAt(0)], keys, connections: 50, pipeline: 1, roughPerSecond: 8_000 };
   const figure = await stage.rates('`SET` on 50 connections, on disk before the response', {

@@ -53,6 +53,7 @@ views:
   mine: { table: orders, where: { company: { $claim: company } }, fields: [n, status, total] }
 `;
     const node = await stage.startNode({
+      BROKER_FLUSH: 'interval',
       BROKER_PORT: String(await freePort()),
       CONFIG_FILE: stage.file('bitacora.yaml', config),
       ACCESS_FILE: stage.file('access.txt', `${linesOf({ admin: ['admin'] })}users jwt:acme/company read:mine\n`),

@@ -8,8 +8,6 @@ import type { BrokerOptions } from './options.ts';
 import { brokerOptions, type embeddedBrokerOptions } from './options.ts';
 import type { ListenerOptions, TlsMaterial } from './server/broker-server.ts';
 
-const flushIntervalMs = 1_000;
-
 type Values = ValuesOf<typeof brokerOptions>;
 
 /**
@@ -39,7 +37,7 @@ export function brokerOptionsOf(values: Values): BrokerOptions {
     folder: resolve(values.dataDir, 'log'),
     listeners: listenersOf(values),
     acceptsDataLoss: values.acceptDataLoss,
-    flush: values.brokerFlush === 'interval' ? { intervalMs: flushIntervalMs } : values.brokerFlush,
+    flush: values.brokerFlush,
     accessFile: values.accessFile,
     connectionsMax,
     requestBytesMax,

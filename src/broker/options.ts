@@ -75,8 +75,8 @@ export const embeddedBrokerOptions = {
   brokerFlush: {
     env: 'BROKER_FLUSH',
     type: oneOf('none', 'interval', 'acks-all'),
-    default: 'interval',
-    help: 'When the embedded broker forces data to disk. none: when the system does. interval: every second. acks-all: before it acknowledges a write with acks=all. Acknowledged data always survives a killed process, but a power cut only with acks-all.',
+    default: 'acks-all',
+    help: 'When the embedded broker forces data to disk. none: when the system does. interval: every second. acks-all: also before it acknowledges a write with acks=all. Acknowledged data always survives a killed process, but a power cut only with acks-all.',
   },
   acceptDataLoss: {
     env: 'ACCEPT_DATA_LOSS',

@@ -22,8 +22,8 @@ export interface LogConfig {
   readonly indexIntervalBytes: number;
 }
 
-/** When appended data is forced to the disk: when the system decides, at intervals, or before each acknowledgement. */
-export type FlushPolicy = 'none' | 'acks-all' | { readonly intervalMs: number };
+/** When appended data is forced to the disk: when the system decides, each second, or also before an acknowledgement. */
+export type FlushPolicy = 'none' | 'interval' | 'acks-all';
 
 export interface AppendOptions {
   readonly leaderEpoch: number;

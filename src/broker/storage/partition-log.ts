@@ -22,6 +22,8 @@ import { type RecoveredLog, recover } from './recovery.ts';
 import { expiredCount } from './retention.ts';
 import type { SegmentFacts } from './segment.ts';
 
+const flushIntervalMs = 1_000;
+
 export interface PartitionLogOptions {
   /** The partition's own folder. It is created if it is missing. */
   readonly folder: string;
@@ -328,8 +330,8 @@ export class PartitionLog {
   #advance(): void {
     for (const listener of this.#listeners) listener();
     const { flush, clock, logger } = this.#options;
-    if (typeof flush !== 'object' || this.#cancelFlush !== undefined) return;
-    this.#cancelFlush = clock.after(flush.intervalMs, () => {
+    if (flush === 'none' || this.#cancelFlush !== undefined) return;
+    this.#cancelFlush = clock.after(flushIntervalMs, () => {
       this.#cancelFlush = undefined;
       this.flush().catch((error: unknown) => logger.error({ err: error }, 'Cannot force the log to the disk'));
     });

@@ -1,7 +1,7 @@
 import { boolean, type Option, type OptionType, oneOf } from './option-types.ts';
 
 /** Says where users find the step for each change that an upgrade brings. */
-export const upgradeStepsPlace = 'See "Upgrade steps" in CHANGELOG.md';
+export const upgradeStepsPlace = 'See "Upgrade from 0.6.0" in CHANGELOG.md';
 
 /**
  * These settings have one possible value. Files and programs may state it, and no code reads it. `step` is for users

@@ -34,7 +34,7 @@ describe('the embedded broker, killed again and again under load', function () {
   const numberOf = ({ headers }: RawRecord): number => Number(headers.number?.toString());
 
   before(async () => {
-    broker = await EmbeddedBroker.launch({ flags: ['--flush', 'acks-all'] });
+    broker = await EmbeddedBroker.launch();
     await createTopic(broker, 'counted', { partitions: 3, config: small });
     await createTopic(broker, 'compacted', { partitions, config: compacted });
     for (const topic of ['from', 'to']) await createTopic(broker, topic, { partitions, config: small });

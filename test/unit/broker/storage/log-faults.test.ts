@@ -1,8 +1,11 @@
 import { mkdir, readdir, rename, rmdir, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { brokerOptionsOf } from '../../../../src/broker/config.ts';
+import { brokerOptions } from '../../../../src/broker/options.ts';
 import type { PartitionLog } from '../../../../src/broker/storage/partition-log.ts';
 import { writeBatch } from '../../../../src/kafka/protocol/record-batch.ts';
+import { readOptions } from '../../../../src/runtime/options/read-options.ts';
 import { sealed } from './compressed.ts';
 import { append, batchOf, compacted, failureOf, headersOf, LogRig, recordsOf } from './log-rig.ts';
 
@@ -24,6 +27,17 @@ describe('partition log when something fails', () => {
     append(log, ['b']);
     await log.flushed(2);
     expect(log.isWritable).to.equal(true);
+  });
+
+  it('confirms nothing that is not on the disk, unless a setting says so', async () => {
+    const { flush } = brokerOptionsOf(readOptions(brokerOptions, [], {}).values);
+    const folder = await rig.folder();
+    const log = await rig.open(folder, {}, flush);
+    append(log, ['a']);
+    await rename(folder, `${folder}-aside`);
+    const failure = await failureOf(() => log.flushed(1));
+    await rename(`${folder}-aside`, folder);
+    expect(failure).to.equal('KAFKA_STORAGE_ERROR');
   });
 
   it('tells readers that a file has lost its end, whether they begin there or read on', async () => {

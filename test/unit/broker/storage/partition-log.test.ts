@@ -414,13 +414,13 @@ describe('partition log', () => {
     expect(await compact()).to.equal(0);
   });
 
-  it('forces appends to the disk at the interval that it is told', async () => {
-    const log = await rig.fresh({}, { intervalMs: 100 });
+  it('forces appends to the disk each second, also if no producer waits for them', async () => {
+    const log = await rig.fresh({}, 'acks-all');
     expect(rig.clock.pending).to.equal(0);
     append(log, ['a']);
     append(log, ['b']);
     expect(rig.clock.pending).to.equal(1);
-    await rig.clock.pass(100);
+    await rig.clock.pass(1_000);
     expect(rig.clock.pending).to.equal(0);
     append(log, ['c']);
     expect(rig.clock.pending).to.equal(1);
