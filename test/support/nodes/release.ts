@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -134,9 +134,10 @@ async function build(commit: string, cwd: string): Promise<void> {
   if ((await packagesOf(cwd)).some((each) => !installed.includes(each))) {
     await run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--prefer-offline'], { cwd });
   }
-  // The console's build names this package's licence by its path, so it does not find it in this checkout.
-  const licensed = 'node_modules/oauth4webapi';
-  if (!existsSync(join(cwd, licensed))) await cp(join(root, licensed), join(cwd, licensed), { recursive: true });
+  // The build names these packages by their paths, so it does not find them in this checkout.
+  await mkdir(join(cwd, 'node_modules'), { recursive: true });
+  const lent = ['node_modules/oauth4webapi', 'node_modules/typescript'].filter((path) => !existsSync(join(cwd, path)));
+  for (const path of lent) await symlink(join(root, path), join(cwd, path), 'junction');
   // The types were checked before the release.
   const settings = JSON.parse(await readFile(join(cwd, 'tsconfig.build.json'), 'utf8'));
   Object.assign(settings.compilerOptions, {
@@ -147,6 +148,7 @@ async function build(commit: string, cwd: string): Promise<void> {
   });
   await writeFile(join(cwd, 'tsconfig.build.json'), JSON.stringify(settings));
   await run('npm', ['run', 'build'], { cwd });
+  for (const path of lent) await rm(join(cwd, path));
 }
 
 /** The places and versions of the packages that the program in `folder` needs to run. */
