@@ -166,9 +166,9 @@ export class TopicAdmin {
   }
 
   /** Reads the last value of each key of a small compacted topic with one partition. Deleted keys go to `onDeleted`. */
-  lastValues(onDeleted?: (key: string, timestampMs: number) => void): Promise<Map<string, LastValue>> {
+  lastValues(): Promise<Map<string, LastValue>> {
     const { brokers, topic } = this.#options;
-    return this.#retry('read', () => lastValues(brokers, topic, onDeleted));
+    return this.#retry('read', () => lastValues(brokers, topic));
   }
 
   /** Deletes the oldest records. `before` maps each partition to the offset of the first record that stays. */

@@ -80,8 +80,6 @@ export interface TopicOptions {
 export interface CompactedTopic {
   readonly description: TopicDescription;
   readonly values: ReadonlyMap<string, LastValue>;
-  /** The timestamp of the last tombstone, by key. */
-  readonly deletedMs: ReadonlyMap<string, number>;
 }
 
 /** The size limit for all writes to one topic that are queued or in flight. */
@@ -142,9 +140,7 @@ export class KafkaClient implements Service {
     const admin = new TopicAdmin({ brokers: this.#brokers, topic, clock: this.#options.clock });
     const description = await admin.describe();
     if (description === undefined || unfit(description) !== undefined) return undefined;
-    const deletedMs = new Map<string, number>();
-    const values = await admin.lastValues((key, timestampMs) => deletedMs.set(key, timestampMs));
-    return { description, values, deletedMs };
+    return { description, values: await admin.lastValues() };
   }
 
   /**

@@ -168,14 +168,10 @@ async function minInSyncReplicas(brokers: Brokers, topics: readonly string[]): P
 }
 
 /**
- * Reads a small compacted topic with one partition to its end, and returns the last value of each key. Calls
- * `onDeleted` for each tombstone. It skips the records that were copied from another topic.
+ * Reads a small compacted topic with one partition to its end, and returns the last value of each key. It skips
+ * the records that were copied from another topic.
  */
-export async function lastValues(
-  brokers: Brokers,
-  topic: string,
-  onDeleted?: (key: string, timestampMs: number) => void,
-): Promise<Map<string, LastValue>> {
+export async function lastValues(brokers: Brokers, topic: string): Promise<Map<string, LastValue>> {
   const values = new Map<string, LastValue>();
   const here = await brokers.metadata(topic);
   const [led] = here.partitions;
@@ -204,10 +200,7 @@ export async function lastValues(
           if (isCopy(here, valueLength < 0 ? undefined : value, headers)) return;
           const timestampMs = header.baseTimestampMs + timestampDelta;
           if (valueLength >= 0) values.set(key, { value, offset: header.baseOffset + offsetDelta, timestampMs });
-          else {
-            values.delete(key);
-            onDeleted?.(key, timestampMs);
-          }
+          else values.delete(key);
         },
       );
     }

@@ -28,16 +28,16 @@ const tablesShareMax = 0.75;
 /** A smaller MEMORY_MAX is of no use, so the warning does not suggest it. */
 const usefulBytesMin = 16 * mebibyte;
 
-type MemoryLimits = Pick<Config, 'memoryMax' | 'sqlMemoryMax' | 'sqlProcessesMax'>;
-export type MemorySettings = MemoryLimits & Pick<Config, 'fitMemory' | 'logThreads' | 'readThreads' | 'mayHostBroker'>;
+type LimitName = 'memoryMax' | 'sqlMemoryMax' | 'sqlProcessesMax';
+type MemoryLimits = Readonly<Record<LimitName, number>>;
+export type MemorySettings = Pick<Config, LimitName | 'logThreads' | 'readThreads' | 'mayHostBroker'>;
 
 /**
- * Returns the limits on memory. With BITACORA_FIT_MEMORY, it chooses those that are unset so that `MemoryPlan` finds
- * room for all parts. SQL then gets up to half of what the fixed parts leave, and the tables get the rest.
+ * Returns the limits on memory. It chooses those that are unset so that `MemoryPlan` finds room for all parts.
+ * SQL gets up to half of what the fixed parts leave, and the tables get the rest.
  */
 export function memoryLimitsOf(config: MemorySettings, machineBytes: number = allowedBytes()): MemoryLimits {
   const { memoryMax, sqlMemoryMax, sqlProcessesMax } = config;
-  if (!config.fitMemory) return { memoryMax, sqlMemoryMax, sqlProcessesMax };
   const freeBytes = machineBytes - fixedBytes(config);
   const sqlRoomBytes = memoryMax === undefined ? freeBytes / 2 : freeBytes - memoryMax - workingBytes(memoryMax);
   const usualBytes = usualProcessBytes(machineBytes, sqlProcessesMax || usualSqlProcesses);
@@ -59,10 +59,10 @@ export function memoryLimitsOf(config: MemorySettings, machineBytes: number = al
 /** Returns the line to log at startup if the tables get less memory because some is reserved for SQL. */
 export function sqlReserveNote(config: MemorySettings, machineBytes: number = allowedBytes()): string | undefined {
   const { memoryMax, sqlMemoryMax, sqlProcessesMax } = memoryLimitsOf(config, machineBytes);
-  if (!config.fitMemory || config.memoryMax !== undefined || !sqlProcessesMax) return undefined;
-  const withoutSql = memoryLimitsOf({ ...config, sqlProcessesMax: 0 }, machineBytes).memoryMax!;
+  if (config.memoryMax !== undefined || !sqlProcessesMax) return undefined;
+  const withoutSql = memoryLimitsOf({ ...config, sqlProcessesMax: 0 }, machineBytes).memoryMax;
   return (
-    `tables may take ${inMiB(memoryMax!)} of ${inMiB(machineBytes)} MiB, because ${inMiB(sqlProcessesMax * sqlMemoryMax!)} MiB are reserved for SQL; ` +
+    `tables may take ${inMiB(memoryMax)} of ${inMiB(machineBytes)} MiB, because ${inMiB(sqlProcessesMax * sqlMemoryMax)} MiB are reserved for SQL; ` +
     `if you use no SQL, BITACORA_SQL_PROCESSES_MAX=0 gives them ${inMiB(withoutSql)} MiB`
   );
 }

@@ -38,10 +38,10 @@ import { registerTroubles, type Trouble, trouble, troublesOf } from '../runtime/
 import { tuneThread } from '../runtime/tune-thread.ts';
 import { packageVersion } from '../runtime/version.ts';
 import { maxMessageBytesFor } from '../table/key-limits.ts';
-import { defaultMemoryMax, MemoryBudget } from '../table/memory/memory-budget.ts';
+import { MemoryBudget } from '../table/memory/memory-budget.ts';
 import { type Config, sharedSettings, topicsOf } from './config/config.ts';
 import { exploreHint } from './explore/hint.ts';
-import { membershipOf } from './membership.ts';
+import { clusterNameCheck, membershipOf } from './membership.ts';
 import { MemoryPlan, memoryLimitsOf, sqlReserveNote } from './memory-plan.ts';
 import { expectedSql, prepareSqlPort, sqlServiceOf } from './sql-service.ts';
 import { logLimitsOf } from './table-log.ts';
@@ -110,14 +110,10 @@ export function createNode(
   const self = { id: config.nodeId, instance: randomUUID(), socket: config.avroSocket };
   const { hosted, broker } = config.mayHostBroker ? localBroker(config, clock, logger, metrics) : {};
   const limits = memoryLimitsOf(config);
-  const memory = new MemoryBudget(limits.memoryMax ?? defaultMemoryMax());
+  const memory = new MemoryBudget(limits.memoryMax);
   const kafka = kafkaClient(config, broker, { account: memory.working.account, clock, logger });
   kafka.register(metrics);
-  let onNamed!: (name: string | undefined) => void;
-  const clusterName = new Promise<string | undefined>((resolve) => {
-    onNamed = resolve;
-  });
-  const membership = membershipOf(config, kafka, clock, logger, onFatal, onNamed);
+  const { membership, clusterName } = membershipOf(config, kafka, clock, logger, onFatal);
   const timeoutMs = config.peerTimeoutMs;
   const { clusterSecret } = config;
   const cluster = new Cluster({
@@ -241,7 +237,6 @@ export function createNode(
       memory,
       troubles,
       demo,
-      isReadinessStrict: config.strictReadiness,
       readyLagMaxMs: config.readyLagMaxMs,
     },
     clock,
@@ -315,6 +310,7 @@ export function createNode(
       // Begin to list Kafka's topics, for the log line that suggests `bitacora explore`. The start does not wait for
       // the list. This step precedes the tables so that the line normally appears before "ready".
       step('hint', { run: async () => void mentionExplore() }),
+      clusterNameCheck(config, kafka, clock, logger, onFatal),
       keeper,
       // Services stop in the reverse order of this list, so read the rest of it from the bottom up. First `membership`
       // tells other nodes to stop sending requests here. Then `clients` lets the requests in progress finish. Only then

@@ -95,7 +95,7 @@ describe('a new installation with the setting "defaults"', function () {
     const response = await node.fetch('/health/ready');
     const text = await response.text();
     expect([response.status, parseHealth(text)?.ready]).to.deep.equal([503, true]);
-    expect(text).to.include('BITACORA_STRICT_READINESS');
+    expect(text).to.include('strict=false');
   });
 
   it('keeps a day of the past in a topic that it creates, and asks nothing of other topics', async () => {

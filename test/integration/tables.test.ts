@@ -84,9 +84,9 @@ describe('a node with several tables', function () {
   });
 
   it('is strictly ready only once all tables are usable, and stays so if a topic goes later', async () => {
-    const strict = () => node.fetch('/health/ready?strict=true');
+    const strict = () => node.fetch('/health/ready');
     const refused = await strict();
-    expect([refused.status, (await node.fetch('/health/ready')).status]).to.deep.equal([503, 200]);
+    expect([refused.status, (await node.fetch('/health/ready?strict=false')).status]).to.deep.equal([503, 200]);
     expect(((await refused.json()) as { reason: string }).reason).to.match(new RegExp(`^${events}: .*cleanup.policy`));
     await node.stop();
     await start(`${profiles},${prices}`);

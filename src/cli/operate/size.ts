@@ -150,6 +150,6 @@ function reportOf(settings: TableSettings, table: Measured, plan: NodePlan): str
   const sql =
     plan.sqlBytes === 0
       ? 'SQL needs memory on top of that.'
-      : `With "defaults", a node that chooses its own MEMORY_MAX reserves ${sizeText(plan.sqlBytes)} of that for SQL. BITACORA_SQL_PROCESSES_MAX=0 frees it for tables.`;
+      : `A node that chooses its own MEMORY_MAX reserves ${sizeText(plan.sqlBytes)} of that for SQL. BITACORA_SQL_PROCESSES_MAX=0 frees it for tables.`;
   return `${lines.map(([name, text]) => `${name.padEnd(10)}${text}\n`).join('')}\n${sql}\n`;
 }

@@ -35,8 +35,6 @@ export interface OwnFacts extends Pick<NodeFacts, 'version' | 'settings' | 'maxM
   troubles?(): readonly Trouble[];
   /** The questions of `bitacora demo`, which `/tables` passes on to the console. */
   readonly demo?: object | undefined;
-  /** The default of the parameter `strict` of `/health/ready`. */
-  readonly isReadinessStrict?: boolean;
   readonly readyLagMaxMs?: number;
 }
 

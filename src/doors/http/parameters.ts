@@ -77,9 +77,7 @@ export const headers: Parameter<HeaderList | undefined> = {
 export const headersAlias = 'record';
 export const keepHeaders = flag('Keep the headers of the present value, except ids and those that `headers` replaces.');
 export const strict: Parameter<boolean | undefined> = {
-  ...flag(
-    'Also wait until a first look-up, scan or indexed query works on every table. The default is the setting BITACORA_STRICT_READINESS.',
-  ),
+  ...flag('Also wait until a first look-up, scan or indexed query works on every table. The default is true.'),
   schema: { type: 'boolean' },
   absent: undefined,
 };

@@ -126,7 +126,6 @@ export const kafkaOptions = {
   },
   kafkaCompression: {
     env: 'KAFKA_COMPRESSION',
-    hasCommonName: true,
     type: {
       ...oneOf(...compressions),
       explain: (value: string) =>
@@ -139,7 +138,6 @@ export const kafkaOptions = {
   },
   kafkaRequestBytesMax: {
     env: 'KAFKA_REQUEST_BYTES_MAX',
-    hasCommonName: true,
     type: byteSize(1),
     defaultNote: String(defaultRequestBytesMax),
     help: 'Records share a request to Kafka only up to this size. A larger record or atomic batch goes alone.',

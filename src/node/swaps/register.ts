@@ -2,7 +2,7 @@ import type { Self } from '../../cluster/membership/membership.ts';
 import { entrySignature } from '../../cluster/signature.ts';
 import type { KafkaClient } from '../../kafka/client.ts';
 import { membersSuffix } from '../../runtime/access.ts';
-import { type Clock, pause, withDeadline } from '../../runtime/clock.ts';
+import { type Clock, pause } from '../../runtime/clock.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { type IdCheck, idRecord, type TopicChoice, tableRecord } from '../../table/protocol/side-records.ts';
@@ -10,8 +10,8 @@ import { SideTopic } from '../../table/write/side-topic.ts';
 
 export interface RegisterOptions {
   readonly kafka: Pick<KafkaClient, 'topic'>;
-  /** Resolves to the cluster's name once the node knows it. A cluster whose name is undefined has no register. */
-  readonly clusterName: Promise<string | undefined>;
+  /** A cluster whose name is undefined has no register. */
+  readonly clusterName: string | undefined;
   /** The value of CLUSTER_SECRET. Nodes with a different secret belong to another cluster. */
   readonly secret: string | undefined;
   /**
@@ -31,9 +31,8 @@ const answeredWithinMs = 2_000;
 /** The records in the cluster's topic that say which topic each table has. See docs/adr/0026-swaps.md. */
 export class Register {
   readonly #options: RegisterOptions;
-  readonly #opened: Promise<true>;
   readonly #keys = new Map<string, string>();
-  #side: SideTopic | undefined;
+  readonly #side: SideTopic | undefined;
   #asking: Promise<void> | undefined;
   #answered: IdCheck | undefined;
   /**
@@ -46,12 +45,9 @@ export class Register {
   constructor(options: RegisterOptions) {
     const { kafka, clusterName, timeoutMs, clock, logger } = options;
     this.#options = options;
-    this.#opened = clusterName.then((name) => {
-      if (name === undefined || this.#isStopped) return true;
-      const log = kafka.topic(name).beside(membersSuffix);
-      this.#side = new SideTopic({ log, recreates: () => true, timeoutMs, clock, logger });
-      return true;
-    });
+    if (clusterName === undefined) return;
+    const log = kafka.topic(clusterName).beside(membersSuffix);
+    this.#side = new SideTopic({ log, recreates: () => true, timeoutMs, clock, logger });
   }
 
   /**
@@ -72,10 +68,6 @@ export class Register {
    * with `log_unavailable`.
    */
   async refresh(): Promise<void> {
-    const { timeoutMs, clock } = this.#options;
-    if (!(await withDeadline(this.#opened, timeoutMs, clock))) {
-      throw new BitacoraError('log_unavailable', 'The node cannot tell yet which cluster it belongs to.');
-    }
     if (!this.#isStopped) await this.#side?.refresh();
   }
 

@@ -29,16 +29,6 @@ export interface Option<T = unknown> {
    * use the same name, give a new option a name that includes the prefix. Only the prefixed variable is then read.
    */
   readonly env?: string;
-  /**
-   * Set this for a newly added option whose environment variable other programs also use. Users may have set it for
-   * those programs, and an upgrade must not make the node fail. So an invalid value only causes a warning, and counts
-   * as unset.
-   *
-   * An invalid value is still an error if it was clearly meant for bitacora: if it is set under the option's other
-   * name, `BITACORA_NAME`, or is one typo away from one of the type's `choices`. For an option that guards access or
-   * data, set this only if its type has `choices`. Otherwise a typo would turn the guard off.
-   */
-  readonly hasCommonName?: true;
   /** The flag without its dashes, if it is not the option's name in kebab case. */
   readonly flag?: string;
   /** Another name of the flag, without dashes, that users know from elsewhere. */

@@ -3,7 +3,7 @@ import { FatalError } from '../errors.ts';
 import { existingPath, mayHaveSecret, oddities, tidied } from './as-typed.ts';
 import { optionText, readOptionBytes } from './option-files.ts';
 import { isEmptyAsTyped, type Option, type OptionType, type SettingsFile, type Switch } from './option-types.ts';
-import { foreignWarning, nameIn, prefixed, variablesOf, withoutServiceLinks } from './variable-names.ts';
+import { foreignHint, nameIn, prefixed, variablesOf, withoutServiceLinks } from './variable-names.ts';
 
 /** Options by name. As a flag, an option has the same name in kebab case, unless it has a `flag`. */
 export type Options = Readonly<Record<string, Option | Switch>>;
@@ -141,7 +141,6 @@ export function readOptions<const O extends Options>(
       const { env = '' } = option;
       const own = inEnvironment(option, environment, warnings);
       if (own !== undefined) for (const each of variablesOf(env, option)) given.add(each);
-      else if (option.hasCommonName) delete variables[env];
       const setting = own ?? inConfigFile(option, file, warnings);
       if (setting !== undefined) {
         values[name] = parseValue(option, setting, warnings);
@@ -225,19 +224,7 @@ function dropPrefix(env: string, option: Option, environment: NodeJS.ProcessEnv,
 function inEnvironment(option: Option, environment: NodeJS.ProcessEnv, warnings: string[]): Setting | undefined {
   if (option.env === undefined) return undefined;
   const env = nameIn(environment, option.env, option);
-  const setting = inVariable(env, option, environment) ?? inSecretFile(env, option, environment, warnings);
-  if (setting === undefined || !option.hasCommonName || env !== option.env) return setting;
-  const word = tidied(setting.texts[0]).toLowerCase();
-  try {
-    parseValue(option, setting, []);
-    return setting;
-  } catch (error) {
-    // A value that is one letter away from a valid choice is probably a typo. Report it as an error, instead of
-    // ignoring it as another program's value.
-    if (option.type.choices?.some((choice) => editsBetween(word, choice) < 2)) throw error;
-    warnings.push(foreignWarning(env, (error as Error).message));
-    return undefined;
-  }
+  return inVariable(env, option, environment) ?? inSecretFile(env, option, environment, warnings);
 }
 
 function inVariable(env: string, { type }: Option, environment: NodeJS.ProcessEnv): Setting | undefined {
@@ -350,7 +337,7 @@ export function parseValue(
       ? '(hidden)'
       : JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text);
   const Fault = source.startsWith('--') ? UsageError : FatalError;
-  throw new Fault(`${source} is ${shown}: ${type.explain?.(tidy) ?? `expected ${type.label}`}`);
+  throw new Fault(`${source} is ${shown}: ${type.explain?.(tidy) ?? `expected ${type.label}`}${foreignHint(source)}`);
 }
 
 function warningsAbout(source: string, text: string, isPath: boolean): string[] {

@@ -40,10 +40,10 @@ export function withoutServiceLinks(
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !links.includes(name)));
 }
 
-/**
- * Returns the warning that an invalid variable is ignored, because it may be meant for another program. `reason` is a
- * sentence without its period.
- */
-export function foreignWarning(env: string, reason: string): string {
-  return `${reason}. ${env} is ignored, because it may be meant for another program. If it is meant for bitacora, correct it and name it ${prefixed(env)}`;
+/** Other programs use variables with these names too. */
+const commonNames = /^(CONFIG_FILE|CLUSTER_NAME|DEFAULT_TABLE|INDEXES|ROWS|KEEP|KEEP_FIELDS|SINCE|KAFKA_COMPRESSION)$/;
+
+/** Returns the end of the error about an invalid variable. It is empty unless other programs use that name too. */
+export function foreignHint(source: string): string {
+  return commonNames.test(source) ? `. If ${source} is meant for another program, unset it for bitacora` : '';
 }

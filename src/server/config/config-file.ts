@@ -15,10 +15,9 @@ import {
   readOptions,
   type ValuesOf,
 } from '../../runtime/options/read-options.ts';
-import { foreignWarning } from '../../runtime/options/variable-names.ts';
+import { foreignHint } from '../../runtime/options/variable-names.ts';
 import { parseYaml, type YamlValue } from '../../runtime/options/yaml-file.ts';
 import type { FileContent, FileTable } from './file-content.ts';
-import { isForeignFile, withoutForeign } from './foreign-variables.ts';
 import { options } from './options.ts';
 import { tableOptions } from './table-options.ts';
 import { readViews } from './view-settings.ts';
@@ -59,38 +58,19 @@ export function readWithFile<const O extends Options>(
   environment: NodeJS.ProcessEnv,
 ): ReadOptions<O> & { readonly file: ConfigFile | undefined } {
   const named = 'configFile' in flags ? readOption(flags, 'configFile', argv, environment) : undefined;
-  if (named === undefined) return { ...readWithoutForeign(flags, argv, environment, undefined), file: undefined };
-  const { env } = options.configFile;
+  if (named === undefined) return { ...readOptions(flags, argv, environment), file: undefined };
   const path = named.value as string;
-  const watched = new WatchedFiles({ [env]: path });
-  const text = watched.texts[0]!;
-  // Other programs also use an environment variable named CONFIG_FILE. So ignore the file, with a warning, if it has
-  // none of bitacora's options. Do not extend this to a file that is missing: it might have set ACCESS_FILE, and the
-  // node would then start without access control.
-  if (named.source === env && isForeignFile(text, [...fileOptions.keys(), ...sections])) {
-    const read = readWithoutForeign(flags, argv, { ...environment, [env]: undefined }, undefined);
-    const warning = foreignWarning(env, `${path} has none of bitacora's options`);
-    return { ...read, warnings: [warning, ...read.warnings], file: undefined };
+  const watched = new WatchedFiles({ [options.configFile.env]: path });
+  let content: FileContent;
+  try {
+    content = parseConfigFile(path, watched.texts[0]!);
+  } catch (error) {
+    if (error instanceof FatalError) error.message += foreignHint(named.source);
+    throw error;
   }
-  const content = parseConfigFile(path, text);
-  const read = readWithoutForeign(flags, argv, environment, content);
-  const valuesWith: ConfigFile['valuesWith'] = (next) => readWithoutForeign(options, argv, environment, next).values;
+  const read = readOptions(flags, argv, environment, content.variables);
+  const valuesWith: ConfigFile['valuesWith'] = (next) => readOptions(options, argv, environment, next.variables).values;
   return { ...read, file: { ...content, path, watched, overridden: read.given, valuesWith } };
-}
-
-/**
- * Reads the options from the flags, the environment and the file's `content`. It ignores variables meant for other
- * programs, and warns of each.
- */
-function readWithoutForeign<const O extends Options>(
-  flags: O,
-  argv: readonly string[],
-  environment: NodeJS.ProcessEnv,
-  content: FileContent | undefined,
-): ReadOptions<O> {
-  const own = withoutForeign(flags, argv, environment, content);
-  const read = readOptions(flags, argv, own.environment, content?.variables);
-  return { ...read, warnings: [...own.warnings, ...read.warnings] };
 }
 
 /** Parses the text of CONFIG_FILE. Throws a `FatalError` that names the faulty line. */

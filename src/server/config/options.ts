@@ -66,16 +66,11 @@ export const options = {
   },
   clusterName: {
     env: 'CLUSTER_NAME',
-    hasCommonName: true,
     type: topicName,
-    defaultNote: 'the first topic of KAFKA_TOPIC; with tables in CONFIG_FILE, see docs/CLUSTER.md',
+    defaultNote: 'the first topic of KAFKA_TOPIC; with tables in CONFIG_FILE, bitacora',
     help: 'Unless PEERS or ZOOKEEPER_HOST is set, nodes find each other through the topic CLUSTER_NAME-members. With tables in CONFIG_FILE, they also record swaps there; with PEERS or ZOOKEEPER_HOST, only if this is set.',
   },
-  strictClusterName: {
-    ...fixedOption('strictClusterName', 'BITACORA_STRICT_CLUSTER_NAME'),
-    type: fixedType('strictClusterName') as OptionType<boolean>,
-    default: 'true',
-  },
+  strictClusterName: fixedOption('strictClusterName', 'BITACORA_STRICT_CLUSTER_NAME'),
   createTopic: {
     env: 'CREATE_TOPIC',
     type: boolean,
@@ -90,7 +85,6 @@ export const options = {
   },
   rows: {
     env: 'ROWS',
-    hasCommonName: true,
     type: oneOf('keys', 'records'),
     default: 'keys',
     help: 'What a row is: the last value of a key, or one record. A table of records is read-only, and needs neither keys nor compaction.',
@@ -103,7 +97,6 @@ export const options = {
   },
   keep: {
     env: 'KEEP',
-    hasCommonName: true,
     type: oneOf('all', 'rows'),
     default: 'all',
     help: 'What the node keeps of a value. rows: only the JSON of its row, which takes far less memory than a change event. The table is read-only then. See docs/FORMATS.md.',
@@ -345,7 +338,6 @@ export const options = {
   },
   indexes: {
     env: 'INDEXES',
-    hasCommonName: true,
     type: indexEntries,
     help: 'Fields of values to keep an index on, such as ean,category+price. Indexes make queries faster, and never change their results. See docs/QUERIES.md.',
   },
@@ -374,14 +366,10 @@ export const options = {
   memoryMax: {
     env: 'MEMORY_MAX',
     type: byteSize(1_048_576),
-    defaultNote: 'three quarters of what the container or machine allows',
+    defaultNote: 'what SQL and the rest of the node leave, and at most three quarters of the container or machine',
     help: 'Memory for tables. Once keys and values take 90% of it, the node refuses all writes but deletions (507). If the topic does not fit, the node is not ready and says how much it needs.',
   },
-  fitMemory: {
-    ...fixedOption('fitMemory', 'BITACORA_FIT_MEMORY'),
-    type: fixedType('fitMemory') as OptionType<boolean>,
-    default: 'true',
-  },
+  fitMemory: fixedOption('fitMemory', 'BITACORA_FIT_MEMORY'),
   valueBytesMax: {
     env: 'VALUE_BYTES_MAX',
     type: byteSize(1, 64 * 1024 * 1024),
@@ -406,11 +394,7 @@ export const options = {
     default: '30000',
     help: 'How far the node may lag behind Kafka, or without Kafka behind a ready peer, before it reports that it is not ready. Older answers get the header Bitacora-Stale-Ms.',
   },
-  strictReadiness: {
-    ...fixedOption('strictReadiness', 'BITACORA_STRICT_READINESS'),
-    type: fixedType('strictReadiness') as OptionType<boolean>,
-    default: 'true',
-  },
+  strictReadiness: fixedOption('strictReadiness', 'BITACORA_STRICT_READINESS'),
   readyFromSnapshot: {
     env: 'READY_FROM_SNAPSHOT',
     type: boolean,

@@ -58,7 +58,7 @@ export function suggestedYaml(config: SuggestConfig, tables: readonly SuggestedT
     '# Save this as bitacora.yaml, and run: bitacora start --config-file bitacora.yaml',
     ...connectionLines(config),
     'readOnly: true # Remove this line to allow writes.',
-    '# The node joins nodes that already serve these topics. To keep the name of their cluster, set "clusterName".',
+    '# To join nodes that already serve these topics, set "clusterName" to the name of their cluster.',
     `# Nodes find each other in a topic NAME${membersSuffix}, which they create. With their addresses in "peers", they need none.`,
     needsPeers ? peers : `# ${peers}`,
     'tables:',

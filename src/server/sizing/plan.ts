@@ -10,7 +10,7 @@ export interface NodePlan {
   readonly replicas: number;
   readonly memoryMax: number;
   readonly machineBytes: number;
-  /** The memory that BITACORA_FIT_MEMORY reserves for SQL on such a machine unless MEMORY_MAX is set, or 0. */
+  /** The memory that a node reserves for SQL on such a machine unless MEMORY_MAX is set, or 0. */
   readonly sqlBytes: number;
 }
 
@@ -20,14 +20,10 @@ const stepBytes = 16 * 2 ** 20;
 
 const roundedUp = (bytes: number): number => stepBytes * Math.max(1, Math.ceil(bytes / stepBytes));
 
-/**
- * Returns the memory limits for a machine of this size. With BITACORA_FIT_MEMORY, they are those that the node would
- * choose. Otherwise nothing is reserved for SQL.
- */
+/** Returns the memory limits that a node would choose on a machine of this size. */
 function limitsOn(config: MemorySettings, machineBytes: number): Pick<NodePlan, 'memoryMax' | 'sqlBytes'> {
-  const sqlProcessesMax = config.fitMemory ? config.sqlProcessesMax : 0;
-  const limits = memoryLimitsOf({ ...config, fitMemory: true, memoryMax: undefined, sqlProcessesMax }, machineBytes);
-  return { memoryMax: inMiB(limits.memoryMax!) * 2 ** 20, sqlBytes: limits.sqlProcessesMax! * limits.sqlMemoryMax! };
+  const limits = memoryLimitsOf({ ...config, memoryMax: undefined }, machineBytes);
+  return { memoryMax: inMiB(limits.memoryMax) * 2 ** 20, sqlBytes: limits.sqlProcessesMax * limits.sqlMemoryMax };
 }
 
 /** Returns the smallest node that keeps the whole table. */

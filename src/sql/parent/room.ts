@@ -49,6 +49,6 @@ export function roomFor(
 export function sqlIsOff(): BitacoraError {
   return new BitacoraError(
     'sql_disabled',
-    'SQL is turned off here. Set BITACORA_SQL_PROCESSES_MAX to 1 or more. If it is unset, BITACORA_FIT_MEMORY has found no room for SQL: give the node more memory, lower MEMORY_MAX, or set sqlMemory in the Helm chart.',
+    'SQL is turned off here. Set BITACORA_SQL_PROCESSES_MAX to 1 or more. If it is unset, the node has found no room for SQL: give the node more memory, lower MEMORY_MAX, or set sqlMemory in the Helm chart.',
   );
 }

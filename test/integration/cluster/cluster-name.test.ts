@@ -56,10 +56,7 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
   it('stays while nodes move one by one from KAFKA_TOPIC to a file with another order', async () => {
     const old = [await start({ KAFKA_TOPIC: 'b,a' }), await start({ KAFKA_TOPIC: 'b,a', DEFAULT_TABLE: 'a' })] as const;
     await meet(...old);
-    // A conditional write gives table a a side topic, which has no heartbeats.
-    const put = { method: 'PUT', headers: { 'If-None-Match': '*' } };
-    expect((await old[0].fetch('/rpc?table=a&key=k&value=v', put)).ok).to.equal(true);
-    const file = { tables: { a: {}, b: {} } };
+    const file = { clusterName: 'b', tables: { a: {}, b: {} } };
     await old[0].stop();
     const first = await withFile(file);
     await meet(first, old[1]);
@@ -67,7 +64,6 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
     const second = await withFile(file);
     await meet(first, second);
     expect(await clusterNames()).to.deep.equal(['b', 'b']);
-    for (const { output } of [first, second]) expect(output.match(/clusterName: b\b/g)).to.have.length(1);
   });
 
   it('is bitacora for a new cluster in any order, and doctor checks tables whose topics have other names', async () => {
@@ -83,52 +79,20 @@ describe(`the name of a cluster, on ${kafkaName}`, function () {
     ]);
   });
 
-  it('changes with a warning after all nodes have stopped, and stays with the line that the warning names', async () => {
-    const old = await start({ KAFKA_TOPIC: 'g' });
-    await old.until(async () => (await clusterNames()).includes('g'));
-    await old.stop();
-    // A single node has no others to lose, so it starts even with `defaults`.
-    const renamed = await withFile({ defaults: '0.5', tables: { g: {} } });
-    await renamed.until(async () => (await clusterNames()).includes('bitacora'));
-    expect(renamed.output).to.match(/takes the cluster name \\"bitacora.*clusterName: g\b/);
-    await renamed.stop();
-    const named = await withFile({ clusterName: 'g', tables: { g: {} } });
-    await named.until(async () => (await clusterNames()).includes('g'));
-    expect(named.output).not.to.include('takes the cluster name');
-  });
-
-  it('must be in the file with the setting "defaults", if the cluster would lose it later', async () => {
+  it('must be in the file while a cluster that is named after one of its tables runs', async () => {
     const old = await start({ KAFKA_TOPIC: 'h' });
     await old.until(async () => (await clusterNames()).includes('h'));
-    const file = { defaults: '0.5', tables: { h: {} } };
+    const file = { tables: { h: {} } };
     const unnamed = await withFile(file);
     await old.until(async () => unnamed.output.includes('clusterName: h'));
     expect(await unnamed.stop()).to.equal(1);
-    expect(unnamed.output).to.include('strictClusterName: false');
-    await meet(old, await withFile({ ...file, clusterName: 'h' }));
-  });
+    const named = await withFile({ ...file, clusterName: 'h' });
+    await meet(old, named);
 
-  it('must be in the file with "defaults" after several nodes have stopped, unless the node has moved on', async () => {
-    const old = [await start({ KAFKA_TOPIC: 'i' }), await start({ KAFKA_TOPIC: 'i' })];
-    await meet(...old);
-    await Promise.all(old.map((node) => node.stop()));
-    const address = { API_PORT: `${await freePort()}`, AVRO_PORT: `${await freePort()}` };
-    const exitCodeWith = async (settings: object) => {
-      const node = await withFile({ ...settings, tables: { i: {} } }, address);
-      await node.until(async () => node.output.includes('clusterName: i'));
-      if (node.output.includes('takes the cluster name')) {
-        await node.until(async () => (await clusterNames()).includes('bitacora'));
-      }
-      return node.stop();
-    };
-    expect(await exitCodeWith({ defaults: '0.5' })).to.equal(1);
-    expect(await exitCodeWith({})).to.equal(0);
-    expect(await exitCodeWith({ defaults: '0.5' })).to.equal(0);
-
-    const tables = { i: {} };
-    const running = [await withFile({ tables }), await withFile({ tables })];
-    await meet(...running);
-    await meet(...running, await withFile({ defaults: '0.5', tables }));
+    await Promise.all([old.stop(), named.stop()]);
+    const renamed = await withFile(file);
+    await renamed.until(async () => (await clusterNames()).includes('bitacora'));
+    expect(await renamed.stop()).to.equal(0);
   });
 
   it('is CLUSTER_NAME, whatever the tables are', async () => {

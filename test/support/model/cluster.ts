@@ -149,7 +149,7 @@ export class Cluster {
     await this.catchUp();
     // With SHARD, other nodes answer the scan of a node that keeps no partition, even while that one is still starting.
     for (const number of this.#options.shard ? numbers : []) {
-      const url = `http://127.0.0.1:${this.#ports[number]!.http}/health/ready`;
+      const url = `http://127.0.0.1:${this.#ports[number]!.http}/health/ready?strict=false`;
       const isReady = async (): Promise<boolean> => (await fetch(url, { method: 'HEAD' })).ok;
       await until(isReady, { what: `node ${number} to be ready` });
     }

@@ -77,7 +77,7 @@ export abstract class RunningNode {
   }
 
   async status(): Promise<ReadyStatus> {
-    return (await (await this.fetch('/health/ready')).json()) as ReadyStatus;
+    return (await (await this.fetch('/health/ready?strict=false')).json()) as ReadyStatus;
   }
 
   async tables(): Promise<readonly TableStatus[]> {
@@ -90,8 +90,9 @@ export abstract class RunningNode {
     return this;
   }
 
+  /** Resolves once the node answers look-ups. It skips the strict check, because some tests serve an unusable table. */
   async ready(): Promise<this> {
-    await this.until(async () => (await this.fetch('/health/ready')).ok);
+    await this.until(async () => (await this.fetch('/health/ready?strict=false')).ok);
     return this;
   }
 

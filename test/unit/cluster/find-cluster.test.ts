@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type ClusterSearch, findClusters } from '../../../src/cluster/membership/log-topic/find-cluster.ts';
+import { type ClusterSearch, findCluster } from '../../../src/cluster/membership/log-topic/find-cluster.ts';
 import { formatHeartbeat } from '../../../src/cluster/membership/log-topic/heartbeat.ts';
 import type { CompactedTopic } from '../../../src/kafka/client.ts';
 import { KafkaError } from '../../../src/kafka/protocol/errors.ts';
@@ -9,7 +9,7 @@ import { FakeClock } from '../../support/fakes/fake-clock.ts';
 type Topics = Record<string, () => Partial<CompactedTopic>>;
 
 const record = (key: string, value: string, offset = 1) => ({
-  values: new Map([[key, { value, offset, timestampMs: 1 }]]),
+  values: new Map([[key, { value, offset, timestampMs: new FakeClock().nowMs() }]]),
 });
 
 function heartbeat(offset = 1, signing?: { secret: string; topic: string }) {
@@ -17,20 +17,16 @@ function heartbeat(offset = 1, signing?: { secret: string; topic: string }) {
   return record('other:1', value.toString(), offset);
 }
 
-function running(): () => Partial<CompactedTopic> {
-  let offset = 0;
-  return () => heartbeat(++offset);
-}
-
-async function find(topics: Topics, secret?: string): Promise<string[] | undefined> {
+async function find(topics: Topics, secret?: string, ageMs = 0): Promise<string | undefined> {
   const clock = new FakeClock();
+  await clock.pass(ageMs);
   const kafka: ClusterSearch['kafka'] = {
     topicNames: async () => Object.keys(topics).map((name) => `${name}-members`),
     compactedTopic: async (topic) =>
-      ({ description: { topic, clusterId: 'k' }, deletedMs: new Map(), ...topics[topic[0]!]!() }) as CompactedTopic,
+      ({ description: { topic, clusterId: 'k' }, ...topics[topic[0]!]!() }) as CompactedTopic,
   };
-  const search = { kafka, names: ['a', 'b', 'c'], id: 'self:1', secret, clock, logger: loggerTo() };
-  const found = findClusters(search, new AbortController().signal);
+  const search = { kafka, names: ['a', 'b', 'c'], secret, clock, logger: loggerTo() };
+  const found = findCluster(search, new AbortController().signal);
   await clock.pass(60_000);
   return found;
 }
@@ -41,7 +37,7 @@ describe('the search for a node’s cluster', () => {
       throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', 'no');
     };
     const load = () => record('bitacora/load', '{"version":1,"state":"finished"}');
-    expect(await find({ a: refused, b: load, c: heartbeat })).to.deep.equal(['c']);
+    expect(await find({ a: refused, b: load, c: heartbeat })).to.equal('c');
   });
 
   it('asks again instead of guessing while a topic has no leader', async () => {
@@ -50,21 +46,15 @@ describe('the search for a node’s cluster', () => {
       if (failures-- > 0) throw new KafkaError('LEADER_NOT_AVAILABLE', 'later');
       return heartbeat();
     };
-    expect(await find({ a })).to.deep.equal(['a']);
+    expect(await find({ a })).to.equal('a');
   });
 
   it('counts only heartbeats with the node’s secret', async () => {
     const signed = (name: string, secret: string) => () => heartbeat(1, { secret, topic: `k/${name}-members` });
-    expect(await find({ a: heartbeat, b: signed('b', 'x'), c: signed('c', 's') }, 's')).to.deep.equal(['c']);
+    expect(await find({ a: heartbeat, b: signed('b', 'x'), c: signed('c', 's') }, 's')).to.equal('c');
   });
 
-  it('prefers a cluster that runs to the heartbeats of killed nodes', async () => {
-    expect(await find({ a: heartbeat, b: running() })).to.deep.equal(['b']);
-  });
-
-  it('prefers the cluster that the node has left, and then the first', async () => {
-    const beating = running();
-    const c = () => ({ ...beating(), deletedMs: new Map([['self:1', 5]]) });
-    expect(await find({ a: running(), b: running(), c })).to.deep.equal(['c', 'a', 'b']);
+  it('skips the old heartbeats of killed nodes', async () => {
+    expect(await find({ a: heartbeat }, undefined, 600_000)).to.equal(undefined);
   });
 });

@@ -37,7 +37,7 @@ class TestNode {
       this.output += line;
     });
     const kafka = { topic: () => this.log } as unknown as KafkaClient;
-    const cluster = { clusterName: Promise.resolve('shop'), secret: 'secret', self: { id, instance } };
+    const cluster = { clusterName: 'shop', secret: 'secret', self: { id, instance } };
     const askAll = async (): Promise<void> => {
       this.#heard = this.others;
     };

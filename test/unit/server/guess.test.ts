@@ -452,11 +452,6 @@ describe('the suggested configuration file', () => {
     expect({ kafka, schemaRegistry }).to.deep.equal({ kafka: config.kafka, schemaRegistry: config.schemaRegistry });
   });
 
-  it('lets its node join others that serve the topics, although it has the new defaults', () => {
-    const config = started(suggestedYaml(configOf({}), [table('a')]));
-    expect(config).to.include({ strictClusterName: false, strictReadiness: true });
-  });
-
   it('names a client.properties, and copies nothing from it', () => {
     const KAFKA_CONFIG_FILE = join(folder, 'client.properties');
     const lines = [

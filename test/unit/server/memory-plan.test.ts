@@ -42,7 +42,7 @@ describe('the memory plan of a node', () => {
   });
 
   function fitted(machineMiB: number, more: NodeJS.ProcessEnv = {}) {
-    const environment = { BITACORA_DEFAULTS: '0.5', BITACORA_LOG_THREADS: '1', ...more };
+    const environment = { BITACORA_LOG_THREADS: '1', ...more };
     return memoryLimitsOf(nodeConfig(readOptions(options, [], environment).values), machineMiB * MiB);
   }
 
@@ -63,7 +63,6 @@ describe('the memory plan of a node', () => {
     expect(fitted(1024, own)).to.deep.equal({ memoryMax: 3072 * MiB, sqlMemoryMax: 2048 * MiB, sqlProcessesMax: 1 });
     expect(fitted(1024, { BITACORA_SQL_PROCESSES_MAX: '8' })).to.include({ sqlProcessesMax: 8 });
     expect(fitted(8192, { BITACORA_SQL_PROCESSES_MAX: '0' })).to.include({ memoryMax: 6144 * MiB });
-    expect(fitted(1024, { BITACORA_FIT_MEMORY: 'false' })).to.include({ memoryMax: undefined });
   });
 
   it('counts the threads of the log', () => {
@@ -96,7 +95,7 @@ describe('the memory plan of a node', () => {
 
 describe("the start's note about memory", () => {
   const unset = { memoryMax: undefined, sqlMemoryMax: undefined, sqlProcessesMax: undefined };
-  const settings = { ...unset, fitMemory: true, logThreads: 1, readThreads: 0, mayHostBroker: false };
+  const settings = { ...unset, logThreads: 1, readThreads: 0, mayHostBroker: false };
 
   it('says what SQL takes from the tables, and which setting frees it', () => {
     expect(sqlReserveNote(settings, 2_048 * MiB)).to.match(
@@ -105,7 +104,7 @@ describe("the start's note about memory", () => {
   });
 
   it('is left out if SQL takes nothing from the tables', () => {
-    for (const other of [{ fitMemory: false }, { sqlProcessesMax: 0 }, { memoryMax: 100 * MiB }]) {
+    for (const other of [{ sqlProcessesMax: 0 }, { memoryMax: 100 * MiB }]) {
       expect(sqlReserveNote({ ...settings, ...other }, 2_048 * MiB)).to.equal(undefined);
     }
   });

@@ -18,8 +18,6 @@ export interface LogMembershipOptions {
   readonly log: Log;
   /** CLUSTER_SECRET. If it is set, only heartbeats that are signed with it count. */
   readonly secret?: string | undefined;
-  /** The set of members to keep up to date. The default is a new set. */
-  readonly members?: MemberSet | undefined;
   readonly clock: Clock;
   /** A logger that names the topic in each line. */
   readonly logger: Logger;
@@ -27,7 +25,7 @@ export interface LogMembershipOptions {
   readonly onFatal: (error: FatalError) => void;
 }
 
-export const heartbeatEveryMs = 1_000;
+const heartbeatEveryMs = 1_000;
 const lookEveryMs = 250;
 const expireAfterMs = 5_000;
 const claimWaitMs = 3 * heartbeatEveryMs;
@@ -68,7 +66,7 @@ const leaveWithinMs = 1_000;
  */
 export class LogMembership implements Membership {
   readonly registry = 'topic';
-  readonly members: MemberSet;
+  readonly members = new MemberSet();
   readonly #options: LogMembershipOptions;
   readonly #roster = new Roster({ expireAfterMs, forgetAfterMs, nodesMax });
   readonly #follower: Follower;
@@ -113,7 +111,6 @@ export class LogMembership implements Membership {
 
   constructor(options: LogMembershipOptions) {
     this.#options = options;
-    this.members = options.members ?? new MemberSet();
     const { log, clock, logger } = options;
     this.#follower = new Follower({
       log,

@@ -159,7 +159,7 @@ function troublesIn({ facts, tables }: ApiContext): readonly Trouble[] {
   return facts.troubles?.() ?? troublesOf(tables.all);
 }
 
-function showReady(api: ApiContext, response: ServerResponse, isStrict = api.facts.isReadinessStrict): void {
+function showReady(api: ApiContext, response: ServerResponse, isStrict = true): void {
   const { tables, cluster, identity, mode, isShuttingDown } = api;
   const { state, ready, reason, partitions, lagMs, ageMs, logAnswers, splitKeys } = tables.status();
   const whyNotComplete = isStrict && ready ? tables.whyNotComplete() : undefined;
@@ -183,9 +183,7 @@ function showReady(api: ApiContext, response: ServerResponse, isStrict = api.fac
     reason: isShuttingDown() ? 'the node is shutting down' : (whyNotComplete ?? reason),
     // Other nodes go on using a node that fails only the strict check.
     readyUnlessStrict: failsOnlyStrictly || undefined,
-    hint: failsOnlyStrictly
-      ? 'Only the strict check fails. See strict=false and BITACORA_STRICT_READINESS.'
-      : undefined,
+    hint: failsOnlyStrictly ? 'Only the strict check fails. With strict=false, this page ignores it.' : undefined,
     lagMs: Math.round(lagMs),
     ageMs,
     logAnswers,

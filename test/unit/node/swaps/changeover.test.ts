@@ -108,7 +108,7 @@ describe('a change of relations', () => {
     clock = new FakeClock();
     slow = new Set();
     const common = { clock, logger: jsonLogger('info', nothing) };
-    const unnamed = { clusterName: Promise.resolve(undefined), secret: undefined, self: undefined };
+    const unnamed = { clusterName: undefined, secret: undefined, self: undefined };
     keeper = new TableKeeper({
       ...common,
       open,

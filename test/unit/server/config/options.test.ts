@@ -5,7 +5,7 @@ import { commandHelp } from '../../../../src/cli/help.ts';
 import { defaultSets } from '../../../../src/runtime/options/defaults.ts';
 import type { Option } from '../../../../src/runtime/options/option-types.ts';
 import { flagOf } from '../../../../src/runtime/options/read-options.ts';
-import { prefixed } from '../../../../src/runtime/options/variable-names.ts';
+import { foreignHint, prefixed } from '../../../../src/runtime/options/variable-names.ts';
 import { options } from '../../../../src/server/config/options.ts';
 import { configurationPage, shortLabel, withoutPointer } from '../../../../tools/configuration-page.ts';
 import { complaintOf, configOf, valuesOf } from '../../../support/nodes/arguments.ts';
@@ -249,8 +249,10 @@ describe('an option', () => {
       it(`${option.env} is not ${JSON.stringify(bad.length > 20 ? `${bad.slice(0, 20)}…` : bad)}`, () => {
         const text = JSON.stringify(bad.length > 80 ? `${bad.slice(0, 80)}…` : bad);
         const shown = option.hidden ? '(hidden)' : text;
-        for (const env of option.hasCommonName ? [prefixed(option.env)] : [prefixed(option.env), option.env]) {
-          expect(complaintOf({ [env]: bad })).to.equal(`${env} is ${shown}: expected ${option.type.label}`);
+        for (const env of [prefixed(option.env), option.env]) {
+          expect(complaintOf({ [env]: bad })).to.equal(
+            `${env} is ${shown}: expected ${option.type.label}${foreignHint(env)}`,
+          );
         }
         const flag = flagOf(name, option);
         expect(complaintOf({}, [`${flag}=${bad}`])).to.equal(`${flag} is ${shown}: expected ${option.type.label}`);

@@ -146,68 +146,25 @@ describe('environment variables', () => {
       'SINCE=24h',
       'KEEP_FIELDS=a,b',
       'CLUSTER_NAME=arn:aws:eks:eu/prod',
-      'DEFAULT_TABLE=users',
       'INDEXES=[1]',
-      'INDEXES=logs:2026',
-      'INDEXES=1,1',
       'KAFKA_COMPRESSION=zstd',
-      'KAFKA_REQUEST_BYTES_MAX=-1',
     ]) {
-      it(`${setting} gets a warning, but is refused with the prefix, as a flag and in the file`, () => {
+      it(`stop the start, and the error says to unset ${setting}`, () => {
         const [env, text] = setting.split('=') as [string, string];
-        const { config, warnings, variables } = start({ [env]: text });
-        expect(config).to.deep.equal(start({}).config);
-        expect(warnings).to.have.length(1);
-        expect(warnings[0]).to.include(`${env} is ignored`).and.include(prefixed(env));
-        expect(start(variables).warnings).to.deep.equal([]);
-
-        const flag = `--${env.toLowerCase().replaceAll('_', '-')}=${text}`;
-        expect(() => start({ [prefixed(env)]: text })).to.throw(FatalError);
-        expect(() => start({}, flag)).to.throw(FatalError);
-        expect(() => start({ CONFIG_FILE: fileWith(`${fileNameOf(env)}: '${text}'\n`) })).to.throw(FatalError);
+        expect(() => start({ [env]: text })).to.throw(FatalError, new RegExp(`^${env} is .*unset it`));
       });
     }
 
-    it('leave the value to the file', () => {
-      const { config, file } = start({ ROWS: '50', CONFIG_FILE: fileWith('rows: records\n') });
-      expect([config.tables[0].rows, file!.overridden.has('ROWS')]).to.deep.equal(['records', false]);
-    });
-
-    it('may name a file of their own in CONFIG_FILE', () => {
+    it('stop the start if they name a file of their own in CONFIG_FILE', () => {
       for (const text of ['server:\n  port: 80\n', '{"port":80}', '[main]\nport = 80\n']) {
-        const path = fileWith(text);
-        const { file, warnings } = start({ CONFIG_FILE: path });
-        expect([file, warnings.length]).to.deep.equal([undefined, 1]);
-        expect(() => start({ BITACORA_CONFIG_FILE: path })).to.throw(FatalError);
-        expect(() => start({}, '--config-file', path)).to.throw(FatalError);
+        const CONFIG_FILE = fileWith(text);
+        expect(() => start({ CONFIG_FILE })).to.throw(FatalError, 'If CONFIG_FILE is meant for another program');
       }
     });
 
-    it('are not assumed where a mistake would open access, or send writes to another table', () => {
-      const keepsRows = fileWith('tables:\n  a: { keep: rows }\n');
-      for (const [environment, fault] of [
-        [{ ROWS: 'record' }, 'ROWS is'],
-        [{ KEEP: 'Rwos' }, 'KEEP is'],
-        [{ ROWS: 'records', SINCE: 'yesterday' }, 'SINCE is'],
-        [{ KEEP: 'rows', KEEP_FIELDS: 'id,id' }, 'KEEP_FIELDS is'],
-        [{ CONFIG_FILE: keepsRows, KEEP_FIELDS: 'id,id' }, 'KEEP_FIELDS is'],
-        [{ CONFIG_FILE: keepsRows, DEFAULT_TABLE: 'b' }, 'DEFAULT_TABLE is'],
-        [{ KAFKA_TOPIC: 'a,b', DEFAULT_TABLE: 'c' }, 'DEFAULT_TABLE is'],
-        [{ READ_ONLY: 'maybe' }, 'READ_ONLY is'],
-        [{ RECORD_AUTHOR: 'enabled' }, 'RECORD_AUTHOR is'],
-        [{ CONFIG_FILE: join(folder, 'missing.yaml') }, 'expected a readable file'],
-        [{ CONFIG_FILE: fileWith('acessFile: a\n') }, 'did you mean accessFile'],
-        [{ CONFIG_FILE: fileWith('READ_ONLY=true\n') }, 'line 1'],
-        [{ CONFIG_FILE: fileWith('port: 1\n\treadOnly: true\n') }, 'line'],
-      ] as const) {
-        expect(() => start(environment), JSON.stringify(environment)).to.throw(FatalError, fault);
-      }
-    });
-
-    it('count as soon as the file has a table that they are for', () => {
-      const { file } = start({ KEEP_FIELDS: 'id', CONFIG_FILE: fileWith('tables:\n  a:\n') });
-      const later = start({ CONFIG_FILE: fileWith('tables:\n  a: { keep: rows }\n') }).file!;
-      expect(file!.valuesWith(later).keepFields).to.deep.equal(['id']);
+    it('do not matter beside the prefixed ones', () => {
+      const { config } = start({ CLUSTER_NAME: 'arn:aws:eks:eu/prod', [prefixed('CLUSTER_NAME')]: 'shop' });
+      expect(config.clusterName).to.equal('shop');
     });
   });
 });

@@ -226,7 +226,7 @@ describe('GET /rpc/scan', () => {
   it('works as soon as the node is strictly ready, which also waits for indexes', async () => {
     node = await startReadyNode({ orderedIndex: 'unfinished', indexes: [['a']] });
     const strict = () => ask(node, 'GET', '/health/ready?strict=true');
-    expect((await ask(node, 'GET', '/health/ready')).status).to.equal(200);
+    expect((await ask(node, 'GET', '/health/ready?strict=false')).status).to.equal(200);
     expect((await strict()).json()).to.include({ status: 'not ready', reason: 'test: the node is sorting the keys' });
     const { store, indexes } = node.table;
     Object.defineProperty(indexes, 'status', { value: [{ state: 'building' }], configurable: true });
