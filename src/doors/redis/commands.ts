@@ -25,6 +25,8 @@ export interface Served {
    * with writes to other keys.
    */
   readonly changesOne: boolean;
+  /** Whether the command reads, writes or lists keys. */
+  readonly usesKeys: boolean;
   readonly plainWriteOf: PlainWriteOf | undefined;
   readonly run: NonNullable<SessionCommand['run']>;
 }
@@ -53,7 +55,8 @@ export const served: readonly Served[] = Object.values(commandGroups)
     const { name, needs, keys } = command;
     const run = command.run ?? shortcuts.get(name) ?? ((call: Call) => runAlone(call, command));
     const changesOne = needs === 'write' && keys !== 'counted' && keys?.[1] === 1;
-    return { command, index, changesOne, plainWriteOf: plainWrites.get(name), run };
+    const usesKeys = keys !== undefined || scanCommands.includes(command);
+    return { command, index, changesOne, usesKeys, plainWriteOf: plainWrites.get(name), run };
   });
 
 const byName: ReadonlyMap<string, Served> = new Map(served.map((each) => [each.command.name, each]));

@@ -70,8 +70,10 @@ function quit({ session }: Call): Reply {
   return ok;
 }
 
-function select({ args: [index] }: Call): Reply {
-  return index!.toString('latin1') === '0' ? ok : new ErrorReply('ERR DB index is out of range: there is only 0');
+/** Runs `SELECT 0`. The connection refuses any other database before the command runs. */
+function select({ session }: Call): Reply {
+  session.hasDatabase = true;
+  return ok;
 }
 
 function client(call: Call): Reply {

@@ -65,6 +65,10 @@ const commandsAtOnceMsMax = 20;
 const neverSlowed = new Set(['auth', 'client', 'hello', 'info', 'ping', 'quit', 'select', 'unwatch']);
 
 const setCommand = findCommand('set')!;
+const unknownDatabase = new ErrorReply('ERR DB index is out of range: there is only 0');
+const noDatabase = new ErrorReply(
+  'ERR This connection has selected a database that does not exist, so the command was not run. Use database 0, and keep keys apart by a prefix or a table',
+);
 
 /** The first word of the error reply for each code, which tells clients what to do. All other codes get ERR. */
 const errorPrefixes: Partial<Record<ErrorCode, string>> = {
@@ -85,6 +89,7 @@ export class RedisConnection implements Session {
   readonly id: number;
   version: Version = 2;
   name = '';
+  hasDatabase = true;
   readonly pending = new Pending();
   tracking: Tracking | undefined;
   readonly #options: ConnectionOptions;
@@ -304,15 +309,16 @@ export class RedisConnection implements Session {
     if (!this.#gate.isOpen || this.#options.memory.isFull || this.#next !== undefined || queue !== undefined) {
       return false;
     }
-    return (this.#changes.length === 0 && !isWatching && this.#reads.answer()) || this.#setRun();
+    return (this.hasDatabase && this.#changes.length === 0 && !isWatching && this.#reads.answer()) || this.#setRun();
   }
 
   /**
    * Whether a reader thread may answer this client's next reads by itself. It may not during writes, CLIENT TRACKING,
-   * MULTI or WATCH.
+   * MULTI or WATCH, nor after a refused SELECT.
    */
   get #isPlain(): boolean {
     const { queue, isWatching } = this.pending;
+    if (!this.hasDatabase) return false;
     return this.#changes.length === 0 && this.tracking === undefined && queue === undefined && !isWatching;
   }
 
@@ -474,10 +480,10 @@ export class RedisConnection implements Session {
     );
   }
 
-  /** Returns how many plain writes may begin in one call. It is 0 if each command must be queued or counted. */
+  /** Returns how many plain writes may begin in one call. It is 0 if each must be queued, counted or refused. */
   #writesAtOnce(): number {
     const { access, tables } = this.#options;
-    if (this.pending.queue !== undefined || access?.limitsRequests(this.#credentials)) return 0;
+    if (!this.hasDatabase || this.pending.queue !== undefined || access?.limitsRequests(this.#credentials)) return 0;
     return tables.named(undefined, 'nothing').writes.atOnceMax;
   }
 
@@ -576,6 +582,15 @@ export class RedisConnection implements Session {
     const { command, index } = found;
     this.#options.counts[index]! += 1;
     if (!fits(command, args)) return this.#notQueued(wrongCount(command.name));
+    // Refuse another database before the login is checked or the command is queued, so that no later command can run.
+    if (command.name === 'select' && args[0]!.toString('latin1') !== '0') {
+      this.hasDatabase = false;
+      return this.#notQueued(unknownDatabase);
+    }
+    if (!this.hasDatabase && found.usesKeys) {
+      if (command.name === 'watch') this.pending.failWatch();
+      return this.#notQueued(noDatabase);
+    }
     if (this.pending.queue === undefined || command.isAtOnce) return this.#run(found, args, isCounted(command));
     try {
       const { prefixes } = this.#options.shared;

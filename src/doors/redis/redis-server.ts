@@ -51,7 +51,7 @@ export class RedisServer extends SocketServer<RedisConnection> {
           rowNameOf: (key) => tables.first.keys.rowNameOf(key),
           valueBytesMax,
         },
-        { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax, prefixes, logger, use },
+        { splitsTransactions, allowsFlush, isMsetAtomic, transactionMsMax, prefixes, use },
         tables.memory,
       ),
       counts: new Float64Array(served.length),

@@ -11,6 +11,8 @@ export interface Session extends CachingClient {
   readonly id: number;
   version: Version;
   name: string;
+  /** Is false from a refused SELECT until `SELECT 0`. Many clients ignore the refusal, and would use database 0. */
+  hasDatabase: boolean;
   /** The keys and commands that WATCH and MULTI have collected. */
   readonly pending: Pending;
   /** The state of CLIENT TRACKING, or undefined if the client does not cache what it reads. */

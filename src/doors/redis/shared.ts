@@ -1,6 +1,5 @@
 import { randomInt } from 'node:crypto';
 import type { Clock } from '../../runtime/clock.ts';
-import type { Logger } from '../../runtime/logger.ts';
 import type { WorkingMemory } from '../../runtime/working-memory.ts';
 import type { Table } from '../../table/table.ts';
 import { defaultTransactionMsMax } from './data/keyspace.ts';
@@ -21,7 +20,6 @@ export interface SharedOptions {
   readonly isMsetAtomic: boolean;
   /** Finds the table that a key names. It is undefined without BITACORA_REDIS_PREFIXES. */
   readonly prefixes?: Prefixes | undefined;
-  readonly logger: Logger;
   /** The time limit of a transaction, from REDIS_TRANSACTION_MAX_MS. */
   readonly transactionMsMax?: number | undefined;
   /** Returns statistics of the port. `commands` says how often each command was sent, by name. */
@@ -38,7 +36,6 @@ export class Shared {
   readonly prefixes: Prefixes | undefined;
   readonly transactionMsMax: number;
   readonly runOperation: ReturnType<typeof runOperationOf>;
-  #hasWarnedOfMset = false;
 
   constructor(
     clock: Clock,
@@ -52,16 +49,6 @@ export class Shared {
     this.runOperation = runOperationOf({ msMax: this.transactionMsMax, valueBytesMax: table.valueBytesMax });
     this.clock = clock;
     this.tracker = new Tracker(table, undefined, memory);
-  }
-
-  /** Logs that an MSET is not atomic, unless the node has done so before. */
-  warnOfSplitMset(): void {
-    if (this.#hasWarnedOfMset) return;
-    this.#hasWarnedOfMset = true;
-    this.options.logger.warn(
-      'an MSET sets each of its keys by itself, so a reader or a failure may find only some of them set. ' +
-        'If clients need MSET to be atomic, set REDIS_ATOMIC_MSET=true, which refuses one that cannot be.',
-    );
   }
 }
 

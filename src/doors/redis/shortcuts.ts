@@ -117,12 +117,7 @@ async function mset({ table, args, shared }: Call): Promise<Reply> {
   if (shared.options.isMsetAtomic && writes.length > 1) {
     const outcome = await errorAsAnswer(() => table.writes.all(writes, 'applied'));
     if (outcome instanceof BitacoraError) throw namingAtomicMset(outcome);
-    return ok;
-  }
-  const isOneBatch = table.facts.hasOwners && fitOneBatch(args, writes.length);
-  if (isOneBatch && (await unlessApart(table.writes.all(writes, 'applied'))) !== undefined) return ok;
-  if (writes.length > 1) shared.warnOfSplitMset();
-  await each(writes, (write) => table.writes.one(write, 'applied'));
+  } else await each(writes, (write) => table.writes.one(write, 'applied'));
   return ok;
 }
 

@@ -62,7 +62,7 @@ export class RedisRig {
       access: path === undefined ? undefined : new Access({ ...parts, path, issuers }),
       splitsTransactions: false,
       allowsFlush: false,
-      isMsetAtomic: false,
+      isMsetAtomic: true,
       ...given,
       host: '127.0.0.1',
       port: 0,

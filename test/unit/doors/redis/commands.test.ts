@@ -20,7 +20,7 @@ describe('Redis commands', () => {
   afterEach(() => rig.stop());
 
   describe('on values', () => {
-    beforeEach(() => start({ partitions: 3 }));
+    beforeEach(() => start({ partitions: 3, isMsetAtomic: false }));
 
     it('SET and GET any bytes', async () => {
       expect(await client.ask('SET', 'k', Buffer.from([0, 13, 10, 255]))).to.equal(ok);
@@ -143,19 +143,18 @@ describe('Redis commands', () => {
 
   describe('MSET', () => {
     const tooLarge = 'x'.repeat(101);
-    const warnings = () => rig.lines.filter((line) => line.includes('REDIS_ATOMIC_MSET=true'));
 
-    it('warns once that it sets each key by itself', async () => {
-      await start();
-      expect(await ask('MSET', 'a', 1)).to.equal(ok);
-      expect(warnings()).to.have.length(0);
-      for (const value of [2, 3]) expect(await ask('MSET', 'a', value, 'b', value)).to.equal(ok);
-      expect(warnings()).to.have.length(1);
+    it('sets each key by itself with REDIS_ATOMIC_MSET=false, whether or not the table has owners', async () => {
+      await start({ isMsetAtomic: false, valueBytesMax: 100 });
+      expect(await ask('MSET', 'a', 1, 'b', 1)).to.equal(ok);
       expect(rig.table.writes.agreement.terms).to.equal(undefined);
+      expect(await ask('INCR', 'a')).to.equal(':2');
+      expect(await ask('MSET', 'a', 3, 'b', tooLarge)).to.match(/^-ERR value_too_large: .*1 of 2 keys failed/);
+      expect(await ask('MGET', 'a', 'b')).to.equal(list('3', '1'));
     });
 
-    it('sets all keys or none with REDIS_ATOMIC_MSET, also as the first write of a table', async () => {
-      await start({ isMsetAtomic: true, partitions: 3, valueBytesMax: 100 });
+    it('sets all keys or none, also as the first write of a table', async () => {
+      await start({ partitions: 3, valueBytesMax: 100 });
       const keys = [...'abcdefgh'];
       const [a, b] = keys.filter((key) => rig.table.homeOf(Buffer.from(key)) === rig.table.homeOf(Buffer.from('a')));
       expect(await ask('MSET', a!, 1, b!, tooLarge)).to.match(/^-ERR value_too_large/);
@@ -164,13 +163,42 @@ describe('Redis commands', () => {
       expect(await ask('DBSIZE')).to.equal(':0');
       expect(await ask('MSET', a!, 1, b!, 2)).to.equal(ok);
       expect(await ask('MGET', a!, b!)).to.equal(list('1', '2'));
-      expect(warnings()).to.have.length(0);
+    });
+  });
+
+  describe('after a refused SELECT', () => {
+    const refused = /^-ERR This connection has selected a database that does not exist/;
+
+    beforeEach(async () => {
+      await start();
+      await ask('SET', 'session', 'kept');
+    });
+
+    it('use no key until the client selects database 0', async () => {
+      expect(await ask('SELECT', 1)).to.match(/^-ERR DB index is out of range/);
+      const commands = ['GET session', 'MGET session', 'SET session 1', 'SETEX session 9 1', 'DEL session', 'FLUSHDB'];
+      for (const command of [...commands, 'FLUSHALL', 'SCAN 0', 'KEYS *', 'DBSIZE', 'EVAL return 1 session']) {
+        expect(await ask(...command.split(' ')), command).to.match(refused);
+      }
+      expect(await ask('MULTI')).to.equal(ok);
+      expect(await ask('DEL', 'session')).to.match(refused);
+      expect(await ask('EXEC')).to.match(/^-EXECABORT/);
+      expect(await ask('PING')).to.equal('+PONG');
+      expect(await ask('SELECT', 0)).to.equal(ok);
+      expect(await ask('GET', 'session')).to.equal(bulk('kept'));
+    });
+
+    it('run nothing of the transaction that has it', async () => {
+      for (const command of ['MULTI', 'SELECT 1', 'DEL session', 'SELECT 0']) await ask(...command.split(' '));
+      expect(await ask('EXEC')).to.match(/^-EXECABORT/);
+      await ask('SELECT', 0);
+      expect(await ask('GET', 'session')).to.equal(bulk('kept'));
     });
   });
 
   describe('that scan', () => {
     beforeEach(async () => {
-      await start({ partitions: 3 });
+      await start({ partitions: 3, isMsetAtomic: false });
       const pairs = Array.from({ length: 25 }, (_, i) => [`key:${i}`, i]).flat();
       await ask('MSET', ...pairs, 'other', 1, 'a*c', 1, 'abc', 1);
     });
@@ -244,7 +272,6 @@ describe('Redis commands', () => {
       await start();
       expect(await ask('SADD', 'a', 'b')).to.equal("-ERR unknown command 'SADD', with args beginning with: 'a' 'b' ");
       expect(await ask('CLIENT', 'KILL', 'ID', 1)).to.match(/^-ERR unknown subcommand/);
-      expect(await ask('SELECT', 1)).to.match(/^-ERR DB index/);
       expect(await ask('GET')).to.equal("-ERR wrong number of arguments for 'get' command");
       expect(await ask('SET', 'k', 1, 'EX', 0)).to.match(/^-ERR invalid expire time/);
       expect(await ask('AUTH', 'token')).to.match(/^-ERR .*without any password configured/);
@@ -290,7 +317,7 @@ describe('Redis commands', () => {
         expect(await ask('AUTH', tokenOf('shop'))).to.equal(ok);
         expect(await ask('SET', 'shop:1', 1)).to.equal(ok);
         expect(await ask('SET', 'k', 1)).to.match(/^-NOPERM /);
-        expect(await ask('MSET', 'shop:2', 1, 'k', 1)).to.match(/^-NOPERM .*1 of 2 keys failed/);
+        expect(await ask('MSET', 'shop:2', 1, 'k', 1)).to.match(/^-NOPERM /);
         expect(await ask('EVAL', 'return 1', 2, 'shop:1', 'k')).to.match(/^-NOPERM /);
         expect(await ask('RENAME', 'shop:1', 'k')).to.match(/^-NOPERM /);
         expect(await ask('FLUSHDB')).to.match(/^-NOPERM /);
