@@ -68,7 +68,7 @@ export class LogSql {
   }
 
   async #command(statement: string): Promise<Rows> {
-    const flags = ['--broker-list', this.#stage.kafka.brokerList, '--complete', '--json', ...this.#flags];
+    const flags = ['--broker-list', this.#stage.kafka.brokerList, '--json', ...this.#flags];
     const running = promisify(execFile)(process.execPath, [program, 'sql', ...flags, statement]);
     const ids = [running.child.pid!];
     const peaksKb = new Map<number, number>();

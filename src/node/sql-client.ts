@@ -31,7 +31,7 @@ export function sqlClientOf(login: ClientTables, tables: Tables): SqlClient {
     },
     audit: tables.audit && ((asked) => auditLineOf(tables, login, asked)),
     logLimits: tables.logLimits,
-    recordsMode: unopened?.recordsMode ?? tables.sqlRecords,
+    recordsMode: tables.sqlRecords,
     explored: unopened,
     hold: () => client?.hold?.('queries'),
     async tables() {

@@ -12,7 +12,6 @@ export type NoticeCode =
   | 'values_unfit'
   | 'type_needed'
   | 'column_widened'
-  | 'former_type'
   | 'slow_numbers'
   | 'time_rounded'
   | 'suspect_name'

@@ -51,7 +51,7 @@ const struct = {
 };
 const kinds: Record<string, { settings: object; rowOf(id: number): string }> = {
   plain: { settings: {}, rowOf: plainRow },
-  strict: { settings: { strictColumns: true, types: { 'data.a.a': 'number', 'data.b.a': 'time' } }, rowOf: plainRow },
+  strict: { settings: { types: { 'data.a.a': 'number', 'data.b.a': 'time' } }, rowOf: plainRow },
   typed: {
     settings: { valueFormat: 'connect' },
     rowOf: (id) =>

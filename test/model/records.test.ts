@@ -79,7 +79,7 @@ async function run(
     size: 1,
     shard: false,
     rights,
-    environment: { BROKER_LIST: broker.brokerList, BITACORA_SQL_RECORDS: 'complete' },
+    environment: { BROKER_LIST: broker.brokerList },
   });
   small.set(small.configFile({ tables: { small: { topic, rows: 'records', memoryMax: '1MiB' } } }));
   const loginOf = (name: string) => ({ authorization: `Bearer ${tokenOf(name)}` });

@@ -48,7 +48,7 @@ describe('ORMs and PgBouncer', function () {
   let pooler: PgBouncer;
 
   before(async function () {
-    await servers.start(this, { tickets: { topic, types, strictColumns: true } });
+    await servers.start(this, { tickets: { topic, types } });
     await servers.real.sql(createTickets);
     pooler = await orSkip(this, startPgBouncer(servers.port));
   });

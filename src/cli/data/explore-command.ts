@@ -17,7 +17,7 @@ import { zoneFlag } from '../moments.ts';
 import { percentEncoded } from '../node-request.ts';
 import { noBrowserFlag, openBrowser } from '../open-browser.ts';
 import { cacheOptions, cachingOf } from './cache-flags.ts';
-import { checkNamedTopics, wishesFor, wishFlags, withDefaults, withFixedWishes } from './wish-flags.ts';
+import { checkNamedTopics, wishesFor, wishFlags, withFixedWishes } from './wish-flags.ts';
 
 /**
  * The read timeout is long because the first query on a field of a large topic takes seconds, and a user would rather
@@ -52,6 +52,10 @@ export const readerOptions = {
   logBytesMax: options.logBytesMax,
   logBytesPerSecond: options.logBytesPerSecond,
   logThreads: options.logThreads,
+  sqlRecords: {
+    ...options.sqlRecords,
+    help: 'What SQL does if memory lacks older records of a topic. complete: read the log, and fail beyond its limits. log: answer from memory beyond them, with a warning. memory: never read the log.',
+  },
   sqlTimeoutMs: options.sqlTimeoutMs,
   sqlMemoryMax: { ...options.sqlMemoryMax, defaultNote: 'a quarter of the machine or container' },
   logLevel: { ...options.logLevel, default: 'error' },
@@ -101,15 +105,14 @@ export const exploreCommand = command({
     'bitacora explore kafka-1:9092 --schema-path ./schemas',
   ],
   async run({ flags: given, positionals: [kafka], sources }, context) {
-    const flags = withFixedWishes(withDefaults(given, context.environment), context.note);
+    const flags = withFixedWishes(given, context.note);
     const { values, variables: environment } = readWith(nodeOptions, kafka, sources, context);
     const { isTTY: terminal } = process.stdout;
-    const setUp = readerSetUp(values, { ...context, environment }, createLogger(values.logLevel, { terminal }));
+    const setUp = readerSetUp(values, { ...context, environment }, createLogger(values.logLevel, { terminal }), flags);
     const { connection } = setUp;
     const { startExplorer } = await import('../../server/explore/explorer.ts');
     const explorer = await startExplorer({
       ...setUp,
-      isComplete: flags.complete,
       port: flags.port,
       view: flags.zone === undefined ? flags.open : inZone(flags.open ?? '/', flags.zone),
       defaultPort,
@@ -146,18 +149,21 @@ export function noteLogger(level: Parameters<typeof jsonLogger>[0], note: CliCon
 
 /**
  * Returns the settings and connections for reading topics. The returned function `explain` rethrows an error, and adds
- * advice if the login caused it.
+ * advice if the login caused it. `complete` is the flag --complete.
  */
 export function readerSetUp(
   values: Omit<ValuesOf<typeof readerOptions>, `sql${string}`>,
   { environment, note }: CliContext,
   logger: Logger,
-  { asksOnce = false } = {},
+  { asksOnce = false, complete = false } = {},
 ) {
   const caching = cachingOf(values, note, asksOnce);
-  const { brokerPort } = readOptions({ brokerPort: options.brokerPort }, [], environment).values;
+  // These commands have a switch named `strictColumns`, so the variable of that name is checked here.
+  const variables = { brokerPort: options.brokerPort, strictColumns: options.strictColumns };
+  const { brokerPort } = readOptions(variables, [], environment).values;
   const kafkaClientId = values.kafkaClientId ?? 'bitacora-explore';
   const all = { ...readOptions(options, [], {}).values, ...values, brokerPort, kafkaClientId, readTimeoutMs };
+  if (complete) all.sqlRecords = 'complete';
   // Restore the user's own client id, so that a suggested configuration file does not get the default id of `explore`.
   const config = { ...nodeConfig(all), kafkaClientId: values.kafkaClientId };
   for (const problem of config.schemaFiles?.check() ?? []) note(`bitacora: warning: ${problem}`);

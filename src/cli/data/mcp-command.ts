@@ -3,7 +3,7 @@ import { registryOptions } from '../../server/config/registry-options.ts';
 import { command } from '../command.ts';
 import { zoneFlag } from '../moments.ts';
 import { noteLogger, readerSetUp, readWith, servingOptions } from './explore-command.ts';
-import { checkNamedTopics, wishesFor, wishFlags, withDefaults, withFixedWishes } from './wish-flags.ts';
+import { checkNamedTopics, wishesFor, wishFlags, withFixedWishes } from './wish-flags.ts';
 
 export const mcpCommand = command({
   path: ['mcp'],
@@ -22,14 +22,13 @@ export const mcpCommand = command({
   ],
   examples: ['bitacora mcp kafka-1:9092', 'bitacora mcp client.properties --schema-registry-url http://registry:8081'],
   async run({ flags: given, positionals: [kafka], sources }, context) {
-    const flags = withFixedWishes(withDefaults(given, context.environment), context.note);
+    const flags = withFixedWishes(given, context.note);
     const { stdin: input, output, note } = context;
     const { values, variables: environment } = readWith(servingOptions, kafka, sources, context);
-    const setUp = readerSetUp(values, { ...context, environment }, noteLogger(values.logLevel, note));
+    const setUp = readerSetUp(values, { ...context, environment }, noteLogger(values.logLevel, note), flags);
     const { serveTopics } = await import('../../server/explore/mcp-stdio.ts');
     await serveTopics({
       ...setUp,
-      isComplete: flags.complete,
       wishesFor: (topic) => wishesFor(flags, topic),
       onTopics: (names) => checkNamedTopics(flags, names),
       oneBlock: flags.oneBlock,

@@ -1,7 +1,7 @@
 import { attempt } from '../../formats/codec.ts';
 import { Span } from '../../formats/times/span.ts';
 import { boolean, eachTopic, type OptionType, oneOf } from '../../runtime/options/option-types.ts';
-import { readOptions, suggestion, UsageError, type ValuesOf } from '../../runtime/options/read-options.ts';
+import { suggestion, UsageError, type ValuesOf } from '../../runtime/options/read-options.ts';
 import { keyFormatType, valueFormatType } from '../../server/config/format-options.ts';
 import { options } from '../../server/config/options.ts';
 import { typesFor } from '../../server/config/type-settings.ts';
@@ -39,9 +39,7 @@ export const wishFlags = {
     type: options.types.type,
     help: 'With a broker: types for fields that have no schema, such as orders:created=epoch_ms. They replace all that are guessed for the topic.',
   },
-  strictColumns: {
-    help: 'With a broker: in SQL, a value that does not fit its declared type is NULL. Without this, its column widens to text or json.',
-  },
+  strictColumns: { help: 'Always on.', isUnlisted: true },
   newestSchema: {
     type: eachTopic(boolean),
     help: 'With a broker: false shows each record only with the fields of its own schema. Default: rows of older schemas get the defaults and alias names of the newest one.',
@@ -54,30 +52,12 @@ export const wishFlags = {
     type: timeOfEachTopic,
     help: 'With a broker: SQL sees only the earlier records of a table of records. It takes the same forms as --since.',
   },
-  complete: {
-    help: 'With a broker: a SQL statement fails if a limit keeps it from reading all records that it needs. Without this, it answers from memory, with a warning.',
-  },
+  complete: { help: 'The same as --sql-records complete.', isUnlisted: true },
 } as const;
 
-type WishFlags = Omit<ValuesOf<typeof wishFlags>, 'complete'> & { readonly zone?: string | undefined };
-
-/**
- * Turns on the switches that BITACORA_DEFAULTS implies. A switch cannot say "false", so the node's options of the same
- * meaning turn them off again. `environment` must have the command's flags and CONFIG_FILE, as that of a context does.
- */
-export function withDefaults<Flags extends ValuesOf<typeof wishFlags>>(
-  flags: Flags,
-  environment: NodeJS.ProcessEnv,
-): Flags {
-  const { defaults, strictColumns, sqlRecords } = options;
-  if (readOptions({ defaults }, [], environment).values.defaults === undefined) return flags;
-  const { values } = readOptions({ defaults, strictColumns, sqlRecords }, [], environment);
-  return {
-    ...flags,
-    strictColumns: flags.strictColumns || values.strictColumns,
-    complete: flags.complete || values.sqlRecords === 'complete',
-  };
-}
+type WishFlags = Omit<ValuesOf<typeof wishFlags>, 'complete' | 'strictColumns'> & {
+  readonly zone?: string | undefined;
+};
 
 /** Applies `withFixedTimes` to each topic. Call it once, so that a topic opened tomorrow gets the same day. */
 export function withFixedWishes<Flags extends WishFlags>(flags: Flags, note: (line: string) => void): Flags {
@@ -96,7 +76,7 @@ export function withFixedWishes<Flags extends WishFlags>(flags: Flags, note: (li
 
 /** Takes flags that `withFixedWishes` has returned. */
 export function wishesFor(flags: WishFlags, topic: string): Wishes {
-  const { rows, keyFormat, valueFormat, types = [], strictColumns, newestSchema, since, until } = flags;
+  const { rows, keyFormat, valueFormat, types = [], newestSchema, since, until } = flags;
   const chosen = <T>(values: ReadonlyMap<string, T> | undefined): T | undefined =>
     values?.get(topic) ?? values?.get('');
   const timeIn = (texts: WishFlags['since']): Wishes['since'] => {
@@ -110,7 +90,6 @@ export function wishesFor(flags: WishFlags, topic: string): Wishes {
     keyFormat: chosen(keyFormat),
     valueFormat: chosen(valueFormat),
     types: Object.keys(own).length > 0 ? own : undefined,
-    strictColumns: strictColumns || undefined,
     newestSchema: chosen(newestSchema),
     since: timeIn(since),
     until: timeIn(until),

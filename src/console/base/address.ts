@@ -5,7 +5,7 @@ import { relativeTime, translated } from '../../query/short-filter.ts';
 import { keyText } from './api.ts';
 
 /** These parameters say how `bitacora explore` reads a topic. */
-export const settingNames = ['keyFormat', 'valueFormat', 'rows', 'types', 'strictColumns'] as const;
+export const settingNames = ['keyFormat', 'valueFormat', 'rows', 'types'] as const;
 const names = [
   'prefix',
   'search',

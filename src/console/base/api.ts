@@ -60,7 +60,6 @@ export interface Table {
   indexes?: { fields: string[]; state: string; reason?: string; bytes?: number }[];
   columns?: { field: string; complete: boolean; bytes: number }[];
   types?: Record<string, string>;
-  strictColumns?: true;
   newestSchema?: true;
   timeFields?: string[];
   dateFields?: string[];

@@ -7,7 +7,6 @@ export interface Settings {
   valueFormat?: string;
   rows?: string;
   types?: Record<string, string>;
-  strictColumns?: boolean;
 }
 
 export interface Opening {

@@ -40,9 +40,7 @@ const rowKinds = { keys: 'Last of each key', records: 'Every record' };
  * table.
  */
 function choicesOf(topic: string): Settings {
-  // A tab that was open before an upgrade may have kept `since`, which no control can clear.
-  const { since: _since, ...choices } = JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
-  return choices;
+  return JSON.parse(sessionStorage.getItem(`bitacora-choices:${topic}`) ?? '{}');
 }
 
 /** Returns the settings in the URL. The node checks them. */
@@ -50,16 +48,13 @@ function addressedSettings(): Settings {
   const { place } = readAddress(location.hash);
   const given = settingNames.filter((name) => place[name] !== '').map((name) => [name, keyText(place[name])]);
   return Object.fromEntries(
-    given.map(([name = '', text = '']) => [
-      name,
-      /^(types|strictColumns)$/.test(name) && isJson(text) ? JSON.parse(text) : text,
-    ]),
+    given.map(([name = '', text = '']) => [name, name === 'types' && isJson(text) ? JSON.parse(text) : text]),
   );
 }
 
 /** Whether the open table has the `wanted` settings. `{}` matches any table. */
 function fits(wanted: Settings, { settings }: Opening) {
-  const own = { types: {}, strictColumns: false, ...settings };
+  const own = { types: {}, ...settings };
   const isSame = (name: keyof Settings) => JSON.stringify(wanted[name]) === JSON.stringify(own[name]);
   return settingNames.filter((name) => name in wanted).every(isSame);
 }
@@ -107,12 +102,12 @@ async function openingOf(topic: string, choices?: Settings, signal?: AbortSignal
 }
 
 /** Opens the remedy's topics again with its types. They keep their other settings. */
-export async function applyRemedy({ types, isStrict }: TypeRemedy) {
+export async function applyRemedy({ types }: TypeRemedy) {
   for (const topic of new Set(types.map(({ table }) => table))) {
-    const { keyFormat, valueFormat, rows, strictColumns } = (await openingOf(topic)).settings;
+    const { keyFormat, valueFormat, rows } = (await openingOf(topic)).settings;
     const own = Object.fromEntries(types.flatMap(({ table, field, type }) => (table === topic ? [[field, type]] : [])));
     const kept = { keyFormat, valueFormat, rows } as Settings;
-    await openingOf(topic, { ...kept, types: own, strictColumns: isStrict || strictColumns === true });
+    await openingOf(topic, { ...kept, types: own });
   }
 }
 

@@ -39,21 +39,22 @@ export function typesButton({ settings, preview }: Opening, choose: (change: Set
       );
       return h('select', { 'aria-label': `Type of ${name}` }, options);
     });
-    const strict = h('input', { type: 'checkbox', checked: settings.strictColumns === true });
     const apply = () => {
       dialog.close();
       const chosen = selects.flatMap(({ value }, at) => (value === '' ? [] : [[names[at], value]]));
-      choose({ types: Object.fromEntries(chosen), strictColumns: strict.checked });
+      choose({ types: Object.fromEntries(chosen) });
     };
     const dialog = openDialog(
       'Types of fields',
-      h('p', 'A field with a type compares, sorts and groups by that type. Its stored values stay as they are.'),
+      h(
+        'p',
+        'A field with a type compares, sorts and groups by that type. Its stored values stay as they are. In SQL, a value that does not fit its type is NULL.',
+      ),
       names.length === 0 && h('p.hint', 'The newest values have no fields.'),
       h(
         'div.choices',
         names.map((name, at) => h('label', h('code', name), selects[at])),
       ),
-      h('div.choices', h('label', strict, 'Strict columns: in SQL, a value that does not fit its type is NULL')),
       h(
         'div.actions',
         button('Apply', apply, { class: 'primary' }),

@@ -136,7 +136,7 @@ class Writer {
 
   /** Whether a constant that fits the column may match an unfit value, such as a number that is too long. */
   hasComparableUnfit(source: Source, sign = '==') {
-    return this.isFixed(source, sign) || (this.hasNumberType(source) && this.context.table?.strictColumns);
+    return this.isFixed(source, sign) || this.hasNumberType(source);
   }
 
   /** Returns a constant as a filter compares it, which for the type `uuid` is in lower case. */
@@ -148,7 +148,7 @@ class Writer {
   mayBeUnfit(source: Source) {
     const { table } = this.context;
     const hasSchema = !/^(json|string)$/.test(table?.format.value ?? '');
-    const isDeclared = table?.strictColumns ? hasSchema && source.type !== 'json' : false;
+    const isDeclared = hasSchema && source.type !== 'json';
     return (
       (this.isTyped(source) || this.settingOf(source) !== undefined || isDeclared) &&
       this.columns.some(({ name }) => name === '_unfit')
@@ -281,8 +281,7 @@ class Writer {
     const uuid = this.spelled(source, json);
     if (type === 'uuid' && uuidJson.test(uuid)) return literal(JSON.parse(uuid));
     if (type === 'uuid' && this.isFixed(source) && !isBound) return undefined;
-    if (this.isTyped(source)) throw new NotInSql(needsStrict(field, type));
-    if (type !== 'text') throw new NotInSql(`“${field}” has the type ${type} in SQL`);
+    if (type !== 'text' || this.isTyped(source)) throw new NotInSql(`“${field}” has the type ${type} in SQL`);
     return text === undefined ? undefined : literal(text);
   }
 
@@ -308,8 +307,7 @@ class Writer {
       throw new NotInSql('a JSON path compares only single values');
     }
     if (path.some((part) => /^\d+$/.test(part))) throw new NotInSql(`a number in “${field}” has two meanings`);
-    const isStrict = this.isFixed(source) && this.context.table?.strictColumns;
-    if (this.isTyped(source) || isStrict) return this.typedInJson(source, constants, sign);
+    if (this.isTyped(source) || this.isFixed(source)) return this.typedInJson(source, constants, sign);
     if (constants.some((json) => json.startsWith('{'))) throw new NotInSql(`“${field}” is no time in SQL`);
     const hasSchema = !/^(json|string)$/.test(this.context.table?.format.value ?? '');
     const hasNumber = constants.some((json) => numberPattern.test(json));
@@ -327,7 +325,6 @@ class Writer {
   typedInJson(source: Source, constants: string[], sign: string) {
     const { field, path, sql } = source;
     const setting = this.settingOf(source);
-    if (setting !== undefined && !this.context.table?.strictColumns) throw new NotInSql(needsStrict(field, 'json'));
     const values = constants.filter((json) => json !== 'null');
     const nulls = constants.includes('null') ? [this.withoutUnfit(source, this.inPath(source, ['null'], sign))] : [];
     if (/^(text|boolean|uuid)$/.test(setting ?? '')) {
@@ -446,10 +443,6 @@ function partsOf(json: string): string[] {
   return [...membersOf(json)].flatMap(([name, value]) =>
     name === '$and' ? itemsOf(value).flatMap(partsOf) : `{${JSON.stringify(name)}:${value}}`,
   );
-}
-
-function needsStrict(field: string, type: string) {
-  return `“${field}” is ${type} in SQL, and has its type there only with strict columns`;
 }
 
 function jsonPath(path: string[]) {

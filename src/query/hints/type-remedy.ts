@@ -11,14 +11,13 @@ export interface TypedField {
 export interface TypeRemedy {
   /** All types of the tables, because the flag `--types` replaces those that a table has. */
   readonly types: readonly TypedField[];
-  readonly isStrict: boolean;
   /** The text of the hint or notice, without the flags at its end. */
   readonly reason: string;
 }
 
 /** Returns the remedy as flags for a shell, or undefined if a field's name cannot be written there. */
-export function flagsOf({ types, isStrict }: TypeRemedy): string | undefined {
+export function flagsOf({ types }: TypeRemedy): string | undefined {
   if (types.some(({ field }) => /[,\p{Cc}]|^\s|\s$/u.test(field))) return undefined;
   const list = types.map(({ table, field, type }) => `${table}:${field}=${type}`).join();
-  return [...(list === '' ? [] : ['--types', shellWord(list)]), ...(isStrict ? ['--strict-columns'] : [])].join(' ');
+  return `--types ${shellWord(list)}`;
 }

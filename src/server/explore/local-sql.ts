@@ -48,6 +48,7 @@ export async function startLocalSql(options: PartsOptions & { readonly runsOnce?
     await stop();
     throw error;
   });
+  const mayFillNoTable = options.runsOnce && options.config.sqlRecords !== 'memory';
   let unstored: UnstoredTopics | undefined;
   const noticesOf = (name: string): readonly Notice[] => {
     const topic = unstored?.named.get(name);
@@ -59,7 +60,7 @@ export async function startLocalSql(options: PartsOptions & { readonly runsOnce?
       const ending = new AbortController();
       let result: SqlResult | undefined;
       try {
-        if (options.runsOnce) unstored = new UnstoredTopics(parts, topicNames, statement.text, ending.signal);
+        if (mayFillNoTable) unstored = new UnstoredTopics(parts, topicNames, statement.text, ending.signal);
         result = await sql.run({ ...client, unstored, noticesOf }, statement, { signal });
         yield* resultJson(result);
       } finally {

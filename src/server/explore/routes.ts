@@ -29,7 +29,7 @@ export interface RouteParts {
 
 export const enterPath = '/explore/enter';
 
-const wishNames = ['keyFormat', 'valueFormat', 'rows', 'since', 'types', 'strictColumns', 'newestSchema'] as const;
+const wishNames = ['keyFormat', 'valueFormat', 'rows', 'since', 'types', 'newestSchema'] as const;
 const json = 'application/json; charset=utf-8';
 
 const text: Parameter<string | undefined> = {
@@ -173,7 +173,7 @@ function wishesOf(body: Buffer | undefined): Wishes {
     .map(([name, member]) => {
       const given: unknown = JSON.parse(member);
       if (name === 'types') return [name, typesIn(given)];
-      if (name === 'strictColumns' || name === 'newestSchema') {
+      if (name === 'newestSchema') {
         if (typeof given !== 'boolean') throw invalid(`"${name}" must be true or false.`);
         return [name, given];
       }

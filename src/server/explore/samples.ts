@@ -79,7 +79,7 @@ async function decodeSample(parts: SampleParts, topic: string, sample: TopicSamp
     schemaFiles,
     settings: parts.wishesFor?.(topic) ?? {},
   });
-  const { keyFormat: key, valueFormat: value, rows, types, newestSchema, strictColumns = false } = settings;
+  const { keyFormat: key, valueFormat: value, rows, types, newestSchema } = settings;
   const format = (rows === 'keys' ? tableFormat : recordsFormat)({
     topic,
     key,
@@ -95,7 +95,7 @@ async function decodeSample(parts: SampleParts, topic: string, sample: TopicSamp
     (row) => rows === 'records' || (format.deletions?.kindOf(row.value, row.contentType) ?? 'row') === 'row',
   );
   // A table has its columns in the order in which it meets them, so older rows go first.
-  return tableSample(format, live.reverse(), strictColumns);
+  return tableSample(format, live.reverse());
 }
 
 function rowOfRecord(record: SampledRecord): SampledRow {

@@ -26,8 +26,6 @@ export interface PartsOptions extends Pick<TopicsOptions, 'wishesFor'> {
   readonly registry: RegistryConnection | undefined;
   readonly logger: Logger;
   readonly caching?: Caching;
-  /** Whether a SQL statement fails if it cannot see all records that it needs. */
-  readonly isComplete?: boolean | undefined;
   /** Whether the process ends after one question, so that nothing is worth keeping in memory. */
   readonly asksOnce?: boolean;
 }
@@ -66,7 +64,8 @@ export function topicParts(options: PartsOptions, openerOf: (parts: Parameters<t
   const opener = openerOf({ ...parts, broker: undefined, cluster: undefined, rights: undefined });
   const open = new OpenTables<Opening>({ open: opener, memory, logger });
   const topics = new KafkaTopics({ ...parts, open, wishesFor, recordsBytesMax: Math.floor(memory.bytesMax / 2) });
-  open.tables.unopened = unopenedTopics({ ...parts, topics, open, wishesFor, isComplete: options.isComplete });
+  open.tables.unopened = unopenedTopics({ ...parts, topics, open, wishesFor });
+  open.tables.sqlRecords = config.sqlRecords;
   open.tables.audit = audit;
   open.tables.memory = memory.working.account;
   open.tables.logLimits = logLimitsOf(config, open.tables, memory, clock, { usesMainThread: true, asksOnce });

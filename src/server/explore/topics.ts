@@ -151,12 +151,12 @@ export class KafkaTopics {
 
   #open(topic: string, opening: Opening): Opening {
     const { config, open, recordsBytesMax } = this.#options;
-    const { keyFormat, valueFormat, rows, types = {}, strictColumns = false, newestSchema = false } = opening.settings;
+    const { keyFormat, valueFormat, rows, types = {}, newestSchema = false } = opening.settings;
     const { ms: since, timeMs: sinceTimeMs } = opening.since ?? {};
     // Records are not packed. The user waits until a large topic has filled the table, and packing would let about
     // three times as many records in.
     const limits = rows === 'records' && { since, sinceTimeMs, memoryMax: recordsBytesMax, pack: false };
-    const own = { name: topic, topic, keyFormat, valueFormat, rows, types, strictColumns, newestSchema };
+    const own = { name: topic, topic, keyFormat, valueFormat, rows, types, newestSchema };
     const lenient = { allowRetention: true, keepPast: undefined, optionalFields: Object.keys(types) };
     open.open({ ...config.tables[0], ...own, ...lenient, ...limits }, opening);
     return opening;

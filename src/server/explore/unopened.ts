@@ -11,7 +11,6 @@ import { type KafkaTopics, type Opening, rangeOf } from './topics.ts';
 interface UnopenedParts extends SampleParts {
   readonly topics: KafkaTopics;
   readonly open: OpenTables<Opening>;
-  readonly isComplete: boolean | undefined;
 }
 
 /** The list of topics is cached for this long, because tools send dozens of statements about the catalogue in a row. */
@@ -26,7 +25,6 @@ export function unopenedTopics(parts: UnopenedParts): Unopened {
   let listed = { names: [] as readonly string[], untilMs: 0 };
   let counted = { all: [] as readonly ListedTopic[], untilMs: 0 };
   return {
-    recordsMode: parts.isComplete ? 'complete' : 'log',
     keep: (names, signal) => open.keep(names, signal),
     isEmpty: (name) => open.all.find(({ table }) => table.name === name)?.table.rowCount === 0,
     rangeOf: (name, nowMs) => rangeOf(open.about(name), nowMs),

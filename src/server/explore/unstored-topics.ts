@@ -124,7 +124,7 @@ export class UnstoredTopics implements Unstored {
     // The limit on the rate does not slow a table down.
     if (!this.#topicNames.includes(name) || config.logBytesPerSecond !== undefined) return undefined;
     const about = await topics.foresee(name, this.#signal);
-    const { rows, valueFormat, newestSchema, strictColumns = false } = about.settings;
+    const { rows, valueFormat, newestSchema } = about.settings;
     if (rows !== 'records') return undefined;
     const source = topicLogOf({ ...this.#parts, schemaFiles: config.schemaFiles }, { topic: name, ...about.settings });
     const log = new Patience({ clock, signal: this.#signal }).with(source.log);
@@ -145,7 +145,7 @@ export class UnstoredTopics implements Unstored {
     const isCutByAge = ends.some(({ earliest }, i) => starts[i]! > earliest);
     const completeSinceMs = isCutByAge ? range!.sinceMs : Number.NEGATIVE_INFINITY;
     const unstored = {
-      facts: unopenedFacts(source.format, strictColumns),
+      facts: unopenedFacts(source.format),
       ends: ends.map(({ end }) => end),
       fitsMemory: bytes <= topics.recordsBytesMax,
     };

@@ -41,8 +41,6 @@ export interface GuessedSettings {
   readonly allowRetention?: true;
   /** The types of fields, as the user gave them or else as guessed. They are absent if none were given or guessed. */
   readonly types?: TypeList;
-  /** Set only if the user has chosen it, because it changes the types of columns that statements may rely on. */
-  readonly strictColumns?: boolean;
   /** The guess sets it if values name their schemas, unless the registry does not answer for the topic's subject. */
   readonly newestSchema?: boolean;
 }
@@ -164,7 +162,6 @@ export async function guessTopic({
       rows,
       ...(retention !== undefined && { allowRetention: true }),
       ...(types && { types }),
-      ...(given.strictColumns && { strictColumns: true }),
       ...(newestSchema !== undefined && { newestSchema }),
     },
     keyKind: key.kind,

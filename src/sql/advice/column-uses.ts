@@ -192,7 +192,7 @@ class UseFinder implements Uses {
 }
 
 /** Returns the expressions by which the node sorts, or of which it takes the lowest or highest. */
-export function sortedBy(node: Node, definitions: Definitions): Node[] {
+function sortedBy(node: Node, definitions: Definitions): Node[] {
   const listed = (clauses: readonly Node[], targets: readonly Node[]): Node[] =>
     clauses.map((clause) => targets[targetIndex(targets, clause)]!.child('expr'));
   if (node.kind === 'QUERY') {
@@ -225,7 +225,7 @@ function argumentsOf(node: Node): Node[] {
 }
 
 /** Returns the table's column that a variable names, or else the expression that it stands for, with its queries. */
-export function sourceOf(variable: Node, around: readonly Node[]): Origin | [Node, readonly Node[]] | undefined {
+function sourceOf(variable: Node, around: readonly Node[]): Origin | [Node, readonly Node[]] | undefined {
   const queries = around.slice(0, around.length - variable.number('varlevelsup'));
   const entry = queries.at(-1)!.list('rtable')[variable.number('varno') - 1];
   const column = variable.number('varattno') - 1;

@@ -43,7 +43,7 @@ export function withHint(error: unknown, route: Route, shapes: readonly TableSha
     fixedHint(fault, route, shapes) ??
     nameHint(fault, route, shapes) ??
     typeHint(fault, route, shapes) ??
-    strictTimeHint(fault, route, shapes) ??
+    timeAsTextHint(fault, route, shapes) ??
     otherHint(fault, route, shapes);
   if (hint === undefined) return new SqlError(fault);
   const { message, remedy }: Advice = typeof hint === 'string' ? { message: hint } : hint;
@@ -114,7 +114,7 @@ function typeHint(fault: SqlFault, route: Route, shapes: readonly TableShape[]):
       const hasNumerals = field !== undefined && odd?.usual !== 'time' && isNumberLook(contents!.looks.of(field));
       if (odd !== undefined) sentences.push(aboutWidened(table, hasNumerals ? { ...odd, usual: 'numeral' } : odd));
       if (odd?.usual === 'oddText' && field !== undefined && !hasNumerals) {
-        needs.push({ contents: contents!, field, type: 'text', isClean: true });
+        needs.push({ contents: contents!, field, type: 'text' });
         continue;
       }
       if (contents === undefined || field === undefined || staysAsItIs(name, route)) continue;
@@ -180,16 +180,14 @@ function usualValues({ name, type }: WidenedColumn, usual: keyof typeof targets)
   return `case when ${test} then ${text}::${target} end`;
 }
 
-function strictTimeHint(fault: SqlFault, { words }: Route, shapes: readonly TableShape[]): string | undefined {
+function timeAsTextHint(fault: SqlFault, { words }: Route, shapes: readonly TableShape[]): string | undefined {
   if (fault.state !== '42883' || !timeAsText.test(fault.message)) return undefined;
   const times = shapes
-    .flatMap(({ columns, contents }) =>
-      columns.filter(({ name }) => contents?.hasStrictColumns && contents.fieldIn(name)),
-    )
+    .flatMap(({ columns, contents }) => columns.filter(({ name }) => contents?.fieldIn(name)))
     .filter(({ name, type }) => words.has(name) && /^(date|time|interval)/.test(type));
   if (times.length === 0) return undefined;
   const column = times.length === 1 ? quoted(times[0]!.name) : 'x';
-  return `With the setting strictColumns, a column of times is never read as text. Write ${column}::text, or use to_char.`;
+  return `A column of times is not text. Write ${column}::text, or use to_char.`;
 }
 
 function otherHint({ state, message }: SqlFault, { text }: Route, shapes: readonly TableShape[]): string | undefined {
@@ -197,12 +195,8 @@ function otherHint({ state, message }: SqlFault, { text }: Route, shapes: readon
     return "The operator ->> gives text, and binds weakly. Put it into parentheses, and cast it: (x->>'name')::numeric.";
   }
   if (state === '42883' && /^operator .*\bjson\b|operator for type json$/.test(message)) return jsonHint;
-  const isStrict = shapes.some(({ contents }) => contents?.hasStrictColumns);
-  if (isStrict && castStates.has(state) && /^invalid input syntax .*: "\D*"$/.test(message)) {
-    return 'In a strict column, such a value is NULL. Write IS NULL or IS NOT NULL, or look into the column _unfit. The setting strictColumns makes columns strict.';
-  }
-  if (state === '22P05' && !isStrict) {
-    return 'A text inside this JSON has the character NUL. With the table\'s setting "strictColumns" (--strict-columns), SQL gets such texts in base64.';
+  if (shapes.length > 0 && castStates.has(state) && /^invalid input syntax .*: "\D*"$/.test(message)) {
+    return 'In a column with a declared type, such a value is NULL. Write IS NULL or IS NOT NULL, or look into the column _unfit.';
   }
   const [, alias, column] = /^column "(.*?)\.(.*)" must appear in the GROUP BY/.exec(message) ?? [];
   if (alias === undefined || !shapes.some(({ columns }) => columns.some(({ name }) => name === column))) {

@@ -156,12 +156,12 @@ function findingOf(use: Use, column: UsedColumn, run: Run): Finding | undefined 
   if (use.kind === 'computed') {
     if (!facts.isInferredFloat || !contents.looks.hasMostlyAmounts(field)) return undefined;
     const sentence = `${title} is double precision because some of its numbers look like floats, so sums and products are not exact. The type decimal makes them exact.`;
-    return { message: sentence, need: { contents, field, type: 'decimal', isClean: true } };
+    return { message: sentence, need: { contents, field, type: 'decimal' } };
   }
   if (use.kind !== 'divided') return aboutText(use, column, field);
   if (!facts.isInferredInteger) return undefined;
   const sentence = `${title} is an integer only while no row has a fraction, so a division drops its remainder until then. Write ${quoted(column.name)}::numeric, or give it the type decimal.`;
-  return { message: sentence, need: { contents, field: facts.field, type: 'decimal', isClean: true } };
+  return { message: sentence, need: { contents, field: facts.field, type: 'decimal' } };
 }
 
 /** Warns if numbers, times or durations are sorted or compared as text. */
@@ -180,7 +180,7 @@ function aboutText({ kind, steps, isMemberText }: Use, column: UsedColumn, field
   if (kind === 'sorted' && look === 'time' && contents.looks.sortsAsText(field)) return undefined;
   // A number in a field without a type may be an id, although it is as large as a count of seconds since 1970.
   const seeming: TypeName | undefined = look?.startsWith('epoch') ? 'number' : look;
-  const type = steps === undefined || contents.hasStrictColumns ? (declared ?? seeming) : seeming;
+  const type = declared ?? seeming;
   if (type === undefined) return undefined;
   const values = valuesOf(type);
   if (steps === undefined) {

@@ -10,8 +10,6 @@ export interface Need {
   readonly contents: Contents;
   readonly field: string;
   readonly type: TypeName;
-  /** Whether all values of the field fit the type, so that it needs no strict column. */
-  readonly isClean?: boolean;
 }
 
 /**
@@ -21,16 +19,11 @@ export interface Need {
  */
 export function typeAdvice(causes: readonly string[], needs: readonly Need[], shapes: readonly TableShape[]): Advice {
   const untyped = needs.filter(({ contents, field, type }) => typeOf(contents, field) !== type);
-  const isStrict = needs.some(({ isClean, contents }) => !isClean || contents.hasStrictColumns);
   const added = [
     ...new Set(untyped.map(({ field, type }) => `${/^[\w.]+$/.test(field) ? field : shown(field)}: ${type}`)),
   ];
-  const steps = [
-    ...(added.length === 0 ? [] : [`add { ${added.join(', ')} } to "types"`]),
-    ...(isStrict && needs.some(({ contents }) => !contents.hasStrictColumns) ? ['set "strictColumns: true"'] : []),
-  ];
-  const effect = isStrict ? ' A value that does not fit its type is then NULL.' : '';
-  const reason = [...causes, `In the settings of the table, ${steps.join(' and ')}.${effect}`].join(' ');
+  const step = `In the settings of the table, add { ${added.join(', ')} } to "types".`;
+  const reason = [...causes, step, 'A value that does not fit its type is then NULL.'].join(' ');
   if (needs.some(({ contents }) => contents.table === undefined)) return { message: reason };
   const types = shapes.flatMap(({ contents }) => {
     if (contents?.table === undefined) return [];
@@ -38,7 +31,7 @@ export function typeAdvice(causes: readonly string[], needs: readonly Need[], sh
     const all = new Map([...Object.entries(contents.types), ...own]);
     return [...all].map(([field, type]) => ({ table: contents.table!, field, type }));
   });
-  const remedy = { types, isStrict, reason };
+  const remedy = { types, reason };
   const flags = flagsOf(remedy);
   return flags === undefined ? { message: reason } : { message: `${reason} With a broker, use: ${flags}`, remedy };
 }
@@ -60,8 +53,8 @@ export function memberSql(column: string, steps: readonly string[]): string {
 }
 
 /**
- * Returns the type that the field needs, or undefined if its values suggest none, or has its type in a strict column
- * already. `unsampled` is the type for a field so rare that the sample has none of its values.
+ * Returns the type that the field needs, or undefined if its values suggest none, or it has a type already.
+ * `unsampled` is the type for a field so rare that the sample has none of its values.
  */
 export function neededType(
   contents: Contents,
@@ -69,8 +62,7 @@ export function neededType(
   wantsTime: boolean,
   unsampled?: TypeName,
 ): TypeName | undefined {
-  const declared = typeOf(contents, path);
-  if (declared !== undefined) return contents.hasStrictColumns ? undefined : declared;
+  if (typeOf(contents, path) !== undefined) return undefined;
   if (contents.looks.textsOf(path)?.example === undefined) return unsampled;
   const look = contents.looks.of(path);
   return look === 'localSpelling' ? undefined : look?.startsWith('epoch') && !wantsTime ? 'number' : look;

@@ -6,7 +6,6 @@ import { LacksColumns, type Part, type TableShape } from '../copy/shape.ts';
 import { Dialect, duckSettings, type Rows } from '../dialect/dialect.ts';
 import type { Reach } from '../direct/plan.ts';
 import { DuckDBInstance } from '../duckdb.ts';
-import type { FormerColumns } from '../former/former-columns.ts';
 import type { Health, Question, ResultHead } from '../link.ts';
 import { KeptReads } from '../log/kept-reads.ts';
 import type { Define } from '../log/log-reading.ts';
@@ -44,14 +43,13 @@ export interface Reading {
   /** The tables of the statement's transaction, if it pins them. */
   readonly pinned: PinnedTables | undefined;
   readonly part?: Part | undefined;
-  readonly former?: FormerColumns | undefined;
 }
 
 export interface DuckRun extends Reading {
   readonly statement: Statement;
   /** Resolves with a function that defines a table's columns in PGlite. */
   readonly definer: Promise<Define>;
-  /** Set if the statement has `former` columns, or has lacked memory. It then neither uses nor keeps a read. */
+  /** Set if the statement has lacked memory. It then neither uses nor keeps a read. */
   keepsNoReads?: boolean;
 }
 
@@ -133,7 +131,7 @@ export class Duck {
 
   /** Runs a statement on the copies of its tables. The result is freed when the task ends. */
   run(run: DuckRun, task: Task): Promise<DuckResult> {
-    const own = { ...run, keepsNoReads: run.former !== undefined };
+    const own = { ...run };
     const running =
       run.statement.records === undefined
         ? this.#trying(own, task, () => this.#run(own, task))
@@ -174,11 +172,7 @@ export class Duck {
         const part = tables.length === 0 ? {} : hasRange ? { ...run.part, rowCount: undefined } : run.part;
         return this.#open({ ...run, tables, part }, task);
       },
-      fork: async (name) => {
-        const fork = await copying(task, run.tables, (ask) => copies.fork(name, ask, task.signal));
-        for (const column of fork.reader.timeColumnsIn({ texts: run.former?.namesIn(name) })) column.becomeText();
-        return { ...fork, table: run.former?.shapeOf(fork.table) ?? fork.table };
-      },
+      fork: (name) => copying(task, run.tables, (ask) => copies.fork(name, ask, task.signal)),
       snapshots: copies.snapshots,
       keptReads: () => (run.keepsNoReads ? undefined : this.#kept),
       dropCopies: (kept) => copies.dropIdle(kept),
@@ -187,13 +181,12 @@ export class Duck {
     });
   }
 
-  async #open({ tables, part, pinned, former }: Reading, task: Task): Promise<OpenTables> {
+  async #open({ tables, part, pinned }: Reading, task: Task): Promise<OpenTables> {
     const copies = await this.#copies;
     const { signal } = task;
     const open = (ask: Ask) => pinned?.open(copies, tables, ask, signal) ?? copies.open(tables, ask, part, signal);
     return this.#results
       .withRoom(() => this.#kept.givingWay(signal, () => copying(task, tables, open)))
-      .then((opened) => (former ? { ...opened, tables: opened.tables.map((table) => former.tableOf(table)) } : opened))
       .catch((error: unknown) => {
         if (isOutOfMemory(error)) this.#options.onUnwell('full');
         throw error;

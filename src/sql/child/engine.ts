@@ -14,7 +14,6 @@ import { fixedPlan } from '../direct/fixed-plan.ts';
 import type { PlanFacts } from '../direct/plan.ts';
 import { DirectPlanner } from '../direct/planner.ts';
 import { cellsOf, dataRows } from '../encoded-rows.ts';
-import { mayHaveSecondTry, SecondTries } from '../former/second-try.ts';
 import { firstNotices } from '../limits.ts';
 import {
   type Batch,
@@ -46,7 +45,6 @@ interface Parts {
   readonly postgres: Postgres;
   readonly catalogue: Catalogue;
   readonly planner: DirectPlanner;
-  readonly secondTries: SecondTries;
 }
 
 const noticesMax = 20;
@@ -77,12 +75,7 @@ export class Engine {
     const starting = Postgres.start(options);
     this.#parts = starting.then((postgres) => {
       const catalogue = new Catalogue(postgres);
-      return {
-        postgres,
-        catalogue,
-        planner: new DirectPlanner(postgres, catalogue),
-        secondTries: new SecondTries(postgres, catalogue),
-      };
+      return { postgres, catalogue, planner: new DirectPlanner(postgres, catalogue) };
     });
     this.#duck = new Duck({ bytesMax, postgres: starting, clock: systemClock, onUnwell });
     this.started = Promise.all([this.#parser, this.#parts, this.#duck.started]);
@@ -139,7 +132,7 @@ export class Engine {
       catalogue.define(shape);
       return planner.selection(statement, shape);
     };
-    if (facts.hasStrictColumns && !route.words.has('*')) {
+    if (!route.words.has('*')) {
       const tryOnce = () =>
         this.#parts.then((parts) => fixedPlan(outline.table, facts, (shape) => select(shape, parts)));
       const planned = await Constants.trying(tryOnce, () => task.onWorking());
@@ -152,8 +145,6 @@ export class Engine {
         const plan = select(shapes[0]!, await this.#parts);
         return typing !== undefined && plan.kind === 'selection' ? { plan, typing } : { plan };
       } catch (error) {
-        const why = 'The statement does not fit the present types of its columns.';
-        if (mayHaveSecondTry(error, route, shapes)) return { plan: { kind: 'refusal', why } };
         throw withHint(error, route, shapes);
       }
     });
@@ -239,45 +230,31 @@ export class Engine {
     task: Task,
   ): Promise<{ description: NamedDescription; shapes: readonly TableShape[] }> {
     const shapes = tables.length === 0 ? [] : await this.#duck.shapes(tables, task, pinned);
-    const { postgres, catalogue, secondTries } = await this.#parts;
+    const { postgres, catalogue } = await this.#parts;
     // PostgreSQL resolves constants such as 'orders'::regclass while it parses, so the tables must exist even to
     // describe the statement.
     if (tables.length === 0 && catalogue.needsOf(route) !== 'nothing') catalogue.list(await tablesFor(task));
     for (const shape of shapes) catalogue.define(shape);
-    const describe = (): NamedDescription => {
-      const { parameterTypes, columns } = postgres.describe(statement);
-      return { parameterTypes, columns: catalogue.named(columns) };
-    };
     try {
-      return { description: describe(), shapes };
+      const { parameterTypes, columns } = postgres.describe(statement);
+      return { description: { parameterTypes, columns: catalogue.named(columns) }, shapes };
     } catch (error) {
-      const { former } = secondTries.after(withHint(error, route, shapes), statement, route, shapes);
-      return { description: describe(), shapes: shapes.map((shape) => former.shapeOf(shape)) };
+      throw withHint(error, route, shapes);
     }
   }
 
-  /** Runs a statement on tables. If it does not fit their types, it may run once more with their former ones. */
   async #runInDuck(statement: Statement, route: Route, reading: Reading, task: Task): Promise<DuckResult> {
-    const { tables, pinned, former } = reading;
     const shapes: TableShape[] = [];
     const definer = this.#parts.then(({ catalogue }) => (shape: TableShape, isTrial = false) => {
       if (isTrial) return catalogue.define(shape);
-      former?.check(shape);
       checkListedTypes(statement.listedTypes, shape, route.words);
       shapes.push(shape);
       catalogue.define(shape);
     });
-    const part = former ? { ...route.part, texts: former.namesIn() } : partOf(route, statement);
     try {
-      const rows = await this.#duck.run({ ...reading, statement, part, definer }, task);
-      return { ...rows, notices: [...(former?.notices ?? []), ...rows.notices] };
+      return await this.#duck.run({ ...reading, statement, part: partOf(route, statement), definer }, task);
     } catch (error) {
-      const hinted = withHint(error, route, shapes);
-      if (former !== undefined || !mayHaveSecondTry(error, route, shapes)) throw hinted;
-      // The columns of the log must not stay in PGlite, which clients without the right to the log share.
-      const inMemory = await this.#duck.shapes(tables, task, pinned);
-      const second = (await this.#parts).secondTries.after(hinted, statement, route, inMemory);
-      return this.#runInDuck(second.statement, route, { ...reading, former: second.former }, task);
+      throw withHint(error, route, shapes);
     }
   }
 

@@ -21,7 +21,7 @@ const requestsMax = 4;
 
 /** Returns the columns whose cells the reader buffers. */
 export function bufferedColumnsOf(reader: RowReader): ReadColumn[] {
-  return [...reader.columns.filter(({ cells }) => cells.isWanted), ...reader.pathColumns, ...reader.textColumns];
+  return [...reader.columns.filter(({ cells }) => cells.isWanted), ...reader.pathColumns];
 }
 
 /**

@@ -1,6 +1,5 @@
 import type { DeclaredFields, DeclaredType } from '../../formats/declared.ts';
 import { type FieldType, oddCharacter, usualDigitLimits, uuidText } from '../../formats/documents/types/field-type.ts';
-import { hasLaterSpelling, hasNanos } from '../../formats/documents/types/former-spelling.ts';
 import { isStray } from '../../formats/documents/types/stray-numbers.ts';
 import type { FieldTypes } from '../../formats/documents/types/types.ts';
 import { type Document, documentOf, openBrace, openBracket, quote } from '../../formats/json/bytes.ts';
@@ -13,7 +12,6 @@ import { valuesIn } from '../../formats/vectors/values.ts';
 import { type Vector, valueKinds } from '../../formats/vectors/vectors.ts';
 import { addToCount } from '../../runtime/maps.ts';
 import type { Run } from '../../table/api/table-api.ts';
-import { TimeTexts } from '../former/time-texts.ts';
 import {
   allDigitsOf,
   areAmounts,
@@ -22,7 +20,6 @@ import {
   emptySummary,
   expectedKindOf,
   hasStrays,
-  hasTimes,
   heldDigitsOf,
   heldKindsOf,
   isCrowded,
@@ -58,7 +55,7 @@ import {
   withoutOddTexts,
 } from './json-cells.ts';
 import type { PathColumn } from './path-column.ts';
-import type { ColumnType, FieldFacts, FormerColumn, WidenedColumn } from './shape.ts';
+import type { ColumnType, FieldFacts, WidenedColumn } from './shape.ts';
 import type { ColumnTyping } from './typing.ts';
 import { putDoubles, putLongNumbers, putTexts, putTimes } from './vector-cells.ts';
 
@@ -101,12 +98,6 @@ export interface ColumnListener {
   foundUnfit(path: string, json: string): void;
 }
 
-/** The settings of a table that decide the types of its columns. */
-export interface ColumnRules {
-  readonly types: FieldTypes;
-  readonly isStrict: boolean;
-}
-
 /** A value's kind. It comes with a text if DuckDB cannot take the JSON's bytes, as for a string with escapes. */
 type Classified = number | { readonly kind: number; readonly text: string };
 
@@ -116,17 +107,14 @@ function classified(kind: number, text: string | undefined): Classified {
 
 /**
  * Infers the SQL type of one field from its values, and buffers those values as cells for DuckDB.
- * If a value does not fit, the type widens. In a strict column, a value that does not fit its declared type is NULL
- * instead. See docs/adr/0053-declared-types-hold.md.
+ * A value that does not fit its declared type is NULL. An inferred type widens to hold every value.
+ * See docs/adr/0053-declared-types-hold.md.
  */
 export class InferredColumn {
   readonly field: string;
   /** The column's name in DuckDB. */
   readonly storedName: string;
   readonly cells = new CellBuffer();
-  readonly texts = new TimeTexts();
-  /** Whether all of the column's texts are values of plain text, which were no rows in release 0.3.0. */
-  hasOnlyPlainTexts: boolean | undefined;
   /** The paths into the field whose cells are buffered, even if the field's own are not. */
   paths: readonly PathColumn[] = [];
   type: ColumnType = 'text';
@@ -145,11 +133,8 @@ export class InferredColumn {
   writtenName: Buffer | undefined;
   readonly #setting: FieldType | undefined;
   readonly #path: string;
-  readonly #isStrict: boolean;
   /** Whether the settings alone decide the column's type. */
   readonly #isFixed: boolean;
-  /** Whether texts that SQL cannot hold are rewritten inside the column's JSON. */
-  readonly #rewritesOddTexts: boolean;
   readonly #innerTypes: InnerTypes | undefined;
   readonly #settings: TypeSettings;
   readonly #listener: ColumnListener;
@@ -175,21 +160,18 @@ export class InferredColumn {
     field: string,
     path: string,
     storedName: string,
-    rules: ColumnRules,
+    types: FieldTypes,
     listener: ColumnListener,
     typing?: ColumnTyping,
   ) {
-    const { types, isStrict } = rules;
     const setting = types.get(path);
     this.field = field;
     this.storedName = storedName;
     this.#path = path;
     this.#setting = setting;
-    this.#isStrict = isStrict;
-    this.#isFixed = isStrict && setting?.fixed !== undefined;
-    this.#rewritesOddTexts = isStrict || path.startsWith('$record.header');
-    this.#innerTypes = isStrict ? InnerTypes.of(path, types) : undefined;
-    this.#settings = { setting, ranks: isStrict && setting ? rankedKinds(setting) : undefined };
+    this.#isFixed = setting?.fixed !== undefined;
+    this.#innerTypes = InnerTypes.of(path, types);
+    this.#settings = { setting, ranks: setting && rankedKinds(setting) };
     this.#listener = listener;
     this.#schema = typing?.schema;
     this.rowCount = typing?.rowCount ?? 0;
@@ -218,34 +200,6 @@ export class InferredColumn {
     };
   }
 
-  /** Describes the type that the column had in release 0.3.0 or before an odd text, if it has another now. */
-  get former(): Omit<FormerColumn, 'name'> | undefined {
-    if (this.#isOfOddTexts) return { type: 'text', hasOneLayout: false, hasOddTexts: true };
-    if (this.#isStrict) return undefined;
-    if (this.#isText || this.type === 'interval' || (this.texts.wereTexts && /^(date|time)/.test(this.type))) {
-      return { type: 'text', hasOneLayout: this.texts.haveOneLayout, spellings: this.texts.spellings };
-    }
-    if (!this.hasOnlyPlainTexts || this.type !== 'json') return undefined;
-    const others = this.#summary.kinds & ~(kinds.text | kinds.oddText);
-    const type = columnTypeOf({ ...this.#summary, kinds: others }, this.#settings);
-    return type === 'json' || type === 'text' ? undefined : { type, hasOneLayout: false };
-  }
-
-  /** Makes a column of times a column of their texts. It must have no buffered cells. */
-  becomeText(): void {
-    this.texts.cells = this.cells;
-    this.type = 'text';
-  }
-
-  /** Whether the column would be `text`, if some of its texts did not have a character that SQL cannot hold. */
-  get #isOfOddTexts(): boolean {
-    return this.#setting === undefined && (this.#summary.kinds & ~textKinds) === kinds.oddText;
-  }
-
-  get #isText(): boolean {
-    return this.texts.cells === this.cells;
-  }
-
   get facts(): FieldFacts {
     const has = (kind: number): boolean => (this.#commonKinds & kind) !== 0 || this.#rareCounts.has(kind);
     const isInteger = this.type === 'integer' || this.type === 'bigint';
@@ -266,19 +220,12 @@ export class InferredColumn {
    */
   get whyWidened(): string | undefined {
     const has = (some: number): boolean => (this.#summary.kinds & some) !== 0;
-    if (this.#isText || (this.type !== 'text' && this.type !== 'json')) return undefined;
+    if (this.#setting !== undefined || (this.type !== 'text' && this.type !== 'json')) return undefined;
     if (has(kinds.oddText)) return 'a text has the character NUL or half of a surrogate pair';
     if (has(nestedKinds)) return undefined;
-    if (this.#setting?.fixed !== undefined && !this.#setting.isNumber) {
-      const { name, fixed } = this.#setting;
-      return has(~fittingKinds(fixed)) ? `not all of its values fit the type ${name}` : undefined;
-    }
     if (has(kinds.oddTime)) return "a time does not fit SQL's types";
-    if (hasTimes(this.#summary.kinds, this.#settings)) {
-      return has(-1) ? 'not all of its values are times of one kind' : undefined;
-    }
+    if (has(timeKinds)) return 'not all of its values are times of one kind';
     if (has(-1) && !has(~(numberKinds | kinds.hugeNumber))) return 'no type of number holds all of its values exactly';
-    if (this.#setting !== undefined) return 'not all of its values are numbers';
     const isMisfit = has(kinds.text) && (this.#summary.declared === 'uuid' || this.#summary.declared === 'bytes');
     return isMisfit ? `not all of its values fit the type ${this.#summary.declared}` : undefined;
   }
@@ -288,22 +235,22 @@ export class InferredColumn {
    * - `usual` names what the column normally holds, such as `number`.
    * - `oddKinds` is a bit mask that matches every other kind of value, whether the column has it or not.
    *
-   * Returns undefined unless the column is `json`, or is `text` although times or numbers are expected.
+   * Returns undefined unless the column is `json`, or is `text` although times are expected.
    */
   get widening(): (Pick<WidenedColumn, 'why' | 'usual'> & { readonly oddKinds: number }) | undefined {
     const why = this.whyWidened ?? (this.type === 'json' ? 'its values are of several kinds' : undefined);
     if (why === undefined || (this.#summary.kinds & ~nestedKinds) === 0) return undefined;
-    if (this.#isOfOddTexts) {
+    if ((this.#summary.kinds & ~textKinds) === kinds.oddText) {
       return { why, usual: 'oddText', oddKinds: kinds.oddText };
     }
     const countOf = (family: keyof typeof families): number =>
       [...this.#rareCounts].reduce((sum, [kind, count]) => sum + (kind & families[family] ? count : 0), 0);
     const names = Object.keys(families) as (keyof typeof families)[];
     const ofTimes = expectedKindOf(this.#summary, this.#settings) === kinds.duration ? 'duration' : 'time';
-    const expected = hasTimes(this.#summary.kinds, this.#settings) ? ofTimes : this.#setting && familyOf(this.#setting);
+    const expected = this.#summary.kinds & timeKinds ? ofTimes : undefined;
     const family = expected ?? names.reduce((most, name) => (countOf(name) > countOf(most) ? name : most));
     if (this.type === 'text' && expected === undefined) return undefined;
-    return { why, usual: expected === 'number' ? 'numeral' : family, oddKinds: ~families[family] };
+    return { why, usual: family, oddKinds: ~families[family] };
   }
 
   /** Records the type that a schema declares for this field. The type applies only to rows with that schema. */
@@ -340,8 +287,7 @@ export class InferredColumn {
     };
     const run = { vector, value, from, to, rowShift, takeOther };
     const isPlain = !needsDigits && (setting === undefined || setting.name === type);
-    if (this.texts.cells.isWanted) for (let i = from; i < to; i += 1) takeOther(i);
-    else if (isPlain && (type === 'text' || type === 'uuid' || type === 'bytea')) putTexts(cells, run);
+    if (isPlain && (type === 'text' || type === 'uuid' || type === 'bytea')) putTexts(cells, run);
     else if (isPlain && fitsDoubles(type)) putDoubles(cells, run);
     else if (isPlain && isExact(type)) putLongNumbers(cells, run);
     else if (!needsDigits && (type === 'date' || type.startsWith('timestamp'))) putTimes(cells, run, setting);
@@ -377,24 +323,13 @@ export class InferredColumn {
       return;
     }
     if (to - from === 2 && bytes[from] === quote && this.#isOfTimes(declared)) {
-      this.texts.wereTexts = true;
-      this.texts.take('', row);
       this.#listener.foundUnfit(this.#path, '""');
       return;
     }
     const found = this.#kindOf(value, from, to, declared);
     const kind = typeof found === 'number' ? found : found.kind;
     const respelled = typeof found === 'number' ? undefined : found.text;
-    if (kind & timeKinds) this.texts.wereTexts ||= hasNanos(bytes, to);
-    if (converted) this.texts.wereTexts ||= hasLaterSpelling(document.bytes, start, end, this.#setting);
-    if (this.texts.cells.isWanted) {
-      const text = this.#spellingOf(document, start, end, converted);
-      if (!this.#isOfOddTexts) this.texts.take(text, row);
-      else if (row >= 0) this.texts.cells.putText(row, withoutOddCharacters(text));
-    }
-    if (this.#isText) return;
-    const fits =
-      !this.#isStrict || (this.#settings.ranks?.some((rank) => rank & kind) ?? (fittingKinds(declared) & kind) !== 0);
+    const fits = this.#settings.ranks?.some((rank) => rank & kind) ?? (fittingKinds(declared) & kind) !== 0;
     if (fits && (this.#commonKinds & kind) === 0) {
       this.#count(kind);
       this.widen(kind, noDigits);
@@ -409,18 +344,11 @@ export class InferredColumn {
     else if (type === 'interval') cells.putText(row, String(microsOf(bytes, from, to)));
     else if (type === 'numeric') cells.putText(row, numericCell(respelled ?? bytes.toString('latin1', from, to)));
     else if (type === 'text' && (kind & textKinds) === 0) {
-      cells.putText(row, this.#spellingOf(document, start, end, converted));
+      cells.putText(row, textOf(document, start, end));
     } else if (respelled !== undefined) cells.putText(row, respelled);
     else if (bytes[from] !== quote) cells.put(row, bytes, from, to);
     else if ((kind & timeKinds) === 0) cells.put(row, bytes, from + 1, to - 1);
     else cells.put(row, bytes, from + 2, to - (kind === kinds.date ? 1 : kind === kinds.zoned ? 5 : 4));
-  }
-
-  /** Returns any value as a text. A time in text keeps its spelling, and a count since 1970 becomes a readable time. */
-  #spellingOf(document: Document, start: number, end: number, converted: Document | undefined): string {
-    const isKept = converted === undefined || this.#setting!.readsTimeTexts || this.#setting!.name === 'duration';
-    const json = isKept ? jsonOf(document, start, end) : jsonOf(converted, 0, converted.end);
-    return json.startsWith('"') ? (JSON.parse(json) as string) : json;
   }
 
   forget(kind: number): void {
@@ -480,12 +408,12 @@ export class InferredColumn {
     const held = heldDigitsOf(summary, this.#settings);
     const changesFit = (long: Digits): boolean => isWithin(long, held) !== isWithin(long, this.#heldDigits);
     // The column `_unfit` changes too, so it does not matter whether this one is buffered.
-    if (this.#isStrict && this.#summary.longDigits.some(changesFit)) this.#listener.lostCells();
+    if (this.#summary.longDigits.some(changesFit)) this.#listener.lostCells();
     this.#heldDigits = held;
     this.#dropsLongNumbers = summary.longDigits.some((long) => !isWithin(long, held));
     this.#summary = summary;
     this.#heldKinds = heldKindsOf(summary, this.#settings);
-    this.type = this.#isText ? 'text' : columnTypeOf(summary, this.#settings);
+    this.type = columnTypeOf(summary, this.#settings);
     const isCast = isExact(before) && (isExact(this.type) || this.type === 'double precision');
     if (isCast && fitsDoubles(before) && !fitsDoubles(this.type)) this.cells.spellNumbers();
     if (this.type !== before && hadValues && !isCast && this.isBuffered) this.#listener.lostCells();
@@ -532,9 +460,6 @@ export class InferredColumn {
   /** Whether the number in `bytes[start, end)` is measured apart from the others. */
   #isLong(bytes: Buffer, start: number, end: number): boolean {
     const setting = this.#setting;
-    // Without strict types or a decimal setting, no number is measured apart. An unusually long one then counts as a
-    // float, because clients rely on getting `double precision` for such a column.
-    if (!this.#isStrict && !setting?.isDecimal) return false;
     const seeksStrays =
       !setting?.isDecimal && (this.#commonKinds & kinds.longNumber) === 0 && areAmounts(this.#summary.digits);
     if (seeksStrays) return isStray(bytes, start, end);
@@ -599,7 +524,7 @@ export class InferredColumn {
     inner: InnerTypes | undefined,
   ): Buffer | undefined {
     const { bytes, isTyped } = document;
-    const mayBeOdd = this.#rewritesOddTexts && mayHaveOddText(bytes, start, end);
+    const mayBeOdd = mayHaveOddText(bytes, start, end);
     if (declared !== 'jsonText' && inner === undefined && !mayBeOdd && isCompactJson(bytes, start, end, isTyped)) {
       return undefined;
     }
@@ -616,15 +541,15 @@ export class InferredColumn {
   }
 }
 
+/** Returns any value as a text. */
+function textOf(document: Document, start: number, end: number): string {
+  const json = jsonOf(document, start, end);
+  return json.startsWith('"') ? (JSON.parse(json) as string) : json;
+}
+
 /** Returns a number as PostgreSQL prints a `numeric`, which never has an exponent. */
 function numericCell(text: string): string {
   return /\d/.test(text) ? plainNumberUpTo(text, doubleExponentMax) : text;
-}
-
-/** Returns the family of the values of a type that is no time. */
-function familyOf({ name }: FieldType): keyof typeof families {
-  if (name === 'text') return 'string';
-  return name === 'boolean' || name === 'uuid' ? name : 'number';
 }
 
 /**

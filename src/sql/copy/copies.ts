@@ -115,7 +115,7 @@ export class Copies {
   /** Updates the copies of the tables, and pins them with all columns. The caller must release each pin. */
   async pin(names: readonly string[], ask: Ask, signal?: AbortSignal): Promise<Pin[]> {
     const pinned = (version: Version): Pin => ({ ...version, release: this.snapshots.pin(version.table.relation) });
-    return this.#openAll(names, ask, { texts: 'all' }, signal, async (versions) => versions.map(pinned)).catch(fail);
+    return this.#openAll(names, ask, {}, signal, async (versions) => versions.map(pinned)).catch(fail);
   }
 
   /** Opens versions for one statement. Each must be pinned, or its copy locked. */

@@ -153,7 +153,6 @@ export class Copy {
   /** Whether the copy keeps rows with all columns of the part. A whole column serves every path into it. */
   stores(part: Part): boolean {
     if (this.#stored === undefined) return false;
-    if (this.#reader.timeColumnsIn(part).some(({ texts }) => !texts.cells.isWanted)) return false;
     const { storedPaths } = this;
     const otherPaths = part.paths?.filter((path) => !storedPaths.some((stored) => isSamePath(path, stored))) ?? [];
     const isLacking = (column: ReadColumn): boolean =>
@@ -277,11 +276,10 @@ export class Copy {
     await this.dropRows();
     reader.bufferOnly((column) => this.#isIn({ columns }, column));
     reader.bufferPaths(paths);
-    reader.bufferTexts(part);
     reader.wantedFields = columns;
     this.#stored = new StoredRows(this.#snapshots);
     this.#restart();
-    return { columns, paths, texts: part.texts };
+    return { columns, paths };
   }
 
   /**
@@ -335,8 +333,8 @@ export class Copy {
   async dropRows(): Promise<void> {
     const stored = this.#stored;
     this.#stored = undefined;
-    const { columns, pathColumns, textColumns } = this.#reader;
-    for (const { cells } of [...columns, ...pathColumns, ...textColumns]) cells.clear();
+    const { columns, pathColumns } = this.#reader;
+    for (const { cells } of [...columns, ...pathColumns]) cells.clear();
     // An error is ignored here. If DuckDB cannot even drop a table, the next statement fails too and reports the cause.
     await stored?.drop().catch(() => {});
   }
@@ -503,7 +501,7 @@ export class Copy {
 export function windowNotice(name: string, completeSince: string, isCutByAge: boolean): Notice {
   const cause = isCutByAge
     ? '--since, or the setting "since" of the table, leaves them out'
-    : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since. On the SQL port, SET bitacora.records = 'log' reads them from Kafka";
+    : "they do not fit into memory. Raise --memory-max or the table's memoryMax, or choose a shorter time with --since. With BITACORA_SQL_RECORDS (--sql-records) or the session's bitacora.records set to 'complete', SQL reads them from Kafka";
   const message = `"${name}" lacks records from before ${completeSince}, because ${cause}.`;
   return { code: 'older_records_missing', message, table: name };
 }

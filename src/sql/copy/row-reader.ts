@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import type { DeclaredFields } from '../../formats/declared.ts';
 import { rootOf, shown } from '../../formats/documents/path.ts';
 import { FieldType } from '../../formats/documents/types/field-type.ts';
+import type { FieldTypes } from '../../formats/documents/types/types.ts';
 import {
   backslash,
   type Document,
@@ -12,7 +13,6 @@ import {
   MemberPlaces,
   missing,
   openBrace,
-  quote,
   skipSpace,
   skipString,
   skipValue,
@@ -23,16 +23,15 @@ import type { Vector } from '../../formats/vectors/vectors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import type { FeedFacts, FeedNeeds, RowBatch, Run, VectorBatch } from '../../table/api/table-api.ts';
 import { type FieldTotals, vectorAt } from '../../table/feed/vector-batch.ts';
-import { textsNameOf } from '../former/time-texts.ts';
 import { type Notice, notice } from '../notice.ts';
 import { type ColumnPath, type StoredPath, vectorPathOf } from '../paths/path.ts';
 import { CellBuffer, type CellType } from './cells.ts';
-import { type ColumnListener, type ColumnRules, InferredColumn } from './column.ts';
+import { type ColumnListener, InferredColumn } from './column.ts';
 import { jsonOf, withoutOddTexts } from './json-cells.ts';
 import { Looks } from './looks.ts';
 import { columnNames } from './names.ts';
 import { PathColumn } from './path-column.ts';
-import type { ColumnType, Contents, Part, TableShape, WidenedColumn } from './shape.ts';
+import type { ColumnType, Contents, TableShape, WidenedColumn } from './shape.ts';
 import type { ColumnTyping, TableTyping } from './typing.ts';
 
 /**
@@ -79,7 +78,7 @@ const recordColumns: ReadonlyMap<string, readonly [name: string, type?: 'text' |
 ]);
 
 export const recordColumnNames: readonly string[] = [...recordColumns.values()].map(([name]) => name);
-const ownNames: readonly string[] = ['_rest', '_value', '_key', '_version', '_timestamp'];
+const ownNames: readonly string[] = ['_rest', '_value', '_key', '_version', '_timestamp', '_unfit'];
 const recordNames = [...ownNames, '_partition', '_offset', ...recordColumnNames];
 
 /**
@@ -98,10 +97,10 @@ export class RowReader implements ColumnListener {
   /** The paths at which a value has been NULL because it did not fit its type. */
   readonly unfitPaths = new Set<string>();
   readonly #facts: FeedFacts;
-  readonly #rules: ColumnRules;
+  readonly #types: FieldTypes;
   /**
    * Whether a view or the setting `types` gives the columns their order. Otherwise they have the order in which rows
-   * show them, on which released statements with `*` rely.
+   * show them.
    */
   readonly #hasDeclaredOrder: boolean;
   readonly #looks = new Looks();
@@ -118,11 +117,8 @@ export class RowReader implements ColumnListener {
    * no column of their own.
    */
   #rest: CellBuffer | undefined;
-  /**
-   * The cells of the column `_unfit`, which has the originals of the values that are NULL because of their type.
-   * Without strict columns, it exists only once a row has an empty text as a time.
-   */
-  #unfit: CellBuffer | undefined;
+  /** The cells of the column `_unfit`, which has the originals of the values that are NULL because of their type. */
+  readonly #unfit = new CellBuffer();
   /** The JSON of the current row's values that do not fit their types, by their paths. */
   readonly #unfitValues = new Map<string, string[]>();
   readonly #rareKinds = new Map<number, [column: InferredColumn, kind: number][]>();
@@ -148,11 +144,10 @@ export class RowReader implements ColumnListener {
   constructor(facts: FeedFacts) {
     this.#facts = facts;
     const types = new Map(Object.entries(facts.types).map(([path, name]) => [path, new FieldType(name)]));
-    this.#rules = { types, isStrict: facts.hasStrictColumns };
-    if (facts.hasStrictColumns) this.#unfit = new CellBuffer();
+    this.#types = types;
     this.#hasDeclaredOrder = facts.members !== undefined || [...types.values()].some(({ fixed }) => fixed);
     const declared = [...types.keys()].filter(
-      (field) => this.#hasDeclaredOrder || (facts.hasStrictColumns && !facts.optionalFields?.includes(field)),
+      (field) => this.#hasDeclaredOrder || !facts.optionalFields?.includes(field),
     );
     for (const field of facts.members ?? declared.filter((path) => !/^\$|\./.test(path))) this.#field(field);
     for (const [member, [, type]] of facts.hasRecords ? recordColumns : []) {
@@ -170,11 +165,7 @@ export class RowReader implements ColumnListener {
       cells,
     });
     const place = [own('_partition', 'integer', this.#partition), own('_offset', 'bigint', this.#offset)];
-    const unfit = this.#unfit ? [own('_unfit', 'json', this.#unfit)] : [];
-    this.#names ??= columnNames(
-      [...this.#fields.keys()],
-      [...(this.#facts.hasRecords ? recordNames : ownNames), ...unfit.map(({ name }) => name)],
-    );
+    this.#names ??= columnNames([...this.#fields.keys()], this.#facts.hasRecords ? recordNames : ownNames);
     const fields = [...this.#fields.values()].sort((a, b) => Number(this.#lacksPlace(a)) - Number(this.#lacksPlace(b)));
     return [
       ...fields.flatMap((column) => of(column, this.#names!.get(column.field)!)),
@@ -185,7 +176,7 @@ export class RowReader implements ColumnListener {
       { ...own('_timestamp', 'timestamptz', this.#time), cellType: 'epochMs' },
       ...(this.#facts.hasRecords ? place : []),
       ...[...recordColumns].flatMap(([member, [name]]) => of(this.#members.get(member), name)),
-      ...unfit,
+      own('_unfit', 'json', this.#unfit),
     ];
   }
 
@@ -215,7 +206,6 @@ export class RowReader implements ColumnListener {
       this.#members.set(name, this.#newColumn(name, `$record.${name}`, name, typing));
     }
     for (const path of unfitPaths) this.unfitPaths.add(path);
-    if (unfitPaths.size > 0) this.#unfit ??= new CellBuffer();
     const all = this.#all;
     for (const [id, place, kind] of rareKinds) getOrAdd(this.#rareKinds, id, () => []).push([all[place]!, kind]);
     for (const id of this.#rareKinds.keys()) this.#rareKeys.set(id, '');
@@ -225,16 +215,12 @@ export class RowReader implements ColumnListener {
   /** Returns a reader that begins with this one's columns, and changes independently of it. */
   fork(): RowReader {
     const fork = new RowReader(this.#facts);
-    const copyOf = ({ field, facts, storedName, typing, former }: InferredColumn): InferredColumn => {
-      const column = new InferredColumn(field, facts.field, storedName, this.#rules, fork, typing);
-      column.texts.wereTexts = former?.type === 'text';
-      return column;
-    };
+    const copyOf = ({ field, facts, storedName, typing }: InferredColumn): InferredColumn =>
+      new InferredColumn(field, facts.field, storedName, this.#types, fork, typing);
     fork.#fields.clear();
     for (const [field, column] of this.#fields) fork.#fields.set(field, copyOf(column));
     for (const [member, column] of this.#members) fork.#members.set(member, copyOf(column));
     fork.#rest = this.#rest && new CellBuffer();
-    fork.#unfit = this.#unfit && new CellBuffer();
     fork.#schema = this.#schema;
     fork.#columnCount = this.#columnCount;
     fork.#rowSerial = this.#rowSerial;
@@ -258,9 +244,8 @@ export class RowReader implements ColumnListener {
 
   /** Two readers with the same digest have the same columns, and further rows would widen them alike. */
   get digest(): string {
-    const { types, hasStrictColumns } = this.#facts;
     const columns = this.#all.map(({ storedName, facts, typing }) => [storedName, facts, typing.summary]);
-    const all = [types, hasStrictColumns, columns, this.hasTooManyFields, this.#unfit !== undefined];
+    const all = [this.#facts.types, columns, this.hasTooManyFields];
     return createHash('sha256').update(JSON.stringify(all)).digest('base64');
   }
 
@@ -277,26 +262,6 @@ export class RowReader implements ColumnListener {
   bufferPaths(paths: readonly ColumnPath[]): void {
     this.#wantedPaths = paths;
     for (const [name, column] of this.#named) this.#addPaths(column, name);
-  }
-
-  /** Returns the columns of times that a statement reads as texts. */
-  timeColumnsIn({ texts }: Part): InferredColumn[] {
-    if (texts === undefined) return [];
-    return [...this.#named]
-      .filter(([name, { former }]) => former?.type === 'text' && (texts === 'all' || texts.has(name)))
-      .map(([, column]) => column);
-  }
-
-  /** Buffers the texts that the part needs, and goes on buffering those of the other wanted columns. */
-  bufferTexts(part: Part): void {
-    for (const { texts, cells } of this.#all) texts.cells.isWanted &&= cells.isWanted;
-    for (const { texts } of this.timeColumnsIn(part)) texts.cells.isWanted = true;
-  }
-
-  get textColumns(): ReadColumn[] {
-    return this.#all.flatMap(({ field, storedName, texts: { cells } }) =>
-      cells.isWanted ? { name: field, storedName: textsNameOf(storedName), type: 'text', cells } : [],
-    );
   }
 
   get pathColumns(): PathColumn[] {
@@ -329,7 +294,7 @@ export class RowReader implements ColumnListener {
   /** Says what a feed has to send so that the columns get their types. It is undefined if only whole rows will do. */
   get typeNeeds(): FeedNeeds | undefined {
     if (this.#rest !== undefined) return undefined;
-    return { paths: [], ignoresInnerTypes: !this.#rules.isStrict, rowCount: this.#looks.rowCount };
+    return { paths: [], rowCount: this.#looks.rowCount };
   }
 
   /** Says what a feed has to send so that the wanted cells are filled too. */
@@ -354,7 +319,7 @@ export class RowReader implements ColumnListener {
 
   /** Lists the vectors that the wanted paths need, also in fields that have not appeared yet. */
   get #vectorPaths(): string[][] {
-    const typedPaths = this.#rules.isStrict ? [...this.#rules.types.keys()] : [];
+    const typedPaths = [...this.#types.keys()];
     const awaited = this.#wantedPaths.filter(({ column }) => !this.#fields.has(column));
     return [
       ...[...this.#fields].flatMap(([field, { paths }]) =>
@@ -370,15 +335,13 @@ export class RowReader implements ColumnListener {
   }
 
   #contentsOf(table: string, unfilledFields: readonly string[]): Contents {
-    const { types, hasStrictColumns, members } = this.#facts;
+    const { types, members } = this.#facts;
     const byName = this.#named;
     return {
       table: members === undefined ? table : undefined,
       types,
-      hasStrictColumns,
       unfilledFields,
       looks: this.#looks,
-      formerColumns: [...byName].flatMap(([name, { former }]) => (former ? { ...former, name } : [])),
       fieldIn: (name) => byName.get(name)?.facts,
     };
   }
@@ -470,11 +433,7 @@ export class RowReader implements ColumnListener {
       }
       this.#readFields(root, schema, row);
     } else {
-      const column = this.#member('value');
-      if (root.bytes[root.start] === quote) {
-        column.hasOnlyPlainTexts = form === 'text' && (column.hasOnlyPlainTexts ?? true);
-      }
-      column.take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
+      this.#member('value').take(root, root.start, skipValue(root.bytes, root.start, root.end), schema, row);
     }
     if (this.#rareKeys.size < this.#rareKinds.size) this.#rareKeys.set(this.#id, keyIn(batch, bytes, i));
     if (this.#looks.wantsNext()) this.#looks.add(keyIn(batch, bytes, i), root);
@@ -559,7 +518,7 @@ export class RowReader implements ColumnListener {
     this.#merged = undefined;
     if (this.#fields.size <= fieldsMax) return;
     const weightOf = ({ field, rowCount }: InferredColumn): number =>
-      this.#rules.types.has(field) ? Number.MAX_VALUE : rowCount;
+      this.#types.has(field) ? Number.MAX_VALUE : rowCount;
     const all = [...this.#fields.values()].sort((a, b) => weightOf(b) - weightOf(a));
     for (const [i, column] of all.entries()) {
       if (i >= fieldsMax || weightOf(column) < commonShare * this.#rowSerial) this.#fields.delete(column.field);
@@ -613,8 +572,6 @@ export class RowReader implements ColumnListener {
   }
 
   #putUnfit(row: number): void {
-    if (this.#unfit === undefined) this.#names = undefined;
-    this.#unfit ??= new CellBuffer();
     const members = [...this.#unfitValues].map(
       ([path, values]) => `${JSON.stringify(path)}:${values.length === 1 ? values[0] : `[${values}]`}`,
     );
@@ -707,7 +664,7 @@ export class RowReader implements ColumnListener {
 
   #newColumn(field: string, path: string, likelyName: string, typing?: ColumnTyping): InferredColumn {
     this.#names = undefined;
-    const column = new InferredColumn(field, path, `f${++this.#columnCount}`, this.#rules, this, typing);
+    const column = new InferredColumn(field, path, `f${++this.#columnCount}`, this.#types, this, typing);
     this.#addPaths(column, likelyName);
     return column;
   }

@@ -24,25 +24,11 @@ export interface Contents {
   /** The table's full name, or undefined for a named view, which has no settings of its own. */
   readonly table: string | undefined;
   readonly types: TypeList;
-  readonly hasStrictColumns: boolean;
   /** The paths that rows of an older schema lack, and that the setting `newestSchema` would fill. */
   readonly unfilledFields: readonly string[];
   readonly looks: Looks;
-  readonly formerColumns: readonly FormerColumn[];
   /** Returns the facts about a column that holds a field, and undefined for any other, such as `_key`. */
   fieldIn(column: string): FieldFacts | undefined;
-}
-
-/** A column that had another `type` in release 0.3.0, or before it got an odd text. */
-export interface FormerColumn {
-  readonly name: string;
-  readonly type: ColumnType;
-  /** Whether the beginnings of the copied texts sort as their times do. */
-  readonly hasOneLayout: boolean;
-  /** Set if the column has no times, and is `json` only because a text has NUL or half of a surrogate pair. */
-  readonly hasOddTexts?: true;
-  /** The results of `spellingsOf` that all copied texts share. */
-  readonly spellings?: readonly string[] | undefined;
 }
 
 export interface FieldFacts {
@@ -100,8 +86,6 @@ export interface Part {
   readonly columns?: ReadonlySet<string> | undefined;
   /** The statement reads these paths. Their columns are among `columns` only if it also reads the whole values. */
   readonly paths?: readonly ColumnPath[] | undefined;
-  /** The statement also reads these columns of times as texts. `all` means those that were texts in 0.3.0. */
-  readonly texts?: ReadonlySet<string> | 'all' | undefined;
   /** The statement has one table, and reads only the rows with this `_key`. */
   readonly key?: string | undefined;
   /** The statement has one table, and is content with any rows if there are this many. */

@@ -9,7 +9,7 @@ import type { PlanFacts, Planned, Refusal, Selection, Test } from './plan.ts';
 const ownNames = ['_key', '_version', '_timestamp'];
 
 /**
- * Returns a plan if the statement reads only strict columns with fixed types. The statement must not have `*`.
+ * Returns a plan if the statement reads only columns with fixed types. The statement must not have `*`.
  * `select` plans it for the given columns.
  */
 export function fixedPlan(
@@ -18,7 +18,7 @@ export function fixedPlan(
   select: (shape: TableShape) => Selection | Refusal,
 ): Planned | undefined {
   const fixed = Object.entries(facts.types).flatMap(([field, type]) => (new FieldType(type).fixed ? field : []));
-  if (!facts.hasStrictColumns || fixed.length === 0) return undefined;
+  if (fixed.length === 0) return undefined;
   const reader = new RowReader(facts);
   const shape = reader.shapeOf(table, facts.unfilledFields);
   const isKnown = (column: number): boolean => {

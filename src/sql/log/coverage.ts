@@ -13,8 +13,6 @@ export interface TimeRange {
 
 /** The parts of `explore`, `mcp` and `sql --broker-list` that a node lacks. */
 export interface ExploredTopics {
-  /** Takes the place of a node's BITACORA_SQL_RECORDS. */
-  readonly recordsMode: RecordsMode;
   /** Returns the range to which the user has limited an open table of records, if there is one. */
   rangeOf(name: string, nowMs: number): TimeRange | undefined;
   isEmpty(name: string): boolean;

@@ -122,7 +122,7 @@ export class LogReading {
     if (error instanceof LogFailure || isOutOfMemory(error)) return true;
     if (this.#hasOpened || !(error instanceof SqlError)) return false;
     // A table might have fewer records than a survey has seen, and so narrower types, but no further columns.
-    const concernsTypes = error.fault.state === '22007' || (concernsColumns(error) && error.fault.state !== '42703');
+    const concernsTypes = concernsColumns(error) && error.fault.state !== '42703';
     return concernsTypes || this.#unstored.some(({ isSurveyed }) => !isSurveyed);
   }
 

@@ -7,7 +7,7 @@ import { LogFailure, narrowing } from './log-table.ts';
 import { concernsColumns } from './planner.ts';
 
 const allowingParts =
-  "To accept an answer that may lack records, set BITACORA_SQL_RECORDS or the session's bitacora.records to 'log', and use no --complete.";
+  "To accept an answer that may lack records, set BITACORA_SQL_RECORDS (--sql-records) or the session's bitacora.records to 'log'.";
 
 export interface RunParts<Result> extends ReadingParts {
   /** Runs the statement on the tables that `open` returns. */

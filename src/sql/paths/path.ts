@@ -42,7 +42,7 @@ export function storedNameOf(storedName: string, path: JsonPath): string {
 
 /**
  * Returns the path whose vector serves a path into a field. It ends before the first step that may be an index. It is
- * the whole field if strict columns convert a value on, above or below the path, as they do for `typedPaths`.
+ * the whole field if a type converts a value on, above or below the path, as it does for `typedPaths`.
  */
 export function vectorPathOf(field: string, { hops }: JsonPath, typedPaths: readonly string[] = []): string[] {
   const names = [field];

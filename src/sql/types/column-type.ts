@@ -54,7 +54,7 @@ export interface ColumnSummary {
 export interface TypeSettings {
   /** The field's type in the setting `types`. */
   readonly setting: FieldType | undefined;
-  /** The result of `rankedKinds`. It is set only for a strict column with a `setting`. */
+  /** The result of `rankedKinds` for the `setting`. */
   readonly ranks: readonly number[] | undefined;
 }
 
@@ -109,7 +109,7 @@ export function mergeDeclared(summary: ColumnSummary, declared: DeclaredType | u
 }
 
 export function columnTypeOf(summary: ColumnSummary, settings: TypeSettings): ColumnType {
-  const fixed = settings.ranks && settings.setting?.fixed;
+  const fixed = settings.setting?.fixed;
   if (typeof fixed === 'object') return `numeric(${fixed.precision},${fixed.scale})`;
   if (fixed === 'local') return 'timestamp';
   if (fixed === 'zoned') return 'timestamptz';
@@ -120,7 +120,7 @@ export function columnTypeOf(summary: ColumnSummary, settings: TypeSettings): Co
   if (only(dayKinds)) return all & kinds.zoned ? 'timestamptz' : all & kinds.local ? 'timestamp' : 'date';
   if (all === kinds.clock) return 'time';
   if (only(clockKinds) || all === kinds.duration) return 'interval';
-  if (hasTimes(all, settings)) return 'text';
+  if (all & timeKinds) return 'text';
   if (only(textKinds)) return all === kinds.uuid ? 'uuid' : all === kinds.bytes ? 'bytea' : 'text';
   if (all === kinds.number) return numberTypeOf(summary, settings);
   if (only(numberKinds)) {
@@ -140,13 +140,9 @@ export function expectedKindOf({ declared = 'text' }: ColumnSummary, { setting, 
   const kind = typeof declared === 'object' ? kinds.number : declaredKinds[declared];
   // A fixed type takes the place of the schema's in the summary.
   if (setting === undefined || setting.fixed !== undefined) return kind;
-  // Arrays and times of a schema keep their kind. A strict column holds neither an object nor a time as a number.
-  if (kind === kinds.nested || (ranks ?? [timeKinds]).some((rank) => rank & kind)) return kind;
+  // Arrays and times of a schema keep their kind. A column holds neither an object nor a time as a number.
+  if (kind === kinds.nested || ranks!.some((rank) => rank & kind)) return kind;
   return setting.name === 'duration' ? kinds.duration : setting.isTime ? kinds.zoned : kinds.number;
-}
-
-export function hasTimes(someKinds: number, { setting }: TypeSettings): boolean {
-  return (someKinds & timeKinds) !== 0 || setting?.isTime === true;
 }
 
 /** Whether a decimal of DuckDB can hold all of the numbers exactly. */
@@ -173,9 +169,9 @@ export function allDigitsOf({ digits, longDigits }: ColumnSummary): Digits {
   return longDigits.reduce(mergeDigits, digits);
 }
 
-/** Returns the digits of the numbers that the column holds. A strict one gives up the most extreme if it lacks room. */
+/** Returns the digits of the numbers that the column holds. With a setting, it gives up those that it has no room for. */
 export function heldDigitsOf(summary: ColumnSummary, settings: TypeSettings): Digits {
-  if (settings.ranks === undefined || !isCrowded(summary, settings)) return allDigitsOf(summary);
+  if (settings.setting === undefined || !isCrowded(summary, settings)) return allDigitsOf(summary);
   return summary.longDigits.reduce((held, long) => {
     const both = mergeDigits(held, long);
     return fitsDecimal(both) ? both : held;
@@ -187,8 +183,8 @@ export function isWithin(digits: Digits, held: Digits): boolean {
 }
 
 /** Whether the column becomes `numeric` instead of `json` if no faster type holds its numbers. */
-export function staysNumeric({ setting, ranks }: TypeSettings): boolean {
-  return ranks !== undefined || setting?.isDecimal === true;
+export function staysNumeric({ setting }: TypeSettings): boolean {
+  return setting !== undefined;
 }
 
 /** Whether no decimal or double that the column may take holds all of its numbers exactly. */
@@ -209,7 +205,7 @@ function numberTypeOf(summary: ColumnSummary, settings: TypeSettings): ColumnTyp
   if (!settings.setting?.isDecimal) {
     if (digits.scale === 0 && integerBits < 128) return integerBits <= 32 ? 'integer' : 'bigint';
     if (lookLikeFloats(digits)) {
-      // The noise of floats is common, and exact products are slow, so only a strict column stays exact beside it.
+      // The noise of floats is common, and exact products are slow, so only a declared number stays exact beside it.
       const staysExact = hasStrays(summary, settings) && (staysNumeric(settings) || !fitsDecimal(digits));
       if (!staysExact) return 'double precision';
       if (digits.scale > usualDigitLimits.scale || whole > noisyWholeMax) return 'numeric';

@@ -26,7 +26,7 @@ export const kinds = {
   duration: 1 << 15,
   /** The bit for a time that SQL's types cannot hold: its year is out of range, or it is a time of day with a zone. */
   oddTime: 1 << 16,
-  /** These two bits only serve to count the rows in which a strict column has put NULL for a value, or for an array. */
+  /** These two bits only serve to count the rows in which a column has put NULL for a value, or for an array. */
   unfit: 1 << 17,
   unfitArray: 1 << 18,
   /** This bit counts the rows with a stray number, or with any beyond `usualDigitLimits` in a field with a type. */
@@ -62,7 +62,7 @@ export function fittingKinds(declared: DeclaredType | undefined): number {
 }
 
 /**
- * Returns the sets of kinds that fit a type of the setting `types`. A strict column holds the first set of which the
+ * Returns the sets of kinds that fit a type of the setting `types`. A column holds the first set of which the
  * table has a value. Arrays come last, because the type applies to their items.
  */
 export function rankedKinds({ name, isTime, fixed }: FieldType): readonly number[] {

@@ -25,7 +25,6 @@ import { ApiGroup } from './api-group.ts';
 export interface FeedFacts extends FeedState {
   readonly hasRecords: boolean;
   readonly types: TypeList;
-  readonly hasStrictColumns: boolean;
   /** These fields have their type from the node's setting. They become columns only if a row has them. */
   readonly optionalFields?: readonly string[] | undefined;
   /**
@@ -145,14 +144,13 @@ export class FeedApi extends ApiGroup {
   }
 
   async facts(): Promise<FeedFacts> {
-    const { kind, format, hasStrictColumns, optionalFields } = this.table;
+    const { kind, format, optionalFields } = this.table;
     const view = this.#view();
     const types = Object.entries(typeListOf(format.value.types) ?? {});
     return {
       ...(await this.state()),
       hasRecords: kind.hasRecords ?? false,
       types: Object.fromEntries(types.filter(([field]) => view.shows(field))),
-      hasStrictColumns,
       optionalFields: optionalFields?.filter((field) => view.shows(field)),
       members: view.shownFields?.names
         .map(Path.of)

@@ -22,11 +22,7 @@ export interface SampledRow {
 const bytesMax = 256 * 1024;
 
 /** Decodes the first rows, up to `bytesMax`. Rejects with `schema_unavailable`. */
-export async function tableSample(
-  format: TableFormat,
-  rows: readonly SampledRow[],
-  hasStrictColumns: boolean,
-): Promise<TableSample> {
+export async function tableSample(format: TableFormat, rows: readonly SampledRow[]): Promise<TableSample> {
   const writer = new BatchWriter(new RowDecoder(format));
   const pace = paced();
   for (const [id, { keyText, value: bytes, contentType }] of rows.entries()) {
@@ -40,15 +36,14 @@ export async function tableSample(
     }
   }
   const expectedFields = rows.length > 0 ? undefined : await format.value.latestFields?.();
-  return { facts: { ...unopenedFacts(format, hasStrictColumns), expectedFields }, rows: writer.batch };
+  return { facts: { ...unopenedFacts(format), expectedFields }, rows: writer.batch };
 }
 
 /** Returns the facts of a topic that has rows, and is not open as a table. */
-export function unopenedFacts(format: TableFormat, hasStrictColumns: boolean): FeedFacts {
+export function unopenedFacts(format: TableFormat): FeedFacts {
   return {
     hasRecords: format.hasRecords ?? false,
     types: typeListOf(format.value.types) ?? {},
-    hasStrictColumns,
     optionalFields: [...(format.value.types?.keys() ?? [])],
     expectedFields: undefined,
     completeSince: undefined,

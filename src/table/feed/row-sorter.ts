@@ -70,7 +70,7 @@ export class RowSorter {
     this.#needs = needs;
     this.#types = types;
     const typedPaths = [...types.keys()].filter((path) => this.#concerns(path));
-    this.#innerPaths = needs.ignoresInnerTypes ? [] : typedPaths.filter((path) => path.includes('.'));
+    this.#innerPaths = typedPaths.filter((path) => path.includes('.'));
     this.#plan = {
       paths: [],
       summarizes: true,
@@ -80,9 +80,7 @@ export class RowSorter {
       joinsDots: this.#innerPaths.length > 0,
     };
     for (const path of needs.paths) this.#placeOf(path);
-    for (const path of typedPaths) {
-      if (!path.includes('.') || !needs.ignoresInnerTypes) this.#placeOf(path.split('.'));
-    }
+    for (const path of typedPaths) this.#placeOf(path.split('.'));
   }
 
   /** Whether the reader has to learn of unusual values at this field or dotted path. */

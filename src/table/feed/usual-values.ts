@@ -4,7 +4,6 @@
 import type { DeclaredType } from '../../formats/declared.ts';
 import { readDayTime } from '../../formats/documents/types/day-time.ts';
 import { type FieldType, usualDigitLimits } from '../../formats/documents/types/field-type.ts';
-import { hasLaterSpelling, hasNanos } from '../../formats/documents/types/former-spelling.ts';
 import { amountLimits } from '../../formats/documents/types/stray-numbers.ts';
 import { type Document, quote } from '../../formats/json/bytes.ts';
 import { fitsDigits, isPlainWithin } from '../../formats/numbers.ts';
@@ -24,7 +23,7 @@ export interface UsualValues {
   readonly check?: ValueCheck;
 }
 
-export const formCount = 2 * timeForms.length + 1;
+export const formCount = timeForms.length + 1;
 
 const bitsOf = (...names: (keyof typeof valueKinds)[]): number =>
   names.reduce((bits, name) => bits | (1 << valueKinds[name]), 1 << valueKinds.null);
@@ -83,23 +82,18 @@ function settingCheck(setting: FieldType): ValueCheck {
   };
 }
 
-/** The times that made a column `text` in release 0.3.0 have forms of their own, so that SQL learns of them. */
 function dayForm(value: Document, setting: FieldType | undefined): number {
-  const time = readDayTime(value, setting);
-  if (time === undefined) return 0;
-  const { mark, nanos } = time;
-  const wasText = nanos % 1_000 !== 0 || hasLaterSpelling(value.bytes, value.start, value.end, setting);
-  return wasText ? mark + timeForms.length : mark;
+  return readDayTime(value, setting)?.mark ?? 0;
 }
 
 function durationForm({ bytes, start }: Document): number {
   return Number(bytes[start] === quote && bytes[start + 1] === durationMark);
 }
 
-function clockForm({ bytes, start, end }: Document): number {
+function clockForm({ bytes, start }: Document): number {
   const hours = bytes.readUInt16BE(start + 2);
   const isUsual = bytes[start + 1] === clockMark && hours >= 0x3030 && hours <= 0x3233 && bytes[start + 4] === 0x3a;
-  return isUsual ? 1 + Number(hasNanos(bytes, end)) : 0;
+  return Number(isUsual);
 }
 
 function uuidForm({ bytes, start, end }: Document): number {

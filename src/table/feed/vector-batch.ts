@@ -12,8 +12,6 @@ export interface FeedNeeds {
   readonly times?: boolean;
   readonly places?: boolean;
   readonly keys?: boolean;
-  /** Whether the reader ignores the types of paths below the fields. */
-  readonly ignoresInnerTypes?: boolean;
   /** Whether the reader has seen the rows before. It then needs no sample, no ids, and nothing of other fields. */
   readonly knowsTypes?: boolean;
   /** The number of rows that the reader has read so far. It decides which rows are sampled. */
@@ -102,7 +100,6 @@ export function covers(sent: FeedNeeds, needed: FeedNeeds): boolean {
     needed.paths.every(has) &&
     (unneeded === undefined || sent.otherFieldsBut?.every((field) => unneeded.includes(field)) === true) &&
     (needed.members ?? []).every((member) => sent.members?.includes(member)) &&
-    (['times', 'places', 'keys'] as const).every((flag) => sent[flag] || !needed[flag]) &&
-    (needed.ignoresInnerTypes === true || !sent.ignoresInnerTypes)
+    (['times', 'places', 'keys'] as const).every((flag) => sent[flag] || !needed[flag])
   );
 }

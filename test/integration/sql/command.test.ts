@@ -63,10 +63,8 @@ describe(`bitacora sql, on ${kafkaName}`, function () {
       '',
     ]);
     expect(stderr)
-      .to.match(
-        /^Read "shop.orders" as with --rows records .* --value-format json --types at=time --strict-columns\.$/m,
-      )
-      .and.match(/^Read "customers" as with --rows keys .* --strict-columns --newest-schema false\.$/m)
+      .to.match(/^Read "shop.orders" as with --rows records .* --value-format json --types at=time\.$/m)
+      .and.match(/^Read "customers" as with --rows keys .* --newest-schema false\.$/m)
       .and.match(/"shop.orders" lacks records from before \S+, because --since/)
       .and.include(
         `LINE 3: select nme from customers\n${' '.repeat(15)}^\nbitacora: column "nme" does not exist. Perhaps`,

@@ -113,12 +113,12 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
     }
   });
 
-  it('one stray number leaves the sum of a strict column exact, in a command and over the log', async () => {
+  it('one stray number leaves the sum of a column exact, in a command and over the log', async () => {
     const usual = (i: number): string => (i % 2 === 0 ? '{"a":0.49,"b":0.49}' : '{"a":19.4,"b":19.4}');
     await fill('strays', [...Array.from({ length: 2_000 }, (_, i) => usual(i)), '{"a":1e37,"b":1e-40}']);
     const sql = 'select sum(a) = 19890 and sum(b) = 19890 as exact from strays where a < 20';
     for (const rows of ['keys', 'records']) {
-      const { stdout, stderr } = await runCli(kafka, ['sql', '--json', '--strict-columns', '--rows', rows, sql]);
+      const { stdout, stderr } = await runCli(kafka, ['sql', '--json', '--rows', rows, sql]);
       expect(stdout.toString(), stderr).to.equal('{"exact":true}\n');
     }
   });
@@ -145,6 +145,7 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
       end: i,
       'log.level': 'warn',
       tags: ['a', `t${i}`],
+      note: ['cut \ud83d', 'cut', 'whole'][i],
       plane: ['N1', 'NA', 'N2'][i],
       spans: [{ traceId: Buffer.alloc(16, 0xf0 + i).toString('base64') }],
       ship: { city: 'Vigo', kg: `${9 + i}`, at: `2026-03-01T1${i}:00:00Z`, tax: ['1', 'NA', '3'][i] },
@@ -170,6 +171,7 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         ['select count(*) from flights where distance is null', 1],
         ['select min(distance / fare) from flights where id = 1', 1245.75],
         ['select sum(tip) from flights where id < 2', 0.3],
+        ["select count(*) from flights where note like 'cut%'", 2],
         ['select max(took) from flights', '00:02:00'],
         ['select sum(fare) / count(*) / 2 from flights', 4.5],
         ["select count(*) from flights where departed >= '2026-03-01 11:00'", 2],
@@ -182,7 +184,7 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         expect(rows, sql).not.to.deep.equal([[right]]);
         expect(remedy?.types, `${sql}: ${advice}`).to.deep.include({ table: 'flights', field: 'id', type: 'number' });
         const types = Object.fromEntries(remedy!.types.map(({ field, type }) => [field, type]));
-        await explored.read('flights', { ...settings, types, strictColumns: remedy!.isStrict });
+        await explored.read('flights', { ...settings, types });
         const mended = await run(sql);
         expect(mended.rows, `${sql}: ${mended.advice}`).to.deep.equal([[right]]);
         expect(mended.remedy, sql).to.equal(undefined);
@@ -199,7 +201,6 @@ describe(`declared types in SQL, on ${kafkaName}`, function () {
         const { advice } = await run(`select ${sum} from (select tip, greatest(0, tip) t from flights) f`);
         expect(advice, sum).to.include('are not exact');
       }
-      await explored.read('flights', { ...settings, strictColumns: true });
       expect((await run('select sum(mass) from flights')).advice).to.include('"mass"::float8');
       expect((await run('select sum(mass::float8), count(tip) + 1 from flights')).advice).to.equal('');
     });

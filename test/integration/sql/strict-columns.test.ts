@@ -107,7 +107,7 @@ describe('columns with declared types', function () {
     sql = new SqlService({ ...limits, clock: new FakeClock(), logger: silentLogger, metrics });
     topic = new CopiedTopic('t', {
       types,
-      table: { strictColumns: true, indexes: [['id'], ['n'], ['s'], ['id', 'n']] },
+      table: { indexes: [['id'], ['n'], ['s'], ['id', 'n']] },
     });
     await topic.table.run();
     await until(() => topic.table.isReadyHere && topic.table.indexes!.all.every(({ isBuilt }) => isBuilt));
@@ -186,7 +186,7 @@ describe('columns with declared types', function () {
   });
 
   it('have exact frames with an offset of RANGE beside huge and tiny numbers', async () => {
-    const { write, numbersOf } = await openPrices('far', { table: { strictColumns: true } }, ['u']);
+    const { write, numbersOf } = await openPrices('far', {}, ['u']);
     const values = [-1e300, -1e37, -1.51, -1, -0.511, -0.51, -1e-40, 0, 1e-40, 1, 1e27, 1e37, 2e37, 1e300];
     for (const value of values) write(`${value}`, `${value}`);
     for (const frame of ['range 1 preceding', 'desc range 1.00 preceding']) {
@@ -205,8 +205,8 @@ describe('columns with declared types', function () {
     expect(await numbersOf(last)).to.equal('1988.99999999999972244424384371085');
   });
 
-  it(`keep the other numbers of a strict number or decimal, with TEST_SEED=${testSeed}`, async () => {
-    const options = { types: { d: 'decimal', n: 'number' }, table: { strictColumns: true } } as const;
+  it(`keep the other numbers of a declared number or decimal, with TEST_SEED=${testSeed}`, async () => {
+    const options = { types: { d: 'decimal', n: 'number' } } as const;
     const { write, numbersOf } = await openPrices('prices', options);
     // A `number` may become `double precision`, whose sums are not exact.
     const totals = 'sum(d), avg(d), sum(d * 1.19), max(d), sum(n::numeric), min(n), count(*) filter (where d < 1000)';
@@ -218,37 +218,32 @@ describe('columns with declared types', function () {
     }
   });
 
-  it('keep the sum of a strict number beside the noise of a float', async () => {
-    const { write, numbersOf } = await openPrices('noise', { types: { n: 'number' }, table: { strictColumns: true } });
+  it('keep the sum of a declared number beside the noise of a float', async () => {
+    const { write, numbersOf } = await openPrices('noise', { types: { n: 'number' } });
     for (const odd of [0.1 + 0.2, 19.99 * 7, 100.1 - 100, 0.1 + 0.2 - 0.3]) {
       write('odd', `${odd}`);
       expect(await numbersOf("select sum(n) from noise where _key <> 'odd'"), `${odd}`).to.equal('1989');
     }
   });
 
-  for (const strictColumns of [true, false]) {
-    const name = strictColumns ? 'strict_strays' : 'strays';
-    it(`keep the sums of a number or an undeclared field in ${name}, with TEST_SEED=${testSeed}`, async () => {
-      const options = { types: { n: 'number' }, table: { strictColumns } } as const;
-      const { write, numbersOf } = await openPrices(name, options, ['n', 'u']);
-      const stray = fc.oneof(
-        fc.double({ min: 1e37, max: 1e150, noNaN: true }),
-        fc.double({ min: 1e-150, max: 1e-38, noNaN: true }),
-      );
-      const sampled = fc.sample(stray, { seed: testSeed, numRuns: runCount(testCount(4)) });
-      for (const odd of [1e37, -1e300, 1e-40, ...sampled]) {
-        write('odd', `${odd}`);
-        const sums = await numbersOf(`select sum(n), sum(u), avg(u), sum(n * 1.19) from ${name} where _key <> 'odd'`);
-        // Without strict columns these are floats, whose sums may differ in their last digits.
-        const rounded = sums.replace(/[\d.]+/g, (sum) => `${Number(Number(sum).toPrecision(12))}`);
-        expect(strictColumns ? sums : rounded, `${odd}`).to.equal('1989,1989,9.945,2366.91');
-        const type = await numbersOf(`select (pg_typeof(u) = 'float8'::regtype)::int from ${name} limit 1`);
-        expect(type, `${odd}`).to.equal(strictColumns ? '0' : '1');
-        const found = await numbersOf(`select n, u from ${name} where _key in ('k0', 'odd') order by _key`);
-        expect(found.split(',').map(Number)).to.deep.equal([0.49, 0.49, odd, odd]);
-      }
-    });
-  }
+  it(`keep the sums of a number or an undeclared field, with TEST_SEED=${testSeed}`, async () => {
+    const options = { types: { n: 'number' } } as const;
+    const { write, numbersOf } = await openPrices('strays', options, ['n', 'u']);
+    const stray = fc.oneof(
+      fc.double({ min: 1e37, max: 1e150, noNaN: true }),
+      fc.double({ min: 1e-150, max: 1e-38, noNaN: true }),
+    );
+    const sampled = fc.sample(stray, { seed: testSeed, numRuns: runCount(testCount(4)) });
+    for (const odd of [1e37, -1e300, 1e-40, ...sampled]) {
+      write('odd', `${odd}`);
+      const sums = await numbersOf(`select sum(n), sum(u), avg(u), sum(n * 1.19) from strays where _key <> 'odd'`);
+      expect(sums, `${odd}`).to.equal('1989,1989,9.945,2366.91');
+      const type = await numbersOf(`select (pg_typeof(u) = 'float8'::regtype)::int from strays limit 1`);
+      expect(type, `${odd}`).to.equal('0');
+      const found = await numbersOf(`select n, u from strays where _key in ('k0', 'odd') order by _key`);
+      expect(found.split(',').map(Number)).to.deep.equal([0.49, 0.49, odd, odd]);
+    }
+  });
 
   it(`give the same results about other rows whatever one row has, with TEST_SEED=${testSeed}`, async () => {
     const statements = [

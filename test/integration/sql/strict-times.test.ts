@@ -47,7 +47,7 @@ describe('look-ups of strict times', function () {
     const limits = { processesMax: 1, bytesMax: undefined, tablesBytesMax: 0, timeoutMs: 60_000, idleMs: 600_000 };
     const metrics = new Metrics({ process: false });
     sql = new SqlService({ ...limits, clock: new FakeClock(), logger: silentLogger, metrics });
-    topic = new CopiedTopic('t', { types, table: { strictColumns: true, indexes } });
+    topic = new CopiedTopic('t', { types, table: { indexes } });
     await topic.table.run();
     await until(() => topic.table.isReadyHere && topic.table.indexes!.all.every(({ isBuilt }) => isBuilt));
     const usual = JSON.stringify({ at: '2026-03-01T10:00:00+02:00', d: '2026-03-01', day: '2026-03-01' });
@@ -137,13 +137,13 @@ describe('look-ups of strict times', function () {
     }
   });
 
-  it('name strictColumns if a statement takes them for text', async () => {
+  it('name a cast if a statement takes them for text', async () => {
     const hintOf = (value: string) =>
       expectAsInDuck(`select ${value} from t`, viaDuck.table).catch((error) => String(error.fault.hint));
     for (const value of ['left(at, 10)', "at like '2026%'", 'substring(day, 1, 7)']) {
-      expect(await hintOf(value), value).to.include('strictColumns');
+      expect(await hintOf(value), value).to.include('::text');
     }
-    expect(await hintOf('sum(at)')).not.to.include('strictColumns');
+    expect(await hintOf('sum(at)')).not.to.include('::text');
     await expectAsInDuck('select min(left(at::text, 10)) from t', viaDuck.table);
   });
 

@@ -66,7 +66,6 @@ function connectValue(version: number, isEvent = false): string {
 
 const avroValue = (i: number) => ({ value: i === 2_000 ? '\0\0\0\0\x01\x02' : '\0\0\0\0\x02\x02\x06new' });
 const oddTopics = {
-  nanos: () => ({ value: '{"at":"2026-03-01T10:00:00.123456789Z"}' }),
   nul_key: (i: number) => ({ key: i === 400 ? 'a\0' : 'a' }),
   late_key: (i: number) => ({ key: i === 2_500 ? 'a\0' : 'a' }),
   number_keys: (i: number) => ({ key: i === 2_000 ? '1'.repeat(50) : `${i}` }),
@@ -229,8 +228,12 @@ describe('the only statement of "sql --broker-list"', function () {
   it('fails as with a table if a late type does not fit', () =>
     expectAsStored('select sum(code) from misfit', '42883'));
 
-  it('runs a statement of 0.3.0 as with a table', () =>
-    expectAsStored("select count(*) from nanos where at <> ''", '[3000]'));
+  it('sees only memory with --sql-records memory', async () => {
+    const sql = await start(true, '--memory-max', '4MiB', '--sql-records', 'memory');
+    expect(await outcomeOf(sql, 'select count(*) from events'))
+      .to.include('older_records_missing')
+      .and.not.include('[3000]');
+  });
 
   it('fills a table if the limit on bytes ends the read', async () => {
     const sql = await start(true, '--log-bytes-max', '1200KiB');

@@ -285,14 +285,13 @@ describe('SQL over the whole log', function () {
     expect(await failure(`set bitacora.records = 'all'`)).to.match(/^0A000 .*'complete'/);
   });
 
-  it('takes the default from BITACORA_SQL_RECORDS at every door, and still asks for the rights', async () => {
+  it('reads the log by default at every door, and asks for the rights', async () => {
     const login = { port: await freePort(), password: tokenOf('ana') };
     const own = await InProcessNode.start({
       BROKER_LIST: kafka.brokerList,
       CONFIG_FILE: join(folder, 'tables.yaml'),
       ACCESS_FILE: access.path,
       BITACORA_SQL_PORT: String(login.port),
-      BITACORA_SQL_RECORDS: 'complete',
     });
     const sql = 'select count(*) from events';
     const overHttp = async (user: string): Promise<string> => {
@@ -362,15 +361,10 @@ describe('SQL over the whole log', function () {
     expect(await failure('select max(code + 1) from events')).to.match(/^42883/);
   });
 
-  it('runs a statement of 0.3.0 on the log, also if it is prepared or in a transaction', async () => {
-    const { client, rows } = await session('ana', 'complete');
-    const text = "select count(*) from events where sent <> ''";
-    expect(await describedRows(client, text)).to.deep.equal([['2700']]);
-    expect(await rows('select count(*) from events where sent = $1', [''])).to.deep.equal([['300']]);
-    expect(await rows('select count(sent) from events')).to.deep.equal([['2700']]);
-    await rows('begin isolation level repeatable read');
-    expect(await rows("select sent from events where sent like '%Z' and id = 1")).to.deep.equal([[at(1)]]);
-    await rows('commit');
+  it('takes an empty time in the log for NULL, also if the statement is prepared', async () => {
+    const { client, failure } = await session('ana', 'complete');
+    expect(await describedRows(client, 'select count(sent) from events')).to.deep.equal([['2700']]);
+    expect(await failure("select count(*) from events where sent <> ''")).to.match(/^22007.*IS NULL/s);
   });
 
   it('explains a column that only the log has, and foresees a refusal', async () => {

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { idle, until, type WaitOptions } from '../until.ts';
 import type { Crowd } from './crowd.ts';
-import { columnInSql, countOfRed, firstByLabel, groupsByColor, sumOfParts, timesAsTexts } from './crowd-questions.ts';
+import { columnInSql, countOfRed, firstByLabel, groupsByColor, sumOfParts, timesSeen } from './crowd-questions.ts';
 import { tablesAt } from './readers.ts';
 import { type Strain, strainedNodes } from './strain.ts';
 import { colors, type World } from './world.ts';
@@ -94,16 +94,16 @@ async function addColumns({ random }: World, crowd: Crowd): Promise<void> {
   }
 }
 
-/** SQL reads a column of times with the type of release 0.3.0, while its rows change. */
-async function readTimesAsTexts({ random }: World, crowd: Crowd): Promise<void> {
+/** SQL reads a column of times while its rows change. */
+async function readTimes({ random }: World, crowd: Crowd): Promise<void> {
   const number = strainedNodes.at(-1)!;
   const items = [random.pick(crowd.members).item, random.pick(crowd.members).item];
   await crowd.produce([{ ...crowd.newMember(), seen: '' }]);
   for (const seen of ['2026-03-01T10:00:00.123456789Z', '', '2026-03-01 11:00:00+01:00']) {
     const changed = { ...crowd.newMember(random.pick(items)), seen };
-    await Promise.all([crowd.ask(number, timesAsTexts), crowd.produce([changed])]);
+    await Promise.all([crowd.ask(number, timesSeen), crowd.produce([changed])]);
   }
-  await crowd.ask(number, timesAsTexts);
+  await crowd.ask(number, timesSeen);
 }
 
 /**
@@ -147,8 +147,8 @@ export const changesUnderQueries: Strain = async (world) => {
     world.report('while the schema of keys changes');
     await addColumns(world, crowd);
     world.report('while SQL adds columns');
-    await readTimesAsTexts(world, crowd);
-    world.report('while SQL reads times as texts');
+    await readTimes(world, crowd);
+    world.report('while SQL reads times');
     const list = latestOf(world, crowd.members);
     // The index is built in a few turns, so includes must follow each other closely.
     await changeRelation(world, crowd.settings({ types }), 'shade', [list], { pause: idle });

@@ -54,13 +54,15 @@ export function columnInSql(field: keyof Member): Question {
   };
 }
 
-/** The statement treats times as texts, so it runs only at its second try. */
-export const timesAsTexts: Question = {
-  name: 'the times as they were written',
-  body: { sql: "SELECT item, seen FROM crowd WHERE seen <> '' ORDER BY item" },
+/** An empty text is NULL among times. */
+export const timesSeen: Question = {
+  name: 'the times in milliseconds',
+  body: {
+    sql: 'SELECT item, floor(1000 * extract(epoch FROM seen))::float8 FROM crowd WHERE seen IS NOT NULL ORDER BY item',
+  },
   answer: (members) =>
     members
       .filter(({ seen }) => seen)
       .sort((a, b) => a.item - b.item)
-      .map(({ item, seen }) => [item, seen]),
+      .map(({ item, seen }) => [item, Date.parse(seen!)]),
 };

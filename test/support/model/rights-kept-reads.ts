@@ -22,7 +22,7 @@ const settings = `SET bitacora.consistency = 'linearizable'`;
 export async function runKeptReads(stage: Stage, { fraction }: Scenario, seed: number): Promise<readonly string[]> {
   const random = new Random(seed);
   const topic = await Topic.create(stage, `kept-reads-${seed}`, 1, { 'cleanup.policy': 'delete' });
-  const environment = { BROKER_LIST: stage.broker.brokerList, BITACORA_SQL_RECORDS: 'complete' };
+  const environment = { BROKER_LIST: stage.broker.brokerList };
   const cluster = new Cluster({ size: 1, shard: false, environment, rights });
   const rows: { key: string; n: number }[] = [];
   const faults: string[] = [];

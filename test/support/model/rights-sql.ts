@@ -46,7 +46,6 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
     onPort(`EXPLAIN ${text}`, shard && !withShard ? /^D Way: DuckDB/ : /^D Way: the node/),
   ];
   const lookUp = 'SELECT _key, email FROM people WHERE _key = $1';
-  const paidAt = "SELECT n FROM visits WHERE paid <> '' AND paid = ANY ($1) ORDER BY n";
   const hidden = [
     keys.own(items.taken.at(-1)!).text,
     keys.foreign(1)[0]!.text,
@@ -78,13 +77,10 @@ export function statements(keys: KeySpace, { shard }: RightsCase, isAtStart: boo
     withRows(ownVisits, 'SELECT _key, n FROM visits ORDER BY n'),
     // This statement adds a column to the copy that the last one has made.
     withRows(ownVisits, 'SELECT m FROM visits WHERE m = -n ORDER BY n'),
-    // A time may be read as text only if one of the token's own rows has an empty one.
-    withRows(ownVisits, "SELECT n FROM visits WHERE went = '' ORDER BY n"),
-    sql("SELECT n FROM visits WHERE came = ''", 400),
-    // Only foreign rows spell this time in another way, and with nanoseconds.
-    withRows(ownVisits - 1, paidAt, '{2026-03-01T10:00:00Z}'),
-    sql(paidAt, 400, '{2026-03-01T11:00:00+01:00}'),
-    withRows(2, 'SELECT left(paid, 10) FROM visits GROUP BY 1 ORDER BY 1'),
+    withRows(ownVisits, 'SELECT n, _unfit FROM visits WHERE went IS NULL ORDER BY n'),
+    // Only foreign rows have an empty text or a zone in this field, and nanoseconds in the next one.
+    withRows(1, 'SELECT DISTINCT came FROM visits'),
+    withRows(2, 'SELECT paid FROM visits GROUP BY 1 ORDER BY 1'),
     withRows(ownVisits - 1, "SELECT n FROM visits WHERE paid = '2026-03-01T09:59:59.9999999Z' ORDER BY n"),
     // A foreign row has the same number, and a time with a zone.
     ...inNode('SELECT count(*) FROM strict WHERE n = 7 AND 1=1', /^D 1$/),

@@ -237,12 +237,10 @@ export class Twin {
     const tables = {
       people,
       links: { topic: links.name, indexes: ['city'] },
-      // This table gets statements of 0.3.0, which strict columns refuse.
-      visits: { topic: visits.name, types: { came: 'time', went: 'time', paid: 'time' }, strictColumns: false },
+      visits: { topic: visits.name, types: { came: 'time', went: 'time', paid: 'time' } },
       strict: {
         topic: strict.name,
         types: { n: 'integer', came: 'time', paid: 'timestamp' },
-        strictColumns: true,
         indexes: ['n'],
       },
     };

@@ -69,8 +69,7 @@ export type Scenario = Omit<Combination<typeof dimensions>, 'keys' | 'values'> &
 const pairs = pairwise(dimensions, refusedPairs).map((each, i) => ({
   ...each,
   types: i % 2 === 0,
-  // The strain `changes` sends statements of 0.3.0, which strict columns refuse.
-  defaults: i % 5 === 2 && each.strain !== 'changes',
+  defaults: i % 5 === 2,
   // Nodes refuse Connect's schemas with SHARD. Those that keep rows would read the topic again in the midst of a step.
   newestSchema: i % 3 !== 2 && (each.values === 'registry' || (each.values === 'connect' && !each.shard && !each.keep)),
 }));

@@ -13,13 +13,14 @@ async function rowsOf(doors: Doors, rest = '', ...parameters: string[]): Promise
     query: { consistency: 'linearizable' },
     body,
   });
-  // With `types`, a column whose colors are all times shows them in UTC.
+  // With `types`, the colors that are times are shown in UTC, and the others are in `_unfit`.
   const asWritten = (cell: unknown, type: string): unknown =>
     type.startsWith('timestamp') ? colors.find((color) => Date.parse(color) === Date.parse(`${cell}`)) : cell;
   return rows.map((row) => {
     const cells = columns.map(({ name, type }, i) => [name, asWritten(row[i], type)] as const);
     const fields = cells.filter(([name]) => !name.startsWith('_'));
-    return [Object.fromEntries(cells)._key as string, Object.fromEntries(fields) as unknown as Value];
+    const { _key, _unfit } = Object.fromEntries(cells);
+    return [_key as string, { ...Object.fromEntries(fields), ...(_unfit as object | null) } as unknown as Value];
   });
 }
 

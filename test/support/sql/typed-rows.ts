@@ -9,7 +9,7 @@ import { fc } from '../generators/fast-check.ts';
 type Kind = 'time' | 'number' | 'duration' | 'text' | 'boolean' | 'uuid';
 
 export interface TypedTopic {
-  readonly settings: { valueFormat: string; rows?: string; types?: Record<string, string>; strictColumns: boolean };
+  readonly settings: { valueFormat: string; rows?: string; types?: Record<string, string> };
   readonly fields: Readonly<Record<string, Kind>>;
   readonly value: fc.Arbitrary<string | Buffer>;
 }
@@ -37,18 +37,14 @@ const number = fc.oneof(integer, of(2.5, '9', '10', '2.50', '+997', '1e1'));
 const durationText = of('9s', '10s', '1.500s', '2m', 'PT10S', '-0.250s', '00:02:00');
 const dirt = of<unknown>('NA', '', 'soon', true, null, { a: 1 });
 
-function schemaless(isStrict: boolean): fc.Arbitrary<object> {
-  const dirty = <T>(clean: fc.Arbitrary<T>, mild: fc.Arbitrary<unknown> = of(null)) =>
-    fc.oneof({ arbitrary: clean, weight: 3 }, isStrict ? dirt : mild);
+function schemaless(): fc.Arbitrary<object> {
+  const dirty = <T>(clean: fc.Arbitrary<T>) => fc.oneof({ arbitrary: clean, weight: 3 }, dirt);
   const fields = {
-    at: dirty(timeText, of('', null)),
-    s: dirty(
-      moment.map((time) => `${time.seconds}.${fraction(time)}`),
-      of('', null),
-    ),
+    at: dirty(timeText),
+    s: dirty(moment.map((time) => `${time.seconds}.${fraction(time)}`)),
     n: dirty(number),
     price: dirty(fc.oneof({ arbitrary: number, weight: 5 }, of<unknown>(1e40, '-1e40'))),
-    took: dirty(durationText, of('', null)),
+    took: dirty(durationText),
     in: fc.record({ at: dirty(timeText), n: dirty(number), took: dirty(durationText) }),
     items: fc.array(fc.record({ at: dirty(timeText), n: dirty(number) }), { maxLength: 2 }),
   };
@@ -65,16 +61,11 @@ const inner = {
 } as const;
 const types = { ...flat, ...inner, s: 'epoch_s', price: 'decimal' };
 
-function withTypes(
-  valueFormat: string,
-  encode: (row: object) => string | Uint8Array,
-  strictColumns = true,
-  rows = 'keys',
-): TypedTopic {
+function withTypes(valueFormat: string, encode: (row: object) => string | Uint8Array, rows = 'keys'): TypedTopic {
   return {
-    settings: { valueFormat, types, strictColumns, rows },
-    fields: { ...flat, ...(strictColumns && inner) },
-    value: schemaless(strictColumns).map((row) => Buffer.from(encode(row))),
+    settings: { valueFormat, types, rows },
+    fields: { ...flat, ...inner },
+    value: schemaless().map((row) => Buffer.from(encode(row))),
   };
 }
 
@@ -184,7 +175,7 @@ function withFixedTypes(): TypedTopic {
   };
   const types = alsoInside({ id: 'uuid', n: 'integer', price: 'decimal(8,2)', tag: 'text', ok: 'boolean' });
   return {
-    settings: { valueFormat: 'json', types, strictColumns: true },
+    settings: { valueFormat: 'json', types },
     fields: alsoInside<Kind>({ id: 'uuid', n: 'number', price: 'number', tag: 'text', ok: 'boolean' }),
     value: fc.record({ ...row, in: fc.record(row) }).map((value) => JSON.stringify(value)),
   };
@@ -195,7 +186,7 @@ function withFixedTimes(): TypedTopic {
   const types = { at: 'timestamptz', local: 'timestamp', day: 'date', 'in.at': 'timestamptz', 'in.day': 'date' };
   const row = fc.record({ at: time, local: time, day: time, in: fc.record({ at: time, day: time }) });
   return {
-    settings: { valueFormat: 'json', types, strictColumns: true },
+    settings: { valueFormat: 'json', types },
     fields: Object.fromEntries(Object.keys(types).map((field) => [field, 'time'])),
     value: row.map((value) => JSON.stringify(value)),
   };
@@ -206,26 +197,25 @@ export const typedTopics: Readonly<Record<string, TypedTopic>> = {
   fixed: withFixedTypes(),
   fixed_times: withFixedTimes(),
   avro_dates: {
-    settings: { valueFormat: 'auto', types: { at: 'date', 'in.at': 'date' }, strictColumns: true },
+    settings: { valueFormat: 'auto', types: { at: 'date', 'in.at': 'date' } },
     fields: { at: 'time', 'in.at': 'time' },
     value: avroValue(),
   },
-  widening: withTypes('json', JSON.stringify, false),
-  records: withTypes('json', JSON.stringify, true, 'records'),
+  records: withTypes('json', JSON.stringify, 'records'),
   msgpack: withTypes('msgpack', msgpack),
   cbor: withTypes('cbor', cbor),
   avro: {
-    settings: { valueFormat: 'registry', types: { price: 'decimal' }, strictColumns: true },
+    settings: { valueFormat: 'registry', types: { price: 'decimal' } },
     fields: { at: 'time', n: 'number', price: 'number', 'in.at': 'time', tag: 'text' },
     value: avroValue(),
   },
   protobuf: {
-    settings: { valueFormat: 'registry', types: {}, strictColumns: false },
+    settings: { valueFormat: 'registry', types: {} },
     fields: { at: 'time', n: 'number', took: 'duration', 'items.at': 'time', tag: 'text' },
     value: protobufValue(),
   },
   json_schema: {
-    settings: { valueFormat: 'registry', types: { at: 'time' }, strictColumns: true },
+    settings: { valueFormat: 'registry', types: { at: 'time' } },
     fields: { at: 'time', n: 'number' },
     value: jsonSchemaValue,
   },
@@ -233,7 +223,7 @@ export const typedTopics: Readonly<Record<string, TypedTopic>> = {
     ['connect', 'debezium'].map((valueFormat) => [
       valueFormat,
       {
-        settings: { valueFormat, types: {}, strictColumns: valueFormat === 'connect' },
+        settings: { valueFormat, types: {} },
         fields: { at: 'time', s: 'time', n: 'number' },
         value: connectValue(valueFormat === 'debezium'),
       },

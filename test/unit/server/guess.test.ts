@@ -282,12 +282,10 @@ describe('the guess of formats', () => {
     expect((await guess(values('a'), null)).notes.join()).to.include('DescribeConfigs');
   });
 
-  it('chooses the newest schema for values that name theirs, and strict columns only if the user does', async () => {
+  it('chooses the newest schema for values that name theirs, unless the user says otherwise', async () => {
     connect();
-    expect((await guess(messagesOf('avro'))).settings)
-      .to.include({ newestSchema: true })
-      .and.not.have.property('strictColumns');
-    const chosen = { newestSchema: false, strictColumns: true };
+    expect((await guess(messagesOf('avro'))).settings).to.include({ newestSchema: true });
+    const chosen = { newestSchema: false };
     expect((await guess(messagesOf('avro'), 'compact', chosen)).settings).to.include(chosen);
   });
 
@@ -492,7 +490,7 @@ describe('the suggested configuration file', () => {
 
   it('has the settings of each table, and leaves out those that a node would refuse', () => {
     const settings = { keyFormat: 'long', valueFormat: 'connect', rows: 'records', since: 5_400_000 } as const;
-    const flags = { newestSchema: true, strictColumns: true };
+    const flags = { newestSchema: true };
     const types = { ts: 'time', '@a.b c': 'epoch_ms' } as const;
     const yaml = suggestedYaml(configOf({}), [
       table('a', { ...settings, types, newestSchema: true }),

@@ -61,7 +61,7 @@ describe('columns that are added to a copy', () => {
       const random = new Random(seed);
       const rows = untidyRows(random, 2_000);
       const records = seed % 3 === 0 ? { records: { sinceMs: undefined, bytesMax: undefined } } : {};
-      const table = { strictColumns: seed % 2 === 1, ...records };
+      const table = { ...records };
       const topic = await rig.add(rows, { types: seed % 4 === 0 ? undefined : untidyTypes, table });
       if (seed % 5 === 2) rig.client = readerOf('k1');
       const feeds = new Feeds();

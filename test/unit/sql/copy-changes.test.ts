@@ -207,7 +207,7 @@ describe('the copy of a table for SQL', () => {
     };
     const seen = await rig.see();
     expect([Object.keys(seen.types), seen.types.n, seen.notices]).to.deep.equal([
-      ['n', '_key', '_version', '_timestamp'],
+      ['n', '_key', '_version', '_timestamp', '_unfit'],
       'integer',
       [],
     ]);

@@ -7,7 +7,7 @@ import { registered, type ScriptedRegistry, scriptedRegistry } from '../../suppo
 import { CopyRig, type Seen, type TopicOptions } from '../../support/rigs/copy-rig.ts';
 import { silentLogger } from '../../support/rigs/kafka-log.ts';
 
-const own = { _key: 'text', _version: 'text', _timestamp: 'timestamptz' };
+const own = { _key: 'text', _version: 'text', _timestamp: 'timestamptz', _unfit: 'json' };
 
 function fieldsOf({ rows }: Seen): Record<string, string>[] {
   return rows.map(({ _key, _version, _timestamp, ...fields }) => fields);
@@ -23,14 +23,10 @@ describe('the columns of a table in SQL', () => {
   type Case = readonly [values: string[], type: string, cells?: (string | undefined)[] | undefined, why?: string];
 
   /** Each case is a field of one table. Its values come one statement after the other, and then all at once. */
-  async function check(
-    cases: readonly Case[],
-    setting?: NonNullable<TopicOptions['types']>[string],
-    strictColumns = false,
-  ): Promise<void> {
+  async function check(cases: readonly Case[], setting?: NonNullable<TopicOptions['types']>[string]): Promise<void> {
     const rows = [0, 1, 2].map((i) => `{${cases.map(([values], n) => `"f${n}": ${values[i] ?? 'null'}`)}}`);
     const types = setting && Object.fromEntries(cases.map((_, n) => [`f${n}`, setting]));
-    const topic = await rig.add([], { types, table: { strictColumns } });
+    const topic = await rig.add([], { types });
     const seen: Seen[] = [];
     for (const [i, row] of rows.entries()) {
       topic.write(`k${i}`, row);
@@ -38,7 +34,7 @@ describe('the columns of a table in SQL', () => {
     }
     const found = [await rig.see('k0'), await rig.see('k1'), await rig.see('k2')];
     expect(found.flatMap(({ rows }) => rows)).to.deep.equal(seen[0]!.rows);
-    await rig.add(rows, { types, table: { strictColumns } });
+    await rig.add(rows, { types });
     seen.push(await rig.see());
     for (const { types, rows, notices } of seen) {
       for (const [n, [values, type, cells = values, why]] of cases.entries()) {
@@ -72,8 +68,8 @@ describe('the columns of a table in SQL', () => {
       [['1e3', '1.5E-2'], 'numeric(7,3)', ['1000.000', '0.015']],
       [['12345678901234.56'], 'numeric(16,2)'],
       [['0.5', '0.1234567890123456', '3'], 'double precision', ['0.5', '0.1234567890123456', '3.0']],
-      [['1', '1e150'], 'double precision', ['1.0', '1e+150']],
-      [['0.25', '3.2e-45'], 'double precision', ['0.25', '3.2e-45']],
+      [['1', '1e150'], 'numeric', ['1', `${10n ** 150n}`]],
+      [['0.25', '3.2e-45'], 'numeric', ['0.25', `0.${'0'.repeat(44)}32`]],
       [['0.30000000000000004', '19.4'], 'double precision'],
       [['0', '2e42', '1e300'], 'double precision', ['0.0', '2e+42', '1e+300']],
       [['0.05', '1e-40', '3.2e-12'], 'double precision'],
@@ -101,11 +97,11 @@ describe('the columns of a table in SQL', () => {
       [['null'], 'text', [undefined]],
       [['1.50', '"n/a"', 'true'], 'json'],
       [['{ "a" : [1.10, 1e3], "b": "x y" }', '[]'], 'json', ['{"a":[1.10,1e3],"b":"x y"}', '[]']],
-      [['"a"', '"a\\u0000"'], 'json', undefined, 'NUL'],
-      [['"\\ud800"'], 'json', undefined, 'surrogate'],
+      [['"a"', '"a\\u0000"'], 'json', ['"a"', '{"base64":"YQA="}'], 'NUL'],
+      [['"\\ud800"'], 'json', ['{"base64":"77+9"}'], 'surrogate'],
     ]));
 
-  it('follow the setting types, and become text for a time that does not fit', async () => {
+  it('follow the setting types', async () => {
     await check(
       [
         [['"2026-03-01"', '"0001-01-01"'], 'date', ['2026-03-01', '0001-01-01']],
@@ -121,10 +117,10 @@ describe('the columns of a table in SQL', () => {
         ],
         [['"10:15"', '"24:00:00"'], 'time', ['10:15:00', '24:00:00']],
         [['"10:15"', '"-838:59:59"', '"100:00:00"'], 'interval', ['10:15:00', '-838:59:59', '100:00:00']],
-        [['"2026-03-01"', '"+12026-03-01"'], 'text', ['2026-03-01', '+12026-03-01'], 'does not fit'],
+        [['"2026-03-01"', '"+12026-03-01"'], 'date', ['2026-03-01', undefined]],
         [['"2026-03-01T10:00:00.123456999Z"', '""'], 'timestamptz', ['2026-03-01 10:00:00.123456', undefined]],
         [['"1969-12-31 23:59:59.9999999"'], 'timestamp', ['1969-12-31 23:59:59.999999']],
-        [['"2026-03-01T10:00+02:00"', '"soon"', '5'], 'text', ['2026-03-01T10:00+02:00', 'soon', '5'], 'not all'],
+        [['"2026-03-01T10:00+02:00"', '"soon"', '5'], 'timestamptz', ['2026-03-01 08:00:00', undefined, undefined]],
         [['null'], 'timestamptz', [undefined]],
       ],
       'time',
@@ -133,13 +129,7 @@ describe('the columns of a table in SQL', () => {
       [[['1772359200123', '"0"'], 'timestamptz', ['2026-03-01 10:00:00.123', '1970-01-01 00:00:00']]],
       'epoch_ms',
     );
-    await check(
-      [
-        [['"12.50"', '3'], 'numeric(4,2)', ['12.50', '3.00']],
-        [['"1"', '"n/a"'], 'json', undefined, 'not all'],
-      ],
-      'number',
-    );
+    await check([[['"12.50"', '3'], 'numeric(4,2)', ['12.50', '3.00']]], 'number');
   });
 
   it('hold decimals as numeric, and durations as intervals', async () => {
@@ -147,7 +137,7 @@ describe('the columns of a table in SQL', () => {
       [
         [['15', '"4"'], 'numeric(2,0)', ['15', '4']],
         [['1', '0.30000000000000004'], 'numeric(18,17)', ['1.00000000000000000', '0.30000000000000004']],
-        [['1e36', '0.25', '-0.0'], 'numeric', [`1${'0'.repeat(36)}`, '0.25', '0']],
+        [['1e36', '0.25', '-0.0'], 'numeric(2,2)', [undefined, '.25', '.00']],
         [['1e36', '2'], 'numeric(37,0)', [`1${'0'.repeat(36)}`, '2']],
       ],
       'decimal',
@@ -158,7 +148,7 @@ describe('the columns of a table in SQL', () => {
     );
   });
 
-  it('are NULL for a value that does not fit, if they are strict', async () => {
+  it('are NULL for a value that does not fit', async () => {
     const none = undefined;
     await check(
       [
@@ -168,7 +158,6 @@ describe('the columns of a table in SQL', () => {
         [['1e30', '0.123456789012345678', '1e400'], 'numeric(18,18)', [none, '.123456789012345678', none]],
       ],
       'number',
-      true,
     );
     await check(
       [
@@ -176,11 +165,10 @@ describe('the columns of a table in SQL', () => {
         [['"soon"', '"+12026-03-01"'], 'timestamptz', [none, none]],
       ],
       'time',
-      true,
     );
   });
 
-  it('have a fixed type if they are strict, and else begin with it', async () => {
+  it('have a fixed type whatever their values are', async () => {
     const none = undefined;
     const id = 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11';
     const longMax = '9223372036854775807';
@@ -190,55 +178,29 @@ describe('the columns of a table in SQL', () => {
         [[longMax, '9223372036854775808', '0.5'], 'bigint', [longMax, none, none]],
       ],
       'integer',
-      true,
     );
-    await check([[['"1.500"', '0.125', '100'], 'numeric(4,2)', ['1.50', none, none]]], 'decimal(4,2)', true);
-    await check([[['"a\\ud83d"', '5', '["a"]'], 'text', ['a\ufffd', none, none]]], 'text', true);
-    await check([[['false', '"true"', '1'], 'boolean', ['false', none, none]]], 'boolean', true);
-    await check([[[`"${id.toUpperCase()}"`, '"x"'], 'uuid', [id, none]]], 'uuid', true);
-    await check(
-      [
-        [[], 'bigint'],
-        [['1', '0.5'], 'numeric(2,1)', ['1.0', '0.5']],
-      ],
-      'integer',
-    );
-    await check([[['1'], 'numeric(4,2)', ['1.00']]], 'decimal(4,2)');
-    await check(
-      [
-        [['"a\\ud83d"'], 'text', ['a\ufffd']],
-        [['"a"', '5'], 'json', none, 'the type text'],
-      ],
-      'text',
-    );
-    await check(
-      [
-        [[`"${id}"`], 'uuid', [id]],
-        [['"x"'], 'text', ['x'], 'the type uuid'],
-      ],
-      'uuid',
-    );
+    await check([[['"1.500"', '0.125', '100'], 'numeric(4,2)', ['1.50', none, none]]], 'decimal(4,2)');
+    await check([[['"a\\ud83d"', '5', '["a"]'], 'text', ['a\ufffd', none, none]]], 'text');
+    await check([[['false', '"true"', '1'], 'boolean', ['false', none, none]]], 'boolean');
+    await check([[[`"${id.toUpperCase()}"`, '"x"'], 'uuid', [id, none]]], 'uuid');
+    await check([[[], 'bigint']], 'integer');
   });
 
   it('round no number to make room for another, and recover when that is gone', async () => {
-    for (const strictColumns of [true, false]) {
-      const topic = await rig.add(['{"price":0.49}'], { types: { price: 'decimal' }, table: { strictColumns } });
-      const before = await rig.see();
-      topic.write('odd', '{"price":1e37}');
-      const during = await rig.see();
-      expect(during.types.price).to.equal(strictColumns ? before.types.price : 'numeric');
-      expect(fieldsOf(during)[1]).to.deep.equal(
-        strictColumns ? { _unfit: '{"price":1e37}' } : { price: `${10n ** 37n}` },
-      );
-      topic.write('odd', null);
-      expect(await rig.see()).to.deep.include({ types: before.types, rows: before.rows });
-    }
+    const topic = await rig.add(['{"price":0.49}'], { types: { price: 'decimal' } });
+    const before = await rig.see();
+    topic.write('odd', '{"price":1e37}');
+    const during = await rig.see();
+    expect(during.types.price).to.equal(before.types.price);
+    expect(fieldsOf(during)[1]).to.deep.equal({ _unfit: '{"price":1e37}' });
+    topic.write('odd', null);
+    expect(await rig.see()).to.deep.include({ types: before.types, rows: before.rows });
   });
 
-  it('stay exact beside a few huge or tiny numbers if they are strict, and narrow when stray numbers are gone', async () => {
+  it('stay exact beside a few huge or tiny numbers, and narrow when stray numbers are gone', async () => {
     const rows = Array.from({ length: 3_000 }, (_, i) => (i === 2_500 ? 1e50 : 0.49));
     const rowOf = (n: number): string => JSON.stringify({ n, u: n });
-    const topic = await rig.add(rows.map(rowOf), { table: { strictColumns: true } });
+    const topic = await rig.add(rows.map(rowOf));
     const expectType = async (type: string) => expect((await rig.see()).types).to.include({ n: type, u: type });
     await expectType('numeric');
     for (const [i, n] of [1e37, 1e-40, 1e300].entries()) topic.write(`k${i}`, rowOf(n));
@@ -253,26 +215,23 @@ describe('the columns of a table in SQL', () => {
     await expectType('numeric(2,2)');
   });
 
-  it('take many huge numbers for floats, unless they are strict', async () => {
+  it('take many huge numbers for floats, unless they are declared', async () => {
     const rows = Array.from({ length: 600 }, (_, i) => (i % 2 === 0 ? '0.49' : `${i}e40`));
-    for (const strictColumns of [true, false]) {
-      await rig.add(
-        rows.map((n) => `{"n":${n},"u":${n}}`),
-        { types: { n: 'number' }, table: { strictColumns } },
-      );
-      const n = strictColumns ? 'numeric' : 'double precision';
-      expect((await rig.see()).types).to.include({ n, u: 'double precision' });
-    }
+    await rig.add(
+      rows.map((n) => `{"n":${n},"u":${n}}`),
+      { types: { n: 'number' } },
+    );
+    expect((await rig.see()).types).to.include({ n: 'numeric', u: 'double precision' });
   });
 
   it('do not count a huge number twice when its row is looked up', async () => {
-    await rig.add([...Array(100).fill('{"n":1e40}'), '{"n":0.49}'], { table: { strictColumns: true } });
+    await rig.add([...Array(100).fill('{"n":1e40}'), '{"n":0.49}']);
     const found = await rig.see('k0');
     expect([found.types.n, found.rows[0]!.n]).to.deep.equal(['numeric', `${10n ** 40n}`]);
   });
 
-  it('hold the noise of a float in a sized decimal if they are strict', async () => {
-    const options = { types: { n: 'number' }, table: { strictColumns: true } } as const;
+  it('hold the noise of a float in a sized decimal if they are declared', async () => {
+    const options = { types: { n: 'number' } } as const;
     const topic = await rig.add(['{"n":19.4}', '{"n":0.30000000000000004}'], options);
     expect((await rig.see()).types.n).to.equal('numeric(19,17)');
     topic.write('k1', null);
@@ -286,24 +245,24 @@ describe('the columns of a table in SQL', () => {
       [fine, '1e37', 'numeric(20,19)'],
       [large, '1e-37', 'numeric(25,0)'],
     ] as const) {
-      await check([[[kept, extreme], type, [kept, undefined]]], 'decimal', true);
-      await check([[[extreme, kept], type, [undefined, kept]]], 'decimal', true);
+      await check([[[kept, extreme], type, [kept, undefined]]], 'decimal');
+      await check([[[extreme, kept], type, [undefined, kept]]], 'decimal');
     }
   });
 
   it('keep all digits of the noise of a float in a decimal', async () => {
-    const cells = ['10000000', '0.00000000000000005551115123125783'];
-    await check([[['10000000', '5.551115123125783e-17'], 'numeric', cells]], 'decimal');
+    const cells = ['10', '0.00000000000000005551115123125783'];
+    await check([[['10', '5.551115123125783e-17'], 'numeric', cells]], 'decimal');
   });
 
   it('lack an absent field whose type is meant for all tables', async () => {
-    await rig.add(['{"n":1}'], { types: { at: 'time' }, table: { strictColumns: true, optionalFields: ['at'] } });
+    await rig.add(['{"n":1}'], { types: { at: 'time' }, table: { optionalFields: ['at'] } });
     expect((await rig.see()).types).not.to.have.property('at');
   });
 
   it('include declared fields that no row has, after the others', async () => {
     const types = { gone: 'time', late: 'number', n: 'number' } as const;
-    const topic = await rig.add(['{"s":"a","n":1}'], { types, table: { strictColumns: true } });
+    const topic = await rig.add(['{"s":"a","n":1}'], { types });
     expect(Object.keys((await rig.see()).types).slice(0, 4)).to.deep.equal(['s', 'n', 'gone', 'late']);
     topic.write('later', '{"late":2}');
     const seen = await rig.see();
@@ -314,7 +273,7 @@ describe('the columns of a table in SQL', () => {
   it('keep the originals in _unfit, also those from inside of JSON', async () => {
     const types = { n: 'number', 'items.at': 'epoch_ms' } as const;
     const items = '[{"at":1000,"x":"\\u0000"},{"at":"no"},{"at":false}]';
-    await rig.add([`{"n":"NA","items":${items}}`, '{"n":1,"_unfit":2}'], { types, table: { strictColumns: true } });
+    await rig.add([`{"n":"NA","items":${items}}`, '{"n":1,"_unfit":2}'], { types });
     expect(fieldsOf(await rig.see())).to.deep.equal([
       {
         items: '[{"at":"1970-01-01T00:00:01.000Z","x":{"base64":"AA=="}},{"at":null},{"at":null}]',
@@ -548,16 +507,11 @@ describe('the columns of a table in SQL', () => {
     });
 
     it('round no long number because another row has a float', async () => {
-      for (const [a, strictColumns] of [
-        ['number', true],
-        ['decimal', false],
-      ] as const) {
-        const topic = await rig.add(['{"a":9007199254740993}'], { registry, types: { a }, table: { strictColumns } });
-        await rig.see();
-        topic.write('k1', avro(1, { a: 'double' })({ a: 1e-7 }));
-        topic.write('k2', avro(1, { a: 'double' })({ a: 'NaN' }));
-        expect(fieldsOf(await rig.see())).to.deep.equal([{ a: '9007199254740993' }, { a: '0.0000001' }, { a: 'NaN' }]);
-      }
+      const topic = await rig.add(['{"a":9007199254740993}'], { registry, types: { a: 'number' } });
+      await rig.see();
+      topic.write('k1', avro(1, { a: 'double' })({ a: 1e-7 }));
+      topic.write('k2', avro(1, { a: 'double' })({ a: 'NaN' }));
+      expect(fieldsOf(await rig.see())).to.deep.equal([{ a: '9007199254740993' }, { a: '0.0000001' }, { a: 'NaN' }]);
     });
 
     it("are those of the subject's latest schema in an empty table", async () => {

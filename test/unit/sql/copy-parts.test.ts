@@ -40,7 +40,7 @@ describe('the part of a table that SQL copies', () => {
     expect(await opened(naming('a', 'd'))).to.deep.equal({ names: 'a,d', rows: ['1,', '3,true'], sentRows: 1 });
     topic.write('k0', '{"a":4,"b":"z"}');
     const { names, rows } = await opened(naming('b'));
-    expect([names, rows]).to.deep.equal(['a,b,c,d,_key,_version,_timestamp', ['4,"z",,', '3,5,,true']]);
+    expect([names, rows]).to.deep.equal(['a,b,c,d,_key,_version,_timestamp,_unfit', ['4,"z",,', '3,5,,true']]);
     expect((await opened({})).sentRows).to.equal(0);
   });
 

@@ -55,9 +55,9 @@ describe('a copy that is large enough for vectors', () => {
     expect((await rig.see()).rows.slice(1).map(({ a }) => a)).to.deep.equal(['1.5', '-0.5', '-2.7']);
   });
 
-  it('gives up a long number among the usual ones of a strict column', async () => {
+  it('gives up a long number among the usual ones of a decimal', async () => {
     const rows = [...repeated(600, '{"a":1.49}'), '{"a":1e37}', '{"a":1.49}'];
-    await rig.add(rows, { types: { a: 'decimal' }, table: { strictColumns: true } });
+    await rig.add(rows, { types: { a: 'decimal' } });
     expect((await rig.see()).types.a).to.equal('numeric(3,2)');
   });
 

@@ -139,7 +139,7 @@ describe('rows that reach SQL as vectors', () => {
 
   function drawn(seed: number) {
     const random = new Random(seed);
-    const options = { types: [untidyTypes, fixedTypes, undefined][seed % 3], table: { strictColumns: seed % 2 === 1 } };
+    const options = { types: [untidyTypes, fixedTypes, undefined][seed % 3] };
     const names = [...untidyFields, '_unfit', '_key', '_version', '_record_key'].filter(() => random.below(3) === 0);
     const columns = seed % 3 === 0 ? new Set([...names, '_timestamp']) : undefined;
     // Some spellings of these fields are unusual for their types, which could make all rows travel whole.
@@ -151,7 +151,7 @@ describe('rows that reach SQL as vectors', () => {
     it(`give a copy what whole rows give it (seed ${seed})`, async () => {
       const { random, options, columns, rows } = drawn(seed);
       const hasRecords = seed % 5 < 2;
-      const table = { ...options.table, ...(hasRecords && { records }) };
+      const table = hasRecords ? { records } : {};
       const topic = await rig.add(rows, { ...options, table, key: random.pick(['auto', 'json']) });
       const compare = comparing({ columns });
       await compare();
@@ -222,7 +222,7 @@ describe('rows that reach SQL as vectors', () => {
       return Buffer.concat([Buffer.of(0, 0, 0, 0, id), codecs[id - 1]!.write(JSON.stringify(row))]);
     });
     try {
-      await compareLog(values, { registry: registries[0], table: { strictColumns: true } });
+      await compareLog(values, { registry: registries[0] });
       expect(vectorRows).to.be.above(400);
       for (const part of [{ columns: new Set(['s']) }, {}]) {
         vectorRows = 0;

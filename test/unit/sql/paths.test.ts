@@ -75,7 +75,7 @@ describe('the columns of paths into JSON', function () {
     topic.write('k1', '{"id":2,"data":{"a":3,"b":4}}');
     expect(await run(`select data->>'a' from t`)).to.deep.equal({ rows: ['3'], hasWhole: false, pathCount: 1 });
     expect(await run(`select id, data->'b' from t`)).to.deep.equal({ rows: ['2,4'], hasWhole: false, pathCount: 2 });
-    expect((await run('select * from t')).rows).to.deep.equal(['2,{"a":3,"b":4},k1,0-3,2026-01-01 00:00:00+00']);
+    expect((await run('select * from t')).rows).to.deep.equal(['2,{"a":3,"b":4},k1,0-3,2026-01-01 00:00:00+00,']);
   });
 
   it('are filled without the whole object being sent', async () => {
@@ -89,10 +89,9 @@ describe('the columns of paths into JSON', function () {
     expect([...sent]).to.have.members(['["data","user","name"]', '["data","tags"]']);
   });
 
-  it('fail on NUL in a name that many rows repeat', async () => {
+  it('are read beside NUL in a name that many rows repeat', async () => {
     await rig.add(Array.from({ length: 400 }, (_, id) => `{"id":${id},"data":{"a":1,"\\u0000":2}}`));
-    const outcome = await run(`select data->'a' from t where id = 399`).catch((error: Error) => error.message);
-    expect(outcome).to.equal('unsupported Unicode escape sequence');
+    expect((await run(`select data->'a' from t where id = 399`)).rows).to.deep.equal(['1']);
   });
 
   describe('under a schema', () => {
@@ -114,7 +113,7 @@ describe('the columns of paths into JSON', function () {
       ['Connect', 'connect', '\ud800', (json: string) => `{"schema":${struct},"payload":${json}}`],
       ['Debezium', 'debezium', '\0', (json: string) => `{"after":${json},"source":{},"op":"c"}`],
     ] as const) {
-      it(`fail on an odd text in a sibling, in ${name}`, async () => {
+      it(`show an odd text in base64, and its siblings, in ${name}`, async () => {
         const server = await scriptedRegistry({
           'schemas/ids/1': registered(avro),
           'schemas/ids/2': registered(proto, { schemaType: 'PROTOBUF' }),
@@ -127,9 +126,9 @@ describe('the columns of paths into JSON', function () {
             rows.map((row) => write(JSON.stringify(row))),
             { value, registry },
           );
-          expect((await run(`select count(data->>'a') from t where _key < 'k999'`)).rows).to.deep.equal(['999']);
-          const outcome = await run(`select count(data->>'a') from t`).catch((error: Error) => error.message);
-          expect(outcome).to.match(/unsupported Unicode escape|invalid input syntax for type json/);
+          expect((await run(`select count(data->>'a') from t`)).rows).to.deep.equal(['1000']);
+          const shown = await run(`select data->'b'->>'base64' from t where data->>'b' <> 'y'`);
+          expect(shown.rows).to.deep.equal([Buffer.from(odd).toString('base64')]);
         } finally {
           await Promise.all([registry.stop(), server.stop()]);
         }
@@ -145,19 +144,6 @@ describe('the columns of paths into JSON', function () {
       expect((await wantedOfLog(text)).paths.map(({ hops, onlyChooses }) => [hops, onlyChooses])).to.deep.equal([
         [['b'], true],
       ]);
-    }
-  });
-
-  it('keep a row on which they fail, without counting it towards a limit', async () => {
-    await rig.add(['\0', 'y', 'x', 'x'].map((a, id) => JSON.stringify({ id, data: { a } })));
-    for (const order of ['', 'order by id']) {
-      const text = `select id from t where data->>'a' = 'x' ${order} limit 1`;
-      const { filter, page } = await wantedOfLog(text);
-      const { tables, connection, close } = await rig.copies.open(['t'], rig.ask, routeOf(text).part);
-      const { relation, storedNames } = tables[0]!;
-      const sql = `select ${storedNames[0]} from ${relation} where ${filter}${limitOf(page!)}`;
-      const kept = await connection.runAndReadAll(sql).finally(close);
-      expect(kept.getRows().join()).to.equal('0,2');
     }
   });
 

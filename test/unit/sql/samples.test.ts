@@ -15,7 +15,7 @@ describe('the samples of topics that are not open', () => {
   const task = {
     async ask({ tables }: { tables: string[] }) {
       asked.push(tables.length);
-      const sample = await tableSample(format, rows, false);
+      const sample = await tableSample(format, rows);
       return new Map(tables.slice(0, 150).map((name) => [name, name === 't1' ? 'It is denied.' : sample]));
     },
   } as unknown as Task;

@@ -13,7 +13,7 @@ const topicPatterns: OptionType<readonly string[]> = {
   parse: (value) => listOf(value, (name) => (/^[\w.*-]{1,249}$/.test(name) ? name : undefined)),
 };
 
-const { sqlTimeoutMs: _timeout, sqlMemoryMax: _memory, ...withoutSql } = readerOptions;
+const { sqlRecords: _records, sqlTimeoutMs: _timeout, sqlMemoryMax: _memory, ...withoutSql } = readerOptions;
 
 /** The settings of the process that reads the log. They have the same names and types as those of a node. */
 export const logOptions = {

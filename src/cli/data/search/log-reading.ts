@@ -79,7 +79,6 @@ export class CommandReading {
       rows: undefined,
       since: undefined,
       until: undefined,
-      strictColumns: false,
     };
     const values = Object.fromEntries(Object.entries(flags).filter(([name]) => name in logOptions));
     const note = (line: string): void => this.note(line);

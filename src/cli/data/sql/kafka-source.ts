@@ -4,7 +4,7 @@ import { type Opening, startLocalSql } from '../../../server/explore/local-sql.t
 import type { CliContext } from '../../command.ts';
 import { progressTo } from '../../print/output.ts';
 import { noteLogger, readerSetUp } from '../explore-command.ts';
-import { checkNamedTopics, wishesFor, wishFlags, withDefaults, withFixedWishes } from '../wish-flags.ts';
+import { checkNamedTopics, wishesFor, wishFlags, withFixedWishes } from '../wish-flags.ts';
 import type { SqlFlags } from './flags.ts';
 import { type Source, StatementError } from './source.ts';
 
@@ -18,19 +18,18 @@ const quietMs = 2_000;
  */
 export async function kafkaSource(given: SqlFlags, context: CliContext, runsOnce: boolean): Promise<Source> {
   const { note } = context;
-  const flags = withFixedWishes(withDefaults(given, context.environment), note);
+  const flags = withFixedWishes(given, note);
   // The flags for single topics have the names of a node's options, but other types, so they must not be passed on.
   const values = Object.fromEntries(Object.entries(flags).filter(([name]) => !(name in wishFlags)));
   const setUp = readerSetUp(
     values as Omit<SqlFlags, keyof typeof wishFlags>,
     context,
     noteLogger(flags.logLevel, note),
-    { asksOnce: runsOnce },
+    { asksOnce: runsOnce, complete: flags.complete },
   );
   const local = await startLocalSql({
     ...setUp,
     runsOnce,
-    isComplete: flags.complete,
     wishesFor: (topic) => wishesFor(flags, topic),
   }).catch(setUp.explain);
   try {
@@ -49,13 +48,12 @@ export async function kafkaSource(given: SqlFlags, context: CliContext, runsOnce
       told.add(about);
       const { rows, keyFormat, valueFormat, types = {} } = about.settings;
       const typed = Object.entries(types).map(([field, type]) => `${field}=${type}`);
-      const { strictColumns, newestSchema } = wishesFor(flags, name);
+      const { newestSchema } = wishesFor(flags, name);
       const words = [
         typedFlag('rows', rows),
         typedFlag('key-format', keyFormat),
         typedFlag('value-format', valueFormat),
         typed.length > 0 && typedFlag('types', typed.join()),
-        strictColumns && '--strict-columns',
         newestSchema !== undefined && `--newest-schema ${newestSchema}`,
       ];
       note(`Read "${name}" as with ${words.filter(Boolean).join(' ')}.`);

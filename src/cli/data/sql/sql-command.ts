@@ -30,7 +30,7 @@ export const sqlCommand = command({
   examples: [
     "bitacora sql --broker-list kafka-1:9092 'select name, count(*) from orders o join customers c on c._key = o.customer group by 1'",
     "bitacora sql --broker-list kafka-1:9092 --rows orders:keys --csv 'select * from orders' > orders.csv",
-    "bitacora sql --broker-list kafka-1:9092 --complete --since 2026-03-01 --until 2026-03-08 'select level, count(*) from logs group by 1'",
+    "bitacora sql --broker-list kafka-1:9092 --since 2026-03-01 --until 2026-03-08 'select level, count(*) from logs group by 1'",
     "bitacora sql --param bikes 'select sku, price from products where category = $1'",
     'bitacora sql --zone Europe/Madrid --json < report.sql',
   ],

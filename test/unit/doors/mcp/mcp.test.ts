@@ -58,7 +58,6 @@ describe('the tools of MCP', () => {
       openLog: unused,
       samples: unused,
       recordCounts: unused,
-      recordsMode: 'log',
       rangeOf: unused,
       isEmpty: unused,
       keep: unused,

@@ -2,8 +2,6 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { wishFlags, withDefaults } from '../../../../src/cli/data/wish-flags.ts';
-import { readOptions } from '../../../../src/runtime/options/read-options.ts';
 import { type Config, nodeConfig } from '../../../../src/server/config/config.ts';
 import { readWithFile } from '../../../../src/server/config/config-file.ts';
 import { options } from '../../../../src/server/config/options.ts';
@@ -93,15 +91,6 @@ views:
       expect(configOf({ ...on, ...unfit }).tables[0].newestSchema).to.equal(false);
       expect(() => configOf({ ...on, ...unfit, BITACORA_NEWEST_SCHEMA: 'true' })).to.throw(/newest_?schema/i);
     }
-  });
-
-  it('turns on the switches of commands, unless their options say otherwise', () => {
-    const flagsIn = (environment: NodeJS.ProcessEnv) =>
-      withDefaults(readOptions(wishFlags, [], {}).values, environment);
-    const off = { strictColumns: false, complete: false };
-    expect(flagsIn(on)).to.include({ strictColumns: true, complete: true });
-    expect(flagsIn({ ...on, BITACORA_STRICT_COLUMNS: 'false', BITACORA_SQL_RECORDS: 'log' })).to.include(off);
-    expect(flagsIn({ BITACORA_STRICT_COLUMNS: 'true' })).to.include(off);
   });
 
   it('is in a suggested file, which keeps a decision against the newest schema', () => {
