@@ -9,7 +9,7 @@ import { Postgres } from '../../../src/sql/catalogue/postgres.ts';
 import { absentName } from '../../../src/sql/copy/shape.ts';
 import { Dialect } from '../../../src/sql/dialect/dialect.ts';
 import { cellsOf } from '../../../src/sql/encoded-rows.ts';
-import { limitOf, wantedOf } from '../../../src/sql/log/wanted.ts';
+import { wantedOf } from '../../../src/sql/log/wanted.ts';
 import { pathsMax } from '../../../src/sql/paths/path.ts';
 import { routeOf } from '../../../src/sql/routing/route.ts';
 import { registered, scriptedRegistry } from '../../support/fakes/scripted-registry.ts';
