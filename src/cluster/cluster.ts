@@ -22,6 +22,7 @@ import {
   type RequestOutcome,
 } from './peer.ts';
 import { PeerHttp, urlOf } from './peer-http.ts';
+import { isServed } from './protocol.ts';
 
 export interface ClusterOptions {
   readonly membership: Membership;
@@ -73,8 +74,7 @@ export interface Standing {
   readonly next: string | undefined;
   /**
    * Whether the node is reachable and accepts writes to the table. A swap waits until such nodes have stopped writing
-   * to the old topic. It is false for a node of an old release that knows no swaps, because a swap would wait for that
-   * node forever.
+   * to the old topic.
    */
   readonly takesWrites: boolean;
 }
@@ -206,7 +206,9 @@ export class Cluster implements Service, Peers {
 
   reachable(topic: string): readonly Peer[] {
     if (this.#peers.size === 0) return [];
-    const all = [...this.#peers.values()].filter(({ health }) => !health || placementIn(health, topic).isWhole);
+    const all = [...this.#peers.values()].filter(
+      ({ health }) => !health || (isServed(health.protocol) && placementIn(health, topic).isWhole),
+    );
     const possible = all.filter((peer) => !peer.isLeftAlone);
     this.#requests.breaker_open += all.length - possible.length;
     if (possible.length <= askedMax) return possible;
@@ -244,24 +246,6 @@ export class Cluster implements Service, Peers {
     return weighed.sort((a, b) => (a.weight < b.weight ? 1 : -1)).map(({ node }) => node);
   }
 
-  oldNode(topic: string): string | undefined {
-    for (const { id, health } of this.#peers.values()) {
-      if (health?.isOld && !health.readOnly && health.tables.has(topic)) return id;
-    }
-    return undefined;
-  }
-
-  get hasOlderPeer(): boolean {
-    return this.#ownPeers.some(({ health, reach }) => (health ? !health.judgesTopics : reach === 'unknown'));
-  }
-
-  hasOwnerByBytes(topic: string): boolean {
-    for (const { health } of this.#peers.values()) {
-      if (health !== undefined && !health.judgesRows && !health.readOnly && health.tables.has(topic)) return true;
-    }
-    return false;
-  }
-
   /**
    * Returns the peers that have the topic. They are sorted by shard, starting at this node's shard, so that not all
    * nodes ask the same peer first.
@@ -294,16 +278,9 @@ export class Cluster implements Service, Peers {
       const isGone = reach !== 'reachable' && this.#options.membership.registry === 'list';
       if (health === undefined || isGone) continue;
       const table = health.named?.get(name);
-      if (table !== undefined) {
-        standings.push({
-          id,
-          topic: table.topic,
-          next: table.next,
-          takesWrites: reach === 'reachable' && !table.refuses,
-        });
-      } else if (health.named === undefined && health.tables.has(name)) {
-        standings.push({ id, topic: name, next: undefined, takesWrites: false });
-      }
+      if (table === undefined) continue;
+      const takesWrites = reach === 'reachable' && !table.refuses;
+      standings.push({ id, topic: table.topic, next: table.next, takesWrites });
     }
     return standings;
   }
@@ -407,6 +384,7 @@ export class Cluster implements Service, Peers {
         `this node knows ${membersMax} others, which is the most it can; ignoring further entries of the registry`,
       );
     }
+    let namedInstance: string | undefined;
     const peer = new Peer(id, {
       timeoutMs,
       valueBytesMax,
@@ -425,7 +403,13 @@ export class Cluster implements Service, Peers {
       onHealth: () => {
         this.#holders.clear();
         this.#weights.clear();
-        if (peer.health?.isThrottled) membership.excuse?.(id);
+        const { health } = peer;
+        if (health?.isThrottled) membership.excuse?.(id);
+        if (health === undefined || isServed(health.protocol) || health.instance === namedInstance) return;
+        namedInstance = health.instance;
+        logger.warn(
+          `node ${id} runs a release with another protocol, so it and this node do not serve each other, and writes that need an owner are slower: run the same release on all nodes`,
+        );
       },
       onReachChange: (trouble) => {
         if (trouble === undefined) logger.info(`node ${id} can be reached again`);

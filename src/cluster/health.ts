@@ -43,14 +43,8 @@ export interface Health {
    * Describes the node's copy of each topic. Nodes before 0.6.0 omit it, and act as holders only if they have SHARD.
    */
   readonly held?: ReadonlyMap<string, HeldTopic> | undefined;
-  /** Whether the node runs release 0.1.0. */
-  readonly isOld: boolean;
-  /** Whether the node takes row terms with forwarded writes, as releases from 0.4.0 on do. */
-  readonly judgesRows?: boolean;
-  /** Whether the node compares the timestamp and the topic id of a version, as releases from 0.6.0 on do. */
-  readonly judgesTopics?: boolean;
-  /** Whether the node takes the forwarded calls of several partitions in one request. */
-  readonly takesSharedWrites?: boolean;
+  /** The version of the node's messages to other nodes (see `isServed`), or undefined if it reports none. */
+  readonly protocol: number | undefined;
 }
 
 interface HeldTopic {
@@ -115,10 +109,7 @@ export function parseHealth(text: string): Health | undefined {
       shard: shard === undefined ? undefined : shardOf(shard, replicas, fields.stableReplicas),
       ...(fields.held !== undefined && { held: heldTopics(fields.held) }),
       areHomesKept: keysAtHome === true,
-      isOld: fields.writeProtocol === undefined,
-      ...(Number(fields.writeProtocol) >= 3 && { judgesRows: true }),
-      ...(Number(fields.writeProtocol) >= 4 && { judgesTopics: true }),
-      ...(Number(fields.writeProtocol) >= 5 && { takesSharedWrites: true }),
+      protocol: isCount(fields.writeProtocol) ? fields.writeProtocol : undefined,
     };
   } catch {
     return undefined;

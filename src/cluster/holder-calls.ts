@@ -185,7 +185,7 @@ function watchOf({ keys, after, where, limit, isExact, reading }: Fields): Holde
 }
 
 export function encodeHeld(answer: HolderAnswer): Buffer {
-  const { partitions, positions, ageMs, dropped, strayMark, mayBeTorn, owners } = answer;
+  const { partitions, positions, ageMs, dropped, strayMark, mayBeTorn } = answer;
   const { copies, keys, after, orders, matches, pages, changes, fed } = answer;
   const values: Buffer[] = fed === undefined ? [] : [serialize(fed)];
   const rows = copies.map((each) =>
@@ -205,7 +205,6 @@ export function encodeHeld(answer: HolderAnswer): Buffer {
     dropped,
     strayMark,
     mayBeTorn,
-    owners,
     copies: rows,
     keys: keys.map(base64Of),
     after: after && base64Of(after),
@@ -256,10 +255,9 @@ function errorOf({ code, detail, buildingColumns }: Fields, { status, headers }:
 }
 
 function answerOf(head: Fields, values: Buffer, question: HolderQuestion): HolderAnswer | undefined {
-  const { partitions, positions, owners, copies, keys, after, orders, matches, changes, pages } = head;
+  const { partitions, positions, copies, keys, after, orders, matches, changes, pages } = head;
   if (!isCount(partitions) || partitions > partitionsMax || !isList(positions, isCount)) return undefined;
   if (positions.length !== question.partitions.length || !isList(copies, Array.isArray)) return undefined;
-  if (!isList(owners, isOwner) || owners.length !== positions.length) return undefined;
   // The response must cover at least the first key, or this node would repeat the request forever.
   if (copies.length === 0 && question.keys.length > 0) return undefined;
   const { kind } = question;
@@ -293,7 +291,6 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
     ...(isCount(head.dropped) && { dropped: head.dropped }),
     ...(isMark(head.strayMark) && { strayMark: head.strayMark }),
     ...(head.mayBeTorn === true && { mayBeTorn: true }),
-    owners: owners.map((owner) => owner ?? undefined),
     copies: parsed,
     keys: keys.map(bytesOf),
     after: after === undefined ? undefined : bytesOf(after),
@@ -374,10 +371,6 @@ function isNames(value: unknown): value is readonly string[] {
 }
 
 /** Whether the value is a node's id, or null, which stands for a partition without an owner. */
-function isOwner(value: unknown): value is string | null {
-  return value === null || (isText(value) && value.length <= 300);
-}
-
 function isPair(value: unknown): value is [number, number] {
   return isList(value, isCount) && value.length === 2;
 }

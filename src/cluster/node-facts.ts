@@ -16,10 +16,7 @@ export interface NodeFacts {
   readonly peers: { readonly known: number; readonly reachable: number };
   /** How the node chooses the partition of a key, by topic. */
   readonly tables: Readonly<Record<string, Partitioning>>;
-  /**
-   * For each topic, even one with a single partition: the number of partitions that owners write keys to, and whether
-   * they write old records. Nodes of release 0.1.0 do not report this.
-   */
+  /** For each topic, even one with a single partition: the number of partitions that owners write keys to. */
   readonly ownership?: Readonly<Record<string, Partial<Ownership>>> | undefined;
   /**
    * The format settings to recommend, such as `VALUE_FORMAT=debezium`, for each topic whose records come from Kafka
@@ -38,15 +35,10 @@ export interface NodeFacts {
 
 const factsBytesMax = 1024 * 1024;
 const textLengthMax = 1_000;
-/**
- * The length limit of `whyOldRecords`. It is higher than for other texts, because the reason may name the topic several
- * times.
- */
-const reasonLengthMax = 4_000;
 
 /**
  * Fetches a node's facts, and estimates how far its clock is ahead of this machine's. Rejects with a
- * `PeerRequestError`, also if the node is too old to have `/health/node`.
+ * `PeerRequestError`.
  */
 export async function askFacts(
   http: PeerHttp,
@@ -85,19 +77,15 @@ export function parseFacts(text: string): NodeFacts | undefined {
       if (examples.length > splitExamplesMax || examples.some(({ length }) => !(length > 0))) return undefined;
       for (const places of examples) for (const { partition, offset } of places) counts.push(partition, offset);
     }
-    const reasons: string[] = [];
-    for (const { partitions = 0, oldRecords = 0, whyOldRecords = '' } of Object.values(ownership ?? {})) {
+    for (const { partitions = 0, oldRecords = 0 } of Object.values(ownership ?? {}))
       counts.push(partitions, oldRecords);
-      reasons.push(whyOldRecords);
-    }
-    if (!reasons.every((each) => typeof each === 'string' && each.length <= reasonLengthMax)) return undefined;
     if (!counts.every((count) => Number.isSafeInteger(count) && count >= 0)) return undefined;
     if (!texts.every((each) => typeof each === 'string' && each.length <= textLengthMax)) return undefined;
     // Check the type of the settings, but not their length, because a single setting may list all tables. The size
     // limit of the response is enough.
     if (!Object.values(settings).every((each) => typeof each === 'string')) return undefined;
     // Control characters are refused, because these texts are printed on a terminal.
-    if (/\p{Cc}/u.test([...texts, ...reasons, ...Object.entries(settings).flat(), ...Object.keys(tables)].join(''))) {
+    if (/\p{Cc}/u.test([...texts, ...Object.entries(settings).flat(), ...Object.keys(tables)].join(''))) {
       return undefined;
     }
     return {

@@ -26,15 +26,7 @@ import type { RawAnswer } from './peer-answer.ts';
 import { fromJson, toJson } from './plain-data.ts';
 
 // Encodes and parses the messages of `POST /rpc/cluster`, by which a node forwards operations to the owner of a
-// partition. Writes and their outcomes are JSON arrays, as in release 0.1.0. Other operations and their outcomes are
-// JSON objects.
-
-/**
- * The version of the protocol for forwarded writes, which `/health/ready` reports. Release 0.1.0 reports none. From
- * version 3 on, owners take row terms. From 4 on, they compare the timestamp and the topic id of a value's version.
- * From 5 on, they take shared requests, which carry the calls of several partitions.
- */
-export const writeProtocol = 5;
+// partition. Writes and their outcomes are JSON arrays. Other operations and their outcomes are JSON objects.
 
 /** The bytes that a response may use for each outcome. The longest error fits. */
 const outcomeBytesMax = 2_048;
@@ -69,7 +61,6 @@ export function encodeCalls({ topic, partition, calls, ticket, timeoutMs }: Owne
   const groups = calls.map(({ name, args }) =>
     name === writeName ? (args as WriteGroup).map(encodeWrite) : { name, args: toJson(args) },
   );
-  // Older nodes ignore the members `authors`, `rows` and `ticket`.
   const authors = calls.some(({ author }) => author !== undefined) ? calls.map(({ author }) => author) : undefined;
   const rows = calls.some((call) => call.rows)
     ? calls.map((call) => call.rows && encodeRowTerms(call.rows))
@@ -129,12 +120,12 @@ function encodeWrite(write: OwnedWrite): Fields {
   };
 }
 
-/** Parses the body of a request with forwarded operations. Returns undefined if it is invalid. */
+/** Parses the forwarded operations of one partition. Returns undefined if they are invalid. */
 export function parseCalls(body: Fields): OwnerCall | undefined {
-  const { topic, partition, groups, authors, rows, ticket, timeoutMs } = body;
+  const { topic, partition, groups, authors, rows, ticket = null, timeoutMs } = body;
   if (typeof topic !== 'string' || !isCount(partition) || !isCount(timeoutMs)) return undefined;
   if (!Array.isArray(groups) || groups.length > callsMax) return undefined;
-  if (ticket !== undefined && ticket !== null && !isShownTicket(ticket)) return undefined;
+  if (ticket !== null && !isShownTicket(ticket)) return undefined;
   try {
     const calls = groups.map((group, i) => {
       const parsed = parseCall(group);
@@ -229,7 +220,7 @@ function conditionOf(onlyIf: unknown): Condition | undefined {
   };
 }
 
-export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutcome[], line?: SharedLine): string {
+export function encodeOutcomes({ calls }: OwnerCall, outcomes: readonly CallOutcome[], line: SharedLine): string {
   const shown = outcomes.map((outcome, i) => {
     if (outcome instanceof BitacoraError) {
       const { code, detail, current, facts } = outcome;
@@ -268,16 +259,9 @@ export function outcomesBytesMax({ calls }: OwnerCall, requestBytes: number, val
   );
 }
 
-/**
- * Parses the owner's response into an outcome for each call. A call counts as failed only if the owner says so. If the
- * response is unusable, the outcome is unknown. Returns `unsent` if the node has refused the whole request.
- */
-export function parseOutcomes(raw: RawAnswer, request: OwnerCall): readonly CallOutcome[] | 'unsent' {
-  const { status, headers, body } = raw;
-  if (status !== 200) {
-    return headers['content-type'] === 'application/problem+json' && isRefusal(status) ? 'unsent' : noOutcomes(request);
-  }
-  return outcomesIn(() => JSON.parse(body.toString('utf8')).outcomes, request);
+/** Whether the peer has refused a whole request, and so has written nothing. */
+export function isRefused({ status, headers }: RawAnswer): boolean {
+  return status !== 200 && headers['content-type'] === 'application/problem+json' && isRefusal(status);
 }
 
 /**
@@ -288,10 +272,12 @@ export function isRefusal(status: number): boolean {
   return status !== 500 && status !== 504;
 }
 
-/** Parses the outcomes that `list` returns. If `list` throws, the outcome of every call is unknown. */
-export function outcomesIn(list: () => readonly unknown[], request: OwnerCall): readonly CallOutcome[] {
+/**
+ * Parses an outcome for each call. A call counts as failed only if the owner says so. If the list is unusable, the
+ * outcomes are unknown.
+ */
+export function outcomesIn(outcomes: readonly unknown[], request: OwnerCall): readonly CallOutcome[] {
   try {
-    const outcomes = list();
     return request.calls.map((call, i) => outcomeOf(outcomes[i], request.partition, call) ?? new NoOutcome());
   } catch {
     return noOutcomes(request);

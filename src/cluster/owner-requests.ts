@@ -3,10 +3,10 @@ import type { CallOutcome, OwnerCall } from '../table/peers.ts';
 import {
   encodeCalls,
   encodeShared,
+  isRefused,
   noOutcomes,
   outcomesBytesMax,
   outcomesIn,
-  parseOutcomes,
   type SharedLine,
   sharedCallsMax,
 } from './owner-calls.ts';
@@ -18,8 +18,6 @@ type Told = readonly CallOutcome[] | 'unsent';
 export interface OwnerRequestsOptions {
   readonly clock: Clock;
   readonly valueBytesMax: number;
-  /** Whether the peer takes the calls of several partitions in one request. */
-  takesShared(): boolean;
   post(
     topic: string,
     request: Pick<PeerRequest, 'timeoutMs' | 'bodyBytesMax' | 'onBytes'>,
@@ -72,11 +70,10 @@ export class OwnerRequests {
         resolve(outcomes);
       };
       const waiting = { call, body: encodeCalls(call), settle };
-      if (this.#options.takesShared()) this.#waiting.push(waiting);
-      else void this.#send([waiting], false);
+      this.#waiting.push(waiting);
     });
     this.#all.add(told);
-    if (!this.#isSending && this.#waiting.length > 0) void this.#sendAll();
+    if (!this.#isSending) void this.#sendAll();
     return told;
   }
 
@@ -96,7 +93,7 @@ export class OwnerRequests {
     while (this.#waiting.length > 0) {
       await new Promise((resolve) => setImmediate(resolve));
       const requests: Promise<void>[] = [];
-      while (this.#waiting.length > 0) requests.push(this.#send(this.#takeRequest(), true));
+      while (this.#waiting.length > 0) requests.push(this.#send(this.#takeRequest()));
       await withDeadline(Promise.race(requests), overdueMs, this.#options.clock);
     }
     this.#isSending = false;
@@ -118,7 +115,7 @@ export class OwnerRequests {
   }
 
   /** Sends the calls in one request. Resolves when the response begins, or the request fails. */
-  #send(all: readonly Waiting[], isShared: boolean): Promise<void> {
+  #send(all: readonly Waiting[]): Promise<void> {
     const { post, valueBytesMax } = this.#options;
     const [first] = all as [Waiting];
     const timeoutMs = Math.max(...all.map(({ call }) => call.timeoutMs));
@@ -126,7 +123,7 @@ export class OwnerRequests {
       (sum, { call, body }) => sum + outcomesBytesMax(call, body.length, valueBytesMax),
       0,
     );
-    const body = isShared ? encodeShared(all.map((each) => each.body)) : first.body;
+    const body = encodeShared(all.map((each) => each.body));
     const settleRest = (toldOf: (call: OwnerCall) => Told): void => {
       for (const each of all) if (this.#sent.has(each)) each.settle(toldOf(each.call));
     };
@@ -137,9 +134,9 @@ export class OwnerRequests {
         takeLines(bytes);
         resolve();
       };
-      post(first.call.topic, { timeoutMs, bodyBytesMax, onBytes: isShared ? onBytes : undefined }, body)
+      post(first.call.topic, { timeoutMs, bodyBytesMax, onBytes }, body)
         .then(
-          (raw) => settleRest((call) => (isShared && raw.status === 200 ? noOutcomes(call) : parseOutcomes(raw, call))),
+          (raw) => settleRest(isRefused(raw) ? () => 'unsent' : noOutcomes),
           (error: unknown) =>
             settleRest(error instanceof PeerRequestError && !error.isSent ? () => 'unsent' : noOutcomes),
         )
@@ -152,7 +149,7 @@ export class OwnerRequests {
     const waiting = all[line.at ?? -1];
     if (waiting === undefined || !this.#sent.has(waiting)) return;
     if (line.isApplied === true) waiting.call.onApplied?.();
-    waiting.settle(line.isRefused === true ? 'unsent' : outcomesIn(() => line.outcomes, waiting.call));
+    waiting.settle(line.isRefused === true ? 'unsent' : outcomesIn(line.outcomes, waiting.call));
   }
 }
 

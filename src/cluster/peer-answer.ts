@@ -121,7 +121,7 @@ export function hasRead({ positions }: PeerAnswer, { partition, offset }: Stored
 /** Parses the headers that say how much of which topic the peer has read. Returns them as an answer without a value. */
 export function parseProgress(raw: RawAnswer, asked: Omit<PeerQuestion, 'keys'>): PeerAnswer | Refusal {
   const { status, headers } = raw;
-  if (status >= 500 || isNotFound(raw, 'table_unknown')) return 'unavailable';
+  if (status >= 500 || lacksTable(raw)) return 'unavailable';
   if (status === 401) return 'unauthorized';
   if (status !== 200 && status !== 404) return 'malformed';
   const positions = parsePositions(field(headers, 'bitacora-position'));
@@ -141,9 +141,8 @@ export function isFromOtherTopic({ headers }: RawAnswer, topicId: string | undef
   return provesRecreation(topicId, field(headers, 'bitacora-topic-id') || undefined);
 }
 
-/** Whether the response says that the peer lacks the table or the route. */
-export function isNotFound({ status, headers, body }: RawAnswer, code: 'table_unknown' | 'path_not_found'): boolean {
-  return status === 404 && headers['bitacora-position'] === undefined && body.includes(`"code":"${code}"`);
+function lacksTable({ status, headers, body }: RawAnswer): boolean {
+  return status === 404 && headers['bitacora-position'] === undefined && body.includes('"code":"table_unknown"');
 }
 
 /** Parses the positions of all partitions, which must be in order. Returns undefined for any other text. */

@@ -22,8 +22,9 @@ import { encodeQuestion, parseHeld } from './holder-calls.ts';
 import { answersBytesMax, encodeKeys, inRequests, parseAnswers } from './lookup-calls.ts';
 import { sha256 } from './owner-calls.ts';
 import { OwnerRequests } from './owner-requests.ts';
-import { isNotFound, parseAnswer, type RawAnswer, type Refusal } from './peer-answer.ts';
+import { parseAnswer, type RawAnswer, type Refusal } from './peer-answer.ts';
 import { PeerHttp, type PeerRequest, PeerRequestError, type RequestFault, urlOf } from './peer-http.ts';
+import { isServed, protocol } from './protocol.ts';
 import { signatureOf, signatureScheme } from './signature.ts';
 
 /**
@@ -135,7 +136,6 @@ export class Peer implements AskedPeer {
     this.#writes = new OwnerRequests({
       clock: options.clock,
       valueBytesMax: options.valueBytesMax,
-      takesShared: () => this.health?.takesSharedWrites ?? false,
       post: (topic, { timeoutMs, bodyBytesMax, onBytes }, body) => {
         const request = this.#post('/rpc/cluster', topic, body, bodyBytesMax);
         return this.#lanes.writes.send({ ...request, timeoutMs: timeoutMs + answerGraceMs, isWrite: true, onBytes });
@@ -176,10 +176,12 @@ export class Peer implements AskedPeer {
     );
   }
 
-  /** Whether the peer reads this topic, and not merely another topic of the same name. */
+  /** Whether the peer serves this node, and reads this topic and not merely another topic of the same name. */
   has(topic: string): boolean {
     const own = this.#options.tables?.().get(topic)?.replica.topic;
-    return this.health?.tables.has(topic) === true && !areDifferent(this.#byTopic.get(topic), own);
+    return (
+      isServed(this.health?.protocol) && this.health!.tables.has(topic) && !areDifferent(this.#byTopic.get(topic), own)
+    );
   }
 
   /** Describes the peer as a holder of the topic. Returns undefined if it answers no question about the topic. */
@@ -220,25 +222,14 @@ export class Peer implements AskedPeer {
     });
   }
 
-  get isOld(): boolean {
-    return this.health?.isOld ?? false;
-  }
-
-  get judgesTopics(): boolean {
-    return this.health?.judgesTopics ?? false;
-  }
-
   get isFailing(): boolean {
     return this.#breaker.isOpen;
   }
 
-  /**
-   * Asks the peer for the keys, and passes its answers to `report`. Keys share requests if the peer runs release 0.6.0
-   * or later, which `judgesTopics` shows. A single key, and each key for an older peer, gets a request of its own.
-   */
+  /** Asks the peer for the keys, and passes its answers to `report`. Several keys share a request. */
   ask(question: PeerQuestion, report: ReportAnswer): void {
     for (const places of inRequests(question.keys)) {
-      if (places.length > 1 && this.judgesTopics) void this.#askTogether(question, places, report);
+      if (places.length > 1) void this.#askTogether(question, places, report);
       else this.#askEach(question, places, report);
     }
   }
@@ -256,13 +247,7 @@ export class Peer implements AskedPeer {
   async #askTogether(whole: PeerQuestion, places: readonly number[], report: ReportAnswer): Promise<void> {
     const question = { ...whole, keys: places.map((place) => whole.keys[place]!) };
     const request = this.#post('/rpc/cluster/look-ups', question.topic, encodeKeys(question.keys), answersBytesMax);
-    let lacksRoute = false;
-    const answers = await this.#lookUp(request, question.topic, (raw) => {
-      // The peer may lack the route, if it was restarted with an older release after its last health report.
-      lacksRoute = isNotFound(raw, 'path_not_found');
-      return lacksRoute ? 'unavailable' : parseAnswers(raw, question);
-    });
-    if (lacksRoute) return this.#askEach(whole, places, report);
+    const answers = await this.#lookUp(request, question.topic, (raw) => parseAnswers(raw, question));
     if (answers === undefined) return report(undefined, places);
     const { absence, values } = answers;
     if (values.size === 0 && answers.skipped.length === 0) return report(absence, places);
@@ -364,7 +349,8 @@ export class Peer implements AskedPeer {
 
   #post(at: string, topic: string, body: Buffer, bodyBytesMax: number) {
     // The signature covers only the path, so the path includes a hash of the body.
-    return { ...this.#signed(at, topic, `sha256=${sha256(body)}`), accept: 'application/json', body, bodyBytesMax };
+    const parameters = `protocol=${protocol}&sha256=${sha256(body)}`;
+    return { ...this.#signed(at, topic, parameters), accept: 'application/json', body, bodyBytesMax };
   }
 
   #signed(at: string, topic: string, parameter: string): Pick<PeerRequest, 'path' | 'authorization'> {

@@ -96,6 +96,11 @@ export class Homes {
     return this.records.homes ?? this.agreedInSide();
   }
 
+  /** Whether the side topic has an agreement. From then on, all writes go through the owners of their partitions. */
+  get haveOwners(): boolean {
+    return this.agreedInSide() !== undefined;
+  }
+
   /** Whether the user has named the partitioner. */
   get isChosen(): boolean {
     return this.#chosen !== undefined;

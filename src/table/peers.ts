@@ -33,12 +33,6 @@ export interface Peers {
    * partition. Nodes that know the same peers get the same order.
    */
   ranked(topic: string, partition: number, isKeptHere: boolean): readonly (Peer | 'self')[];
-  /** Returns the `host:port` of a node of release 0.1.0 that writes to the topic, or undefined if there is none. */
-  oldNode(topic: string): string | undefined;
-  /** Whether another node may run a release before 0.6.0. */
-  readonly hasOlderPeer?: boolean;
-  /** Whether a node that writes to the topic runs a release before 0.4.0, and so judges conditions by a key's bytes. */
-  hasOwnerByBytes?(topic: string): boolean;
   /**
    * Returns the other nodes that answer for the partitions that they keep of the topic, in the order in which to ask
    * them. Some may not respond. The result is the same object until a node reports its state again.
@@ -302,11 +296,6 @@ export interface HolderAnswer {
   /** Says that the holder's memory may show a part of an atomic batch. Nodes before 0.6.0 do not send it. */
   readonly mayBeTorn?: true | undefined;
   /**
-   * The `host:port` of the owner of each requested partition, in the order of the request. An item is undefined if
-   * there is no owner, or none is known.
-   */
-  readonly owners: readonly (string | undefined)[];
-  /**
    * For each requested key, its copies in the requested partitions. If the answer would be too large, the list covers
    * only the first keys, but at least one. For a query `withValues`, it has the copy of each match, if the holder's
    * release sends them.
@@ -343,13 +332,6 @@ export interface Peer extends Pick<Holder, 'hold'> {
    */
   ask(question: PeerQuestion, report: ReportAnswer): void;
   /**
-   * Whether the peer runs release 0.1.0. As an owner, such a peer accepts only writes and deletions, with or without a
-   * condition. It cannot set or keep record headers, or run other operations such as `INCR`.
-   */
-  readonly isOld?: boolean;
-  /** Whether the peer, as an owner, compares the timestamp and the topic id of a version. */
-  readonly judgesTopics?: boolean;
-  /**
    * Forwards calls to the peer as the owner of the partition. Returns an outcome for each call, or `unsent` if the peer
    * wrote nothing.
    */
@@ -371,8 +353,8 @@ export interface OwnerCall {
   readonly partition: number;
   readonly calls: readonly NamedCall[];
   /**
-   * The ticket that limits when the owner may run the calls, or null to ask for one. A sender of a release before 0.3.0
-   * omits the member, and its calls run without a ticket.
+   * The ticket that limits when the owner may run the calls, or null to ask for one. Only calls that the owner makes
+   * itself have neither.
    */
   readonly ticket?: ShownTicket | null | undefined;
   /** How long the sender waits. */

@@ -173,11 +173,11 @@ export function* cutPage(
 /**
  * Returns the cursor for the place `after`. `key` is the key of the row at that place, if it is known. A node before
  * 0.6.0 would wrongly skip a key that begins with `key` and a zero byte. If such a key may exist, the cursor gets a
- * form that those nodes refuse. While the cluster has such a node, the cursor omits the topic id instead.
+ * form that those nodes refuse.
  */
 function cursorOf(table: Table, query: ViewedQuery, after: Place, topicId?: string, key?: Buffer): string {
   const maySkip = query.grouping === undefined && mayHaveZeroAfter(table, query.view, key);
-  return query.order.format(after, maySkip && table.hasOlderPeer ? undefined : topicId, maySkip);
+  return query.order.format(after, topicId, maySkip);
 }
 
 function mayHaveZeroAfter({ store, clock, placement }: Table, view: View, key: Buffer | undefined): boolean {

@@ -190,7 +190,6 @@ export class Table implements Service, TableHooks {
     this.sizeLimit = new SizeLimit({ ...parts, keyIndex });
     const writeParts = { ...parts, sizeLimit: this.sizeLimit };
     this.writes = new Writes(writeParts, {
-      read: latest,
       keyIndex,
       expire: (tombstone) => this.keys.expire(tombstone),
     });
@@ -348,7 +347,7 @@ export class Table implements Service, TableHooks {
 
   /** Whether all writes go through the owners of their partitions. */
   get hasOwners(): boolean {
-    return this.#parts.homes.agreed !== undefined;
+    return this.#parts.homes.haveOwners;
   }
 
   /** Returns the partition that this node writes the key to. */
@@ -472,11 +471,6 @@ export class Table implements Service, TableHooks {
   /** The id of the topic in memory, or undefined until the node has opened the topic. */
   get topicId(): string | undefined {
     return topicIdOf(this.replica.topic);
-  }
-
-  /** Whether another node of the cluster may run a release before 0.6.0. */
-  get hasOlderPeer(): boolean {
-    return this.#parts.peers?.hasOlderPeer ?? false;
   }
 
   get isCutByAge(): boolean {

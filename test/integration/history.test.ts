@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process';
-import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { startBrowser } from '../support/clients/browser.ts';
 import { kafkajsClient } from '../support/kafka/client.ts';
 import { orSkip } from '../support/kafka/kafka.ts';
 import { Cluster, type Environment } from '../support/model/cluster.ts';
+import { forwardAsPeer } from '../support/model/forwarded.ts';
 import { historyAt } from '../support/model/histories.ts';
 import { Stage } from '../support/model/stage.ts';
 import { Topic } from '../support/model/topic.ts';
@@ -208,16 +208,9 @@ describe('the history of a key', function () {
     });
     const admin = kafkajsClient(stage.broker).admin();
     const { clusterId } = await admin.describeCluster().finally(() => admin.disconnect());
-    const groups = [[{ key: btoa('k'), value: btoa('2') }]];
-    const body = {
-      topic: `${encodeURIComponent(clusterId)}/${topic.name}`,
-      partition,
-      timeoutMs: 20_000,
-      groups,
-      authors: ['eve'],
-    };
-    const sha256 = createHash('sha256').update(JSON.stringify(body)).digest('hex');
-    await doors.ok('POST', '/rpc/cluster', { query: { sha256 }, body });
+    const calls = [{ name: 'write', args: [{ key: Buffer.from('k'), value: Buffer.from('2') }], author: 'eve' }];
+    const name = `${encodeURIComponent(clusterId)}/${topic.name}`;
+    await forwardAsPeer(doors, { topic: name, partition, calls, timeoutMs: 20_000 });
     const { versions } = await historyAt(cluster.doors(0), { key: 'k' });
     expect(versions.map(({ value, author }) => `${value} ${author}`)).to.deep.equal(['2 ana', '1 ana']);
   });

@@ -16,18 +16,15 @@ export type Owners = readonly (NonNullable<NodeFacts['ownership']>[string] & {
   /** The name of the table at this node. */
   readonly table: string;
   readonly isReadOnly: boolean;
-  readonly hasShard: boolean;
 })[];
-
-const harm = 'Their keys begin with \\0bitacora/, and other consumers that deserialize every record may fail on them.';
 
 export function ownersOf(topic: string, facts: readonly (readonly [string, NodeFacts])[], { nodes }: Findings): Owners {
   return facts.flatMap(([id, { ownership = {} }]) => {
     if (!Object.hasOwn(ownership, topic)) return [];
     const { health, served, address = id } = nodes.find((node) => node.id === id) ?? {};
     const table = served?.find((each) => each.topic === topic)?.table ?? topic;
-    const { readOnly = false, shard } = typeof health === 'object' ? health : {};
-    return [{ ...ownership[topic], id, address, table, isReadOnly: readOnly, hasShard: shard !== undefined }];
+    const { readOnly = false } = typeof health === 'object' ? health : {};
+    return [{ ...ownership[topic], id, address, table, isReadOnly: readOnly }];
   });
 }
 
@@ -40,32 +37,6 @@ export function unusedPartitions({ topic, partitions }: TopicDescription, owners
   return [{ problem, advice: rehomeAdvice(topic, [...behind, ...owners]) }];
 }
 
-export function oldRecordFaults(topic: string, owners: Owners): Problem[] {
-  const problems: Problem[] = [];
-  const forced = owners.find(({ whyOldRecords }) => whyOldRecords !== undefined);
-  if (forced !== undefined) {
-    problems.push({
-      problem:
-        `Node ${forced.id} writes records of its own into topic "${topic}" when it becomes the owner of a partition: ` +
-        `for a conditional write, an atomic batch, a counter or an expiry, and with SHARD for any write. ${harm}`,
-      advice: `It has to, because ${forced.whyOldRecords}.`,
-    });
-  }
-  const having = owners.filter(({ oldRecords }) => oldRecords);
-  if (having.length > 0) {
-    const keepers = having.filter(({ hasShard, isReadOnly }) => hasShard && !isReadOnly).map(({ id }) => id);
-    const atEach =
-      keepers.length > 1
-        ? ` With SHARD, a node knows only the records of its own partitions, so run it for each of ${keepers.join(', ')}.`
-        : '';
-    problems.push({
-      problem: `Topic "${topic}" has records that nodes wrote for each other. ${harm}`,
-      advice: `${rehomeAdvice(topic, [...having, ...owners])}${atEach} Consumers see the tombstones until Kafka drops them.`,
-    });
-  }
-  return problems;
-}
-
 /** Returns the advice to run `bitacora rehome` on the first node in `owners` that takes writes. */
 export function rehomeAdvice(topic: string, owners: Owners, partitioner?: string): string {
   const node = owners.find(({ isReadOnly }) => !isReadOnly);
@@ -76,9 +47,5 @@ export function rehomeAdvice(topic: string, owners: Owners, partitioner?: string
     node: `http://${node?.address ?? 'HOST:PORT'}`,
   };
   const command = `"${commandLine(['rehome'], flags)}"`;
-  if (node === undefined) return `Run ${command} for a node that takes writes, and runs this version.`;
-  const isRefused = owners.some(({ whyOldRecords }) => whyOldRecords !== undefined);
-  return isRefused
-    ? `When nodes no longer have to write their records into the topic, run ${command}.`
-    : `Run ${command}.`;
+  return node === undefined ? `Run ${command} for a node that takes writes.` : `Run ${command}.`;
 }

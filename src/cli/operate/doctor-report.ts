@@ -8,7 +8,7 @@ import type { PartitionerName } from '../../kafka/partitioner.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { commandLine } from '../../runtime/shell-words.ts';
 import { inMiB } from '../../runtime/size-text.ts';
-import { type Owners, oldRecordFaults, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
+import { type Owners, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
 import type { Findings, Problem } from './findings.ts';
 import { hasAllHeartbeats } from './status-proof.ts';
 import { type Swap, swapsOf } from './status-swaps.ts';
@@ -93,7 +93,6 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, re
     ...clusters.flatMap((nodes) =>
       nodes.flatMap(([id, each]) => [...memory(id, each, 'filling'), ...peerFaults(id, each, nodes.length)]),
     ),
-    ...[...topics.keys()].flatMap((topic) => oldRecordFaults(topic, ownersOf(topic, facts, findings))),
     ...settings('risks'),
     ...withoutFacts.map((id) => ({
       problem: `Node ${id} does not tell its settings.`,

@@ -47,7 +47,7 @@ export interface Table {
     offsetsPerSecond: number;
     remainingMs?: number;
   };
-  ownership?: { partitions?: number; oldRecords: number; whyOldRecords?: string };
+  ownership?: { partitions?: number };
   retention?: { ms?: number; bytes?: number; effect: string };
   betterFormats?: string;
   readOnly?: boolean;

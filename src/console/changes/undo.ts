@@ -20,7 +20,6 @@ import { keyText } from '../base/api.ts';
 import { button, type Child, copyButton, count, h, openDialog, rowCount, show } from '../base/dom.ts';
 import type { Host } from '../base/host.ts';
 import { nodeUrl } from '../base/node-url.ts';
-import { oldRecordsWarning } from '../rows/about.ts';
 import { whereOf } from '../rows/query.ts';
 import { PastRead, progressView, rowsView } from './past-read.ts';
 import { addedAndDeleted, byFields, fieldsQuestion, type Selection, selectedIn } from './selection.ts';
@@ -137,7 +136,6 @@ export function openUndo(
           `Also delete the ${rowCount(added)} without an earlier record`,
         ),
       writes > 0 && !host.table()?.ownership?.partitions && h('p.hint', ownersNote),
-      oldRecordsWarning(host.table()),
       ...(writes > 0 ? commandView(result) : [h('p', 'There is nothing to write.')]),
       h(
         'div.actions',

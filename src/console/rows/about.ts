@@ -44,20 +44,6 @@ export function keepNote(table: Table | undefined) {
   return `Read-only: the node keeps only ${table.keepFields ? `the fields ${table.keepFields.join(', ')}` : 'the rows'}${where}.`;
 }
 
-/** Warns that an edit, which is a conditional write, may add old records to the topic. */
-export function oldRecordsWarning(table: Table | undefined) {
-  const why = table?.ownership?.whyOldRecords;
-  return (
-    why !== undefined &&
-    h(
-      'p.problem',
-      { id: 'old-records', role: 'status' },
-      'With this change, a node may write records of its own into the topic, with keys that begin with \\0bitacora/. ',
-      `Other consumers that deserialize every record may fail on them. It has to, because ${why}.`,
-    )
-  );
-}
-
 /** Returns a button and its panel with facts about the table. */
 export function aboutTable(table: Table, { sent }: Page, host: Host) {
   const { format, keys, memoryBytes, topic, indexes = [], columns = [], rights } = table;

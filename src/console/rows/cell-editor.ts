@@ -6,7 +6,6 @@ import { ApiError, ifVersion, keyParameter, keyText, readEntries, request, type 
 import type { EventAt } from '../base/dom.ts';
 import { button, h, show } from '../base/dom.ts';
 import { fieldsOf, membersOf, type Row } from '../base/fields.ts';
-import { oldRecordsWarning } from './about.ts';
 import { numberPattern } from './column-types.ts';
 
 const attemptsMax = 5;
@@ -128,7 +127,6 @@ export function editCell(
         path.join('.'),
         h('span.muted', ` of ${keyText(keyParameter(row.key, row.keyEncoding))}`),
       ),
-      oldRecordsWarning(table),
       h('div.toolbar', input, h('select', { name: 'kind', 'aria-label': 'Type' }, options)),
       notes,
       actions,

@@ -8,7 +8,6 @@ import type { Host } from '../base/host.ts';
 import { nodeUrl } from '../base/node-url.ts';
 import { login } from '../base/stored-login.ts';
 import { curlView } from '../base/terminal.ts';
-import { oldRecordsWarning } from '../rows/about.ts';
 import { loadCommand, sampleOf, whyNoWrites } from './first-steps.ts';
 
 /** The state of the welcome on the overview. */
@@ -116,7 +115,6 @@ function keyForm(own: Welcome, host: Host, table: Table) {
     'form',
     { onsubmit },
     h('p', 'It becomes a record in the topic, and the console opens it.'),
-    oldRecordsWarning(table),
     h(
       'div.fields',
       h('label', 'Key', h('input', { ...verbatim, required: true, value: sample.key })),

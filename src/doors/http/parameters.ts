@@ -130,6 +130,12 @@ export const oneBlock = flag('Return each result as one block of text, for hosts
 export const progress = flag('Before a result in JSON, send lines that say how far a read of the log has come.');
 export const keysOnly = flag('Leave values out.');
 export const atomic = flag('Make all writes or none. Their keys must belong to one partition.');
+export const protocol: Parameter<number | undefined> = {
+  description: 'The version of the sender’s messages. A node answers only its own.',
+  schema: { type: 'integer' },
+  absent: undefined,
+  read: (latin1) => Number(latin1),
+};
 export const sha256: Parameter<string> = {
   description: 'The SHA-256 of the body, in hex.',
   schema: { type: 'string' },

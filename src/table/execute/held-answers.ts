@@ -127,7 +127,6 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
     dropped: partitions.reduce((sum, partition) => sum + (replica.lineage?.logStarts[partition] ?? 0), 0),
     strayMark: table.strayMark,
     ...(replica.mayBeTorn && { mayBeTorn: true }),
-    owners: partitions.map((partition) => table.writes.agreement.ownerOf(partition)?.node),
     copies,
     keys: spellings ?? page?.entries.map(([key]) => key) ?? [],
     ...(range?.byValue && { orders: finder!.values.orders.all }),

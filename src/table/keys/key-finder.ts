@@ -122,15 +122,6 @@ export class KeyFinder implements Lookup {
     return 2 * this.values.version + Number(this.values.hasAny);
   }
 
-  /**
-   * Whether a scan can be ordered by the decoded keys. Holders that run release 0.1.0 can order only by the keys'
-   * bytes.
-   */
-  get haveOrder(): boolean {
-    const { peers, topic } = this.#options;
-    return !this.isPlain && (this.gather === undefined || peers?.oldNode(topic) === undefined);
-  }
-
   /** Whether the nodes have agreed on how to spell new keys, which conditional writes need. */
   get isAgreed(): boolean {
     return this.#options.isOwner !== false && this.#options.writes.agreement.spelling !== undefined;

@@ -147,7 +147,7 @@ export class Keys {
 
   /** Whether a scan can be ordered by the decoded keys. */
   get haveOrder(): boolean {
-    return this.finder?.haveOrder ?? false;
+    return this.finder?.isPlain === false;
   }
 
   /** Whether the key is known to be an outdated spelling of its row. */

@@ -7,10 +7,7 @@ import type { RowChange } from './keys.ts';
 import { ownElsewhere, type Row } from './row.ts';
 import { dependsOnValue, isOperation } from './write-plan.ts';
 
-type RowHomesOptions = Pick<
-  KeyFinderOptions,
-  'topic' | 'replica' | 'homes' | 'peers' | 'values' | 'writes' | 'isOwner'
->;
+type RowHomesOptions = Pick<KeyFinderOptions, 'replica' | 'homes' | 'values' | 'writes' | 'isOwner'>;
 
 const plainTerms: RowTerms = {};
 
@@ -26,22 +23,21 @@ export class RowHomes {
     options.homes.inAgreedSpelling = (key) => (this.isPrepared ? this.#agreedFor(key) : undefined);
   }
 
-  /** Whether every node that may own a partition takes row terms. */
-  get areRowsJudged(): boolean {
-    const { isOwner, peers, topic } = this.#options;
-    return isOwner !== false && !peers?.hasOwnerByBytes?.(topic);
+  /** Whether this process can send its writes to owners, which judge them by rows. */
+  get #areRowsJudged(): boolean {
+    return this.#options.isOwner !== false;
   }
 
   /** Whether the spellings of a row may have different homes, and this process takes part in choosing among them. */
   get hasChoice(): boolean {
-    return (this.#options.replica.partitions ?? 1) > 1 && this.areRowsJudged;
+    return (this.#options.replica.partitions ?? 1) > 1 && this.#areRowsJudged;
   }
 
   /** Whether the nodes must agree on a spelling before this write can go to its row's owner. */
   needsAgreement({ key, value }: Row, change: RowChange): boolean {
     const { writes, values } = this.#options;
     if (value === undefined || writes.agreement.spelling !== undefined || !dependsOnValue(change)) return false;
-    return this.hasChoice && !this.#hasTags && writes.agreement.whyOldRecords === undefined && values.mayHaveValue(key);
+    return this.hasChoice && !this.#hasTags && values.mayHaveValue(key);
   }
 
   /** Whether the node has the schema of the agreed spelling, or needs none. */
@@ -66,7 +62,7 @@ export class RowHomes {
     const current = live !== undefined && view.hasKey(live.key) ? live : undefined;
     const keepsBytes = found.isElsewhere && dependsOnValue(change) && !isOperation(change);
     const row = keepsBytes ? { ...found, key: current!.key, isElsewhere: false } : found;
-    if (!this.areRowsJudged) return row;
+    if (!this.#areRowsJudged) return row;
     if (!this.hasChoice) return { ...row, judgedIn: 0, isAstray: false };
     if (dependsOnValue(change) && this.#isAgreedCompressed) {
       return { ...this.#atOwnHome(row), isAstray: current !== undefined, lacksHome: current === undefined };
@@ -103,7 +99,7 @@ export class RowHomes {
 
   /** Adds terms to the conditional tombstone of one spelling, so that it goes to the owner that has the old record. */
   burial(tombstone: OwnedWrite): OwnedWrite {
-    if (!this.areRowsJudged) return tombstone;
+    if (!this.#areRowsJudged) return tombstone;
     const agreed = this.hasChoice ? this.#agreedFor(tombstone.key) : undefined;
     const { partition } = tombstone.onlyIf as Spelled['copy'];
     const anchor = agreed !== undefined && this.#homeOf(agreed) === partition ? agreed : undefined;

@@ -2,8 +2,8 @@ import type { Appended, RecordSlices } from '../../kafka/log.ts';
 import { type PartitionerName, partitioners } from '../../kafka/partitioner.ts';
 import { hasPrefixAt } from '../../store/key-run.ts';
 
-// Nodes of release 0.1.0 keep their agreement in the table's own topic, as "old records". Later releases read these
-// records too. They write them only while a node of 0.1.0 is in the cluster, or the side topic cannot be used.
+// Releases up to 0.6.0 may have stored their agreement in the table's own topic, as "old records". Nodes read these
+// records, and write none.
 
 /** The keys of old records begin with this prefix. Such keys are not part of the table. */
 const prefix = Buffer.from('\0bitacora/');
@@ -21,7 +21,7 @@ export interface Fence {
   readonly producerEpoch: number;
   /**
    * The owner's `host:port`. It is undefined if the record names no new owner, and was written only to stop the former
-   * owner's producer id from writing. This release writes no such records.
+   * owner's producer id from writing.
    */
   readonly node: string | undefined;
   /** The offset of the record that announced this owner. */

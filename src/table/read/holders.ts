@@ -2,7 +2,7 @@ import { pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode, orThrow } from '../../runtime/errors.ts';
 import { raisePosition } from '../../runtime/positions.ts';
 import type { KeyCopy } from '../../store/store.ts';
-import { bounded, type Consistency, linearizable, local, sessionOf } from '../consistency.ts';
+import { bounded, type Consistency, local, sessionOf } from '../consistency.ts';
 import type { Holder, Peers } from '../peers.ts';
 import type { Shard } from '../placement.ts';
 import type { ReplicaParts } from '../replica/replica.ts';
@@ -87,11 +87,6 @@ export class Holders {
   #positions: { topic?: object | undefined; required: Map<number, number>; heard: Map<number, number> } | undefined;
   readonly #strays: KnownStrays;
   readonly #arrivals: Arrivals;
-  /**
-   * The owner of each partition, as other nodes last reported it. This node does not read the owner records of
-   * partitions that it does not keep.
-   */
-  readonly #owners = new Map<number, string | undefined>();
 
   constructor(options: HoldersOptions) {
     this.#options = options;
@@ -214,19 +209,6 @@ export class Holders {
       const detail = 'Kafka has lost records that this write must see first. Check the brokers, and try again later.';
       throw new BitacoraError('not_caught_up', detail);
     }
-  }
-
-  /**
-   * Returns the `host:port` of the owner of a partition that this node does not keep, or undefined if the owner is
-   * unknown.
-   */
-  ownerOf(partition: number): string | undefined {
-    return this.#owners.get(partition);
-  }
-
-  /** Asks a holder for the partition's current owner, which `ownerOf` then returns. */
-  async findOwner(partition: number, timeoutMs: number): Promise<void> {
-    await this.ask([partition], { consistency: linearizable, timeoutMs }, (send) => send({ kind: 'keys' }));
   }
 
   /**
@@ -391,10 +373,7 @@ export class Holders {
       if (hasCode(answer, 'position_unknown')) forgetLost?.(answer);
       if (answer === undefined || answer instanceof BitacoraError) return answer;
       asked.age?.note(answer.ageMs ?? 0);
-      for (const [i, partition] of partitions.entries()) {
-        this.#owners.set(partition, answer.owners[i]);
-        raisePosition(heard, partition, answer.positions[i]!);
-      }
+      for (const [i, partition] of partitions.entries()) raisePosition(heard, partition, answer.positions[i]!);
       if (holder !== this.self && answer.strayMark !== undefined) this.#strays.hear(holder, answer.strayMark);
       return answer;
     };

@@ -128,11 +128,11 @@ export class Lookups {
   }
 
   /**
-   * How many keys one read may pass to `findMany` at a time. More could overfill the queue of an older peer, or the
-   * memory of a node that gets its values from peers.
+   * How many keys one read may pass to `findMany` at a time. More could overfill the memory of a node that gets
+   * its values from peers.
    */
   get keysAtOnce(): number {
-    return this.#isBehind || this.#options.peers.hasOlderPeer ? costlyKeysMax : askedKeysMax;
+    return this.#isBehind ? costlyKeysMax : askedKeysMax;
   }
 
   /** Whether `find` would ask a peer now. */

@@ -1,14 +1,15 @@
 import type { Epoch } from '../../kafka/log.ts';
 import { Backoff, pause } from '../../runtime/clock.ts';
-import { BitacoraError, hasCode, ownerChanged } from '../../runtime/errors.ts';
+import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { SharedWork } from '../../runtime/promises.ts';
 import type { KeyIndex } from '../index/key-index.ts';
-import { type AgreedHomes, type Fence, fenceKey, homesKey, type Owner } from '../protocol/old-records.ts';
+import type { AgreedHomes, Fence } from '../protocol/old-records.ts';
 import {
   agreementRecord,
   type Generation,
   laterOwner,
   ownerRecord,
+  type SideRecord,
   spellingRecord,
   type TableSide,
 } from '../protocol/side-records.ts';
@@ -27,7 +28,6 @@ export interface OwnerParts extends WriteParts {
 interface Terms {
   readonly active: Generation | undefined;
   readonly old: AgreedHomes | undefined;
-  readonly writesOldRecords: boolean;
 }
 
 /**
@@ -40,7 +40,7 @@ const pendingMsPerPartition = 50;
 
 /**
  * Makes sure that all nodes write each key to the same partition, and tracks the owner of each partition. The agreement
- * is stored in the side topic. A record of release 0.1.0 in the table's own topic overrides it. See
+ * is stored in the side topic. An old record in the table's own topic overrides it. See
  * docs/adr/0018-conditional-writes.md.
  */
 export class Agreement {
@@ -48,7 +48,7 @@ export class Agreement {
   #terms: Terms | undefined;
   readonly #settling = new SharedWork();
   readonly #spelling = new SharedWork();
-  #loggedReason: string | undefined;
+  #isAdoptionRefused = false;
 
   constructor(options: WriteParts, side: SideTopic) {
     const { homes, replica } = options;
@@ -71,17 +71,18 @@ export class Agreement {
 
   /**
    * Proposes that all nodes encode new keys the way that `example` is encoded. It does nothing if the nodes have
-   * already agreed on a spelling, or if the side topic cannot be used.
+   * already agreed on a spelling. Rejects with `log_rejected` if the side topic cannot be used.
    */
   agreeOnSpelling(example: Buffer): Promise<void> {
     const { log, side, replica, homes } = this.#options;
     return this.#spelling.join(async () => {
       await this.refresh();
-      if (this.spelling !== undefined || this.whyOldRecords !== undefined) return;
+      if (this.spelling !== undefined) return;
+      this.#checkSide();
       // With an agreed spelling, some plain writes need an owner too. They would all fail if Kafka allowed none.
-      if (homes.agreed === undefined) await log.checkTakeOver();
+      if (!homes.haveOwners) await log.checkTakeOver();
       const { topicId } = replica.topic ?? {};
-      await side.append(spellingRecord(topicId, side.former?.of(topicId)?.spelling ?? example));
+      await this.#append(spellingRecord(topicId, side.former?.of(topicId)?.spelling ?? example));
     });
   }
 
@@ -93,23 +94,10 @@ export class Agreement {
     const { homes, replica, side } = this.#options;
     const old = homes.records.homes;
     const { active, pending } = this.#side() ?? {};
-    const writesOldRecords = this.whyOldRecords !== undefined;
-    const isAgreed = (writesOldRecords ? old : active) !== undefined && pending === undefined && !side.records.hasNewer;
-    if (!isAgreed || !side.isKnown || (old ?? active)!.partitions > (replica.partitions ?? 0)) return undefined;
-    const known = this.#terms;
-    const isSame = known?.writesOldRecords === writesOldRecords && known.active === active && known.old === old;
-    if (!isSame) this.#terms = { active, old, writesOldRecords };
+    if (active === undefined || pending !== undefined || side.records.hasNewer || !side.isKnown) return undefined;
+    if ((old ?? active).partitions > (replica.partitions ?? 0)) return undefined;
+    if (this.#terms?.active !== active || this.#terms.old !== old) this.#terms = { active, old };
     return this.#terms;
-  }
-
-  /**
-   * Says why owners write old records into the table's topic and how to stop that, as text for users. It is undefined
-   * if they write none.
-   */
-  get whyOldRecords(): string | undefined {
-    const { topic, peers, side } = this.#options;
-    const node = peers?.oldNode(topic);
-    return node === undefined ? side.refusal : `node ${node} runs release 0.1.0, which needs them. Upgrade it`;
   }
 
   /** The node that took the partition over last, as far as this one has heard. */
@@ -133,6 +121,19 @@ export class Agreement {
     return this.#settling.join(() => this.#settle());
   }
 
+  /**
+   * Copies an agreement that only an old record has into the side topic, because Kafka may delete that record. Call it
+   * repeatedly. It gives up once Kafka has refused, and leaves it to the next operation to report that.
+   */
+  adoptOld(): void {
+    const { homes, replica } = this.#options;
+    if (this.#isAdoptionRefused || homes.records.homes === undefined || homes.haveOwners || !replica.hasCaughtUp)
+      return;
+    this.settle().catch((error: unknown) => {
+      this.#isAdoptionRefused = hasCode(error, 'log_rejected');
+    });
+  }
+
   /** Waits until the node has applied everything that owners wrote before the last change of the agreement. */
   async reachMarkers(): Promise<void> {
     const { placement } = this.#options;
@@ -141,17 +142,10 @@ export class Agreement {
     }
   }
 
-  /**
-   * Tells other nodes that this node now owns the partition, and returns the offset at which the new owner's writes can
-   * begin. Normally the notice goes into the side topic, and the offset is the one after the fence. While owners must
-   * write old records, the notice is a record in the partition itself, and the offset is the one after that record.
-   */
-  async announce(partition: number, epoch: Epoch): Promise<number> {
+  /** Tells other nodes that this node now owns the partition. */
+  announce(partition: number, { producerId, producerEpoch }: Epoch): void {
     const { side, replica, peers } = this.#options;
-    const owner = { producerId: epoch.producerId, producerEpoch: epoch.producerEpoch, node: peers?.ownId ?? '' };
-    if (this.whyOldRecords !== undefined) return this.#writeOld(epoch, fenceKey(partition), owner);
-    side.hint(ownerRecord(replica.topic?.topicId, partition, owner));
-    return epoch.end;
+    side.hint(ownerRecord(replica.topic?.topicId, partition, { producerId, producerEpoch, node: peers?.ownId ?? '' }));
   }
 
   /**
@@ -182,6 +176,7 @@ export class Agreement {
     if (this.terms !== undefined) return;
     const pending = this.#side()?.pending;
     if (pending !== undefined) return this.#awaitPending(pending);
+    this.#checkSide();
     // The partitioner is chosen from the existing keys, so the node must have read them all.
     if (!replica.hasCaughtUp) throw notCaughtUp('It cannot own a partition yet.');
     const { active } = this;
@@ -193,48 +188,26 @@ export class Agreement {
     }
     // Before the first agreement, check that Kafka lets this node take partitions over. With an agreement, plain writes
     // go through owners too, so all writes would fail otherwise.
-    if (homes.agreed === undefined) await log.checkTakeOver();
-    // Reads partition 0 to its end, because another node may have just written its agreement there as an old record.
-    await this.#reach(0, (await log.latestEnds(0))[0]!);
+    if (!homes.haveOwners) await log.checkTakeOver();
     if (this.terms !== undefined || replica.partitions === undefined) return;
-    const proposal = homes.agreed ?? homes.proposal(replica.partitions);
-    if (this.whyOldRecords === undefined) await this.#propose('active', { generation: 1, ...proposal });
-    if (this.whyOldRecords !== undefined && homes.records.homes === undefined) await this.#proposeOld(proposal);
+    await this.#propose('active', { generation: 1, ...(homes.agreed ?? homes.proposal(replica.partitions)) });
   }
 
   #propose(state: 'pending' | 'active', generation: Generation): Promise<void> {
-    const { side, replica } = this.#options;
-    return side.append(agreementRecord(replica.topic?.topicId, state, generation));
+    return this.#append(agreementRecord(this.#options.replica.topic?.topicId, state, generation));
   }
 
-  /**
-   * Writes the agreement as release 0.1.0 does: this node takes over partition 0 and writes an old record there, unless
-   * one exists.
-   */
-  async #proposeOld({ partitioner, partitions }: AgreedHomes): Promise<void> {
-    const { log, homes } = this.#options;
-    const epoch = await log.takeOver(0, this.ownerOf(0)?.producerId);
-    await this.#reach(0, await this.announce(0, epoch));
-    if (homes.records.homes === undefined) {
-      await this.#reach(0, await this.#writeOld(epoch, homesKey, { partitioner, partitions }));
-    }
+  async #append(record: SideRecord): Promise<void> {
+    await this.#options.side.append(record);
+    this.#checkSide();
   }
 
-  async #writeOld(epoch: Epoch, key: Buffer, fields: Owner | AgreedHomes): Promise<number> {
-    const { topic, clock, logger } = this.#options;
-    const value = Buffer.from(JSON.stringify(fields));
-    const why = this.whyOldRecords;
-    if (why !== this.#loggedReason && why !== undefined) {
-      logger.warn(
-        `writing records with keys that begin with "\\0bitacora/" into topic "${topic}"; other consumers that deserialize every record may fail on them. The cause: ${why}.`,
-      );
-    }
-    this.#loggedReason = why;
-    const outcome = await epoch.send([{ key, value, timestampMs: clock.nowMs() }]);
-    if (outcome.kind === 'appended') return outcome.baseOffset + 1;
-    if (outcome.kind === 'rejected' && outcome.retry === 'never') throw outcome.error;
-    if (outcome.kind === 'rejected' && outcome.retry === 'anew') throw ownerChanged();
-    throw unavailable('Kafka did not confirm the new owner');
+  /** Throws `log_rejected`, with the cause and its cure, if this node is known to be unable to use the side topic. */
+  #checkSide(): void {
+    const { refusal } = this.#options.side;
+    if (refusal === undefined) return;
+    const detail = `Nothing was written, because this write needs a topic in which nodes agree on owners: ${refusal}.`;
+    throw new BitacoraError('log_rejected', detail);
   }
 
   async #awaitPending(pending: Generation): Promise<void> {

@@ -2,18 +2,15 @@ import { Backoff, pause, withDeadline } from '../../runtime/clock.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { type CallOutcome, endOf, type Peer, topicName } from '../peers.ts';
-import type { ClientVersion } from '../protocol/operation.ts';
 import { isLaterEpoch, NewTicket, NoOutcome, type ShownTicket, type Ticket } from '../protocol/tickets.ts';
 import { sliceEnd } from '../slices.ts';
 import type { OwnerParts } from './agreement.ts';
 import type { OperationCall } from './call.ts';
 import type { DirectWrites } from './direct-writes.ts';
-import { argsForOlderOwner, type OldOwner } from './old-owners.ts';
 
 export interface ForwardingOptions extends OwnerParts {
   /** Whether the peer can still own the partition. */
   readonly isCandidate: (peer: Peer, partition: number) => boolean;
-  readonly read: OldOwner['read'];
   readonly direct: DirectWrites;
 }
 
@@ -22,8 +19,6 @@ type Forwarded = CallOutcome | 'unsent';
 
 interface Waiting {
   readonly call: OperationCall;
-  /** The arguments to send, if they differ from the call's. */
-  args?: unknown;
   settle(outcome: Forwarded): void;
 }
 
@@ -76,8 +71,7 @@ export class Forwarding {
     const earlier = direct.ended(partition);
     if (earlier !== undefined) await earlier;
     for (const waiting = this.#routes.get(route)!; waiting.length > 0; ) {
-      let taken = takeRequest(waiting);
-      if (!peer.judgesTopics && taken.some(({ call }) => hasVersions(call))) taken = await this.#forOlderOwner(taken);
+      const taken = takeRequest(waiting);
       const nowMs = clock.monotonicMs();
       const sent: Waiting[] = [];
       for (const each of taken) {
@@ -103,18 +97,6 @@ export class Forwarding {
     this.#routes.delete(route);
   }
 
-  /** Checks the versions that an older owner cannot check. A call whose check fails is settled, and is left out. */
-  async #forOlderOwner(taken: readonly Waiting[]): Promise<Waiting[]> {
-    const parts = this.#options;
-    const all = await Promise.allSettled(taken.map(({ call }) => argsForOlderOwner(call, parts, parts.read)));
-    return taken.flatMap((each, i) => {
-      const checked = all[i]!;
-      if (checked.status === 'fulfilled') return { ...each, args: checked.value };
-      each.settle(checked.reason instanceof BitacoraError ? checked.reason : tooLate());
-      return [];
-    });
-  }
-
   /**
    * Sends the calls to the owner, and returns an outcome for each. If an outcome is unknown, it first makes sure that
    * the owner can no longer run the call. Otherwise the call could overwrite the client's next write.
@@ -125,11 +107,11 @@ export class Forwarding {
     const topic = replica.topic && topicName(replica.topic);
     if (topic === undefined || !isCandidate(peer, partition)) return sent.map(() => 'unsent');
     const deadlineMs = Math.max(...sent.map(({ call }) => call.deadlineMs));
-    const calls = sent.map(({ call, args = call.args }) => ({
-      name: call.operation.name,
+    const calls = sent.map(({ call: { operation, args, author, rows } }) => ({
+      name: operation.name,
       args,
-      author: call.author,
-      rows: call.rows,
+      author,
+      rows,
     }));
     const ticket = this.#ticketFor(partition, peer.id, deadlineMs);
     const before = replica.topic;
@@ -177,13 +159,6 @@ export class Forwarding {
       await pause(clock, Math.max(0, Math.min(backoff.nextMs(), leftMs())));
     }
   }
-}
-
-/** Whether a call has a condition whose version includes a timestamp or a topic id. */
-function hasVersions({ args }: OperationCall): boolean {
-  return ([args].flat() as ({ onlyIf?: Partial<ClientVersion> } | undefined)[]).some(
-    (write) => (write?.onlyIf?.recordTimestampMs ?? write?.onlyIf?.topicId) !== undefined,
-  );
 }
 
 function takeRequest(waiting: Waiting[]): Waiting[] {

@@ -32,8 +32,8 @@ export interface LaneOptions {
    * passes first.
    */
   recover(call: OperationCall, errors: readonly unknown[]): Promise<void>;
-  /** Handles a call that the lane has given up after an error. The returned promise becomes the call's outcome. */
-  fail(call: OperationCall, error: unknown): Promise<Outcome>;
+  /** Returns the error for the caller of a call that the lane has given up after `error`. */
+  explain(error: unknown): unknown;
   readonly clock: Clock;
 }
 
@@ -116,8 +116,9 @@ export class Lane {
     this.#end(turn, false);
   }
 
-  #fail({ call, resolve, reject }: Turn, error: unknown): void {
-    this.#options.fail(call, error).then(resolve, reject);
+  #fail({ reject }: Turn, error: unknown): void {
+    // The caller may start another call, so it hears of the error only when the lane has finished its step.
+    queueMicrotask(() => reject(this.#options.explain(error)));
   }
 
   #end({ call, number }: Turn, mayBeWritten: boolean): void {

@@ -29,33 +29,24 @@ export async function rehome(parts: OwnerParts, { partitioner, removesOldRecords
   const { replica, homes, agreement } = parts;
   const agreed = (): AgreedHomes | undefined =>
     homes.agreed && { partitioner: homes.agreed.partitioner, partitions: homes.agreed.partitions };
-  const requireSideTopic = (): void => {
-    const why = agreement.whyOldRecords;
-    if (why !== undefined) {
-      throw refused(`Nodes keep their agreement in the table's topic, because ${why}, then try again.`);
-    }
-  };
   await agreement.refresh();
   const before = agreed();
   const hasNoOwners = before === undefined && partitioner === undefined;
   if (hasNoOwners && !removesOldRecords) return { before, after: undefined, removedRecords: 0 };
-  requireSideTopic();
   if (hasNoOwners) {
     return { before, after: undefined, removedRecords: await changing(parts, () => removeOldRecords(parts)) };
   }
   const partitions = await settledPartitions(parts);
-  requireSideTopic();
   const after = { partitioner: partitioner ?? agreed()!.partitioner, partitions };
   if (homes.records.homes !== undefined && !removesOldRecords && !isSame(agreed()!, after)) {
     throw refused(
-      'The topic has records of release 0.1.0, which fix the partition of each key. Add --remove-old-records to write tombstones for them.',
+      'The topic has records that earlier nodes wrote for each other, which fix the partition of each key. Add --remove-old-records to write tombstones for them.',
     );
   }
   return changing(parts, async () => {
     const removedRecords = removesOldRecords ? await removeOldRecords(parts) : 0;
     replica.follower.look();
     if (!isSame(agreed()!, after)) await agreement.move(after);
-    requireSideTopic();
     return { before, after: agreed(), removedRecords };
   });
 }

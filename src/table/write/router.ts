@@ -5,13 +5,11 @@ import { getOrAdd } from '../../runtime/maps.ts';
 import type { OwnerCall, Peer } from '../peers.ts';
 import type { Outcome } from '../protocol/operation.ts';
 import { notCaughtUp } from '../read/lookup.ts';
-import { topicIdOf } from '../topic-id.ts';
 import type { OwnerParts } from './agreement.ts';
 import type { OperationCall, QueuedCall, Reject, Resolve } from './call.ts';
 import type { DirectWrites } from './direct-writes.ts';
 import { Forwarding, tooLate } from './forwarding.ts';
 import { Lane, type Try } from './lane.ts';
-import { type OldOwner, runForOldOwner, suitsOldOwner } from './old-owners.ts';
 import { OwnedPartition } from './owned-partition.ts';
 
 /**
@@ -31,18 +29,13 @@ const tryElsewhereCodes: ReadonlySet<ErrorCode> = new Set([
   'read_only',
   'topic_unusable',
   'not_caught_up',
-  'message_unknown',
 ]);
-
-/** This is thrown if all nodes that could own the partition are too old to run the call. */
-const onlyOldOwners = Symbol('only old owners');
 
 /** Routes each call to the node that owns the partition of its keys. See docs/adr/0018-conditional-writes.md. */
 export class Router {
   /** True if the node is about to stop. It then leaves its partitions to other nodes. */
   isRetiring = false;
   readonly #options: OwnerParts;
-  readonly #read: OldOwner['read'];
   readonly #partitions = new Map<number, OwnedPartition>();
   readonly #lanes = new Map<number, Lane>();
   readonly #forwarding: Forwarding;
@@ -52,11 +45,10 @@ export class Router {
    */
   readonly #asking = new Map<number, Promise<unknown>>();
 
-  constructor(options: OwnerParts, read: OldOwner['read'], direct: DirectWrites) {
+  constructor(options: OwnerParts, direct: DirectWrites) {
     this.#options = options;
-    this.#read = read;
     const isCandidate = (peer: Peer, partition: number): boolean => this.candidates(partition).includes(peer);
-    this.#forwarding = new Forwarding({ ...options, isCandidate, read, direct });
+    this.#forwarding = new Forwarding({ ...options, isCandidate, direct });
   }
 
   /** Whether this node is the one to expire or restore the key, whose record is in this partition. */
@@ -90,10 +82,10 @@ export class Router {
   readonly #newLane = (): Lane =>
     new Lane({
       plan: (each) => this.#plan(each),
-      needsOwner: (each) => !each.onlyFollows || this.#options.homes.agreed !== undefined,
+      needsOwner: (each) => !each.onlyFollows || this.#options.homes.haveOwners,
       mayRetry: (...failed) => this.#mayRetry(...failed),
       recover: (...held) => this.#recover(...held),
-      fail: (...failed) => this.#fail(...failed),
+      explain: (error) => blameQuota(this.#options.log, error),
       clock: this.#options.clock,
     });
 
@@ -135,11 +127,8 @@ export class Router {
   }
 
   #ownerIdOf(partition: number): string | undefined {
-    const { agreement, peers, holders, clock } = this.#options;
+    const { agreement, peers, clock } = this.#options;
     if (this.#partitions.get(partition)?.isOwned) return peers?.ownId;
-    // While owners write old records, a new owner announces itself in the partition that it has taken over. A node that
-    // does not keep this partition cannot read that record, so it relies on what the holders report.
-    if (!this.#keeps(partition) && agreement.whyOldRecords !== undefined) return holders!.ownerOf(partition);
     const owner = agreement.ownerOf(partition);
     return owner !== undefined && Math.abs(clock.nowMs() - owner.timestampMs) < ownerMsMax ? owner.node : undefined;
   }
@@ -174,20 +163,9 @@ export class Router {
   async #recover(call: OperationCall, errors: readonly unknown[]): Promise<void> {
     if (errors.some((error) => hasCode(error, 'partition_unavailable'))) this.#options.peers?.recheck?.();
     if (errors.some((error) => hasCode(error, 'owner_changed'))) {
-      await this.#withinDeadline(call, this.#learnOwner(call));
+      await this.#withinDeadline(call, this.#options.agreement.refresh());
     }
     await this.#agree(call);
-  }
-
-  async #fail(call: OperationCall, error: unknown): Promise<Outcome> {
-    const { log, clock } = this.#options;
-    if (error !== onlyOldOwners) throw blameQuota(log, error);
-    const isLate = (): boolean => clock.monotonicMs() >= call.deadlineMs;
-    return runForOldOwner(
-      call,
-      { read: this.#read, write: async (each) => this.run(each), isLate },
-      topicIdOf(this.#options.replica.topic),
-    );
   }
 
   async #agree(call: OperationCall): Promise<void> {
@@ -201,17 +179,6 @@ export class Router {
     }
   }
 
-  /** Finds out which node owns the call's partition now, after a call has failed with `owner_changed`. */
-  async #learnOwner(call: OperationCall): Promise<void> {
-    const { log, replica, homes, holders, agreement, clock } = this.#options;
-    await agreement.refresh();
-    if (agreement.whyOldRecords === undefined) return;
-    const partition = homes.of(call.anchor, replica.partitions ?? 1);
-    const leftMs = call.deadlineMs - clock.monotonicMs();
-    if (!this.#keeps(partition)) return holders!.findOwner(partition, leftMs);
-    await replica.reaches(partition, (await log.latestEnds(partition))[partition]!, leftMs);
-  }
-
   async #withinDeadline(call: OperationCall, work: Promise<void>): Promise<void> {
     const { clock } = this.#options;
     const leftMs = call.deadlineMs - clock.monotonicMs();
@@ -222,24 +189,18 @@ export class Router {
     throw new BitacoraError('log_unavailable', detail);
   }
 
-  async #attempt(call: OperationCall, partition: number, all: readonly (Peer | 'self')[]): Promise<Outcome> {
+  async #attempt(call: OperationCall, partition: number, candidates: readonly (Peer | 'self')[]): Promise<Outcome> {
     const { holders, clock } = this.#options;
-    const able = all.filter((node) => node === 'self' || !node.isOld || suitsOldOwner(call));
-    let outdated: Peer | undefined;
-    for (const node of able) {
+    for (const node of candidates) {
       if (clock.monotonicMs() >= call.deadlineMs) throw tooLate();
       if (node === 'self') return this.#runHere(call, partition);
       const outcome = await this.#forwarding.send(node, partition, call);
-      if (hasCode(outcome, 'message_unknown')) outdated = node;
       if (outcome === 'unsent' || (outcome instanceof BitacoraError && tryElsewhereCodes.has(outcome.code))) continue;
       if (outcome instanceof BitacoraError) throw outcome;
       return outcome;
     }
-    if (able.length < all.length) throw onlyOldOwners;
     if (this.#keeps(partition)) throw notCaughtUp('No other node can make the write.');
-    if (outdated === undefined) throw holders!.unavailable(partition);
-    const detail = `The node ${outdated.id} keeps partition ${partition}, but its version is too old for the operation "${call.operation.name}". Nothing was written. Upgrade that node, or read the value and write it with If-Match.`;
-    throw new BitacoraError('partition_unavailable', detail);
+    throw holders!.unavailable(partition);
   }
 
   async #runHere(call: OperationCall, partition: number): Promise<Outcome> {

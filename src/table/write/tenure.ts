@@ -54,7 +54,8 @@ export class Tenure implements BatchSender {
     // `renewAfterMs` is added as a margin for clocks that differ.
     const mayWrite = former !== undefined && clock.nowMs() - former.timestampMs < tenureMsMax + renewAfterMs;
     tenure.#epoch = await log.takeOver(partition, mayWrite ? former.producerId : undefined);
-    tenure.end = await agreement.announce(partition, tenure.#epoch);
+    tenure.end = tenure.#epoch.end;
+    agreement.announce(partition, tenure.#epoch);
     await agreement.refresh();
     return tenure;
   }

@@ -31,7 +31,6 @@ import { Agreement, type OwnerParts } from './agreement.ts';
 import { type CallSettings, OperationCall } from './call.ts';
 import { DirectWrites } from './direct-writes.ts';
 import { Expiry } from './expiry.ts';
-import type { OldOwner } from './old-owners.ts';
 import { readBackMsMax } from './operation-batch.ts';
 import { expireOperation, isExpiry, writeOperation } from './operations.ts';
 import { type OnEnded, reportTo } from './outcomes.ts';
@@ -61,25 +60,19 @@ export interface WritesOptions extends WriteParts {
   readonly operations?: readonly Operation[] | undefined;
 }
 
-/**
- * A status report on a table's agreement: how many partitions it covers, and whether owners store it as old records in
- * the table's topic.
- */
+/** A status report on a table's agreement. */
 export interface Ownership {
   /**
    * The number of partitions that keys are written to. It is undefined if the table has no owners; nodes then use all
    * partitions.
    */
   readonly partitions: number | undefined;
-  /** The number of old records (which nodes write for each other) that this node has found in the table's topic. */
+  /** The number of old records (which earlier nodes wrote for each other) that this node has found in the table's topic. */
   readonly oldRecords: number;
-  /** Says why an owner would write old records and how to stop that. It is undefined if owners write none. */
-  readonly whyOldRecords: string | undefined;
 }
 
 /** The functions that `Writes` needs from its `Table`. */
 interface TableCalls {
-  readonly read: OldOwner['read'];
   readonly keyIndex: OwnerParts['keyIndex'];
   expire(tombstone: OwnedWrite): Promise<unknown>;
 }
@@ -138,7 +131,7 @@ export class Writes {
   /** The last time at which this node has seen the table without owners, on the monotonic clock. */
   #ownerlessMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: WritesOptions, { read, keyIndex, expire }: TableCalls) {
+  constructor(options: WritesOptions, { keyIndex, expire }: TableCalls) {
     const { log, writeTimeoutMs: timeoutMs, readOnly = false, operations = [], clock, logger } = options;
     this.#options = options;
     this.admission = new Admission(options);
@@ -158,11 +151,14 @@ export class Writes {
     ];
     this.#operations = new Map([...own, ...operations].map((each) => [each.name, each]));
     const recreates = () => this.#mayOwn;
-    const onLook = () => this.#noteOwnerless();
+    const onLook = (): void => {
+      this.#noteOwnerless();
+      if (this.#mayOwn) this.agreement.adoptOld();
+    };
     this.#side = new SideTopic({ log: log.beside(membersSuffix), recreates, onLook, timeoutMs, clock, logger });
     this.agreement = new Agreement(options, this.#side);
     this.#ownerParts = { ...options, agreement: this.agreement, keyIndex };
-    this.#router = new Router(this.#ownerParts, read, this.#direct);
+    this.#router = new Router(this.#ownerParts, this.#direct);
     const { isInCharge } = this.#router;
     this.#expiry = new Expiry({ ...options, expire, isInCharge });
     this.#restorer = new Restorer({ ...options, keyIndex, isInCharge, runHere: this.#runHere.bind(this) });
@@ -203,7 +199,7 @@ export class Writes {
 
   /** Whether this process's writes go through owners, which check conditions. */
   get hasConditions(): boolean {
-    return this.#options.isOwner !== false && this.#options.homes.agreed !== undefined;
+    return this.#options.isOwner !== false && this.#options.homes.haveOwners;
   }
 
   /**
@@ -233,7 +229,7 @@ export class Writes {
       const leftMs = this.#ownerlessMs + 2 * lookEveryMs - clock.monotonicMs();
       return leftMs > 0 ? pause(clock, leftMs, signal) : undefined;
     };
-    if (homes.agreed !== undefined) return settled();
+    if (homes.haveOwners) return settled();
     this.#noteOwnerless();
     const begun = (error?: unknown): Promise<void> | undefined => {
       if (error instanceof Error && !hasCode(error, 'condition_failed')) throw error;
@@ -244,7 +240,7 @@ export class Writes {
   }
 
   #noteOwnerless(): void {
-    if (this.#options.homes.agreed === undefined) this.#ownerlessMs = this.#options.clock.monotonicMs();
+    if (!this.#options.homes.haveOwners) this.#ownerlessMs = this.#options.clock.monotonicMs();
   }
 
   /** Makes this node leave its partitions to other nodes from now on. */
@@ -258,8 +254,7 @@ export class Writes {
 
   get ownership(): Ownership {
     const { homes } = this.#options;
-    const { whyOldRecords } = this.agreement;
-    return { partitions: homes.agreed?.partitions, oldRecords: homes.records.all.length, whyOldRecords };
+    return { partitions: homes.agreed?.partitions, oldRecords: homes.records.all.length };
   }
 
   /** Writes one record. Rejects as `Log.append` does, or with `topic_unusable`. */
@@ -432,7 +427,7 @@ export class Writes {
         caller.onEnded(asError(failure), place, 1);
       }
     };
-    if (homes.agreed === undefined) this.#route(call).then(resolve, reject);
+    if (!homes.haveOwners) this.#route(call).then(resolve, reject);
     else this.#toOwner(call, home, resolve, reject);
   }
 
@@ -578,7 +573,7 @@ export class Writes {
 
   #needsOwner({ onlyIf, keepsHeaders = false }: Pick<OwnedWrite, 'onlyIf' | 'keepsHeaders'>): boolean {
     const { homes, holders, isOwner = true } = this.#options;
-    return isOwner && (holders !== undefined || homes.agreed !== undefined || onlyIf !== undefined || keepsHeaders);
+    return isOwner && (holders !== undefined || homes.haveOwners || onlyIf !== undefined || keepsHeaders);
   }
 
   /**
@@ -593,7 +588,7 @@ export class Writes {
 
   #route(call: OperationCall): Promise<Outcome> {
     const outcome = traced('CLIENT', ownerSpan, {}, () => this.#router.run(call));
-    if (this.#options.homes.agreed !== undefined || call.mayBeOvertaken) return outcome;
+    if (this.#options.homes.haveOwners || call.mayBeOvertaken) return outcome;
     for (const name of call.names) addToCount(this.#firstCalls, name, 1);
     const end = (): void => {
       for (const name of call.names) addToCount(this.#firstCalls, name, -1);

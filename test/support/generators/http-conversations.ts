@@ -1,6 +1,7 @@
 // Generates what a client sends on one HTTP connection. All texts have one character for each byte.
 import { encodeKeys } from '../../../src/cluster/lookup-calls.ts';
 import { sha256 } from '../../../src/cluster/owner-calls.ts';
+import { protocol } from '../../../src/cluster/protocol.ts';
 import type { Random } from '../protocol/mutations.ts';
 
 export interface Piece {
@@ -14,7 +15,7 @@ export const keyInBodies = 'in-a-body';
 
 const keys = ['a1', 'a2', 'b1', 'a%31', '%ff%20+', 'a%E2%82%AC'];
 const lookUps = encodeKeys(['a1', 'a2', 'b1', 'none']);
-const lookUpsTarget = `/rpc/cluster/look-ups?sha256=${sha256(lookUps)}`;
+const lookUpsTarget = `/rpc/cluster/look-ups?protocol=${protocol}&sha256=${sha256(lookUps)}`;
 const oddTargets = [
   ...['/rpc', '/rpc?', '/rpc?key=', '/rpc/?key=a1', '/RPC?key=a1', '/rpc?key=%6', '/rpc?key=a1#f', '/rpc?key=aé'],
   ...['http://localhost/rpc?key=a1', '/health/live', '/nothing', '/rpc/query?count=true'],

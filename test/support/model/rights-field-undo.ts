@@ -1,6 +1,5 @@
-import { createHash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { encodeCalls } from '../../../src/cluster/owner-calls.ts';
+import { forwardAsPeer } from './forwarded.ts';
 import { pastAt } from './pasts.ts';
 import type { KeySpace, RightsCase } from './rights-cases.ts';
 import { lawful } from './rights-past.ts';
@@ -80,12 +79,8 @@ async function forwardReversions({ topic, cluster }: Twin, keys: KeySpace, { val
     const { offset = 0 } = topic.records.findLast((record) => record.key?.equals(key)) ?? {};
     const seen = { partition: 0, offset, timestampMs: 0 };
     const args = { key, fields: [{ path: ['age'], json: '0', expected }], seen, format: values ?? 'auto' };
-    const bytes = encodeCalls({ topic: name, partition: 0, calls: [{ name: 'revert', args }], timeoutMs: 20_000 });
-    const request = {
-      query: { sha256: createHash('sha256').update(bytes).digest('hex') },
-      body: JSON.parse(String(bytes)),
-    };
-    return (await cluster.doors(0, token).http('POST', '/rpc/cluster', request)).text;
+    const calls = [{ name: 'revert', args }];
+    return forwardAsPeer(cluster.doors(0, token), { topic: name, partition: 0, calls, timeoutMs: 20_000 });
   };
   const own = keys.own(items.own).bytes;
   const hidden = [keys.foreign(items.foreign)[0]!.bytes, keys.own(items.taken).bytes, ...keys.respelled(items.taken)];

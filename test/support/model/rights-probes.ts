@@ -1,5 +1,6 @@
 import { encodeKeys } from '../../../src/cluster/lookup-calls.ts';
 import { sha256 } from '../../../src/cluster/owner-calls.ts';
+import { protocol } from '../../../src/cluster/protocol.ts';
 import type { LogAnswer } from '../clients/log-lines.ts';
 import { packedRequest } from '../generators/packed-rows.ts';
 import type { Random } from '../protocol/mutations.ts';
@@ -126,7 +127,10 @@ export function keyReads(keys: KeySpace, keepWhere = false): Probe[] {
 /** Asks for keys as a node asks its peers. The result lists the keys that have a value, and those that were skipped. */
 export function lookUpsAsPeer(keys: readonly Buffer[], table?: string): Probe {
   const bytes = encodeKeys(keys.map((key) => key.toString('latin1')));
-  const request = { query: { sha256: sha256(bytes), ...(table && { table }) }, body: JSON.parse(String(bytes)) };
+  const request = {
+    query: { protocol: String(protocol), sha256: sha256(bytes), ...(table && { table }) },
+    body: JSON.parse(String(bytes)),
+  };
   return {
     name: 'the look-ups of a peer',
     send: async (doors) => {

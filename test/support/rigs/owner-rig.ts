@@ -1,4 +1,4 @@
-import { encodeCalls, encodeOutcomes, parseCalls, parseOutcomes } from '../../../src/cluster/owner-calls.ts';
+import { encodeCalls, encodeOutcomes, outcomesIn, parseCalls } from '../../../src/cluster/owner-calls.ts';
 import { redisOperations } from '../../../src/doors/redis/operations.ts';
 import { plain, type TableFormat } from '../../../src/formats/format.ts';
 import type { Clock } from '../../../src/runtime/clock.ts';
@@ -26,10 +26,6 @@ export class OwnerNode {
   readonly homes: Homes;
   readonly lines: string[] = [];
   isClockOff = false;
-  /** Others take it for a node of release 0.1.0. */
-  isOld = false;
-  /** If false, others take it for a node of a release before 0.4.0. */
-  judgesRows = true;
   /** Others cannot reach it, or do not hear its answers. */
   reach: 'well' | 'away' | 'mute' = 'well';
 
@@ -75,8 +71,8 @@ export class OwnerNode {
       if (this.reach === 'away') return 'unsent';
       // As over HTTP.
       const received = parseCalls(JSON.parse(String(encodeCalls(call))))!;
-      const body = Buffer.from(encodeOutcomes(received, await this.table.writes.runForwarded(received)));
-      return this.reach === 'mute' ? [] : parseOutcomes({ status: 200, headers: {}, body }, call);
+      const body = encodeOutcomes(received, await this.table.writes.runForwarded(received), { at: 0 });
+      return this.reach === 'mute' ? [] : outcomesIn(JSON.parse(body).outcomes, call);
     },
   };
 
@@ -86,16 +82,10 @@ export class OwnerNode {
       timeoutMs: 100,
       ownId: this.id,
       reachable: () => [],
-      oldNode: () => nodes.find(({ isOld }) => isOld)?.id,
-      hasOwnerByBytes: () => nodes.some(({ judgesRows }) => !judgesRows),
       isClockOff: this.isClockOff,
       ranked: () =>
         nodes.flatMap((node) =>
-          node === this
-            ? 'self'
-            : node.reach === 'away'
-              ? []
-              : Object.assign(node.#peer, { id: node.id, isOld: node.isOld }),
+          node === this ? 'self' : node.reach === 'away' ? [] : Object.assign(node.#peer, { id: node.id }),
         ),
     };
   }

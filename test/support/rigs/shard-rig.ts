@@ -82,7 +82,6 @@ export class ShardNode {
       ownId: this.id,
       isClockOff: false,
       reachable: () => [],
-      oldNode: () => undefined,
       ranked: (_topic, partition) =>
         nodes.flatMap((node) => {
           if (node.#seemsAway || !node.shard.holds(partition)) return [];

@@ -32,14 +32,14 @@ const parsed = {
   byTopic: new Map([['t', [{ partition: 0, position: 4, end: 5, lag: 1 }]]]),
   shard: undefined,
   areHomesKept: false,
-  isOld: true,
+  protocol: undefined,
 };
 const parse = (value: unknown) => parseHealth(JSON.stringify(value));
 
 describe('what a node says of itself', () => {
   it('is taken as it is, and nothing more of it', () => {
     expect(parse(good)).to.deep.equal(parsed);
-    expect(parse({ ...good, writeProtocol: 2 })).to.deep.equal({ ...parsed, isOld: false });
+    expect(parse({ ...good, writeProtocol: 2 })).to.deep.equal({ ...parsed, protocol: 2 });
     expect(parse({ ...good, more: 1, status: 'not-ready' })).to.deep.equal({ ...parsed, ready: false });
   });
 

@@ -27,7 +27,6 @@ const copy = { ...version, isTombstone: false, isLive: true };
 const answer: HolderAnswer = {
   partitions: 6,
   positions: [3, 7],
-  owners: [undefined, 'node1:8082'],
   keys: [key],
   after: key,
   copies: [
@@ -101,7 +100,6 @@ describe('what nodes ask each other about keys', () => {
     const bad: Record<string, readonly unknown[]> = {
       partitions: [-1, 5_000, '6'],
       positions: [[3], [3, 7, 8], [3, -1], 'x'],
-      owners: [null, [null], [null, 1], [null, 'x'.repeat(301)], 'x'],
       copies: [
         [],
         [[], [], []],

@@ -1,12 +1,11 @@
 import { expect } from 'chai';
-import type { Health } from '../../../src/cluster/health.ts';
 import { encodeKeys, parseAnswers } from '../../../src/cluster/lookup-calls.ts';
 import { sha256 } from '../../../src/cluster/owner-calls.ts';
 import { Peer, type RequestOutcome } from '../../../src/cluster/peer.ts';
+import { protocol } from '../../../src/cluster/protocol.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import type { PeerAnswer } from '../../../src/table/peers.ts';
 import { ask } from '../../support/clients/http-client.ts';
-import { answerText, notFoundAnswer, ScriptedPeer } from '../../support/fakes/scripted-peer.ts';
 import { startReadyNode, type TestNode } from '../../support/nodes/http-node.ts';
 import { putIn } from '../../support/rigs/table-writes.ts';
 import { until } from '../../support/until.ts';
@@ -32,11 +31,14 @@ describe('asking a peer for many keys', () => {
   after(() => node.stop());
 
   /** Returns the answer for each key, and the outcome of each request. */
-  async function asked(keys: readonly string[], { isOlder = false, id = `127.0.0.1:${node.port}` } = {}) {
+  async function asked(keys: readonly string[]) {
     const requests: RequestOutcome[] = [];
     const limits = { timeoutMs: 30_000, valueBytesMax: 50_000, tls: false, secret: undefined, clock: systemClock };
-    const peer = new Peer(id, { ...limits, onOutcome: (each) => requests.push(each), onReachChange: () => {} });
-    peer.health = { judgesTopics: !isOlder } as Health;
+    const peer = new Peer(`127.0.0.1:${node.port}`, {
+      ...limits,
+      onOutcome: (each) => requests.push(each),
+      onReachChange: () => {},
+    });
     const reports: [number, PeerAnswer | undefined][] = [];
     peer.ask({ keys, topic }, (answer, places) => {
       for (const place of places) reports.push([place, answer]);
@@ -47,11 +49,12 @@ describe('asking a peer for many keys', () => {
     return { answers: reports.map(([, answer]) => answer), requests };
   }
 
-  it('takes one request, and gives the answers that an older peer gives one by one', async () => {
+  it('takes one request, and gives the answers that single look-ups give', async () => {
     const keys = ['none', anyBytes, 'blank', 'neither'];
-    const [together, alone] = [await asked(keys), await asked(keys, { isOlder: true })];
-    expect([together.requests.length, alone.requests.length]).to.deep.equal([1, 4]);
-    expect(together.answers).to.deep.equal(alone.answers);
+    const together = await asked(keys);
+    const alone = await Promise.all(keys.map((key) => asked([key])));
+    expect(together.requests).to.have.length(1);
+    expect(together.answers).to.deep.equal(alone.flatMap(({ answers }) => answers));
     expect(together.answers.map((answer) => answer!.value?.latin1)).to.deep.equal([undefined, anyBytes, '', undefined]);
   });
 
@@ -78,17 +81,21 @@ describe('asking a peer for many keys', () => {
     }
     const wrong = ['{"keys":"YQ==","lengths":[2]}', '{"keys":"YQ==","lengths":[2,-1]}', '{"lengths":[]}'];
     for (const body of [encodeKeys(many), encodeKeys(long), ...wrong.map((text) => Buffer.from(text))]) {
-      const response = await ask(node, 'POST', `/rpc/cluster/look-ups?sha256=${sha256(body)}`, { body });
+      const response = await ask(node, 'POST', `/rpc/cluster/look-ups?protocol=${protocol}&sha256=${sha256(body)}`, {
+        body,
+      });
       expect(response.json().code).to.equal('request_malformed');
     }
   });
 
-  it('asks for each key if an older release has replaced the peer since its health report', async () => {
-    const older = await ScriptedPeer.start();
-    const noRoute = answerText(404, { Connection: 'close' }, '{"code":"path_not_found"}');
-    older.onRequest = ({ socket, target }) => void socket.write(target.includes('key=') ? notFoundAnswer() : noRoute);
-    const { answers } = await asked(['a', 'b'], { id: older.id }).finally(() => older.stop());
-    expect(answers).to.deep.equal(Array(2).fill({ positions: [1], caughtUp: true, value: undefined }));
+  it('is refused if it comes from a node of another protocol, as every POST between nodes is', async () => {
+    const body = encodeKeys(['blank']);
+    for (const path of ['', '/keys', '/look-ups']) {
+      for (const version of ['', `&protocol=${protocol + 1}`]) {
+        const response = await ask(node, 'POST', `/rpc/cluster${path}?sha256=${sha256(body)}${version}`, { body });
+        expect(response.json()).to.include({ status: 503, code: 'partition_unavailable' });
+      }
+    }
   });
 
   it('refuses a response that no node would send', () => {

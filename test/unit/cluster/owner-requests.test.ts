@@ -33,7 +33,6 @@ describe('the calls that a node forwards to one peer', () => {
     requests = new OwnerRequests({
       clock,
       valueBytesMax: 1_000,
-      takesShared: () => true,
       post: (_topic, { onBytes }, body) =>
         new Promise((_, fail) => {
           const partitions = parseShared(JSON.parse(`${body}`))!.map(({ partition }) => partition);

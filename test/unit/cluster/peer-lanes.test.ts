@@ -24,7 +24,6 @@ const query: SentQuestion = { ...lookup, kind: 'query', keys: [], query: { where
 const held = encodeHeld({
   partitions: 1,
   positions: [0],
-  owners: [undefined],
   copies: [[]],
   keys: [],
   after: undefined,

@@ -76,7 +76,6 @@ describe('the answer of a holder', () => {
     const body = encodeHeld({
       partitions: 1,
       positions: [1],
-      owners: [undefined],
       copies: [],
       keys: [],
       after: undefined,

@@ -6,7 +6,6 @@ import { changedNames, fieldsOf } from '../../base/fields.ts';
 import type { Host } from '../../base/host.ts';
 import type { DisplayZone } from '../../base/time.ts';
 import { preview } from '../../base/value.ts';
-import { oldRecordsWarning } from '../about.ts';
 
 interface Version extends Entry {
   deleted?: true;
@@ -207,6 +206,5 @@ function actions(own: KeyHistory, version: Version, format: string) {
       button('Restore', () => restore(own, version, format), { class: 'primary' }),
       h('span', 'This writes the value again, without an expiry.'),
     ),
-    oldRecordsWarning(own.panel.host.table()),
   ];
 }

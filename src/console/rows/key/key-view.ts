@@ -10,7 +10,7 @@ import { fieldsOf } from '../../base/fields.ts';
 import { may } from '../../base/rights.ts';
 import { curlView } from '../../base/terminal.ts';
 import { comparison, editable, formNames, indent, valueView } from '../../base/value.ts';
-import { keepNote, oldRecordsWarning } from '../about.ts';
+import { keepNote } from '../about.ts';
 import { aroundButton, aroundOpener, hasAround } from '../around-button.ts';
 import { markedValue, soughtAt } from '../filter/highlight.ts';
 import { historyView } from './history.ts';
@@ -96,7 +96,6 @@ function valueDetail(panel: KeyPanel, { entry, forms, headers }: Found) {
           button('Delete', () => begin(panel, 'delete'), { id: 'delete' }),
         )
       : confirmation(panel, task),
-    task !== undefined && oldRecordsWarning(table),
     table?.keep && h('p.hint', keepNote(table)),
     isTombstone && h('p', 'This record is a tombstone: it deletes its key.'),
     decodeError !== undefined && h('p.problem', `The value does not fit the format of the table: ${decodeError}`),
@@ -173,7 +172,6 @@ function editor(panel: KeyPanel, current: Task) {
     'form',
     { id: 'task', onsubmit: save },
     h('h2.key', based === undefined ? 'New key' : keyText(panel.key)),
-    oldRecordsWarning(table),
     panel.isOutdated &&
       h(
         'p.problem',

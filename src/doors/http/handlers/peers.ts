@@ -1,10 +1,11 @@
 import { setImmediate } from 'node:timers/promises';
 import { encodeHeld, parseQuestion } from '../../../cluster/holder-calls.ts';
 import { encodeAnswers, parseKeys } from '../../../cluster/lookup-calls.ts';
-import { encodeOutcomes, isRefusal, parseCalls, parseShared, sha256 } from '../../../cluster/owner-calls.ts';
+import { encodeOutcomes, isRefusal, parseShared, sha256 } from '../../../cluster/owner-calls.ts';
 import { progressFields } from '../../../cluster/peer-answer.ts';
+import { isServed } from '../../../cluster/protocol.ts';
 import { asError, BitacoraError, errorTable } from '../../../runtime/errors.ts';
-import type { CallOutcome, OwnerCall } from '../../../table/peers.ts';
+import type { CallOutcome } from '../../../table/peers.ts';
 import type { BodyLimit } from '../body.ts';
 import { parseObject } from '../json.ts';
 import type { PlainCall, TableCall } from '../operation.ts';
@@ -21,21 +22,20 @@ export function groupsLimit(valueBytesMax: number): BodyLimit {
   return { bytesMax, code: 'body_too_large', detail: `The body may have up to ${bytesMax} bytes.` };
 }
 
-/** `POST /rpc/cluster`: runs operations that another node has forwarded to the owner of a partition. */
-export async function writeAsOwner(call: TableCall<{ sha256: string }>): Promise<void> {
-  const { api, table, request, response } = call;
-  const calls = parsedBody(call, (body) => (body.several === undefined ? parseCalls(body) : parseShared(body)));
-  if (Array.isArray(calls)) return writeShared(call, calls);
-  const outcomes = await table.peers.writeAsOwner(calls);
-  const fields = 'Content-Type: application/json; charset=utf-8\r\n';
-  api.responses.send(request, response, 200, fields, encodeOutcomes(calls, outcomes));
+/** The parameters of a POST from another node. */
+interface PeerValues {
+  readonly protocol: number | undefined;
+  readonly sha256: string;
 }
 
 /**
- * Runs the forwarded calls of several partitions, and streams one line of outcomes for each partition. A line is sent
- * at the end of the event loop's turn in which that partition's calls have ended.
+ * `POST /rpc/cluster`: runs the calls that another node has forwarded to the owner of their partitions, and streams one
+ * line of outcomes for each partition. A line is sent at the end of the event loop's turn in which that partition's
+ * calls have ended.
  */
-async function writeShared({ api, table, request, response }: TableCall, all: readonly OwnerCall[]): Promise<void> {
+export async function writeAsOwner(call: TableCall<PeerValues>): Promise<void> {
+  const { api, table, request, response } = call;
+  const all = parsedBody(call, parseShared);
   const fields = 'Content-Type: application/x-ndjson\r\n';
   const ended: { at: number; outcomes: readonly CallOutcome[] | Error }[] = [];
   let wake = (): void => {};
@@ -73,14 +73,14 @@ async function writeShared({ api, table, request, response }: TableCall, all: re
 }
 
 /** `POST /rpc/cluster/keys`: returns this node's records of some keys to a node that keeps other partitions. */
-export async function holdKeys(call: TableCall<{ sha256: string }>): Promise<void> {
+export async function holdKeys(call: TableCall<PeerValues>): Promise<void> {
   const { api, table, request, response } = call;
   const answer = await table.peers.hold(parsedBody(call, parseQuestion));
   api.responses.send(request, response, 200, 'Content-Type: application/octet-stream\r\n', encodeHeld(answer));
 }
 
 /** `POST /rpc/cluster/look-ups`: returns this node's values of many keys to a peer that has no record of them. */
-export function peekKeys(call: PlainCall<{ sha256: string }>): void {
+export function peekKeys(call: PlainCall<PeerValues>): void {
   const { api, table, request, response } = call;
   const { bytes, lengths } = parsedBody(call, parseKeys);
   const peeked = table.peers.peekMany(bytes, lengths);
@@ -89,9 +89,14 @@ export function peekKeys(call: PlainCall<{ sha256: string }>): void {
 }
 
 function parsedBody<T>(
-  { values, body = Buffer.alloc(0) }: PlainCall<{ sha256: string }>,
+  { values, body = Buffer.alloc(0) }: PlainCall<PeerValues>,
   parse: (body: Readonly<Record<string, unknown>>) => T | undefined,
 ): T {
+  if (!isServed(values.protocol)) {
+    const detail =
+      'The request comes from a release with another protocol, which this node does not serve. Nothing was written. Run the same release on all nodes.';
+    throw new BitacoraError('partition_unavailable', detail);
+  }
   // Check the body against the hash in the URL, because the sending node's signature covers only the URL.
   const fields = sha256(body) === values.sha256 ? parseObject(body, bodyValuesMax) : undefined;
   const parsed = fields && parse(fields);

@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import type { Member } from '../../../cluster/cluster.ts';
-import { writeProtocol } from '../../../cluster/owner-calls.ts';
+import { protocol } from '../../../cluster/protocol.ts';
 import { typeListOf } from '../../../formats/documents/types/types.ts';
 import { envelopeRatio } from '../../../formats/formats.ts';
 import { retentionEffect } from '../../../kafka/follow/retention.ts';
@@ -12,7 +12,7 @@ import { getOrAdd } from '../../../runtime/maps.ts';
 import { type Trouble, troublesOf } from '../../../runtime/troubles.ts';
 import { paced } from '../../../runtime/turns.ts';
 import type { TableApi } from '../../../table/api/table-api.ts';
-import type { Ownership, Table } from '../../../table/table.ts';
+import type { Table } from '../../../table/table.ts';
 import { namedTopic } from '../../topic-in-positions.ts';
 import { ConsoleQuery, consoleFiles, consolePath, showConsole } from '../console-files.ts';
 import type { ApiContext, NodeFacts, Operation, PageResult } from '../operation.ts';
@@ -189,7 +189,7 @@ function showReady(api: ApiContext, response: ServerResponse, isStrict = true): 
     logAnswers,
     partitions,
     splitKeys,
-    writeProtocol,
+    writeProtocol: protocol,
     heartbeatsThrottled: cluster.isThrottled || undefined,
     readOnly: tables.all.every(({ writes }) => writes.isReadOnly) || undefined,
     tables: Object.fromEntries(tables.all.map((table) => [table.name, readinessOf(table, tables)])),
@@ -255,20 +255,12 @@ async function showNode({ tables, cluster, facts }: ApiContext, response: Server
     tables: Object.fromEntries(
       tables.all.flatMap(({ topic, partitioning }) => (partitioning === undefined ? [] : [[topic, partitioning]])),
     ),
-    ownership: Object.fromEntries(tables.all.map((table) => [table.topic, ownershipOf(table)])),
+    ownership: Object.fromEntries(tables.all.map((table) => [table.topic, table.writes.ownership])),
     ...(split.length > 0 && { splitExamples: Object.fromEntries(split) }),
     ...(better.length > 0 && { betterFormats: Object.fromEntries(better) }),
     ...(ratios.length > 0 && { envelopeRatios: Object.fromEntries(ratios) }),
   };
   sendJson(response, shown);
-}
-
-/**
- * Returns the table's ownership status. A read-only table never becomes an owner, so a missing right to the side topic
- * is not reported for it.
- */
-function ownershipOf({ writes: { ownership, isReadOnly } }: Table): Ownership {
-  return isReadOnly ? { ...ownership, whyOldRecords: undefined } : ownership;
 }
 
 /** Returns the members of `/health/ready` from which other nodes learn which partitions this node keeps. */
@@ -354,7 +346,7 @@ async function showTables(api: ApiContext, response: ServerResponse, client: Cli
       ageMs: status.ageMs,
       logAnswers,
       progress,
-      ownership: ownershipOf(table),
+      ownership: table.writes.ownership,
       hiddenOffsets: status.hiddenOffsets,
       startedFrom: isPartial ? undefined : startedFrom,
       retention: retention && { ...retention, effect: retentionEffect(retention) },

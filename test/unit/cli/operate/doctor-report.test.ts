@@ -164,14 +164,9 @@ describe('the report of bitacora doctor', () => {
     expect(problems({ ownership: { prices: { partitions: 6, oldRecords: 0 } } })).to.deep.equal([]);
   });
 
-  it('names old records, and has their cause removed first', () => {
-    const [records] = problems({ ownership: { prices: { partitions: 6, oldRecords: 2 } } });
-    expect(records).to.match(/^Topic "prices" has records that nodes wrote for each other/);
-    expect(records).to.include('→ Run "bitacora rehome --table prices --remove-old-records --node http://b:1".');
-    const whyOldRecords = 'it is closed. Open it';
-    const [added, cause, old] = problems({ ownership: { prices: { partitions: 3, oldRecords: 2, whyOldRecords } } });
-    expect(cause).to.match(/^Node b:1 writes records of its own into topic "prices" .* → .*it is closed\. Open it\.$/);
-    for (const each of [added, old]) expect(each).to.match(/→ When nodes no longer have to .* --remove-old-records/);
+  it('has old records removed by the rehome that they would stop', () => {
+    const [added] = problems({ ownership: { prices: { partitions: 3, oldRecords: 2 } } });
+    expect(added).to.include('→ Run "bitacora rehome --table prices --remove-old-records --node http://b:1".');
   });
 
   it('has another advice once nodes have agreed on the partitioner', () => {
@@ -207,7 +202,6 @@ describe('what a node says at /health/node', () => {
       { memory: undefined },
       { tables: { prices: { ...table, partitioner: 'toString' } } },
       { ownership: { prices: { partitions: 'three' } } },
-      { ownership: { prices: { whyOldRecords: '\u001b[2J' } } },
       { ownership: { prices: null } },
       { tables: { prices: { ...table, splitKeys: '1' } } },
       { tables: { prices: { ...table, fits: { '$(reboot)': 100 } } } },

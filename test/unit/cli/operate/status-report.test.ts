@@ -29,7 +29,7 @@ function node(id: string, health: Partial<Health> | string = {}): NodeState {
     ...well,
     logAnswers: true,
     readOnly: false,
-    isOld: false,
+    protocol: 6,
     tables: new Set(['prices']),
     partitions: [],
     shard: undefined,

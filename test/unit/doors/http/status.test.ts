@@ -35,7 +35,7 @@ describe('/health, /cluster and /metrics', () => {
       state: 'serving',
       lagMs: 0,
       splitKeys: 0,
-      writeProtocol: 5,
+      writeProtocol: 6,
       tables: { test: {} },
       held: { test: { strays: '', whole: true } },
       logAnswers: true,

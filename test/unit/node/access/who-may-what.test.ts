@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { connect } from '../../../../src/client/client.ts';
 import { sha256 } from '../../../../src/cluster/owner-calls.ts';
+import { protocol } from '../../../../src/cluster/protocol.ts';
 import { routes } from '../../../../src/doors/http/routes.ts';
 import { avroRows, httpRows, type Role, roles, type Verdict, verdict } from '../../../../tools/access-table.ts';
 import { AvroRig, databaseProtocol, originalProtocol } from '../../../support/avro/avro-rig.ts';
@@ -61,7 +62,7 @@ describe('access control', () => {
           sql: 'select 1',
           mcp: '{"jsonrpc":"2.0","id":1,"method":"tools/list"}',
         };
-        const target = `${path}${'key' in query.parameters ? '?key=k' : ''}${'asOf' in query.parameters ? '&asOf=1h' : ''}${'sha256' in query.parameters ? `?sha256=${sha256(Buffer.from(bodies[body!]))}` : ''}`;
+        const target = `${path}${'key' in query.parameters ? '?key=k' : ''}${'asOf' in query.parameters ? '&asOf=1h' : ''}${'sha256' in query.parameters ? `?protocol=${protocol}&sha256=${sha256(Buffer.from(bodies[body!]))}` : ''}`;
         const type: Record<string, string> =
           body === 'batch' || body === 'mcp' ? { 'Content-Type': 'application/json' } : {};
         if (body === 'mcp') type.Accept = 'application/json, text/event-stream';

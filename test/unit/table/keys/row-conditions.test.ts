@@ -262,15 +262,6 @@ describe('a condition on a row with several spellings', () => {
     ]);
   });
 
-  it('goes by bytes, and places no key outside its home, while a node has an older release', async () => {
-    await start(4);
-    nodes[0]!.judgesRows = false;
-    expect(await put(sender, other, '1', 'absent')).to.include({ partition: homeOf(other) });
-    await catchUp();
-    expect(await outcomeOf(put(sender, agreed, '2', 'absent'))).to.equal('condition_failed');
-    expect(await outcomeOf(add(sender, agreed))).to.equal('key_ambiguous');
-  });
-
   for (const mode of [[], ['BCAST']]) {
     it(`tells a Redis client with TRACKING ON ${mode} that a row has changed under other bytes`, async () => {
       await start();

@@ -57,7 +57,7 @@ describe('whether a value has headers', () => {
     apply(store, { a: [['traceparent', one]], b: [] });
     const keys = [Buffer.from('a'), Buffer.from('b')];
     const copies = keys.map((key) => store.copies(key, 0, true));
-    const body = encodeHeld({ partitions: 2, positions: [2], owners: [undefined], copies, keys: [], after: undefined });
+    const body = encodeHeld({ partitions: 2, positions: [2], copies, keys: [], after: undefined });
     const question = {
       kind: 'keys' as const,
       topic: 't',

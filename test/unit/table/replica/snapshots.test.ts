@@ -115,7 +115,6 @@ class Run {
         timeoutMs: 10,
         ownId: 'self',
         isClockOff: false,
-        oldNode: () => undefined,
         ranked: () => ['self'],
         reachable: () => {
           this.lookups += 1;

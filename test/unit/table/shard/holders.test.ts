@@ -8,7 +8,7 @@ import { Holders, type HoldersOptions } from '../../../../src/table/read/holders
 import { strayMarks } from '../../../../src/table/stray-keys.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
-const empty: HolderAnswer = { partitions: 1, positions: [0], owners: [], copies: [], keys: [], after: undefined };
+const empty: HolderAnswer = { partitions: 1, positions: [0], copies: [], keys: [], after: undefined };
 const tooSlow = new BitacoraError('query_too_slow', 'Add an index.');
 const lost = new BitacoraError('position_unknown', 'Start a new session.');
 const never = new Promise<never>(() => {});
@@ -118,7 +118,7 @@ describe('a holder that says that partition 0 ends at offset 3', () => {
   for (const [name, written, session, ends, outcome, after] of cases) {
     it(`leaves the node requiring ${after} if it refuses ${name}`, async () => {
       const answers = [lostAt(ends)];
-      const { read, required } = nodeWith(written, async () => answers.pop() ?? { positions: [3], owners: [] });
+      const { read, required } = nodeWith(written, async () => answers.pop() ?? { positions: [3] });
       expect([await read(session), required()]).to.deep.equal([outcome, after]);
     });
   }

@@ -149,7 +149,7 @@ describe('the agreement of owners', () => {
     expect(node.homes.agreed).to.include({ partitions: 3 });
   });
 
-  it('gives way to a record of release 0.1.0, until a rehome removes that', async () => {
+  it('gives way to an old record, until a rehome removes that', async () => {
     await start();
     await incr();
     topic.appendForeign(0, homesKey, jsonOf({ partitioner: 'fnv1a', partitions: 2 }), Date.now());
@@ -190,38 +190,30 @@ describe('the agreement of owners', () => {
     expect([await failure(), await failure()]).to.deep.equal(['write_outcome_unknown', 'log_rejected']);
   });
 
-  it('is written into the table while an old node is a member, which gets no operation', async () => {
+  it('is copied from an old record into the side topic without a write, and outlasts that record', async () => {
     await start();
-    node.isOld = true;
-    node.table.writes.runForwarded = () => expect.fail('the old node got an operation');
-    const { partition } = await incr(nodes[1]);
-    expect(ours()).to.include.members(['\0bitacora/homes', `\0bitacora/owner/${partition}`]);
-    expect(await side.describe()).to.equal(undefined);
-    node.isOld = false;
-    node.reach = 'away';
-    const before = ours().length;
-    expect([(await incr(nodes[1])).count, ours().length]).to.deep.equal([2, before]);
+    const old = { partitioner: 'fnv1a', partitions: 2 };
+    topic.appendForeign(0, homesKey, jsonOf(old), Date.now());
+    await until(() => nodes.every(({ table }) => table.hasOwners));
+    topic.appendForeign(0, homesKey, null, Date.now());
+    await until(() => node.homes.records.homes === undefined);
+    expect(node.homes.agreed).to.include(old);
   });
 
-  it('is written into the table without the right to the side topic, and the log names the ACL', async () => {
-    await start(1);
-    node.log.side.create = () => Promise.reject(new BitacoraError('log_rejected', 'Kafka refused to create it'));
-    expect((await incr()).count).to.equal(1);
-    expect(ours()).to.include('\0bitacora/homes');
-    expect(node.lines.filter((line) => /^warn: .*other consumers.*ACLs/.test(line))).to.have.length(1);
-  });
-
-  it('is written into the table again when Kafka has deleted it there, and operations go on', async () => {
-    await start();
-    for (const { log } of nodes) log.side.create = () => Promise.reject(new BitacoraError('log_rejected', 'Refused'));
-    await incr();
-    const ends = await topic.highWatermarks();
-    await until(() => nodes.every(({ replica }) => ends.every((end, i) => replica.position(i) >= end)));
-    for (const { log } of nodes) log.starts = ends;
-    await until(() => nodes.every(({ table }) => table.store.size.values === 0));
-    expect([(await incr()).count, (await incr(nodes[1])).count]).to.deep.equal([1, 2]);
-    expect(ours().filter((key) => key === '\0bitacora/homes')).to.have.length(2);
-  });
+  for (const hasOld of [false, true]) {
+    it(`is refused without the right to the side topic, but plain writes go on${hasOld ? ', by an old record' : ''}`, async () => {
+      await start(1);
+      node.log.side.create = () => Promise.reject(new BitacoraError('log_rejected', 'Kafka refused to create it'));
+      if (hasOld) topic.appendForeign(0, homesKey, jsonOf({ partitioner: 'fnv1a', partitions: 2 }), Date.now());
+      await until(() => node.homes.records.all.length === Number(hasOld));
+      const refused = incr().catch(({ code, detail }) => `${code}: ${detail}`);
+      const put = () => putIn(node.table, bytes(moving), bytes('1'), { wait: 'applied' });
+      const partition = hasOld ? partitioners.fnv1a(bytes(moving), 2) : partitioners.murmur2(bytes(moving), 3);
+      for (const written of [await put(), await put()]) expect(written).to.include({ applied: true, partition });
+      expect(await refused).to.match(/^log_rejected: Nothing was written.* ACLs Create, Describe, Read and Write on/);
+      expect([ours().length, topic.epochs.size]).to.deep.equal([Number(hasOld), 0]);
+    });
+  }
 
   it('stops operations if a later release has written to the side topic', async () => {
     await start(1);
