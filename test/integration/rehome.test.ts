@@ -151,13 +151,13 @@ describe(`the agreement of owners, on ${kafkaName}`, function () {
       await produceRaw(kafka, side, [{ key: 'ana', value: '{"since":2019}' }]);
       const node = await start({ KAFKA_TOPIC: `${freshTopicName('first')},${topic}` });
       expect((await node.fetch(`/rpc?table=${topic}&key=a&value=1`, { method: 'PUT' })).status).to.equal(200);
-      const [warning] = await problemsAbout(kafka, topic, node);
-      expect(warning)
-        .to.match(/other consumers .* → .*[Rr]ename/)
-        .and.to.include(side);
-      await createKey(node, 'lock', topic);
-      expect(await rawRecords(kafka, side)).to.have.length(1);
-      expect(await oldKeysOf(kafka, topic)).to.have.members(['homes', 'owner/0']);
+      const creation = { method: 'PUT', headers: { 'if-none-match': '*' } };
+      const { code, detail } = (await (
+        await node.fetch(`/rpc?table=${topic}&key=lock&value=1`, creation)
+      ).json()) as Record<string, string>;
+      expect(code).to.equal('log_rejected');
+      expect(detail).to.include(side).and.to.include('Rename that topic');
+      expect([(await rawRecords(kafka, side)).length, (await rawRecords(kafka, topic)).length]).to.deep.equal([1, 1]);
     });
   }
 

@@ -12,7 +12,7 @@ import { freePort } from '../support/kafka/ports.ts';
 import { createTopic, freshTopicName, produceRaw, rawRecords, withAdmin } from '../support/kafka/topics.ts';
 import { runCli } from '../support/nodes/cli-process.ts';
 import { NodeProcess } from '../support/nodes/node-process.ts';
-import { createKey, oldKeysOf, problemsAbout } from '../support/nodes/owners.ts';
+import { oldKeysOf, problemsAbout } from '../support/nodes/owners.ts';
 import { current } from '../support/nodes/release.ts';
 
 const { AclOperationTypes, AclPermissionTypes, AclResourceTypes, ResourcePatternTypes } = kafkajs;
@@ -277,20 +277,18 @@ describe('a Kafka that asks for TLS and a login', () => {
       ['only Describe, before it exists,', DESCRIBE, false],
       ['only Read', READ, true],
     ] as const) {
-      it(`keeps the agreement in the table's topic with ${rights} on the side topic, and says so`, async () => {
+      it(`refuses operations with ${rights} on the side topic, and names the ACLs`, async () => {
         const side = `${topic}-members`;
         if (exists) await createTopic(kafka, side, { config: { 'cleanup.policy': 'compact' } });
         if (operation !== undefined) await allow(TOPIC, side, operation);
         await allow(TRANSACTIONAL_ID, `bitacora:${topic}:0`, ALL);
         const node = await (await start({ ...dave, KAFKA_TOPIC: topic })).ready();
         expect((await node.fetch('/rpc?key=plain&value=1', { method: 'PUT' })).status).to.equal(200);
-        expect(await oldKeysOf(kafka, topic)).to.deep.equal([]);
-
-        await createKey(node, 'lock');
-        expect(await oldKeysOf(kafka, topic)).to.have.members(['homes', 'owner/0']);
-        const acls = `ACLs Create, Describe, Read and Write on topic "${side}"`;
-        expect(node.output.replaceAll('\\"', '"')).to.include('other consumers').and.to.include(acls);
-        expect((await problemsAbout(kafka, topic, node)).join()).to.include(acls);
+        const refused = await node.fetch('/rpc?key=lock&value=1', { method: 'PUT', headers: { 'if-none-match': '*' } });
+        const { code, detail } = (await refused.json()) as { code: string; detail: string };
+        expect(code).to.equal('log_rejected');
+        expect(detail).to.include(`ACLs Create, Describe, Read and Write on topic "${side}"`);
+        expect(await rawRecords(kafka, topic)).to.have.length(1);
         expect((await node.fetch('/rpc?key=plain&value=2', { method: 'PUT' })).status).to.equal(200);
 
         const { openTable, string } = await current.library();
