@@ -77,8 +77,9 @@ export function parseFacts(text: string): NodeFacts | undefined {
       if (examples.length > splitExamplesMax || examples.some(({ length }) => !(length > 0))) return undefined;
       for (const places of examples) for (const { partition, offset } of places) counts.push(partition, offset);
     }
-    for (const { partitions = 0, oldRecords = 0 } of Object.values(ownership ?? {}))
+    for (const { partitions = 0, oldRecords = 0 } of Object.values(ownership ?? {})) {
       counts.push(partitions, oldRecords);
+    }
     if (!counts.every((count) => Number.isSafeInteger(count) && count >= 0)) return undefined;
     if (!texts.every((each) => typeof each === 'string' && each.length <= textLengthMax)) return undefined;
     // Check the type of the settings, but not their length, because a single setting may list all tables. The size

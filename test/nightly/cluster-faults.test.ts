@@ -21,7 +21,7 @@ const variants = [
   { name: 'conditions', conditional: true, isSharded: false, hasOldNode: false },
   { name: 'plain writes', conditional: false, isSharded: false, hasOldNode: false },
   { name: 'SHARD, conditions', conditional: true, isSharded: true, hasOldNode: false },
-  { name: 'SHARD, conditions, an old node', conditional: true, isSharded: true, hasOldNode: true },
+  { name: 'plain writes, an old node', conditional: false, isSharded: false, hasOldNode: true },
   { name: 'conditions, an old node', conditional: true, isSharded: false, hasOldNode: true },
 ];
 const variant = variants[seed % variants.length]!;
@@ -273,8 +273,8 @@ describe(`three nodes over three brokers, TEST_SEED=${seed} (${variant.name})`, 
   });
 
   const rehome = (node: Stage['nodes'][number]) => node.fetch('/rpc/rehome', { method: 'POST' });
-  /** Only a table with owners needs a rehome, and nodes refuse it while an old one is a member. */
-  const rehoming = { conditional: true, release: undefined };
+  /** Only a table with owners needs a rehome. */
+  const rehoming = { conditional: true };
 
   survives(
     'a rehome after partitions were added',
@@ -385,8 +385,7 @@ describe(`three nodes over three brokers, TEST_SEED=${seed} (${variant.name})`, 
   }
 
   const writeTimeoutMs = 6_000;
-  /** Nodes of earlier releases do not keep the order of writes that time out. */
-  const inOrder = { conditional: true, release: undefined, environment: { WRITE_TIMEOUT_MS: String(writeTimeoutMs) } };
+  const inOrder = { conditional: true, environment: { WRITE_TIMEOUT_MS: String(writeTimeoutMs) } };
   const freezeEachNode: Fault = async (run) => {
     for (const place of run.stage.nodes.keys()) await freeze([place], writeTimeoutMs + 2_000, run);
   };
@@ -407,7 +406,10 @@ describe(`three nodes over three brokers, TEST_SEED=${seed} (${variant.name})`, 
     },
     inOrder,
   );
-  finds('runs-late-writes', freezeEachNode, /a write took effect after a later one/, inOrder);
+  finds('runs-late-writes', freezeEachNode, /a write took effect after a later one/, {
+    ...inOrder,
+    release: undefined,
+  });
 
   survives('nodes that take partitions from each other', async () => {}, {
     program: changedProgram('steered-competing-owners'),

@@ -115,9 +115,8 @@ describe(`Redis transactions and scripts over three brokers, TEST_SEED=${seed}${
   const changed = (name: string) => ({ program: changedProgram(name), isSharded: false });
   holds('nodes take partitions from each other', goOn, changed('steered-competing-owners'));
 
-  it('hold while a node of release 0.1.0 takes part', async function () {
-    // That release does not know tags, so the keys of a bank are together only in one partition.
-    const options = { release: await released(this), environment: { KAFKA_PARTITIONS: '1' }, isSharded: false };
+  it('hold while a node of the last release takes part', async function () {
+    const options = { release: await released(this), isSharded: false };
     expect(await brokenBy(goOn, options)).to.deep.equal([]);
   });
 

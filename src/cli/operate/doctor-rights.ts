@@ -26,7 +26,7 @@ export async function rightsFaults(brokers: Brokers, topic: string, isReadOnly: 
   lacks(
     missingOnSide,
     `topic "${side}"`,
-    "nodes cannot meet there, and write their own records into the table's topic",
+    'nodes cannot meet there, and refuse writes that need an owner, such as conditional ones',
   );
   const ids = Array.from({ length: partitions || 1 }, (_, partition) => `bitacora:${topic}:${partition}`);
   // A Kafka without transactions does not answer this request, so a failure does not count as a missing right.

@@ -216,5 +216,5 @@ export interface NamedCall {
   readonly rows?: RowTerms | undefined;
 }
 
-/** The name of the operation whose arguments are a `WriteGroup`. Nodes of release 0.1.0 know no other. */
+/** The name of the operation whose arguments are a `WriteGroup`. */
 export const writeName = 'write';

@@ -127,8 +127,8 @@ export class Agreement {
    */
   adoptOld(): void {
     const { homes, replica } = this.#options;
-    if (this.#isAdoptionRefused || homes.records.homes === undefined || homes.haveOwners || !replica.hasCaughtUp)
-      return;
+    const isOnlyOld = homes.records.homes !== undefined && !homes.haveOwners;
+    if (!isOnlyOld || this.#isAdoptionRefused || !replica.hasCaughtUp) return;
     this.settle().catch((error: unknown) => {
       this.#isAdoptionRefused = hasCode(error, 'log_rejected');
     });

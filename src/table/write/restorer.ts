@@ -24,8 +24,7 @@ type WholeRecord = KeyRecord & { readonly headers: HeaderList };
 
 /**
  * An overrun is normally restored by the node that is first in line to own the key's partition. Any other node waits
- * this long before it restores the overrun itself. The first node might never do so, because it has an earlier release
- * or cannot write.
+ * this long before it restores the overrun itself. The first node might never do so, because it cannot write.
  */
 const othersWaitMs = 5_000;
 const retryMsMax = 60_000;

@@ -46,7 +46,7 @@ export interface ViewChange {
 
 /**
  * The bytes by which a change has grown the shown fields, or `full` if it has written nothing because of
- * `growthBytesMax`. An owner of release 0.4.0 returns undefined.
+ * `growthBytesMax`.
  */
 type Growth = number | 'full' | undefined;
 

@@ -67,7 +67,7 @@ export interface Ownership {
    * partitions.
    */
   readonly partitions: number | undefined;
-  /** The number of old records (which earlier nodes wrote for each other) that this node has found in the table's topic. */
+  /** The number of old records (which earlier nodes wrote for each other) that this node has found in the topic. */
   readonly oldRecords: number;
 }
 

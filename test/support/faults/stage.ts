@@ -29,7 +29,7 @@ export interface StageOptions {
   readonly conditional?: boolean;
   /** What nodes run in place of the built program. */
   readonly program?: readonly string[] | undefined;
-  /** One of the first three nodes runs this release. */
+  /** One of the first three nodes runs this release. It needs a whole table, because no peer serves it. */
   readonly release?: Build | undefined;
 }
 
@@ -192,13 +192,13 @@ export class Stage {
     const nodes = await Promise.all(this.nodes.map(stateOf));
     const records = await this.#readLog();
     const log = records.filter(({ key }) => !key.startsWith('\0bitacora/'));
-    const hasTickets = (this.#options.isSharded || this.#isConditional) && this.#options.release === undefined;
+    const hasTickets = this.#options.isSharded || this.#isConditional;
     const broken = [
       ...this.broken,
       ...brokenPromises({ history, log, nodes, hasTickets }),
       ...(await notLinearizable([...history, ...lastReads(history, nodes[0]!)])),
     ];
-    if (log.length < records.length && this.#options.release === undefined) {
+    if (log.length < records.length) {
       broken.push(`the topic has ${records.length - log.length} records that nodes wrote for each other`);
     }
     return { broken, log };

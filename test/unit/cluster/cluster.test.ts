@@ -4,6 +4,7 @@ import { membersMax } from '../../../src/cluster/membership/member-set.ts';
 import type { Membership } from '../../../src/cluster/membership/membership.ts';
 import { StaticMembership } from '../../../src/cluster/membership/static-membership.ts';
 import type { OwnTables } from '../../../src/cluster/peer.ts';
+import { protocol } from '../../../src/cluster/protocol.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { FatalError } from '../../../src/runtime/errors.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
@@ -21,6 +22,7 @@ const vitals = (node: string, more: Record<string, unknown> = {}) =>
     lagMs: 0,
     partitions: [],
     splitKeys: 0,
+    writeProtocol: protocol,
     ...more,
   });
 
@@ -147,6 +149,20 @@ describe('a node among others', () => {
     expect(cluster.reachable('prices').map(({ id }) => id)).to.have.members([good.id, silent.id]);
     expect(stateOf(wrong)).to.deep.include({ ready: false, lastSeenMs: undefined });
     expect(stateOf(good)).to.deep.include({ ready: true, lastSeenMs: clock.nowMs() });
+  });
+
+  it('asks a node of another protocol for nothing, but knows which topic it writes to', async () => {
+    const partitions = [{ table: 'orders', partition: 0, position: 0, end: 0, lag: 0 }];
+    const report = { partitions, tables: { orders: {} }, held: { orders: { whole: true } } };
+    const all = await peersOf(3);
+    for (const [i, peer] of all.entries())
+      answering(peer, vitals(peer.id, { ...report, writeProtocol: protocol + i - 1 }));
+    await start(all.map(({ id }) => id));
+    await until(() => cluster.members().every(({ state }) => state === 'serving'));
+    for (const asked of [cluster.reachable('orders'), cluster.holders('orders'), cluster.ranked('orders', 0, false)]) {
+      expect(asked.map((node) => node !== 'self' && node.id)).to.deep.equal([all[1]!.id]);
+    }
+    expect(cluster.standings('orders').filter(({ takesWrites }) => takesWrites)).to.have.length(3);
   });
 
   it('leaves writes to nodes that serve the topic and take writes, ready ones if there are any', async () => {

@@ -101,7 +101,7 @@ describe('what a node says of itself', () => {
       fc.property(fields, (changed) => {
         const health = parse({ ...good, ...changed });
         if (health === undefined) return;
-        const { tables, byTopic: _, reason, shard, ...plain } = health;
+        const { tables, byTopic: _, reason, shard, protocol: __, ...plain } = health;
         expect(JSON.parse(JSON.stringify(plain))).to.deep.equal(plain);
         expect([tables instanceof Set, reason, shard]).to.deep.equal([true, undefined, undefined]);
       }),

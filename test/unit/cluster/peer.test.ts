@@ -3,6 +3,7 @@ import { Cluster } from '../../../src/cluster/cluster.ts';
 import { MemberSet } from '../../../src/cluster/membership/member-set.ts';
 import type { Membership } from '../../../src/cluster/membership/membership.ts';
 import { percentEncode } from '../../../src/cluster/peer.ts';
+import { protocol } from '../../../src/cluster/protocol.ts';
 import { isSigned, signatureScheme } from '../../../src/cluster/signature.ts';
 import { Metrics } from '../../../src/runtime/metrics.ts';
 import type { PeerAnswer } from '../../../src/table/peers.ts';
@@ -257,6 +258,7 @@ describe('asking peers for a key', () => {
         lagMs: 0,
         partitions: [],
         splitKeys: 0,
+        writeProtocol: protocol,
       };
       peer.onRequest = ({ socket, target }) =>
         void socket.write(target.startsWith('/rpc') ? fails : answerText(200, {}, JSON.stringify(health)));

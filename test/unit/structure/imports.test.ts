@@ -160,6 +160,7 @@ const entrances: Readonly<Record<string, readonly string[]>> = {
     'peer.ts',
     'peer-answer.ts',
     'peer-http.ts',
+    'protocol.ts',
     'node-facts.ts',
     'owner-calls.ts',
     'holder-calls.ts',

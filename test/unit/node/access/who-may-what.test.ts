@@ -43,7 +43,7 @@ describe('access control', () => {
       const [method = '', path = ''] = request.split(' ');
       it(`holds for ${request}`, async () => {
         const { query, body } = routes[path]![method as 'GET']!;
-        const groups = '{"topic":"-/test","partition":0,"timeoutMs":1,"groups":[]}';
+        const groups = '{"several":[{"topic":"-/test","partition":0,"timeoutMs":1,"groups":[]}]}';
         const question = '{"topic":"-/test","partitions":[0],"level":"local","keys":["aw=="],"withValues":true}';
         // The table is unknown, or the stream would not end.
         const queries = '{"queries":{"a":{"table":"other"}}}';

@@ -1,11 +1,10 @@
 import avsc from 'avsc';
 import { expect } from 'chai';
-import { plain } from '../../../../src/formats/format.ts';
 import { tableFormat } from '../../../../src/formats/formats.ts';
 import { SchemaRegistry } from '../../../../src/formats/registry.ts';
 import { framingOf } from '../../../../src/formats/schema-id.ts';
 import { systemClock } from '../../../../src/runtime/clock.ts';
-import { BitacoraError } from '../../../../src/runtime/errors.ts';
+import type { BitacoraError } from '../../../../src/runtime/errors.ts';
 import { TableApi } from '../../../../src/table/api/table-api.ts';
 import type { Table } from '../../../../src/table/table.ts';
 import { patchOperation } from '../../../../src/table/write/patch.ts';
@@ -82,32 +81,5 @@ describe('patches at several nodes', () => {
       const error = await new TableApi(table).writes.amend(amendment, wait).catch((error: unknown) => error);
       expect(error).to.include({ code: 'read_only' });
     }
-  });
-
-  /** Has the node respond as versions do that have no such operation. */
-  function forgetPatches(table: Table): void {
-    const run = table.writes.runForwarded.bind(table.writes);
-    const { name } = patchOperation(plain);
-    table.writes.runForwarded = (request) =>
-      run({ ...request, calls: request.calls.map((call) => (call.name === name ? { ...call, name: 'new' } : call)) });
-  }
-
-  it('take the partition from an owner of an older version', async () => {
-    tables = (await ownerNodes(2)).nodes.map(({ table }) => table);
-    await putIn(tables[0]!, key, Buffer.from('{}'), { wait, onlyIf: 'absent' });
-    forgetPatches(tables[0]!);
-    expect(await patch(tables[1]!, { a: 1 })).to.equal(undefined);
-    expect(String(await stored())).to.equal('{"a":1}');
-  });
-
-  it('name the node to upgrade if only that one keeps the partition', async () => {
-    const { nodes } = await shardNodes(2, { replicas: 1 });
-    tables = nodes.map(({ table }) => table);
-    const { partition } = await putIn(tables[0]!, key, Buffer.from('{}'), { wait });
-    const [holder, other] = nodes[0]!.shard.holds(partition) ? nodes : nodes.toReversed();
-    forgetPatches(holder!.table);
-    const error = await patch(other!.table, { a: 1 });
-    expect(error).to.be.instanceOf(BitacoraError).and.include({ code: 'partition_unavailable' });
-    expect(error!.detail).to.include(holder!.id).and.include('Upgrade that node');
   });
 });
