@@ -42,6 +42,7 @@ type Refusal = (condition: string, why: string) => Error;
 
 /** May change the constant of a comparison. */
 type Adjust = (field: string, json: string) => string;
+const unadjusted: Adjust = (_, json) => json;
 
 /** Splits a filter from an older console's URL into conditions. */
 export function splitConditions(text: string) {
@@ -58,9 +59,12 @@ export function splitFields(text: string): string[] {
 /**
  * The filter as JSON in which numbers keep their digits. All conditions must hold.
  * @param refusal makes the error to throw
+ * @param isNowText whether `now` is text, as in the links that an older console has saved
  */
-export function filterOf(conditions: readonly string[], refusal: Refusal) {
-  const filters = conditions.map((each) => conditionOf(each.trim(), (why) => refusal(each.trim().slice(0, 80), why)));
+export function filterOf(conditions: readonly string[], refusal: Refusal, isNowText = false) {
+  const filters = conditions.map((each) =>
+    conditionOf(each.trim(), (why) => refusal(each.trim().slice(0, 80), why), isNowText ? undefined : unadjusted),
+  );
   return joined('$and', filters);
 }
 
@@ -93,7 +97,7 @@ function leadingObject(text: string) {
 /**
  * Translates an expression of the filter bar or of `--filter` to JSON. `and`, or a space, binds more tightly than `or`.
  */
-export function expressionOf(text: string, refusal: Refusal, adjust: Adjust = (_, json) => json) {
+export function expressionOf(text: string, refusal: Refusal, adjust = unadjusted) {
   const tokens = tokensOf(text);
   const refused = (why: string) => refusal(text.trim().slice(0, 80), why);
   const quoteAdvice = 'Put a value that has parentheses in double quotes.';
@@ -174,7 +178,7 @@ export function translated(old: string) {
       return undefined;
     }
   };
-  const meant = attempt((refusal) => filterOf(conditions, refusal));
+  const meant = attempt((refusal) => filterOf(conditions, refusal, true));
   if (meant === undefined || meant === attempt((refusal) => expressionOf(old, refusal))) return old;
   const spelled = conditions.map((each) => {
     if (each.startsWith('{')) return each;

@@ -279,7 +279,7 @@ describe('a rule holds at every door', () => {
     const sync = (environment = {}) =>
       runCli(
         stage.broker,
-        ['load', '-', '--format', 'jsonl', '--topic', topic, '--sync'],
+        ['load', '-', '--format', 'jsonl', '--topic', topic, '--sync', '--max-deletes', '100'],
         '{"key":"{\\"id\\":1}","value":1}\n',
         environment,
       );
@@ -311,7 +311,7 @@ describe('a rule holds at every door', () => {
 
     it('does not delete the numbers of the file in binary, with a registry either', async () => {
       await produceRaw(stage.broker, topic, [{ key: Buffer.from('1565a11f6217a000', 'hex'), value: '0' }]);
-      const argv = ['load', '-', '--format', 'jsonl', '--topic', topic, '--sync'];
+      const argv = ['load', '-', '--format', 'jsonl', '--topic', topic, '--sync', '--max-deletes', '100'];
       const file = `{"key":"${0x1565a11f6217a000n}","value":1}\n`;
       const { stderr } = await runCli(stage.broker, argv, file, { SCHEMA_REGISTRY_URL: stage.registry.url });
       expect([stderr.includes('Set KEY_FORMAT'), (await rawRecords(stage.broker, topic)).length], stderr).to.deep.equal(

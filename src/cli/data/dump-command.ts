@@ -10,7 +10,7 @@ import { escaped } from '../print/escapes.ts';
 import { nodeFilterOf } from './query/zoned.ts';
 import { csvDump, type DumpEntry } from './row-files/csv-dump.ts';
 import { shown } from './row-files/row.ts';
-import { filterFlags, notJsonNote, nowNotes, sinceNotes } from './where.ts';
+import { filterFlags, notJsonNote, sinceNotes } from './where.ts';
 
 type DumpFlags = ValuesOf<typeof nodeFlags> & { readonly where: string | undefined };
 
@@ -49,7 +49,6 @@ export const dumpCommand = plainCommand({
   async run({ flags }, { output, note }) {
     const where = await nodeFilterOf({ ...flags, json: false });
     if (flags.zone !== undefined && where === undefined) throw new UsageError('--zone goes with --where or --filter');
-    for (const line of nowNotes(flags.where)) note(line);
     const pages = entryPages({ ...flags, where, json: false }, note);
     for await (const text of flags.format === 'csv' ? csvDump(pages) : jsonLinesDump(pages)) {
       await output.write(output.isTerminal ? escaped(Buffer.from(text), 'terminal', '\n\t') : text);

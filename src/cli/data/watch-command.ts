@@ -9,7 +9,7 @@ import { printableJson } from '../print/escapes.ts';
 import { keyEncoding, misfitWarner } from './key-flags.ts';
 import { queryFlags } from './query/flags.ts';
 import { nodeFilterOf } from './query/zoned.ts';
-import { filterFlags, nowNotes } from './where.ts';
+import { filterFlags } from './where.ts';
 
 interface WatchEvent {
   readonly event: 'put' | 'delete' | 'reset' | 'synced' | 'bookmark';
@@ -36,7 +36,6 @@ export const watchCommand = plainCommand({
   async run({ flags, positionals: [prefix] }, { output, note, interrupted }) {
     const where = await nodeFilterOf(flags);
     if (flags.zone !== undefined && where === undefined) throw new UsageError('--zone goes with --where or --filter');
-    for (const line of nowNotes(flags.where)) note(line);
     if (flags.fields.flat().some((name) => name.includes(','))) {
       throw new UsageError('a watch cannot choose a field with a comma in its name: leave --fields out');
     }

@@ -7,29 +7,16 @@ export { splitFields } from '../../query/short-filter.ts';
 const where = {
   type: text(/^.+$/s, 'a condition, such as category=bikes', 'CONDITION'),
   many: true,
-  help: 'A field, one of = != < <= > >= ^= (begins with) ~= (contains), and a value; or a whole filter in JSON. All conditions must hold.',
+  help: 'A field, one of = != < <= > >= ^= (begins with) ~= (contains), and a value or a time such as now-1h; or a whole filter in JSON. All conditions must hold.',
 } as const;
 
 const filter = {
   type: text(/\S/, 'conditions, such as "level=error or ms>900"', 'EXPRESSION'),
   many: true,
-  help: 'Conditions as in the filter bar of the console: with "and", "or", parentheses and times such as ts>now-1h.',
+  help: 'Conditions as in the filter bar of the console: those of --where, with "and", "or" and parentheses.',
 } as const;
 
 export const filterFlags = { where, filter };
-
-/** Matches the end of a filter that orders a field by a text such as `now-1h`. */
-const comparedWithNow = /"\$[gl]te?":"(now(?:[-+][^"]*)?)"\}\}$/;
-
-/** Returns a warning for each `--where` such as `ts>now-1h`, which looks like a comparison with a time and is none. */
-export function nowNotes(conditions: readonly string[]): string[] {
-  return conditions.flatMap((condition) => {
-    const now = comparedWithNow.exec(filterOf([condition]))?.[1];
-    if (now === undefined || !condition.trimEnd().endsWith(now)) return [];
-    const cure = `For the time, give the condition to --filter. For the text, write "${now}" in double quotes.`;
-    return `Warning: --where compares with the text ${now}, not with a time. ${cure}`;
-  });
-}
 
 export const notJsonNote = 'Some values are not JSON. They match no query.';
 

@@ -112,7 +112,7 @@ describe(`bitacora load with ${kafkaName}`, function () {
   });
 
   it('leaves out rows whose keys are equal only in the format of the table', async () => {
-    const argv = ['--key', 'id', '--table', tables.repeats, '--skip-missing-keys', '--sync'];
+    const argv = ['--key', 'id', '--table', tables.repeats, '--skip-missing-keys', '--sync', '--max-deletes', '1'];
     const input = lines(['1', '', '1', '2', '1.0'].map((id, n) => ({ id, n })));
     await load(lines([{ id: '1' }, { id: '9' }]), argv);
     const { said } = await load(input, [...argv, '--repeated-keys', 'last']);
@@ -201,14 +201,14 @@ describe(`bitacora load with ${kafkaName}`, function () {
         tables.synced,
         old.map((key) => ({ key, value: '1' })),
       );
-      const argv = ['--key', 'id', '--table', tables.synced, '--sync'];
+      const argv = ['--key', 'id', '--table', tables.synced, '--sync', '--max-deletes', '3'];
       expect((await load('id,n\n', argv)).code).to.equal(1);
       const { said } = await load(lines(numbered(2)), argv);
       expect(said).to.match(/^Going to write 2 rows .* and delete 2 keys\.\nWrote/);
       expect(await contentOf(tables.synced)).to.have.all.keys('k0', 'k1');
     });
 
-    it('asks on a terminal before it deletes more than a tenth, and obeys --max-deletes', async () => {
+    it('deletes more than a tenth only after a yes on a terminal, or with --max-deletes', async () => {
       const argv = ['--row-numbers', '--table', tables.guarded, '--sync'];
       const stored = async (): Promise<number> => Object.keys(await contentOf(tables.guarded)).length;
       const folder = await mkdtemp(join(tmpdir(), 'load-'));
@@ -240,9 +240,11 @@ describe(`bitacora load with ${kafkaName}`, function () {
       const refused = await load('n\n7\n', [...argv, '--max-deletes', '8']);
       expect(refused.code).to.equal(1);
       expect(refused.said).to.match(/would delete 9 of 10 keys .* --max-deletes allows 8/);
+      const unasked = await load('n\n7\n', argv);
+      expect([unasked.code, unasked.said.includes('allow it with --max-deletes 9')]).to.deep.equal([1, true]);
       expect(await contentOf(tables.guarded)).to.deep.equal(before);
       expect((await load('n\n7\n', ['--row-numbers', '--max-deletes', '8'])).said).to.include('without --sync');
-      await load('n\n-999\n', [...argv, '--null-value', '-999']);
+      await load('n\n-999\n', [...argv, '--null-value', '-999', '--max-deletes', '9']);
       expect(await contentOf(tables.guarded)).to.deep.equal({ 1: { n: null } });
     });
 
@@ -253,7 +255,17 @@ describe(`bitacora load with ${kafkaName}`, function () {
         tables.pairs,
         old.map((key) => ({ key, value: '1' })),
       );
-      const { said } = await load('{"a":1,"b":2}\n', ['--key', 'a', '--key', 'b', '--table', tables.pairs, '--sync']);
+      const { said } = await load('{"a":1,"b":2}\n', [
+        '--key',
+        'a',
+        '--key',
+        'b',
+        '--table',
+        tables.pairs,
+        '--sync',
+        '--max-deletes',
+        '1',
+      ]);
       expect(said).to.include('deleted 1 key.');
       expect(Object.values(await contentOf(tables.pairs))).to.deep.equal([{ a: 1, b: 2 }]);
     });

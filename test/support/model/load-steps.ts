@@ -21,7 +21,7 @@ export async function load(world: World, row: Row, { toTopic, sync, lacksKeyForm
   const lines = writes.map(({ row, value }) => `${JSON.stringify({ key: random.pick(row.texts), value })}\n`);
   const { ports, token } = world.anyNode();
   const target = toTopic ? ['--topic', world.topic.name] : ['--node', `http://127.0.0.1:${ports.http}`];
-  const flags = [...target, ...(sync ? ['--sync'] : [])];
+  const flags = [...target, ...(sync ? ['--sync', '--max-deletes', '1000'] : [])];
   const notes: string[] = [];
   const exitCode = await dispatch([loadCommand], ['load', cluster.write('rows.jsonl', lines.join('')), ...flags], {
     environment: toTopic

@@ -82,7 +82,7 @@ describe('an expression in the filter bar or in --filter', () => {
     expect(filters.filter(follows)).to.deep.equal(filters.slice(2));
   });
 
-  it('holds together with --where, which keeps its meaning', () => {
+  it('holds together with --where, whose value may have any words', () => {
     expect(filterOfFlags(['a=x or b>now'], ['c>now'])).to.equal(
       '{"$and":[{"a":{"$eq":"x or b>now"}},{"c":{"$gt":{"$now":"0s"}}}]}',
     );
@@ -119,7 +119,7 @@ describe("a saved link to the console's rows", () => {
     const filter = fc.array(condition, { maxLength: 3 }).map((all) => all.map((each) => each.join('')).join(' '));
     let changed = 0;
     const isEqual = (old: string): void => {
-      const meant = attempt(() => filterOf(splitConditions(old), refusal));
+      const meant = attempt(() => filterOf(splitConditions(old), refusal, true));
       if (meant === undefined) return;
       if (translated(old) !== old) changed += 1;
       expect(attempt(() => JSON.parse(jsonOf(filterIn(old))))).to.deep.equal(JSON.parse(meant));

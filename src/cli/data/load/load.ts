@@ -28,11 +28,11 @@ export const loadFlags = {
   ...rowFlags,
   ttl: { type: duration, help: 'Time after which each row expires, from its write, such as 30s, 5m, 12h or 7d.' },
   sync: {
-    help: 'Also delete the keys that the file lacks. On a terminal, it asks before it deletes more than a tenth. If the variable CI is set, it goes on after 30 s without an answer.',
+    help: 'Also delete the keys that the file lacks. To delete more than a tenth of the keys, a script needs --max-deletes, and a terminal asks.',
   },
   maxDeletes: {
     type: integer(0, 1_000_000_000),
-    help: 'Change nothing if --sync would delete more keys than this. Up to this number, it does not ask.',
+    help: 'Let --sync delete up to this many keys without asking, and change nothing if it would delete more. Default: a tenth of the keys.',
   },
   dryRun: { help: 'Show the types and the first rows, check all rows, and write nothing.' },
   table: {
@@ -100,10 +100,12 @@ export async function load(
     }
     const deletions = sync ? ` and delete ${counted(stale.size, 'key')}` : '';
     const plan = `write ${counted(file.count, 'row')} to ${target.name}${deletions}`;
-    if (dryRun) return await output.line(`Without --dry-run, this would ${plan}${leftOutText(file)}.`);
-    if (maxDeletes === undefined && stale.size * 10 > storedCount) {
-      await confirmDeletions(loss, path === '-', context);
+    const needsConsent = maxDeletes === undefined && stale.size * 10 > storedCount;
+    if (dryRun) {
+      if (needsConsent) note(`More than a tenth of the keys would go, so a script needs --max-deletes ${stale.size}.`);
+      return await output.line(`Without --dry-run, this would ${plan}${leftOutText(file)}.`);
     }
+    if (needsConsent) await confirmDeletions(loss, stale.size, path === '-', context);
     if (sync) note(`Going to ${plan}.`);
     await write(file, stale, hidden, target, context);
     const deleted = sync ? ` and deleted ${counted(stale.size, 'key')}` : '';

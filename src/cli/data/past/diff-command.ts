@@ -1,7 +1,6 @@
 import { groupOf, groupsOf } from '../../../query/past.ts';
 import { plainCommand } from '../../plain-command.ts';
 import { printableJson } from '../../print/escapes.ts';
-import { nowNotes } from '../where.ts';
 import {
   groupLines,
   histogramLines,
@@ -32,7 +31,6 @@ export const diffCommand = plainCommand({
     const flags = await inUtc(given, note);
     const listed: Listed[] = [];
     const onRow = (json: string) => (flags.json ? output.line(printableJson(json)) : void listed.push(listedOf(json)));
-    for (const line of nowNotes(given.where)) note(line);
     const { writes, result } = await askPast('/diff', flags, {}, { terminal, onRow });
     if (flags.json) await output.line(printableJson(JSON.stringify({ result, writes })));
     else {

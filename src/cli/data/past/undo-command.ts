@@ -23,7 +23,6 @@ import type { CliContext } from '../../command.ts';
 import { NodeError, nodeFlags, type SameTopic } from '../../node-request.ts';
 import { plainCommand } from '../../plain-command.ts';
 import { printableJson } from '../../print/escapes.ts';
-import { nowNotes } from '../where.ts';
 import { groupLines, type Listed, listedOf, rangeLines, summaryLines, wholeRowsNotes } from './report.ts';
 import { askPast, inUtc, rangeFlags } from './request.ts';
 
@@ -62,7 +61,6 @@ export const undoCommand = plainCommand({
     const { note } = context;
     const flags = await inUtc(given, note);
     const { deleteAdded, ifRecords } = flags;
-    for (const line of nowNotes(given.where)) note(line);
     const plan = await step(flags, { deleteAdded, ifRecords }, context);
     const writeCount = writeCountOf(plan);
     const { added } = plan.actions;

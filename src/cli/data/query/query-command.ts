@@ -3,7 +3,6 @@ import { flagOf, UsageError } from '../../../runtime/options/read-options.ts';
 import { registryOptions } from '../../../server/config/registry-options.ts';
 import { command, toolConfigFile } from '../../command.ts';
 import { logFlags } from '../search/flags.ts';
-import { nowNotes } from '../where.ts';
 import { queryFlags } from './flags.ts';
 import { printLive } from './live.ts';
 import { printOnce } from './once.ts';
@@ -46,7 +45,6 @@ export const queryCommand = command({
     "bitacora query --broker-list kafka-1:9092 --topics logs --since 7d --where level=error --every '$record.time=1h'",
   ],
   async run({ flags }, context) {
-    for (const line of nowNotes(flags.where)) context.note(line);
     // The values have the options for a broker only if a flag names a broker or topics.
     if ('topics' in (flags as object)) return (await import('./from-log.ts')).printFromLog(flags, context);
     return (flags.live ? printLive : printOnce)(flags, await questionOf(flags), context);

@@ -2,7 +2,6 @@ import { kafkaOptions } from '../../../kafka/settings/kafka-options.ts';
 import { flagOf, UsageError } from '../../../runtime/options/read-options.ts';
 import { registryOptions } from '../../../server/config/registry-options.ts';
 import { command } from '../../command.ts';
-import { nowNotes } from '../where.ts';
 import { type SearchFlags, searchFlags } from './flags.ts';
 
 export const searchCommand = command({
@@ -31,7 +30,6 @@ export const searchCommand = command({
     if (flags.count) refuse(flags, '--count', ['limit', 'fields', 'replay']);
     if (flags.replay) refuse(flags, '--replay', ['fields', 'json', 'csv']);
     if (flags.csv) refuse(flags, '--csv', ['json']);
-    for (const line of nowNotes(flags.where)) context.note(line);
     await (await import('./search.ts')).search(flags, words, context);
   },
 });

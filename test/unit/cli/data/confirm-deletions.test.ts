@@ -1,49 +1,26 @@
 import { PassThrough } from 'node:stream';
 import { expect } from 'chai';
-import { answerWithinMs, confirmDeletions } from '../../../../src/cli/data/load/confirm-deletions.ts';
+import { confirmDeletions } from '../../../../src/cli/data/load/confirm-deletions.ts';
 import { Output } from '../../../../src/cli/print/output.ts';
-import { FakeClock } from '../../../support/fakes/fake-clock.ts';
-import { until } from '../../../support/until.ts';
 
 describe('the question of load --sync', () => {
-  async function ask(environment: NodeJS.ProcessEnv) {
-    const terminal = () => Object.assign(new PassThrough(), { isTTY: true });
-    const stdin = terminal();
-    const screen = terminal();
-    const clock = new FakeClock();
-    const interrupted = () => new AbortController().signal;
-    const context = { environment, stdin, output: new Output(screen), note: () => {}, interrupted };
-    const outcome = confirmDeletions('It would delete all', false, context, clock).then(
+  function outcomeOf(typed: string, environment: NodeJS.ProcessEnv, isTTY = true): Promise<string> {
+    const stdin = Object.assign(new PassThrough(), { isTTY }).end(typed);
+    const output = new Output(Object.assign(new PassThrough(), { isTTY: true }));
+    const context = { environment, stdin, output, note: () => {}, interrupted: () => new AbortController().signal };
+    return confirmDeletions('It would delete all', 7, false, context).then(
       () => 'goes on',
-      ({ message }: Error) => (message.includes('set --max-deletes') ? 'stops' : message),
+      ({ message }: Error) => message,
     );
-    await until(() => stdin.listenerCount('data') > 0);
-    return { stdin, screen, clock, outcome };
   }
 
-  it('goes on without an answer if CI is set, as it has said', async () => {
-    const { screen, clock, outcome } = await ask({ CI: 'true' });
-    await clock.pass(answerWithinMs);
-    expect(await outcome).to.equal('goes on');
-    expect(String(screen.read())).to.include('Without an answer in 30 s, it goes on');
+  it('goes on after a yes, and takes the end of the input for a no', async () => {
+    expect(await outcomeOf('y\n', { CI: 'false' })).to.equal('goes on');
+    for (const typed of ['n\n', '']) expect(await outcomeOf(typed, {})).to.include('set --max-deletes');
   });
 
-  for (const [environment, waitMs] of [
-    [{}, 100 * answerWithinMs],
-    [{ CI: 'false' }, 100 * answerWithinMs],
-    [{ CI: 'true' }, answerWithinMs - 1],
-  ] as const) {
-    it(`takes an answer after ${waitMs} ms, and the end of the input for a no, with ${JSON.stringify(environment)}`, async () => {
-      for (const [typed, expected] of [
-        ['y\n', 'goes on'],
-        ['n\n', 'stops'],
-        ['', 'stops'],
-      ]) {
-        const { stdin, clock, outcome } = await ask(environment);
-        await clock.pass(waitMs);
-        stdin.end(typed);
-        expect(await outcome).to.equal(expected);
-      }
-    });
-  }
+  it('is a refusal in a script, also on a terminal if CI is set', async () => {
+    expect(await outcomeOf('y\n', {}, false)).to.include('--max-deletes 7');
+    expect(await outcomeOf('y\n', { CI: 'true' })).to.include('--max-deletes 7');
+  });
 });

@@ -47,12 +47,6 @@ describe('bitacora query, with a scripted node', () => {
     expect([refused.code, refused.stderr.includes('"note" does not compare as a time')]).to.deep.equal([2, true]);
   });
 
-  it('warns that --where takes now for a text, and sends that text', async () => {
-    const { code, stderr } = await query('--count', '--json', '--where', 'ts>now-1h');
-    expect([code, filters]).to.deep.equal([0, [{ ts: { $gt: 'now-1h' } }]]);
-    expect(stderr).to.include('--where compares with the text now-1h');
-  });
-
   it('prints the starts of ranges in --zone, and leaves a date its day', async () => {
     responses = [[200, { groups: [{ ts: '2013-02-08T22:00:00.000Z', day: '2013-02-08T00:00:00.000Z', count: 1 }] }]];
     const { stdout } = await query('--every', 'ts=1h', '--every', 'day=1d', '--zone', 'America/St_Johns', '--csv');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { filterOf, nowNotes, splitFields } from '../../../../src/cli/data/where.ts';
+import { filterOf, splitFields } from '../../../../src/cli/data/where.ts';
 import { UsageError } from '../../../../src/runtime/options/read-options.ts';
 
 describe('the short syntax of filters', () => {
@@ -46,17 +46,12 @@ describe('the short syntax of filters', () => {
     it(`reads ${condition}`, () => expect(filterOf([condition])).to.equal(filter));
   }
 
-  it('takes now for a text, and warns where it looks like a time', () => {
-    expect(filterOf(['ts>now-1h'])).to.equal('{"ts":{"$gt":"now-1h"}}');
-    const warned = nowNotes(['ts>now-1h', ' ts <= now ', 'ts<now+2 days']);
-    expect(warned.map((line) => /the text (.*), not with a time\. .*--filter/.exec(line)?.[1])).to.deep.equal([
-      'now-1h',
-      'now',
-      'now+2 days',
-    ]);
-    expect(nowNotes(['name=now', 'name>"now"', 'name>nowhere', 'name=a>now', '{"name":{"$gt":"now"}}'])).to.deep.equal(
-      [],
-    );
+  it('reads now as --filter does', () => {
+    expect(filterOf(['at<now-30d'])).to.equal('{"at":{"$lt":{"$now":"-30d"}}}');
+    for (const condition of [' ts <= now ', 'name=now', 'name>"now"', 'name>nowhere', 'name=a>now']) {
+      expect(filterOf([condition]), condition).to.equal(filterOf([], [condition]));
+    }
+    expect(() => filterOf(['ts<now+2 days'])).to.throw(UsageError, 'Write a time such as now-15m');
   });
 
   it('keeps each of several conditions, also of one field', () => {
