@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
+import { sourceFiles } from './sources.ts';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 const pagesIn = (folder: string): string[] =>
@@ -42,23 +43,13 @@ describe('the links and pictures of', () => {
   }
 });
 
-describe('the pages that released programs and alerts name', () => {
-  const named = `
-    ACCESS.md AGENTS.md API.md#open-transactions API.md#status-pages AVRO.md CLI.md#bitacora-doctor
-    CLUSTER.md#see-what-is-wrong CLUSTER.md#tables-larger-than-one-node CONFIGURATION.md DEFAULTS.md EMBED.md EXPLORE.md
-    FILES.md FORMATS.md HISTORY.md HOWTO.md#a-query-is-slow INCLUDES.md LOG.md MONITORING.md#metrics
-    OPERATIONS.md#errors OPERATIONS.md#troubles PRODUCTION.md#checklist PRODUCTION.md#health PRODUCTION.md#kubernetes
-    PRODUCTION.md#memory-for-sql PRODUCTION.md#monitoring PRODUCTION.md#snapshots QUERIES.md#a-query-is-slow
-    QUICKSTART.md RECIPES.md REDIS.md SNAPSHOT.md#writing SQL.md TABLES.md UNDO.md UPGRADING.md VIEWS.md#writes WEB.md
-    YOUR-KAFKA.md reference/AVRO.md reference/LOGINS.md reference/OPERATIONS.md#errors reference/OPERATIONS.md#troubles`;
-
+describe('the pages that the source and the alerts name', () => {
   it('exist, with their headings', () => {
-    for (const [page, anchor] of named
-      .trim()
-      .split(/\s+/)
-      .map((each) => each.split('#'))) {
-      const anchors = anchorsOf(join(root, 'docs', page!));
-      if (anchor !== undefined) expect(anchors, page).to.include(anchor);
+    const alerts = readFileSync(join(root, 'docker/prometheus/alerts.yaml'), 'utf8');
+    const text = [alerts, ...sourceFiles('src').map((file) => file.text)].join('\n');
+    for (const [name, page, anchor] of text.matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)) {
+      expect(existsSync(join(root, page!)), name).to.equal(true);
+      if (anchor !== undefined) expect(anchorsOf(join(root, page!)), name).to.include(anchor);
     }
   });
 });
