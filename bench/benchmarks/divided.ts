@@ -114,7 +114,7 @@ async function startNodes(stage: Stage, orders: number, count: number): Promise<
   };
   const CONFIG_FILE = stage.file(`${topic}.json`, JSON.stringify({ tables: { [topic]: table } }));
   const start = (_: unknown, index: number): Promise<NodeProcess> => {
-    const part = count > 1 && { SHARD: `${index}/${count}`, BITACORA_PLACEMENT: 'stable' };
+    const part = count > 1 && { SHARD: `${index}/${count}` };
     const own = { DATA_DIR: stage.file(`${topic}-${index}`), SNAPSHOT_INTERVAL_MS: '0' };
     return stage.startNode({ CONFIG_FILE, ...own, ...part });
   };

@@ -1,5 +1,5 @@
 // The one rule by which all commands read --zone and a time of day. A command turns such times into UTC before it
-// passes them on, so they work with nodes of any release.
+// passes them on.
 
 import { isClock, parseTime } from '../formats/times/time.ts';
 import { Zone } from '../formats/times/zone.ts';

@@ -3,6 +3,7 @@ import { getOrAdd } from '../runtime/maps.ts';
 import { type Placement, Shard, wholeTable } from '../table/placement.ts';
 import { strayMarks } from '../table/stray-keys.ts';
 import { isCount, isMark } from './json-checks.ts';
+import { isServed } from './protocol.ts';
 
 /** The state that a node reports at `/health/ready`. */
 export interface Health {
@@ -13,7 +14,7 @@ export interface Health {
   /** Why the node is not ready. A ready node may use it to warn that its reads may lack some records. */
   readonly reason: string | undefined;
   readonly lagMs: number;
-  /** The age of the node's oldest copy. It is absent if it is unknown, and nodes before 0.6.0 report none. */
+  /** The age of the node's oldest copy. It is absent if it is unknown. */
   readonly ageMs?: number | undefined;
   /** Whether Kafka responded to the node's last request. */
   readonly logAnswers: boolean;
@@ -31,17 +32,15 @@ export interface Health {
   readonly tables: ReadonlySet<string>;
   /** The elements of `partitions`, by the name of their topic. */
   readonly byTopic?: ReadonlyMap<string, readonly PartitionStatus[]>;
-  /**
-   * Maps the name of each of the node's tables to its topic and state. Nodes of older releases do not report this map.
-   * Their tables always have the name of their topic, so the set of topics in `tables` lists them.
-   */
+  /** Maps the name of each of the node's tables to its topic and state. */
   readonly named?: ReadonlyMap<string, NamedTable> | undefined;
-  /** The partitions that the node keeps of its divided tables, or undefined if it has no SHARD. */
-  readonly shard: Shard | undefined;
-  readonly areHomesKept: boolean;
+  readonly hasShard: boolean;
   /**
-   * Describes the node's copy of each topic. Nodes before 0.6.0 omit it, and act as holders only if they have SHARD.
+   * The partitions that the node keeps of its divided tables. It is undefined if the node has no SHARD, or has another
+   * protocol and so may assign partitions in another way.
    */
+  readonly shard: Shard | undefined;
+  /** Describes the node's copy of each topic. */
   readonly held?: ReadonlyMap<string, HeldTopic> | undefined;
   /** The version of the node's messages to other nodes (see `isServed`), or undefined if it reports none. */
   readonly protocol: number | undefined;
@@ -55,7 +54,7 @@ interface HeldTopic {
 
 export interface NamedTable {
   readonly topic: string;
-  /** The ids of the topic and of its Kafka cluster. Nodes before 0.6.0 report neither. */
+  /** The ids of the topic and of its Kafka cluster. */
   readonly topicId?: string | undefined;
   readonly clusterId?: string | undefined;
   /** The topic that the node is going to switch to. */
@@ -76,7 +75,8 @@ export function parseHealth(text: string): Health | undefined {
   try {
     const fields = (JSON.parse(text) ?? {}) as Record<string, unknown>;
     const { node, instance, state, status, reason, lagMs, partitions, splitKeys, readOnly } = fields;
-    const { shard, replicas, keysAtHome, logAnswers, ageMs } = fields;
+    const { shard, replicas, logAnswers, ageMs } = fields;
+    const protocol = isCount(fields.writeProtocol) ? fields.writeProtocol : undefined;
     if (!isName(node) || !isName(instance)) return undefined;
     if (typeof state !== 'string' || !/^[a-z-]{1,32}$/.test(state) || !isCount(lagMs) || !isCount(splitKeys)) {
       return undefined;
@@ -106,10 +106,10 @@ export function parseHealth(text: string): Health | undefined {
       tables: new Set(byTopic.keys()),
       byTopic,
       ...(fields.tables !== undefined && { named: namedTables(fields.tables) }),
-      shard: shard === undefined ? undefined : shardOf(shard, replicas, fields.stableReplicas),
+      hasShard: shard !== undefined,
+      shard: shard !== undefined && isServed(protocol) ? shardOf(shard, replicas) : undefined,
       ...(fields.held !== undefined && { held: heldTopics(fields.held) }),
-      areHomesKept: keysAtHome === true,
-      protocol: isCount(fields.writeProtocol) ? fields.writeProtocol : undefined,
+      protocol,
     };
   } catch {
     return undefined;
@@ -144,16 +144,14 @@ function heldTopics(held: unknown): ReadonlyMap<string, HeldTopic> {
   );
 }
 
-/** Returns the partitions that the node keeps of the topic. */
+/** Returns the partitions that the node keeps of the topic. The node must have this node's protocol. */
 export function placementIn({ shard, held }: Health, topic: string): Placement {
   return shard === undefined || held?.get(topic)?.isWhole ? wholeTable : shard;
 }
 
-function shardOf(shard: unknown, replicas: unknown, stableReplicas: unknown): Shard {
+function shardOf(shard: unknown, replicas: unknown): Shard {
   const [, index, total] = /^(\d{1,6})\/(\d{1,6})$/.exec(String(shard)) ?? [];
-  const copies = stableReplicas ?? replicas;
-  const rule = stableReplicas === undefined ? 'modulo' : 'stable';
-  const found = isCount(copies) && Shard.checked(Number(index), Number(total), copies, rule);
+  const found = isCount(replicas) && Shard.checked(Number(index), Number(total), replicas);
   if (!found) throw new Error('no shard');
   return found;
 }

@@ -42,7 +42,7 @@ export function encodeQuestion(question: HolderQuestion): Buffer {
     maxStaleMs: bound?.maxStaleMs,
     withValues,
     valueBytesMax: question.valueBytesMax,
-    timeoutMs: timeoutMs && Math.ceil(timeoutMs),
+    timeoutMs: Math.ceil(timeoutMs),
     keys: keys.map(base64Of),
     ...subjectOf(question),
   });
@@ -73,7 +73,7 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
   if (!isList(keys, isText) || typeof withValues !== 'boolean' || !isList(positions, isPair)) return undefined;
   if (level !== 'local' && level !== 'session' && level !== 'linearizable') return undefined;
   const { timeoutMs, maxStaleMs, maxAgeMs, valueBytesMax } = body;
-  if (!isOptional(timeoutMs, isCount) || !isOptional(maxStaleMs, isCount)) return undefined;
+  if (!isCount(timeoutMs) || !isOptional(maxStaleMs, isCount)) return undefined;
   if (!isOptional(maxAgeMs, isCount) || !isOptional(valueBytesMax, isCount)) return undefined;
   const session = { level: 'session', positions: new Map(positions) } as const;
   const isBounded = level === 'linearizable' && maxStaleMs !== undefined;
@@ -127,11 +127,11 @@ export function parseQuestion(body: Fields): HolderQuestion | undefined {
 
 function queryOf(query: unknown): HolderPage | undefined {
   const fields = (query ?? {}) as Fields;
-  const { where, group, rangeGroup, nowMs, sort, limit, after, until, prefixes, types, view, except } = fields;
+  const { where, group, nowMs, sort, limit, after, until, prefixes, types, view, except } = fields;
   if (!isText(where) || !isList(prefixes, isText) || !isOptional(sort, isNames)) return undefined;
   if (!isOptional(types, isText) || !isOptional(until, isText)) return undefined;
   if (!isOptional(limit, isCount) || !isOptional(after, isText) || !isOptional(group, isText)) return undefined;
-  if (!isOptional(rangeGroup, isText) || !isOptional(nowMs, isCount)) return undefined;
+  if (!isOptional(nowMs, isCount)) return undefined;
   if (!isOptional(view, isView) || !isOptional(except, isNames)) return undefined;
   return {
     where,
@@ -142,10 +142,8 @@ function queryOf(query: unknown): HolderPage | undefined {
     types,
     count: fields.count === true,
     prefixes: prefixes.map(bytesOf),
-    ...(rangeGroup !== undefined && { rangeGroup }),
     ...(nowMs !== undefined && { nowMs }),
     ...(until !== undefined && { until }),
-    ...(fields.addsItems === true && { addsItems: true }),
     ...(view !== undefined && { view }),
     ...(except !== undefined && { except: except.map(bytesOf) }),
   };
@@ -226,11 +224,10 @@ export function parseHeld(raw: RawAnswer, question: HolderQuestion): HolderAnswe
   const end = body.indexOf(lineEnd);
   try {
     const head = (JSON.parse(body.toString('utf8', 0, end < 0 ? undefined : end)) ?? {}) as Fields;
-    // This node has already validated the query. So if the holder finds it invalid, the holder is too old for one of
-    // its features.
+    // This node has already validated the query, so a holder that finds it invalid has other types.
     if (question.kind === 'query' && status === 400 && head.code === 'parameter_invalid') {
-      const detail = `A node with a part of the table is too old for this query. Upgrade it. It says: ${head.detail}`;
-      return new BitacoraError('partition_unavailable', detail.slice(0, 1_000));
+      const detail = `The nodes of this table differ in its settings. Give all nodes the same. One says: ${head.detail}`;
+      return new BitacoraError('topic_unusable', detail.slice(0, 1_000));
     }
     return status === 200 ? answerOf(head, body.subarray(end + 1), question) : errorOf(head, raw);
   } catch {
@@ -256,6 +253,8 @@ function errorOf({ code, detail, buildingColumns }: Fields, { status, headers }:
 
 function answerOf(head: Fields, values: Buffer, question: HolderQuestion): HolderAnswer | undefined {
   const { partitions, positions, copies, keys, after, orders, matches, changes, pages } = head;
+  const { ageMs, dropped, strayMark } = head;
+  if (!isCount(ageMs) || !isCount(dropped) || !isMark(strayMark)) return undefined;
   if (!isCount(partitions) || partitions > partitionsMax || !isList(positions, isCount)) return undefined;
   if (positions.length !== question.partitions.length || !isList(copies, Array.isArray)) return undefined;
   // The response must cover at least the first key, or this node would repeat the request forever.
@@ -266,11 +265,9 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
   if (!isList(keys, isText) || (hasLimit && keys.length > (kind === 'strays' ? strayKeysMax : limit))) return undefined;
   const listsRows = kind === 'query' || kind === 'watch' || kind === 'pages';
   if (copies.length > (listsRows ? keys : question.keys).length) return undefined;
-  if (changes !== undefined && !(areChanges(changes, keys.length) && copies.length === keys.length)) return undefined;
-  if (pages !== undefined && !(arePages(pages, question, keys.length) && copies.length === keys.length)) {
-    return undefined;
-  }
-  if (!isOptional(after, isText) || (matches !== undefined && !areMatches(matches, keys.length))) return undefined;
+  if (kind === 'watch' && !(areChanges(changes, keys.length) && copies.length === keys.length)) return undefined;
+  if (kind === 'pages' && !(arePages(pages, question, keys.length) && copies.length === keys.length)) return undefined;
+  if (!isOptional(after, isText) || (kind === 'query' && !areMatches(matches, keys.length))) return undefined;
   let at = 0;
   const parsed = copies.map((rows: readonly unknown[]) =>
     rows.map((row) => {
@@ -282,35 +279,34 @@ function answerOf(head: Fields, values: Buffer, question: HolderQuestion): Holde
       return copy;
     }),
   );
-  const hasFed = kind === 'feed' && values.length > 0;
-  if (at !== values.length && !hasFed) return undefined;
+  if (at !== values.length && kind !== 'feed') return undefined;
   return {
     partitions,
     positions,
-    ...(isCount(head.ageMs) && { ageMs: head.ageMs }),
-    ...(isCount(head.dropped) && { dropped: head.dropped }),
-    ...(isMark(head.strayMark) && { strayMark: head.strayMark }),
+    ageMs,
+    dropped,
+    strayMark,
     ...(head.mayBeTorn === true && { mayBeTorn: true }),
     copies: parsed,
     keys: keys.map(bytesOf),
     after: after === undefined ? undefined : bytesOf(after),
     ...(isList(orders, isNames) && { orders }),
-    ...(matches !== undefined && { matches: matches as HolderAnswer['matches'] }),
-    ...(pages !== undefined && { pages: pages as HolderAnswer['pages'] }),
-    ...(hasFed && { fed: deserialize(values) }),
-    ...(changes !== undefined && { changes: changes as HolderAnswer['changes'] }),
+    ...(kind === 'query' && { matches: matches as HolderAnswer['matches'] }),
+    ...(kind === 'pages' && { pages: pages as HolderAnswer['pages'] }),
+    ...(kind === 'feed' && { fed: deserialize(values) }),
+    ...(kind === 'watch' && { changes: changes as HolderAnswer['changes'] }),
   } as HolderAnswer;
 }
 
 function areMatches(matches: unknown, keys: number): boolean {
-  const { places, after, count, groups1, passedOver, index, examined, notJson } = (matches ?? {}) as Fields;
-  if (!isOptional(groups1, isNames) || (passedOver !== undefined && !isList(passedOver, isNames))) return false;
+  const { places, after, count, groups, passedOver, index, examined, notJson } = (matches ?? {}) as Fields;
+  if (!isOptional(groups, isNames) || (passedOver !== undefined && !isList(passedOver, isNames))) return false;
   const hasPlaces = isList(places, isText) && places.length === keys && isOptional(after, isText);
   return hasPlaces && isOptional(count, isCount) && isOptional(index, isText) && isCount(examined) && isCount(notJson);
 }
 
-function arePages(pages: unknown, question: HolderQuestion, keys: number): boolean {
-  if (question.kind !== 'pages' || !Array.isArray(pages) || pages.length !== question.pages.length) return false;
+function arePages(pages: unknown, question: HolderQuestion<'pages'>, keys: number): boolean {
+  if (!Array.isArray(pages) || pages.length !== question.pages.length) return false;
   const counts = pages.map((page) => page?.places?.length ?? 0);
   const areSound = pages.every((page, i) => page === null || areMatches(page, counts[i]));
   return areSound && counts.reduce((sum, count) => sum + count, 0) === keys;
@@ -344,7 +340,6 @@ function copyOf(row: unknown, values: Buffer, at: number): Copy | undefined {
     latin1,
     expiresAtMs: expiresAtMs ?? undefined,
     contentType: contentType ?? undefined,
-    // Nodes of version 0.1.0 do not send `hasHeaders`.
     hasHeaders: hasHeaders !== false,
     get value() {
       return Buffer.from(latin1, 'latin1');

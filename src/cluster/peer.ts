@@ -13,9 +13,7 @@ import type {
   PeerCopy,
   PeerQuestion,
   ReportAnswer,
-  SentQuestion,
 } from '../table/peers.ts';
-import { strayMarks } from '../table/stray-keys.ts';
 import { Breaker } from './breaker.ts';
 import { type Health, type NamedTable, parseHealth, placementIn } from './health.ts';
 import { encodeQuestion, parseHeld } from './holder-calls.ts';
@@ -188,17 +186,18 @@ export class Peer implements AskedPeer {
   asHolder(topic: string): Holder | undefined {
     const { id, health } = this;
     const held = health?.held?.get(topic);
-    if (health === undefined || !this.has(topic) || (held ?? health.shard) === undefined) return undefined;
-    // Assume the age 0 for a ready peer that reports no age, as older releases do.
-    const unknownMs = health.ready ? 0 : Number.POSITIVE_INFINITY;
-    const ageMs = (health.byTopic?.get(topic) ?? []).reduce((most, { ageMs = unknownMs }) => Math.max(most, ageMs), 0);
+    if (health === undefined || !this.has(topic) || held === undefined) return undefined;
+    const ageMs = (health.byTopic?.get(topic) ?? []).reduce(
+      (most, { ageMs = Number.POSITIVE_INFINITY }) => Math.max(most, ageMs),
+      0,
+    );
     const isLeftAlone = (): boolean => this.isLeftAlone;
     return {
       id,
       placement: placementIn(health, topic),
-      strayMark: held?.strayMark ?? (health.areHomesKept ? strayMarks.none : strayMarks.any),
+      strayMark: held.strayMark,
       ageMs: health.state === 'draining' ? Number.POSITIVE_INFINITY : ageMs,
-      isBuilding: held?.isBuilding ?? false,
+      isBuilding: held.isBuilding,
       get isLeftAlone() {
         return isLeftAlone();
       },
@@ -311,7 +310,7 @@ export class Peer implements AskedPeer {
     return outcomes;
   }
 
-  async hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined> {
+  async hold(question: HolderQuestion): Promise<HolderAnswer | BitacoraError | undefined> {
     const { valueBytesMax, onOutcome } = this.#options;
     const isLarge = question.kind === 'feed' || (question.kind === 'query' && question.query.group !== undefined);
     const askedBytes = question.valueBytesMax === undefined ? 0 : Math.max(question.valueBytesMax, valueBytesMax);

@@ -176,17 +176,12 @@ export function rowTest(path: Path, onRow: (document: Document) => boolean): Tes
   return { op: 'test', path, visit: () => true, numbers: [], isOfShownRow: true, onRow };
 }
 
-/** Returns a test of whether the path reads the row's key or its bare value. */
-export function readsOuter(path: Path): Test {
-  return rowTest(path, (document) => path.outerRoot(document) !== undefined);
-}
-
-/** Returns the expression as releases before 0.5.0 read it. They find no key or bare value under `$record`. */
+/** Returns an expression that reads `$record` as an ordinary field, and finds no key or bare value under it. */
 export function withoutOuter(expr: Expr): Expr {
   if (expr.op === 'search') return expr;
   if (expr.op !== 'test') return { op: expr.op, args: expr.args.map(withoutOuter) };
   if (!expr.path.readsKeyOrValue || expr.onRow !== undefined) return expr;
-  const isOuter = readsOuter(expr.path);
+  const isOuter = rowTest(expr.path, (document) => expr.path.outerRoot(document) !== undefined);
   return holds(expr, documentOf('{}')) ? joined('or', [expr, isOuter]) : joined('and', [expr, not(isOuter)]);
 }
 

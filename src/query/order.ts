@@ -64,20 +64,16 @@ export interface Place {
 
 /** A position in the sort order, decoded from the `after` parameter that a client has sent back. */
 export interface Cursor extends Place {
-  /** The id of the topic from which the previous page came. Cursors of releases before 0.6.0 have none. */
+  /** The id of the topic from which the previous page came. It is absent if Kafka has no topic ids. */
   readonly topicId?: string;
 }
 
-/**
- * Separates the position in a cursor from the topic id that follows it. The id has no field of its own, because
- * releases before 0.6.0 refuse any further field. They read the longer text as a position just after the real one. That
- * skips a key only if it continues the cursor's key with a zero byte.
- */
+/** Separates the position in a cursor from the topic id that follows it. */
 const topicIdMark = '\0'.repeat(8);
 const topicIdLength = 22;
 /**
  * A cursor with a topic id pads its length field to at least this many digits, so that zero bytes in a key are not
- * mistaken for `topicIdMark`. Releases before 0.6.0 refuse a cursor with more digits.
+ * mistaken for `topicIdMark`.
  */
 const markedDigits = 4;
 
@@ -121,13 +117,9 @@ export class Order {
     return { text: text + key, first: texts[0] ?? '' };
   }
 
-  /**
-   * Encodes a position in the sort order as the cursor that clients pass in `after` to get the next page. Set `maySkip`
-   * if another key may consist of this key, a zero byte and more. Releases before 0.6.0 would skip such a key, so
-   * `maySkip` makes them refuse a cursor that has a topic id.
-   */
-  format({ text, first }: Place, topicId?: string, maySkip = false): string {
-    const length = String(first.length).padStart(topicId === undefined ? 0 : markedDigits + Number(maySkip), '0');
+  /** Encodes a position in the sort order as the cursor that clients pass in `after` to get the next page. */
+  format({ text, first }: Place, topicId?: string): string {
+    const length = String(first.length).padStart(topicId === undefined ? 0 : markedDigits, '0');
     const whole = topicId === undefined ? text : text + topicIdMark + topicId;
     return `1.${this.#mark}.${length}.${Buffer.from(whole, 'latin1').toString('base64url')}`;
   }

@@ -91,9 +91,9 @@ export function showsWrite(action: UndoAction | undefined): boolean {
   return action !== undefined && (action === 'unconfirmed' || writingActions.includes(action));
 }
 
-/** Counts the rows with some actions. A node of an earlier release does not know all of them. */
+/** Counts the rows with some actions. */
 function rowsWith({ actions }: Pick<UndoSummary, 'actions'>, some: readonly UndoAction[]): number {
-  return some.reduce((sum, action) => sum + (actions[action] ?? 0), 0);
+  return some.reduce((sum, action) => sum + actions[action], 0);
 }
 
 export function writeCountOf(summary: Pick<UndoSummary, 'actions'>): number {

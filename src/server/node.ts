@@ -420,7 +420,10 @@ export async function runNode(config: Config): Promise<void> {
   const url = `${tls === undefined ? 'http' : 'https'}://${nodeId}`;
   const redis = redisPort === undefined ? '' : `, Redis at port ${redisPort}`;
   const sql = sqlPort === undefined ? '' : `, SQL at port ${sqlPort}`;
-  const part = config.shard === undefined ? '' : `, with a part of each divided table (${config.shard.coverage})`;
+  const part =
+    config.shard === undefined
+      ? ''
+      : `, with a part of each divided table (SHARD=${config.shard}, REPLICAS=${config.shard.replicas})`;
   logger.info(`starting bitacora ${packageVersion()}: HTTP at ${url}, Avro at ${avroSocket}${redis}${sql}${part}`);
   const reserve = sqlReserveNote(config);
   if (reserve !== undefined) logger.info(reserve);

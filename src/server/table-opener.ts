@@ -97,7 +97,6 @@ export function tableOpener(parts: OpenerParts): Opener {
       placement: settings.whole ? undefined : config.shard,
       isPublic: config.accessFile === undefined,
       missLookup: config.missLookup,
-      strictAtomicReads: config.strictAtomicReads,
       memory,
       valueBytesMax: config.valueBytesMax,
       readTimeoutMs: config.readTimeoutMs,

@@ -77,7 +77,7 @@ export interface Holder {
    * Sends the holder a read or a query for partitions that it keeps. Resolves with undefined if the holder did not
    * respond.
    */
-  hold(question: SentQuestion): Promise<HolderAnswer | BitacoraError | undefined>;
+  hold(question: HolderQuestion): Promise<HolderAnswer | BitacoraError | undefined>;
 }
 
 /** A request to a holder for keys or values from partitions that the holder keeps. */
@@ -98,13 +98,10 @@ interface QuestionBasics {
   readonly keys: readonly Buffer[];
   /** Whether the copies of `keys`, or the matches of `query`, are to come with their values. */
   readonly withValues: boolean;
-  /**
-   * Asks the holder to answer for further `keys` until their values exceed this size, so that one answer is enough.
-   * Nodes before 0.6.0 ignore it.
-   */
+  /** Asks the holder to answer for further `keys` until their values exceed this size, so that one answer is enough. */
   readonly valueBytesMax?: number | undefined;
-  /** How much longer the sender waits for the answer. It is undefined if the sender runs a release before 0.3.0. */
-  readonly timeoutMs: number | undefined;
+  /** How much longer the sender waits for the answer. */
+  readonly timeoutMs: number;
 }
 
 /** The things that a question can ask for. `kind` is not sent: the holder tells it from the other members. */
@@ -203,23 +200,11 @@ export interface HeldChanges {
   readonly hasStrays?: boolean | undefined;
 }
 
-export type SentQuestion = HolderQuestion & { readonly timeoutMs: number };
-
 /** A query for a holder. It has the form that `parseQuery` takes, but with several prefixes. */
 export interface HolderQuery extends Pick<QueryTexts, 'sort' | 'limit' | 'after' | 'count'> {
   readonly where: string;
-  /**
-   * The query's grouping, as JSON. The sender also sets `count`, so that a node of an older release, which ignores
-   * `group`, returns only a count and no rows.
-   */
+  /** The query's grouping, as JSON. */
   readonly group?: string | undefined;
-  /**
-   * Replaces `group` if the grouping uses `every`. An older node ignores this member and returns no groups, so the
-   * sender can tell that the node is too old.
-   */
-  readonly rangeGroup?: string | undefined;
-  /** Says that the sender's sums follow a path through an array. Nodes before 0.5.0 skip such rows. */
-  readonly addsItems?: true | undefined;
   /** The current time, against which relative times in `where` are resolved. It is set only if `where` has any. */
   readonly nowMs?: number | undefined;
   readonly prefixes: readonly Buffer[];
@@ -248,30 +233,10 @@ export interface HeldMatches {
   readonly places: readonly string[];
   readonly after: string | undefined;
   readonly count: number | undefined;
-  /**
-   * The intermediate state of each group, for the sender to merge. The states are in version 1 of the format of
-   * `QueryGroups.stateOf`.
-   */
-  readonly groups1?: readonly string[] | undefined;
-  /**
-   * The kinds of values that the holder's grouping skipped (`QueryGroups.passedOver`). The sender makes hints of them.
-   * Older nodes do not send this member.
-   */
+  /** The intermediate state of each group (see `QueryGroups.stateOf`), for the sender to merge. */
+  readonly groups?: readonly string[] | undefined;
+  /** The kinds of values that the holder's grouping skipped (`QueryGroups.passedOver`). The sender makes hints of them. */
   readonly passedOver?: readonly (readonly string[])[] | undefined;
-  /**
-   * Echoes `HolderQuery.nowMs`, to confirm that the holder understands relative times. Older nodes mistake a relative
-   * time for an object, and do not echo it.
-   */
-  readonly nowMs?: number | undefined;
-  /**
-   * Echoes `HolderQuery.types`, to confirm that the holder has applied the types. Older nodes know no types, and do not
-   * echo it.
-   */
-  readonly types?: string | undefined;
-  /** Echoes `HolderQuery.addsItems`. */
-  readonly addsItems?: true | undefined;
-  /** Confirms that the holder understands `HolderQuery.view` and `except`. Nodes before 0.6.0 ignore both. */
-  readonly narrows?: true | undefined;
   readonly index: string | undefined;
   readonly examined: number;
   readonly notJson: number;
@@ -284,16 +249,13 @@ export interface HolderAnswer {
   readonly partitions: number;
   /** The holder's applied position in each requested partition, in the order of the request. */
   readonly positions: readonly number[];
-  /** The age of the data in this answer (see `AnswerAge`). Nodes before 0.6.0 do not send it. */
-  readonly ageMs?: number | undefined;
-  /**
-   * The sum of the first offsets of the requested partitions, which grows when Kafka deletes their old records. Nodes
-   * before 0.6.0 do not send it.
-   */
-  readonly dropped?: number | undefined;
-  /** The name of the holder's current list of stray keys (`Holder.strayMark`). Nodes before 0.6.0 do not send it. */
-  readonly strayMark?: string | undefined;
-  /** Says that the holder's memory may show a part of an atomic batch. Nodes before 0.6.0 do not send it. */
+  /** The age of the data in this answer (see `AnswerAge`). */
+  readonly ageMs: number;
+  /** The sum of the first offsets of the requested partitions, which grows when Kafka deletes their old records. */
+  readonly dropped: number;
+  /** The name of the holder's current list of stray keys (`Holder.strayMark`). */
+  readonly strayMark: string;
+  /** Says that the holder's memory may show a part of an atomic batch. */
   readonly mayBeTorn?: true | undefined;
   /**
    * For each requested key, its copies in the requested partitions. If the answer would be too large, the list covers
@@ -306,18 +268,13 @@ export interface HolderAnswer {
    * stored spellings of the given keys (`meant`), the matches of a query (`query`), or its stray keys.
    */
   readonly keys: readonly Buffer[];
-  /**
-   * The result of the requested query. If the request had a query and this is missing, the node is too old to run it.
-   */
+  /** The result of `query`. */
   readonly matches?: HeldMatches | undefined;
-  /**
-   * The result of each query in `HolderQuestion.pages`, or null for a page that needs a request of its own. Older nodes
-   * do not send this member.
-   */
+  /** The result of each query in `pages`, or null for a page that needs a request of its own. */
   readonly pages?: readonly (HeldMatches | null)[] | undefined;
-  /** The answer to `feed`. Its `reply` is undefined if the feed has ended. Nodes before 0.6.0 do not send it. */
+  /** The answer to `feed`. Its `reply` is undefined if the feed has ended. */
   readonly fed?: { readonly reply: unknown } | undefined;
-  /** The changes that `watch` has asked for. Nodes before 0.6.0 ignore `watch`, and do not send this member. */
+  /** The changes that `watch` has asked for. */
   readonly changes?: HeldChanges | undefined;
   readonly orders?: FieldNames | undefined;
   /** The key after which the range continues, or undefined if the range is complete. */
@@ -445,20 +402,13 @@ export interface PeekedMany extends Progress {
 }
 
 export const fillsMark = 'newestSchema';
-export const outerMark = 'the $record paths of 0.5.0';
 
 /**
  * Returns a text that names the settings by which a table compares these paths, or undefined if it has none. The nodes
  * of a query with SHARD must have the same.
  */
-export function comparingText(
-  { value, versions }: TableFormat,
-  paths: readonly Path[],
-  needsOuterPaths: boolean,
-): string | undefined {
-  // Earlier releases find nothing at these paths. The mark makes them refuse their share of the query.
-  const outer = needsOuterPaths && paths.some(({ readsKeyOrValue }) => readsKeyOrValue) ? outerMark : [];
-  return [typesText(value.types, paths) ?? [], outer, versions?.fills ? fillsMark : []].flat().join(', ') || undefined;
+export function comparingText({ value, versions }: TableFormat, paths: readonly Path[]): string | undefined {
+  return [typesText(value.types, paths) ?? [], versions?.fills ? fillsMark : []].flat().join(', ') || undefined;
 }
 
 /**

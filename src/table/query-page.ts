@@ -22,7 +22,7 @@ import { ShownValue } from './shown-value.ts';
 import { errorAsAnswer } from './slices.ts';
 import { awaited, type Steps } from './steps.ts';
 import type { Table } from './table.ts';
-import type { View, ViewedQuery } from './view.ts';
+import type { ViewedQuery } from './view.ts';
 
 export interface Match {
   readonly key: Buffer;
@@ -155,7 +155,7 @@ export function* cutPage(
   const hints = yield* hintsOf(table, query, result, options, inclusion);
   return {
     entries,
-    after: after && cursorOf(table, query, after, topicId, after.text === last?.text ? entries.at(-1)!.key : undefined),
+    after: after && query.order.format(after, topicId),
     topicId,
     count,
     groups,
@@ -168,24 +168,6 @@ export function* cutPage(
     hints,
     included: inclusion?.end(positions),
   };
-}
-
-/**
- * Returns the cursor for the place `after`. `key` is the key of the row at that place, if it is known. A node before
- * 0.6.0 would wrongly skip a key that begins with `key` and a zero byte. If such a key may exist, the cursor gets a
- * form that those nodes refuse.
- */
-function cursorOf(table: Table, query: ViewedQuery, after: Place, topicId?: string, key?: Buffer): string {
-  const maySkip = query.grouping === undefined && mayHaveZeroAfter(table, query.view, key);
-  return query.order.format(after, topicId, maySkip);
-}
-
-function mayHaveZeroAfter({ store, clock, placement }: Table, view: View, key: Buffer | undefined): boolean {
-  // Assume that such a key exists if this node cannot check, or if the client of a named view must not learn of it. A
-  // client with prefixes may learn of it, because a prefix that covers `key` covers the longer key too.
-  if (key === undefined || view.hidesFields || !placement.isWhole || !store.isOrdered) return true;
-  const page = store.scan({ prefix: Buffer.concat([key, Buffer.of(0)]), limit: 1, keysOnly: true }, clock.nowMs());
-  return page.entries.length > 0 || page.after !== undefined;
 }
 
 /** Returns the hints that explain why a result may be empty, incomplete, or not what was meant. */

@@ -1,5 +1,5 @@
-// Assigns partitions to nodes for BITACORA_PLACEMENT=stable. Nodes of all releases must get the same result, so the
-// algorithm must never change. docs/contributors/STORED-FORMATS.md describes it.
+// Assigns partitions to nodes. Snapshots name their partitions only by SHARD and REPLICAS, so the algorithm must never
+// change. docs/contributors/STORED-FORMATS.md describes it.
 
 export const stableTotalMax = 1_000;
 /** The assignment repeats after this many partitions, which bounds the work for a partition with a high number. */

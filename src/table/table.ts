@@ -106,7 +106,6 @@ export interface TableParts extends Omit<Basics, 'format'>, Omit<WritesOptions, 
   /** The format in which doors show keys and values. The table itself treats them as bytes. */
   readonly format?: TableFormat;
   readonly missLookup: MissLookupPolicy;
-  readonly strictAtomicReads?: boolean | undefined;
   /** Whether everyone who can read the node's troubles may also read the table. If so, a trouble may quote a key. */
   readonly isPublic?: boolean | undefined;
   readonly window?: RecordWindow | undefined;
@@ -204,7 +203,6 @@ export class Table implements Service, TableHooks {
       reads: this.reads,
       misses: this.#misses,
       peerBatches: peers && policy !== 'never' ? new PeerBatches({ ...keyReads, peers }) : undefined,
-      hasStrictAtomicReads: parts.strictAtomicReads ?? false,
       scopeOf: (key, consistency) => this.#scopeOf(key, consistency),
     });
     const { format, kind, reads, writes } = this;

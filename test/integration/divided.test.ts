@@ -43,7 +43,6 @@ describe('a divided table with the placement stable', function () {
     DATA_DIR: join(folder, `${index}`),
     SNAPSHOT_INTERVAL_MS: '600000',
     SHARD: `bitacora-${index}/${total}`,
-    BITACORA_PLACEMENT: 'stable',
     PARTITIONER: 'murmur2',
     ...(nodes[index] && { API_PORT: `${nodes[index].port}`, AVRO_PORT: `${nodes[index].avroPort}` }),
   });

@@ -234,7 +234,7 @@ describe('a node whose topic was replaced by another of the same name', function
     expect(refused.error ?? refused).to.include({ code: 'position_gone' });
     expect(await sortedLog((await sortedLog()).result.after)).to.have.property('result');
     const { after } = await json('/rpc/query?limit=1');
-    // The second cursor is the one that release 0.5.0 makes.
+    // The second cursor has no topic id, as with a Kafka that has none.
     for (const cursor of [after, '1..0.YQ']) {
       expect(await json(`/rpc/query?limit=1&after=${cursor}`)).to.have.nested.property('entries[0].key', 'b');
     }

@@ -2,7 +2,7 @@ import { itemsOf } from '../../formats/json/text.ts';
 import { integer } from '../../runtime/options/option-types.ts';
 import { printable } from '../../runtime/terminal-text.ts';
 import { withCommas } from '../../runtime/with-commas.ts';
-import { askNode, NodeError, nodeFlags, olderNode } from '../node-request.ts';
+import { askNode, nodeFlags } from '../node-request.ts';
 import { plainCommand } from '../plain-command.ts';
 import { memberOf, valueBytes } from '../print/entry-text.ts';
 import { type Destination, escaped, printableJson } from '../print/escapes.ts';
@@ -58,11 +58,7 @@ export const historyCommand = plainCommand({
         limit: String(Math.min(pageVersions, wanted - count)),
         after: page?.after,
       };
-      const json = await askNode(flags, { path: '/history', query }).catch((error: unknown) => {
-        throw error instanceof NodeError && error.code === 'path_not_found'
-          ? olderNode(flags, 'history', error)
-          : error;
-      });
+      const json = await askNode(flags, { path: '/history', query });
       page = JSON.parse(json) as PageJson;
       for (const item of itemsOf(memberOf(json, 'versions'))) {
         count += 1;

@@ -2,11 +2,10 @@ import { compact } from '../../formats/json/text.ts';
 import { text } from '../../runtime/options/option-types.ts';
 import { UsageError } from '../../runtime/options/read-options.ts';
 import { printable } from '../../runtime/terminal-text.ts';
-import { NodeError, olderNode } from '../node-request.ts';
 import { memberOf } from '../print/entry-text.ts';
 
-// This file has the flag --include, which joins related rows of other tables to a result. It also has the errors and
-// notes that commands print about that flag.
+// This file has the flag --include, which joins related rows of other tables to a result. It also has the notes
+// that commands print about that flag.
 
 export const includeFlag = {
   type: text(/^.+$/s, 'names of relations, such as customer,lines, or a JSON object', 'RELATION,...|JSON'),
@@ -40,18 +39,6 @@ export function includeOf(values: readonly string[]): Include | undefined {
   // Pass on the user's JSON as text. Parsing and serializing it again would round long numbers in its filters.
   const json = compact(values[0]!);
   return { parameter: json, json };
-}
-
-/**
- * Converts the error of a node that is too old for --include into one that advises an upgrade. Returns any other error
- * unchanged. It matches the error's sentence, because those earlier releases name the unknown parameter only there.
- */
-export function explainInclude<E>(flags: { readonly node: string }, error: E): E | NodeError {
-  const isOlder =
-    error instanceof NodeError &&
-    error.code === 'parameter_unknown' &&
-    /^There is no (member|parameter) "include"/.test(error.message);
-  return isOlder ? olderNode(flags, 'includes', error) : error;
 }
 
 /**

@@ -11,7 +11,7 @@ import { plainCommand } from '../plain-command.ts';
 import { destinationOf, type EntryJson, entryLine, memberOf, rawFlag, valueBytes } from '../print/entry-text.ts';
 import { escaped, printableJson } from '../print/escapes.ts';
 import { duration } from '../value-types.ts';
-import { cutLists, cutNotes, explainInclude, includeFlag, includeOf } from './includes.ts';
+import { cutLists, cutNotes, includeFlag, includeOf } from './includes.ts';
 import { keyEncoding, misfitWarner, warnOfEscapes } from './key-flags.ts';
 import { readAsOf } from './past/as-of.ts';
 import { moment, momentForms, momentZone } from './past/request.ts';
@@ -71,7 +71,7 @@ const getCommand = plainCommand({
         : readAsOf(flags, { ...named, asOf: fixedTime(flags.asOf, flags.zone, note) }, note);
     const json = await read.catch((error) => {
       warnOfEscapes(key!, flags, note);
-      throw explainInclude(flags, error);
+      throw error;
     });
     if (flags.json || include !== undefined) {
       await output.line(printableJson(json));

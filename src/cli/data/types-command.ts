@@ -2,7 +2,7 @@ import { integer } from '../../runtime/options/option-types.ts';
 import type { ValuesOf } from '../../runtime/options/read-options.ts';
 import { printable } from '../../runtime/terminal-text.ts';
 import { counted } from '../../runtime/with-commas.ts';
-import { askNode, NodeError, nodeFlags, olderNode } from '../node-request.ts';
+import { askNode, NodeError, nodeFlags } from '../node-request.ts';
 import { plainCommand } from '../plain-command.ts';
 import { printableJson } from '../print/escapes.ts';
 import { type RowSchema, schemaOf, typeScriptOf } from './row-types.ts';
@@ -38,7 +38,6 @@ export const typesCommand = plainCommand({
         types.set(typeName(table, types), await describe({ ...flags, table }));
       } catch (error) {
         if (!(error instanceof NodeError)) throw error;
-        if (error.code === 'parameter_unknown') throw olderNode(flags, 'types of rows', error);
         if (error.code !== 'access_denied' || flags.table !== undefined) throw error;
         note(printable(`"${table}" is left out. ${error.message}`));
       }

@@ -2,6 +2,7 @@
 // judges only that one step, by what the running nodes report.
 
 import { type Health, placementIn } from '../../cluster/health.ts';
+import { isServed } from '../../cluster/protocol.ts';
 import { FatalError } from '../../runtime/errors.ts';
 import type { Config } from '../../server/config/config.ts';
 import type { Findings } from './findings.ts';
@@ -48,14 +49,14 @@ export function judgeStep(
   if (config === undefined && !isRunning) {
     return { isSafe: false, lines: [`No node ${id} responds. Give this command the node's NODENAME and API_PORT.`] };
   }
-  const others = nodes.flatMap((node) => (node.id !== id && typeof node.health === 'object' ? node.health : []));
-  const isUseless = ({ shard, held }: Health): boolean =>
-    shard !== undefined &&
-    held === undefined &&
-    !(config?.shard?.rule === 'modulo' && config.shard.total === shard.total);
-  if (config !== undefined && isRunning && others.some(isUseless)) {
-    const why = 'A node before 0.6.0 is running. It asks only nodes with its own total, and knows no other placement.';
-    return { isSafe: false, lines: [why, 'First upgrade all nodes, without changing SHARD or BITACORA_PLACEMENT.'] };
+  const running = nodes.flatMap((node) => (node.id !== id && typeof node.health === 'object' ? node.health : []));
+  // A node with whole tables serves its own clients whatever its protocol, but it answers no node of another one.
+  const isDivided = config?.shard !== undefined || running.some(({ hasShard }) => hasShard);
+  const others = running.filter(({ protocol }) => !isDivided || isServed(protocol));
+  if (config !== undefined && others.length < running.length) {
+    if (!isRunning) return { isSafe: true, lines: [`Node ${id} can start beside the nodes of another protocol.`] };
+    const why = 'Nodes of another protocol are running. They neither ask nor answer this node for parts of a table.';
+    return { isSafe: false, lines: [why, 'Start new nodes beside the old ones instead: see docs/UPGRADING.md.'] };
   }
   const problems = topics.flatMap((topic) => {
     const known = ends?.get(topic);
@@ -78,7 +79,7 @@ export function judgeStep(
   return { isSafe: false, lines: [...problems, 'First start a node that keeps them, and wait until it is ready.'] };
 }
 
-/** Whether the node answers other nodes for the topic. A node before 0.6.0 that keeps whole tables does not. */
+/** Whether the node answers other nodes for the topic. */
 function answersFor(health: Health, topic: string): boolean {
-  return health.ready && health.tables.has(topic) && (health.held ?? health.shard) !== undefined;
+  return health.ready && health.tables.has(topic);
 }

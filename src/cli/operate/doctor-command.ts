@@ -10,7 +10,7 @@ import { withBrokers } from '../kafka/with-brokers.ts';
 import { splitKeyNames } from './doctor-keys.ts';
 import { type Examination, faultsOf, notesOf, pastNotes, topicsOf } from './doctor-report.ts';
 import { clusterRightsFaults, rightsFaults } from './doctor-rights.ts';
-import type { Findings, Problem } from './findings.ts';
+import { canBeChecked, type Findings, type Problem } from './findings.ts';
 import { nodeWarnings } from './status-nodes.ts';
 import { clusterProblems, failWith, nodeNotes, noteText, problemsOf, problemsText } from './status-report.ts';
 import { fromNode, patienceMs, registryFlags, survey } from './survey.ts';
@@ -91,13 +91,14 @@ async function examine(
   { kafka, nodes }: Findings,
   { kafkaTopic }: { readonly kafkaTopic: readonly string[] | undefined },
 ): Promise<Examination> {
-  const responding = nodes.filter(({ health }) => typeof health === 'object');
+  const responding = nodes.filter(canBeChecked);
   const facts = await Promise.all(
     responding.map(
       async ({ id, address = id }) => [id, await fromNode(address, (http) => askFacts(http, patienceMs))] as const,
     ),
   );
   const served = facts.flatMap(([, each]) => (typeof each === 'string' ? [] : topicsOf(each)));
+  for (const node of nodes) if (!canBeChecked(node)) served.push(...(node.served ?? []).map(({ topic }) => topic));
   const names = new Set(kafkaTopic ?? (served.length > 0 ? served : [defaultTopic]));
   if (typeof kafka === 'string') return { facts: new Map(facts), topics: new Map() };
   const told = facts.flatMap(([, each]) => (typeof each === 'string' ? [] : [each]));

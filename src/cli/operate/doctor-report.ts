@@ -7,7 +7,6 @@ import type { TopicDescription } from '../../kafka/log.ts';
 import type { PartitionerName } from '../../kafka/partitioner.ts';
 import { getOrAdd } from '../../runtime/maps.ts';
 import { commandLine } from '../../runtime/shell-words.ts';
-import { inMiB } from '../../runtime/size-text.ts';
 import { type Owners, ownersOf, rehomeAdvice, unusedPartitions } from './doctor-owners.ts';
 import type { Findings, Problem } from './findings.ts';
 import { hasAllHeartbeats } from './status-proof.ts';
@@ -41,15 +40,11 @@ type Harm = 'fails' | 'risks';
  * limit.
  */
 const clocksDifferMsMax = 1_000;
-/** A node is reported once it has used this share of its memory. At 90%, it refuses new values. */
-const memoryPercentMax = 80;
-const fullPercent = 90;
 /**
  * The lead, in percentage points, by which another partitioner must match more keys than the current one to count as a
  * better fit. A lead is needed because some keys match any partitioner by chance.
  */
 const leadPercentMin = 5;
-const mebibyte = 1024 * 1024;
 
 /** Advice for each partitioner on how to make Kafka clients choose the same partitions. */
 const producers: Readonly<Record<PartitionerName, string>> = {
@@ -67,9 +62,6 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, re
   const facts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [] : [[id, each] as const]));
   const withoutFacts = [...all].flatMap(([id, each]) => (typeof each === 'string' ? [id] : []));
   const clusters = clustersOf(facts, findings);
-  // A node that lists its troubles judges its memory itself.
-  const memory = (id: string, each: NodeFacts, level: 'full' | 'filling'): Problem[] =>
-    findings.nodes.some((node) => node.id === id && node.troubles !== undefined) ? [] : memoryFaults(id, each, level);
   const settingFaults = [...topics].flatMap(([topic, description]) =>
     faultsOfTopic(topic, description, facts, readOnly || isOnlyRead(topic, findings)),
   );
@@ -78,7 +70,6 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, re
   return [
     ...absence(findings),
     ...settings('fails'),
-    ...clusters.flatMap((nodes) => nodes.flatMap(([id, each]) => memory(id, each, 'full'))),
     ...[...topics].flatMap(([topic, description]) => {
       const owners = ownersOf(topic, facts, findings);
       const unused = typeof description === 'object' ? unusedPartitions(description, owners) : [];
@@ -90,13 +81,11 @@ export function faultsOf(findings: Findings, { facts: all, topics, splitKeys, re
     }),
     ...clusters.flatMap((nodes) => differences(nodes, swapsOf(findings.nodes))),
     ...clockFaults(findings, facts),
-    ...clusters.flatMap((nodes) =>
-      nodes.flatMap(([id, each]) => [...memory(id, each, 'filling'), ...peerFaults(id, each, nodes.length)]),
-    ),
+    ...clusters.flatMap((nodes) => nodes.flatMap(([id, each]) => peerFaults(id, each, nodes.length))),
     ...settings('risks'),
     ...withoutFacts.map((id) => ({
       problem: `Node ${id} does not tell its settings.`,
-      advice: 'Upgrade it: its version is older than this command.',
+      advice: 'Run this command again.',
     })),
   ];
 }
@@ -347,24 +336,6 @@ function clockFaults({ controllers = [] }: Findings, facts: Facts): Problem[] {
     {
       problem: `Clocks differ from that of this machine: ${texts.join(', ')}. So values may expire too early or too late.`,
       advice: 'Synchronize the clocks of all machines, this one too: timedatectl set-ntp true',
-    },
-  ];
-}
-
-function memoryFaults(
-  id: string,
-  { memory: { usedBytes, maxBytes } }: NodeFacts,
-  level: 'full' | 'filling',
-): Problem[] {
-  const percent = Math.floor((100 * usedBytes) / Math.max(1, maxBytes));
-  if (percent < memoryPercentMax || level !== (percent < fullPercent ? 'filling' : 'full')) return [];
-  const enough = inMiB(usedBytes * 2, Math.ceil) * mebibyte;
-  return [
-    {
-      problem: `Node ${id} has used ${percent}% of its memory. Once keys and values alone take 90%, it refuses all writes but deletions.`,
-      advice:
-        `Set MEMORY_MAX=${enough} on all nodes, on machines with at least ${inMiB(enough / 0.75, Math.ceil)} MiB. ` +
-        'Or have each node keep a part: see "Tables larger than one node" in docs/CLUSTER.md.',
     },
   ];
 }

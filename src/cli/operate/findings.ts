@@ -1,4 +1,5 @@
 import type { Health } from '../../cluster/health.ts';
+import { isServed } from '../../cluster/protocol.ts';
 import type { ClusterState, ControllerState, TopicEnds } from '../../kafka/cluster-state.ts';
 import type { Copies } from '../../node/copies.ts';
 import type { Trouble } from '../../runtime/troubles.ts';
@@ -20,10 +21,15 @@ export interface NodeState {
   readonly firstTopic?: string | undefined;
   /** The node's tables. They are absent if the node does not list them. */
   readonly served?: readonly NodeTable[];
-  /** The node's troubles, or the reason why it has not listed them. They are absent for a node of 0.3.0 or older. */
+  /** The node's troubles, or the reason why it has not listed them. They are absent unless `canBeChecked`. */
   readonly troubles?: readonly NodeTrouble[] | string;
-  /** The node's copies, or the reason why it has not reported them. They are absent for a node of 0.5.0 or older. */
+  /** The node's copies, or the reason why it has not reported them. They are absent unless `canBeChecked`. */
   readonly copies?: NodeCopies | string;
+}
+
+/** Whether the node responds, and has this command's protocol. Otherwise its reports may mean something else. */
+export function canBeChecked(node: NodeState): node is NodeState & { readonly health: Health } {
+  return typeof node.health === 'object' && isServed(node.health.protocol);
 }
 
 export interface NodeCopies extends Copies {
@@ -83,8 +89,6 @@ export interface NodeTable {
   readonly skipped?: NodeSkipped;
   /** Whether the node has read its partitions and found no key. It is absent if the node does not report this. */
   readonly isEmpty?: boolean;
-  /** Whether an open transaction blocks one of the table's partitions. */
-  readonly isBlocked?: boolean;
 }
 
 /** A node's report on the records that it has left out of a table. */

@@ -12,7 +12,7 @@ export const sizeFlags = {
     help: 'The memory of one machine or container. The command then prints how many such nodes the table needs.',
   },
   replicas: { ...options.replicas, defaultNote: '2', help: 'With --memory, how many nodes keep each partition.' },
-  placement: { ...options.placement, defaultNote: 'modulo', help: 'With --memory, how nodes get their partitions.' },
+  placement: options.placement,
   sample: {
     type: byteSize(2 ** 20),
     default: '64MiB',

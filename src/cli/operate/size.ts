@@ -87,7 +87,7 @@ export async function size(input: Input, { environment, output, note, terminal }
     const plan =
       flags.memory === undefined
         ? planNode(whole, config)
-        : planNodes({ whole, divided: table }, config, flags.memory, flags.replicas ?? 2, flags.placement);
+        : planNodes({ whole, divided: table }, config, flags.memory, flags.replicas ?? 2);
     const { keyFormat, valueFormat, keep, pack } = settings;
     if (flags.json) await output.json({ topic, keyFormat, valueFormat, keep, pack, ...table, ...plan });
     else await output.write(reportOf(settings, table, plan));

@@ -21,9 +21,9 @@ export const statusCommand = kafkaCommand({
   },
   notes: [
     'Asks Kafka where each partition ends, and each node for the age of its copies and for a look-up. It says "All is well" only if that shows every copy to answer with current data. It writes nothing, and needs no token.',
-    'Exit code 1 means that there are problems. What it could not check, such as a node of 0.5.0 or older, gets a note and exit code 0.',
+    'Exit code 1 means that there are problems. What it could not check, such as a topic that its login may not see, gets a note and exit code 0. A node of a release with another protocol is a problem.',
     'BEHIND is the number of partitions, or of records, that somebody still has to copy or read. ANSWERING is the least number of nodes that answer for a partition of the table.',
-    'Shows the troubles that each node reports, with their codes, which docs/reference/OPERATIONS.md lists. A warning, such as low memory, is only a note. Nodes of 0.3.0 and older report less.',
+    'Shows the troubles that each node reports, with their codes, which docs/reference/OPERATIONS.md lists. A warning, such as low memory, is only a note.',
     'Records that nodes have skipped, such as those without a key, are a problem if they leave a table empty, and otherwise get a note.',
     'While a table switches to another topic, it shows which nodes have switched.',
     'Finds the nodes by their heartbeats in Kafka. If they use PEERS or ZOOKEEPER_HOST instead, give it the same setting, or name them by any HOST:PORT or URL that leads to them. It misses a node that has left, unless a flag or an argument names it. A node that is silent for ten minutes counts as left.',

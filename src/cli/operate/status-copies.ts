@@ -19,17 +19,16 @@ export async function askEnds(brokers: Brokers, topic: string, timeoutMs: number
 }
 
 /**
- * Asks a node for the state of its copies. `copies` is absent for a node of 0.5.0 or older, which has no such page.
- * `endsAtMs` is the `performance.now()` at which Kafka reported the end offsets. Rejects with a `PeerRequestError`.
+ * Asks a node for the state of its copies. `endsAtMs` is the `performance.now()` at which Kafka reported the end
+ * offsets. Rejects with a `PeerRequestError`.
  */
-export async function askCopies(http: PeerHttp, timeoutMs: number, endsAtMs: number): Promise<{ copies?: NodeCopies }> {
+export async function askCopies(http: PeerHttp, timeoutMs: number, endsAtMs: number): Promise<NodeCopies> {
   const afterEndsMs = Math.floor(performance.now() - endsAtMs);
   const request = { path: '/health/copies', accept: 'application/json', timeoutMs, bodyBytesMax };
   const { status, body } = await http.send(request);
-  if (status === 404 || status === 401) return {};
   const copies = status === 200 ? parseCopies(body.toString()) : undefined;
   if (copies === undefined) throw new PeerRequestError('failed', `its response has status ${status} and no copies`);
-  return { copies: { ...copies, afterEndsMs } };
+  return { ...copies, afterEndsMs };
 }
 
 /** Returns undefined unless the text is a response of `/health/copies`. */

@@ -1,6 +1,5 @@
-import type { Health } from '../../cluster/health.ts';
 import { type PeerHttp, PeerRequestError } from '../../cluster/peer-http.ts';
-import { troubleTable } from '../../runtime/troubles.ts';
+import { isServed, protocol } from '../../cluster/protocol.ts';
 import type { Findings, NodeState, NodeTrouble, Problem } from './findings.ts';
 import { copyProblems } from './status-proof.ts';
 import { duration } from './status-words.ts';
@@ -8,17 +7,13 @@ import { duration } from './status-words.ts';
 const bodyBytesMax = 4 * 1024 * 1024;
 const textLengthMax = 2_000;
 
-/**
- * Asks a node for its troubles. `troubles` is absent for a node of 0.3.0 or older, which has no such list. Rejects with
- * a `PeerRequestError`.
- */
-export async function askTroubles(http: PeerHttp, timeoutMs: number): Promise<{ troubles?: NodeTrouble[] }> {
+/** Asks a node for its troubles. Rejects with a `PeerRequestError`. */
+export async function askTroubles(http: PeerHttp, timeoutMs: number): Promise<NodeTrouble[]> {
   const request = { path: '/health/troubles', accept: 'application/json', timeoutMs, bodyBytesMax };
   const { status, body } = await http.send(request);
-  if (status === 404 || status === 401) return {};
   const troubles = status === 200 ? parseTroubles(body.toString()) : undefined;
   if (troubles === undefined) throw new PeerRequestError('failed', `its response has status ${status} and no list`);
-  return { troubles };
+  return troubles;
 }
 
 /**
@@ -58,7 +53,12 @@ function problemsOf(node: NodeState, nodes: readonly NodeState[], ends: Findings
     const advice = `Set NODENAME and API_PORT of node ${id} so that they lead to it.`;
     return [{ problem: `At the address of node ${id}, node ${health.node} responds.`, advice }];
   }
-  const own = typeof troubles === 'object' ? problemsWith('error', node) : problemsByHealth(node, health);
+  if (!isServed(health.protocol)) {
+    const problem = `Node ${id} runs a release with protocol ${health.protocol ?? 1}, and this command has ${protocol}, so the node was not checked. Nodes of different protocols do not answer each other.`;
+    const advice = 'Bring all nodes and this command to the same release: see docs/UPGRADING.md.';
+    return [{ problem, advice }];
+  }
+  const own = problemsWith('error', node);
   // A problem with a copy is left out if the node itself reports a trouble that names its cause.
   const isExplained = ({ table }: Problem): boolean =>
     own.some((each) => each.table === table || each.code === 'kafka_unreachable');
@@ -97,29 +97,4 @@ function silence({ id, health, heardMs, firstTopic }: NodeState, nodes: readonly
   const heard = heardMs === undefined ? '' : ` Its last heartbeat was ${duration(heardMs)} ago.`;
   const cure = heardMs === undefined ? 'Restart it, or correct the address: it needs the API_PORT.' : 'Restart it.';
   return { problem: `Node ${id} ${health}.${heard}`, advice: cure + others };
-}
-
-const adviceByState: Readonly<Record<string, string>> = {
-  connecting: troubleTable.kafka_unreachable.advice,
-  degraded: troubleTable.kafka_unreachable.advice,
-  'catching-up': troubleTable.catching_up.advice,
-  draining: troubleTable.shutting_down.advice,
-};
-
-/**
- * Returns the problems of a node without a list of troubles. It passes the node's reason on, but only the other fields
- * decide the advice.
- */
-function problemsByHealth({ id, served = [] }: NodeState, { ready, state, reason, logAnswers }: Health): Problem[] {
-  const seeLog = 'Fix the reason. The node’s log says more.';
-  if (!ready) {
-    return [{ problem: `Node ${id} is not ready: ${reason ?? state}.`, advice: adviceByState[state] ?? seeLog }];
-  }
-  if (!logAnswers) {
-    const problem = `Kafka does not respond to node ${id}, so its writes fail and its reads may be out of date.`;
-    return [{ problem, advice: troubleTable.kafka_unreachable.advice }];
-  }
-  if (reason === undefined) return [];
-  const advice = served.some(({ isBlocked }) => isBlocked) ? troubleTable.transaction_open.advice : seeLog;
-  return [{ problem: `Node ${id} reports: ${reason}.`, advice }];
 }

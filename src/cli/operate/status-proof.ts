@@ -6,7 +6,7 @@ import type { TopicCopy } from '../../node/copies.ts';
 import { getOrAdd, groupBy } from '../../runtime/maps.ts';
 import { troubleTable } from '../../runtime/troubles.ts';
 import { plural } from '../../runtime/with-commas.ts';
-import type { Findings, NodeCopies, NodeState, Problem } from './findings.ts';
+import { canBeChecked, type Findings, type NodeCopies, type NodeState, type Problem } from './findings.ts';
 import { count, duration, nameAll, ranges } from './status-words.ts';
 
 /** The copies of one table in one cluster. */
@@ -23,8 +23,6 @@ interface CountedPartition {
   readonly end: number;
   /** The nodes that have shown that their copy answers, and is current. */
   readonly answering: readonly string[];
-  /** The ready nodes that keep the partition, but whose release is too old to report on their copies. */
-  readonly unchecked: readonly string[];
   /** The values of SHARD that should have a copy, and for which no node answers. */
   readonly missingShards: readonly string[];
   /** Whether it is certain that no node answers for the partition. */
@@ -161,9 +159,6 @@ function countPartitions(
 ): CountedPartition[] {
   const judged = members.filter(({ copies }) => typeof copies === 'object');
   const faults = new Map(judged.map((node) => [node, faultOf(node, topic, known)]));
-  const older = members.filter(
-    ({ copies, health }) => copies === undefined && health.ready && health.tables.has(topic),
-  );
   const shards = members.map(({ health }) => placementIn(health, topic)).filter((each) => !each.isWhole);
   // While the total of SHARD is being changed, nodes disagree on it. The smallest total decides which copies are
   // expected, because all of its nodes exist.
@@ -174,14 +169,12 @@ function countPartitions(
       const fault = faults.get(node);
       return fault === undefined || fault.partitions?.includes(partition) === false;
     });
-    const unchecked = older.filter(keeps);
-    const present = [...answering, ...unchecked].map(({ health }) => String(health.shard));
+    const present = answering.map(({ health }) => String(health.shard));
     const wanted = isWhole && shard !== undefined && present.length < shard.replicas ? shard.holdersOf(partition) : [];
     return {
       partition,
       end,
       answering: answering.map(({ id }) => id),
-      unchecked: unchecked.map(({ id }) => id),
       missingShards: wanted.filter((each) => !present.includes(each)),
       isLost: isWhole && present.length === 0,
     };
@@ -221,11 +214,6 @@ export function gapsOf(findings: Findings): string[] {
     gaps.push(`No node was found, so no table was checked. If nodes run, ${naming}`);
   }
   const responding = nodes.filter(isResponding);
-  const older = responding.filter(({ copies }) => copies === undefined).map(({ id }) => id);
-  if (older.length > 0) {
-    const names = `${plural(older.length, 'node')} ${older.join(', ')}`;
-    gaps.push(`The age and the look-ups of ${names} were not checked, because 0.5.0 and older do not report them.`);
-  }
   for (const { id, served } of responding) {
     if (served === undefined) gaps.push(`The tables of node ${id} were not checked, because it has not listed them.`);
   }
@@ -265,7 +253,7 @@ function copyOf({ topics }: NodeCopies, topic: string): TopicCopy | undefined {
   return topics.find((each) => each.topic === topic);
 }
 
-/** Whether the node itself responds at its address. */
+/** Whether the node itself responds at its address, and can be checked. */
 function isResponding(node: NodeState): node is Responding {
-  return typeof node.health === 'object' && node.health.node === node.id;
+  return canBeChecked(node) && node.health.node === node.id;
 }

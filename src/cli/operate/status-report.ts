@@ -10,7 +10,7 @@ import type { Findings, NodeState, Problem } from './findings.ts';
 import { nodeProblems, nodeWarnings } from './status-nodes.ts';
 import { type CountedTable, countCopies, countProblems, gapsOf, hasAllHeartbeats } from './status-proof.ts';
 import { skippedIn } from './status-skipped.ts';
-import { swapProblems, swapsOf, swapText } from './status-swaps.ts';
+import { swapsOf, swapText } from './status-swaps.ts';
 import { count, duration, nameAll } from './status-words.ts';
 
 const columns = 80;
@@ -33,7 +33,6 @@ export function problemsOf(findings: Findings): Problem[] {
     ...countProblems(countCopies(findings)),
     ...nodeProblems(findings),
     ...skippedIn(nodes).problems,
-    ...swapProblems(swapsOf(nodes.filter(({ troubles }) => typeof troubles !== 'object'))),
     ...controllerProblems(controllers),
   ];
 }
@@ -240,10 +239,8 @@ function kafkaTables(
       Math.min(...own.map((partition) => pick(partition).length));
     const inSync = `${copies((each) => each.inSync)} of ${copies(({ replicas }) => replicas)}`;
     const tables = counted.filter(({ topic }) => topic === name);
-    const isCounted =
-      tables.length > 0 && tables.every((each) => each.partitions.every(({ unchecked }) => unchecked.length === 0));
     const leaders = shorten(own.map(({ leader }) => leader ?? 'none').join());
-    return [table, own.length, inSync, leaders, isCounted ? leastAnswering(tables) : undefined];
+    return [table, own.length, inSync, leaders, tables.length > 0 ? leastAnswering(tables) : undefined];
   });
   return [
     textTable(['BROKER', 'ADDRESS', 'STATE', 'LEADS', 'IN SYNC', 'BEHIND'], brokerRows),

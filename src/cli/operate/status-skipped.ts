@@ -25,7 +25,7 @@ export function parseSkipped(skipped: unknown): NodeSkipped | undefined {
  * Reports the records that nodes have skipped, with one message for each topic. The message goes into `problems` only
  * if the table is empty because of the skipped records. Otherwise it goes into `notes`: the user cannot remove the
  * records from the topic, so a problem would never go away. A node with the whole table reports that problem itself, as
- * the trouble `table_empty`, unless it runs 0.3.0 or older.
+ * the trouble `table_empty`.
  */
 export function skippedIn(nodes: readonly NodeState[]): { readonly problems: Problem[]; readonly notes: string[] } {
   const all = nodes.flatMap(({ id, served = [], troubles }) => {

@@ -1,7 +1,7 @@
 import { type PeerHttp, PeerRequestError } from '../../cluster/peer-http.ts';
 import { printable } from '../../runtime/terminal-text.ts';
 import { textTable } from '../print/output.ts';
-import type { NodeState, NodeTable, Problem } from './findings.ts';
+import type { NodeState, NodeTable } from './findings.ts';
 import { parseSkipped } from './status-skipped.ts';
 
 /** A table that is being swapped, or that nodes of one cluster serve from different topics. */
@@ -37,19 +37,14 @@ export async function askTables(http: PeerHttp, timeoutMs: number): Promise<Node
 /** Returns the tables that a response of `/health/ready` lists. Throws if the text is not such a response. */
 export function parseTables(text: string): NodeTable[] {
   type Fields = Record<string, unknown>;
-  const page = JSON.parse(text) as { tables?: Record<string, Fields>; partitions: Fields[]; swaps?: Fields[] };
-  // In older versions, each table has the name of its topic.
-  const tables =
-    page.tables ?? Object.fromEntries(page.partitions.map(({ table }): [string, Fields] => [String(table), {}]));
-  return Object.entries(tables).flatMap(([table, { topic = table, skipped: said, empty }]): NodeTable[] => {
+  const page = JSON.parse(text) as { tables: Record<string, Fields>; swaps?: Fields[] };
+  return Object.entries(page.tables).flatMap(([table, { topic = table, skipped: said, empty }]): NodeTable[] => {
     if (!isName(table) || !isName(topic)) return [];
     const skipped = parseSkipped(said);
-    const isBlocked = page.partitions?.some((each) => each.table === table && each.blocked !== undefined);
     const served = {
       table,
       topic,
       ...(skipped && { skipped }),
-      ...(isBlocked && { isBlocked }),
       ...(typeof empty === 'boolean' && { isEmpty: empty }),
     };
     const swap = page.swaps?.find((each) => each.table === table) ?? {};
@@ -82,18 +77,6 @@ export function swapsOf(nodes: readonly NodeState[]): Swap[] {
       });
       return { table: group[0]!.table, topic: target, nodes };
     });
-}
-
-/** Returns a problem for each node at which a swap has failed. Only nodes without a list of troubles need this. */
-export function swapProblems(swaps: readonly Swap[]): Problem[] {
-  return swaps.flatMap(({ table, topic, nodes }) =>
-    nodes
-      .filter(({ state }) => state === 'failed')
-      .map(({ id, reason = 'its log says why' }) => ({
-        problem: `Node ${id} cannot switch table "${table}" to topic "${topic}": ${reason.replace(/\.$/, '')}.`,
-        advice: 'Fix the reason, or change the topic back in the configuration file of all nodes.',
-      })),
-  );
 }
 
 export function swapText({ table, topic: target, nodes }: Swap): string {

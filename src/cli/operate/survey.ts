@@ -13,7 +13,7 @@ import { UsageError, type ValuesOf } from '../../runtime/options/read-options.ts
 import { options } from '../../server/config/options.ts';
 import { diagnosisOf } from '../kafka/login-fault.ts';
 import { withBrokers } from '../kafka/with-brokers.ts';
-import type { Findings, NodeState } from './findings.ts';
+import { canBeChecked, type Findings, type NodeState } from './findings.ts';
 import { askCopies, askEnds } from './status-copies.ts';
 import { askTroubles } from './status-nodes.ts';
 import { isBehind } from './status-proof.ts';
@@ -73,12 +73,11 @@ export async function survey(
       const health = await fromNode(id, (http) => askHealth(http, patienceMs));
       const node = { id, health, heardMs: undefined, ...heard.get(id) };
       if (typeof health === 'string') return node;
-      const [served, told] = await Promise.all([
+      const [served, troubles] = await Promise.all([
         fromNode(id, (http) => askTables(http, patienceMs)),
-        fromNode(id, (http) => askTroubles(http, patienceMs)),
+        canBeChecked(node) ? fromNode(id, (http) => askTroubles(http, patienceMs)) : undefined,
       ]);
-      const troubles = typeof told === 'string' ? { troubles: told } : told;
-      return { ...node, ...(typeof served === 'object' && { served }), ...troubles };
+      return { ...node, ...(typeof served === 'object' && { served }), ...(troubles !== undefined && { troubles }) };
     });
     return {
       kafka,
@@ -106,11 +105,11 @@ async function withCopies(
   const ends = new Map(await Promise.all(asked ?? []));
   const endsAtMs = performance.now();
   const askNode = async (node: NodeState): Promise<NodeState> => {
-    if (typeof node.health === 'string') return node;
+    if (!canBeChecked(node)) return node;
     for (;;) {
       const isLast = performance.now() - endsAtMs >= patienceMs;
-      const told = await fromNode(node.address ?? node.id, (http) => askCopies(http, patienceMs, endsAtMs));
-      const found = { ...node, ...(typeof told === 'string' ? { copies: told } : told) };
+      const copies = await fromNode(node.address ?? node.id, (http) => askCopies(http, patienceMs, endsAtMs));
+      const found = { ...node, copies };
       if (isLast || !isBehind(found, ends)) return found;
       await pause(systemClock, askAgainMs);
     }

@@ -55,8 +55,6 @@ export class QueryGroups {
   readonly passedOver: readonly Set<string>[];
   /** The ids of the ranges for each field of `by`. A field without `every` has undefined. */
   readonly rangeIds: readonly (RangeIds | undefined)[];
-  /** Whether a sum has taken a number from the items of an array. */
-  hasAddedItems = false;
   readonly #levels: readonly Level[];
   readonly #groupsMax: number;
   #bytes = 0;
@@ -156,7 +154,6 @@ export class QueryGroups {
     if (!addsItems) return this.#singleOperandOf(member, reached);
     const subtotal = new Subtotal();
     this.#addItems(member, reached, subtotal);
-    this.hasAddedItems ||= subtotal.count > 0;
     return subtotal;
   }
 

@@ -204,27 +204,23 @@ function checkTopicNames(tables: TableList, file: ConfigFile | undefined): void 
   );
 }
 
-function shardOf({ shard, replicas, placement }: Values): Shard | undefined {
+function shardOf({ shard, replicas }: Values): Shard | undefined {
   if (shard === undefined && replicas !== undefined) {
     throw new FatalError(
       'REPLICAS is set, but SHARD is not, so each node keeps everything: set SHARD too, or unset REPLICAS',
     );
   }
-  // BITACORA_PLACEMENT without SHARD is no error, because one file often serves both whole and divided nodes.
   if (shard === undefined) return undefined;
   const { index } = shard;
-  if (index >= shard.total && placement !== 'stable') {
-    throw new FatalError(`SHARD names node ${index} of ${shard.total}, but they count from 0: raise the total`);
-  }
   // An index beyond the total raises the total, so a pod that is about to be removed keeps its place as the last node.
   const total = Math.max(shard.total, index + 1);
-  if (placement === 'stable' && total > stableTotalMax) {
-    throw new FatalError(`BITACORA_PLACEMENT=stable takes up to ${stableTotalMax} nodes: lower the total of SHARD`);
+  if (total > stableTotalMax) {
+    throw new FatalError(`SHARD takes up to ${stableTotalMax} nodes: lower its total`);
   }
   if (replicas !== undefined && replicas > total) {
     throw new FatalError(`REPLICAS=${replicas} is more than the ${total} node(s) of SHARD=${index}/${total}: lower it`);
   }
-  return new Shard(index, total, replicas ?? Math.min(2, total), placement);
+  return new Shard(index, total, replicas ?? Math.min(2, total));
 }
 
 /**
@@ -239,7 +235,7 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
   );
   const each = (setting: keyof TableSettings): string =>
     tables.map((table) => `${table.name}:${table[setting]}`).join();
-  // Report a single value if all tables have the same one, so that it matches what nodes of older versions report.
+  // Report a single value if all tables have the same one, because that is shorter to read.
   const common = (setting: keyof TableSettings): string =>
     tables.every((table) => table[setting] === tables[0][setting]) ? String(tables[0][setting]) : each(setting);
   return {
@@ -263,7 +259,6 @@ export function sharedSettings(config: Config, tables: TableList = config.tables
     }),
     ...(config.recordAuthor && { RECORD_AUTHOR: 'true' }),
     ...(shard !== undefined && { REPLICAS: String(shard.replicas) }),
-    ...(shard?.rule === 'stable' && { BITACORA_PLACEMENT: shard.rule }),
     ...(shard !== undefined && tables.some(({ whole }) => whole) && { whole: each('whole') }),
   };
 }

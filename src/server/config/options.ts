@@ -281,23 +281,14 @@ export const options = {
     defaultNote: '2, with SHARD',
     help: 'How many nodes keep each partition, if SHARD is set.',
   },
-  placement: {
-    env: 'BITACORA_PLACEMENT',
-    type: oneOf('modulo', 'stable'),
-    defaultNote: 'modulo, with SHARD',
-    help: 'How SHARD gives partitions to nodes. With stable, an added node takes its partitions from the others, and they load none. Nodes before 0.6.0 know only modulo.',
-  },
+  placement: fixedOption('placement', 'BITACORA_PLACEMENT'),
   missLookup: {
     env: 'MISS_LOOKUP',
     type: oneOf('always', 'behind', 'never'),
     default: 'always',
     help: 'When to ask other nodes for a key that this node does not have. behind: only until this node has read the whole topic. Unless this is never, a node that is behind may also ask for all keys of a batch. With SHARD, this has no effect: other nodes are asked for what this one does not keep.',
   },
-  strictAtomicReads: {
-    ...fixedOption('strictAtomicReads', 'BITACORA_STRICT_ATOMIC_READS'),
-    type: fixedType('strictAtomicReads') as OptionType<boolean>,
-    default: 'true',
-  },
+  strictAtomicReads: fixedOption('strictAtomicReads', 'BITACORA_STRICT_ATOMIC_READS'),
   peerTimeoutMs: {
     env: 'PEER_TIMEOUT_MS',
     type: milliseconds(10, 60_000),

@@ -1,6 +1,6 @@
 import { FatalError } from '../../runtime/errors.ts';
 import { inMiB, sizeText } from '../../runtime/size-text.ts';
-import { type PlacementRule, Shard } from '../../table/placement.ts';
+import { Shard, stableTotalMax } from '../../table/placement.ts';
 import { type MemorySettings, machineBytesFor, memoryLimitsOf } from '../memory-plan.ts';
 import type { Measured } from './measure.ts';
 
@@ -53,7 +53,6 @@ export function planNodes(
   config: MemorySettings,
   machineBytes: number,
   replicas: number,
-  rule?: PlacementRule,
 ): NodePlan {
   const { bytesMax, partitionShares: shares } = table;
   const limits = { machineBytes, ...limitsOn(config, machineBytes) };
@@ -61,8 +60,8 @@ export function planNodes(
   const fittingShare = (limits.memoryMax * filledShare) / bytesMax;
   const shareOf = (shard: Shard): number => shares.reduce((sum, share, at) => (shard.holds(at) ? sum + share : sum), 0);
   const evenNodes = Math.ceil(replicas / fittingShare);
-  for (let nodes = evenNodes; nodes <= shares.length; nodes += 1) {
-    const shards = Array.from({ length: nodes }, (_, index) => new Shard(index, nodes, replicas, rule));
+  for (let nodes = evenNodes; nodes <= Math.min(shares.length, stableTotalMax); nodes += 1) {
+    const shards = Array.from({ length: nodes }, (_, index) => new Shard(index, nodes, replicas));
     if (shards.every((shard) => shareOf(shard) <= fittingShare)) return { nodes, replicas, ...limits };
   }
   const sql = limits.sqlBytes > 0 ? ` BITACORA_SQL_PROCESSES_MAX=0 frees ${sizeText(limits.sqlBytes)} of each.` : '';

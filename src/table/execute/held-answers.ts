@@ -1,4 +1,3 @@
-import { joined, readsOuter, withoutOuter } from '../../query/expr.ts';
 import { Filter } from '../../query/filter.ts';
 import { BoundView, NamedView } from '../../query/named-view.ts';
 import { parseQuery, queryAt, typedQuery } from '../../query/query.ts';
@@ -57,7 +56,7 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
   const { kind, partitions, consistency, keys, withValues } = question;
   const { range, orders = [], example } = kind === 'range' ? question : {};
   const { store, replica, placement, clock, readTimeoutMs } = table;
-  const deadline = new Deadline(clock, Math.min(readTimeoutMs, question.timeoutMs ?? readTimeoutMs));
+  const deadline = new Deadline(clock, Math.min(readTimeoutMs, question.timeoutMs));
   const topic = replica.memoryName;
   if (topic !== undefined && topic !== question.topic) {
     const detail =
@@ -75,7 +74,7 @@ export async function answerFromMemory(table: HeldTable, question: HolderQuestio
   // that any key may lie outside its home.
   if (kind === 'strays') {
     const { strayMark, strayKeys: listed } = table;
-    const nothing = { positions: [], owners: [], copies: [], after: undefined };
+    const nothing = { positions: [], owners: [], copies: [], after: undefined, ageMs: 0, dropped: 0 };
     return { ...nothing, partitions: replica.partitions ?? 0, strayMark, keys: listed };
   }
   if (question.maxAgeMs !== store.maxAgeMs) {
@@ -143,15 +142,13 @@ async function changesOf(table: HeldTable, { watch, partitions }: HolderQuestion
 }
 
 async function matchesOf(table: HeldTable, question: HolderQuestion<'query'>, deadline: Deadline): Promise<Found> {
-  const { types, nowMs, addsItems } = question.query;
-  const { query, hasOlderNodes } = queryOf(table, question.partitions, question.query);
-  const agreed = hasOlderNodes ? await asInOlderNodes(table, query, deadline) : query;
-  const result = await table.queryHere(agreed, { level: 'local', deadline }, addsItems ? asStates : forOlderNode);
-  const { entries, count, groups: groups1 } = result;
+  const query = queryOf(table, question.partitions, question.query);
+  const result = await table.queryHere(query, { level: 'local', deadline }, asStates);
+  const { entries, count, groups } = result;
   const passedOver = result.passedOver?.map((kinds) => [...kinds]);
-  const matches = { ...placesOf(query, result), count, groups1, passedOver, nowMs, types, addsItems };
+  const matches = { ...placesOf(query, result), count, groups, passedOver };
   const copies = question.withValues ? entries.map(([, found]) => [liveCopyOf(found)]) : [];
-  return { keys: entries.map(([key]) => key), copies, matches: { ...matches, narrows: true } };
+  return { keys: entries.map(([key]) => key), copies, matches };
 }
 
 /**
@@ -168,7 +165,7 @@ async function pagesOf(table: HeldTable, { pages: asked, partitions }: HolderQue
   for (const [i, page] of asked.entries()) {
     if (bytes > heldBytesMax || deadline.leftMs <= 0) break;
     try {
-      const { query } = queryOf(table, partitions, page);
+      const query = queryOf(table, partitions, page);
       const result = table.queryHereAtOnce(query) ?? (await table.queryHere(query, { level: 'local', deadline }));
       const until = page.until === undefined ? undefined : query.order.parse(page.until);
       const entries = result.entries.filter(([, , place]) => until === undefined || place.text <= until.text);
@@ -194,20 +191,20 @@ function placesOf({ order }: ViewedQuery, { entries, after, index, examined, not
 }
 
 /** Parses another node's query. Throws `topic_unusable` if that node compares its fields in another way. */
-function queryOf(table: HeldTable, partitions: readonly number[], sent: HolderQuery) {
-  const { where, sort, limit, after, count, types, nowMs, rangeGroup, group = rangeGroup } = sent;
-  const asked = parseQuery({ where, sort, limit, after, group, count: count && group === undefined });
+function queryOf(table: HeldTable, partitions: readonly number[], sent: HolderQuery): ViewedQuery {
+  const { where, sort, limit, after, count, types, nowMs, group } = sent;
+  const asked = parseQuery({ where, sort, limit, after, group, count });
   const typed = queryAt(typedQuery(asked, table.format.value.types), nowMs ?? table.clock.nowMs());
   const query = viewOf(table, partitions, sent).ask(typed);
   const { filter, order, grouping } = query;
   const paths = [...[...filter.fields, ...order.fields].map(({ path }) => path), ...(grouping?.paths ?? [])];
-  const own = comparingText(table.format, paths, false);
-  if (own !== types && comparingText(table.format, paths, true) !== types) {
+  const own = comparingText(table.format, paths);
+  if (own !== types) {
     const setting = Boolean(own?.endsWith(fillsMark)) === Boolean(types?.endsWith(fillsMark)) ? 'types' : fillsMark;
     const detail = `The nodes of this table differ in "${setting}": one has ${own ?? 'none'} for the fields of this query, and another ${types ?? 'none'}. Give all nodes the same.`;
     throw new BitacoraError('topic_unusable', detail);
   }
-  return { query, hasOlderNodes: own === types && paths.some(({ readsKeyOrValue }) => readsKeyOrValue) };
+  return query;
 }
 
 /** Throws unless another node reads rows with the same formats and types. `reading` is that node's `readingOf`. */
@@ -244,27 +241,6 @@ function liveCopyOf(found: StoredValue): KeyCopy {
 }
 
 /**
- * Returns the query as releases before 0.5.0 read it, so that all shares of a result agree. Throws `topic_unusable` if
- * it would sort or group a match by its key or bare value.
- */
-async function asInOlderNodes(table: HeldTable, query: ViewedQuery, deadline: Deadline): Promise<ViewedQuery> {
-  const { order, grouping, view } = query;
-  const filter = query.filter.changed(withoutOuter);
-  const paths = grouping?.paths ?? order.fields.map(({ path }) => path);
-  for (const path of paths.filter(({ readsKeyOrValue }) => readsKeyOrValue)) {
-    const exists = Filter.parse(JSON.stringify({ [path.name]: { $exists: true } }));
-    const isOuter = exists.changed((expr) => joined('and', [expr, readsOuter(path)]));
-    const both = Filter.both(filter, isOuter).typed(table.format.value.types);
-    const probe = view.ask({ ...parseQuery({ limit: 1 }), filter: both });
-    const { entries, after } = await table.queryHere(probe, { level: 'local', deadline }, asStates);
-    if (entries.length > 0 || after !== undefined) {
-      throw new BitacoraError('topic_unusable', `To sort or group by "${path.name}", upgrade all nodes of this table.`);
-    }
-  }
-  return { ...query, filter };
-}
-
-/**
  * Ends a grouped query by returning each group's intermediate state instead of its result. The asking node merges the
  * states from all nodes.
  */
@@ -272,13 +248,3 @@ const asStates: GroupsEnd = async (_query, groups, facts) => {
   const states = await inSlices([...groups.counts.keys()], async (group) => groups.stateOf(group));
   return { ...facts, entries: [], after: undefined, count: undefined, groups: states, passedOver: groups.passedOver };
 };
-
-const forOlderNode: GroupsEnd = async (query, groups, ...rest) => {
-  if (groups.hasAddedItems) throw partialSum();
-  return asStates(query, groups, ...rest);
-};
-
-/** Nodes before 0.5.0 skip the items of an array, so a sum would have those of only some partitions. */
-export function partialSum(): BitacoraError {
-  return new BitacoraError('topic_unusable', 'To add up a path through an array, upgrade all nodes of this table.');
-}

@@ -2,7 +2,6 @@ import { awaitRowSchemas } from '../../formats/documents/documents.ts';
 import { hasInflatedMuch } from '../../formats/encodings/gzip.ts';
 import { plain } from '../../formats/format.ts';
 import { searchBytesPerTurn } from '../../query/filter.ts';
-import { buildingColumns } from '../../query/hints/building-columns.ts';
 import { BitacoraError } from '../../runtime/errors.ts';
 import { SlicedWork } from '../../runtime/turns.ts';
 import type { EntryCursor } from '../../store/entry-layout.ts';
@@ -275,7 +274,7 @@ class Run<Result> implements Search {
     const name = this.#offer?.index;
     const how = name === undefined ? 'without an index' : `with the index on ${name}`;
     const isBuilding = this.#columns.unbuiltAfter(this.examined) !== undefined;
-    const hope = isBuilding ? ` ${buildingColumns}: try again in some seconds.` : '';
+    const hope = isBuilding ? ' Its columns are being built, and that goes on: try again in some seconds.' : '';
     const detail = `The query did not end within ${timeoutMs} ms ${how}.${hope} ${cure}`;
     return new BitacoraError('query_too_slow', detail, isBuilding ? { facts: { buildingColumns: true } } : {});
   }

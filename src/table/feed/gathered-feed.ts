@@ -210,15 +210,12 @@ export class GatheredFeed implements Feed {
 
   async #findReached(): Promise<void> {
     const shares = await this.#shares();
-    for (const { answer } of shares) this.#noteAge(answer.ageMs ?? 0);
+    for (const { answer } of shares) this.#noteAge(answer.ageMs);
     const pairs = shares.flatMap(({ partitions, answer }) =>
       partitions.map((each, i) => [each, answer.positions[i]!] as const),
     );
     const dropped = shares.map(({ answer }) => answer.dropped);
-    this.#reached = {
-      positions: new Map(pairs),
-      mark: dropped.includes(undefined) ? undefined : `${pairs} ${dropped}`,
-    };
+    this.#reached = { positions: new Map(pairs), mark: `${pairs} ${dropped}` };
   }
 
   /** Finds a holder for each partition. */
@@ -303,17 +300,12 @@ export class GatheredFeed implements Feed {
     const answer = await holders.askAt(holder.id, partitions, { kind: 'feed', feed });
     if (answer instanceof BitacoraError && ['topic_unusable', 'schema_unavailable'].includes(answer.code)) throw answer;
     if (answer === undefined || answer instanceof BitacoraError) return undefined;
-    const staleMs = table.replica.staleMsOf(answer.ageMs ?? 0);
+    const staleMs = table.replica.staleMsOf(answer.ageMs);
     // If this holder is stale and another one is current, end the feed, so that the next feed uses the current holder.
     if (staleMs !== undefined && call.kind === 'unchanged' && partitions.some((each) => holders.preferred(each))) {
       return undefined;
     }
-    this.#noteAge(answer.ageMs ?? 0);
-    if (isOwn) return HeldFeeds.of(table).answer(feed, partitions);
-    if (answer.fed !== undefined) return answer.fed.reply;
-    throw new BitacoraError(
-      'partition_unavailable',
-      `The node with partition ${partitions[0]} is too old for SQL. Upgrade it.`,
-    );
+    this.#noteAge(answer.ageMs);
+    return isOwn ? HeldFeeds.of(table).answer(feed, partitions) : answer.fed!.reply;
   }
 }

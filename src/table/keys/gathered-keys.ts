@@ -33,8 +33,8 @@ export async function gatherKeys(
   // same key under a schema that this node has not seen, and can find that spelling only by the text.
   const texts = values.takesText && given.length === 0 ? keys.filter((key) => !values.mayHaveValue(key)) : given;
   // `candidates` collects the byte strings whose records will be fetched from the other nodes. Start with the caller's
-  // own keys and texts, because the nodes may not report them as spellings. A node of release 0.1.0 reports no
-  // spellings at all, and with the format `auto` a key may be stored as its plain text.
+  // own keys and texts, because the nodes may not report them as spellings: with the format `auto`, a key may be
+  // stored as its plain text.
   const candidates = new Map([...keys, ...texts].map((key) => [key.toString('latin1'), key]));
   const named: Buffer[] = [];
   const needsAllKeys = consistency.level !== 'local' && consistency.deadline !== undefined;

@@ -21,8 +21,6 @@ export interface BatchReadsOptions extends Pick<ReadParts, 'store' | 'replica' |
   readonly misses: Misses | undefined;
   /** It is undefined if the table has no peers or is divided, and with MISS_LOOKUP=never. */
   readonly peerBatches: PeerBatches | undefined;
-  /** Whether to refuse a read that may show a part of an atomic batch, if no node can answer it at one moment. */
-  readonly hasStrictAtomicReads: boolean;
   find(run: KeyRun): void;
   /** Returns the partition to report for a key that has no record. */
   partitionOf(key: Buffer): number;
@@ -75,7 +73,7 @@ export class BatchReads {
       throw notCaughtUp('The read could return old values.');
     }
     if (batch === undefined) return this.#fromMemory(keys, asked, valueBytesMax, isBatch);
-    const readings = this.refusingTorn(this.#fromPeer(sound, batch, valueBytesMax)).values();
+    const readings = refusingTorn(this.#fromPeer(sound, batch, valueBytesMax)).values();
     return asked.map((refusal, i) => (areSound[i] ? readings.next().value! : refusal!));
   }
 
@@ -96,20 +94,6 @@ export class BatchReads {
     const batch = await this.#options.peerBatches?.read(keys, valueBytesMax, seen);
     for (const [partition, position] of batch?.positions.entries() ?? []) raisePosition(seen, partition, position);
     return batch && this.#fromPeer(keys, batch, valueBytesMax);
-  }
-
-  /** With BITACORA_STRICT_ATOMIC_READS, returns the error for a read that may show a part of an atomic batch. */
-  #refusalOfTorn(): BitacoraError | undefined {
-    if (!this.#options.hasStrictAtomicReads) return undefined;
-    const detail =
-      'No node can read these keys at one moment now, so the result could show a part of a transaction. Try again later, or ask for fewer keys.';
-    return new BitacoraError('not_caught_up', detail);
-  }
-
-  /** With BITACORA_STRICT_ATOMIC_READS, replaces each reading that may be torn with an error. */
-  refusingTorn(readings: Readings): Readings {
-    const refusal = readings.some(mayBeTorn) ? this.#refusalOfTorn() : undefined;
-    return refusal === undefined ? readings : readings.map((each) => (mayBeTorn(each) ? refusal : each));
   }
 
   /** Waits for the consistency. Returns the error of each key that is invalid, or whose wait has failed. */
@@ -156,9 +140,9 @@ export class BatchReads {
   /** Reads the keys from one state of memory. `asked` has the results for keys of which memory may have no record. */
   #fromMemory(keys: readonly Buffer[], asked: Asked, valueBytesMax: number, isBatch: boolean): Readings {
     const { store, replica, partitionOf } = this.#options;
-    const refusal = isBatch && replica.mayBeTorn ? this.#refusalOfTorn() : undefined;
+    const refusal = isBatch && replica.mayBeTorn ? refusalOfTorn() : undefined;
     const room = new ValueRoom(valueBytesMax);
-    const apart = isBatch && asked.some((each) => each && mayBeTorn(each)) ? this.#refusalOfTorn() : undefined;
+    const apart = isBatch && asked.some((each) => each && mayBeTorn(each)) ? refusalOfTorn() : undefined;
     ownRun.beginWith(keys);
     store.find(ownRun, this.#nowMs);
     try {
@@ -198,4 +182,16 @@ export class BatchReads {
 
 export function mayBeTorn(reading: Reading | BitacoraError): boolean {
   return !(reading instanceof BitacoraError) && reading.mayBeTorn === true;
+}
+
+/** Replaces each reading that may be torn with an error. */
+export function refusingTorn(readings: Readings): Readings {
+  const refusal = readings.some(mayBeTorn) ? refusalOfTorn() : undefined;
+  return refusal === undefined ? readings : readings.map((each) => (mayBeTorn(each) ? refusal : each));
+}
+
+function refusalOfTorn(): BitacoraError {
+  const detail =
+    'No node can read these keys at one moment now, so the result could show a part of a transaction. Try again later, or ask for fewer keys.';
+  return new BitacoraError('not_caught_up', detail);
 }

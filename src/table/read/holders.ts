@@ -133,7 +133,7 @@ export class Holders {
     const empty = { ...topic, partitions: [], consistency: local, keys: [], withValues: false };
     const asked = holder.hold({ ...empty, kind: 'strays', timeoutMs: Math.max(peers.timeoutMs, probeTimeoutMsMin) });
     const answer = await asked.catch(() => undefined);
-    if (answer instanceof BitacoraError || answer?.strayMark === undefined) return undefined;
+    if (answer instanceof BitacoraError || answer === undefined) return undefined;
     return { mark: answer.strayMark, keys: answer.keys };
   }
 
@@ -372,9 +372,9 @@ export class Holders {
       });
       if (hasCode(answer, 'position_unknown')) forgetLost?.(answer);
       if (answer === undefined || answer instanceof BitacoraError) return answer;
-      asked.age?.note(answer.ageMs ?? 0);
+      asked.age?.note(answer.ageMs);
       for (const [i, partition] of partitions.entries()) raisePosition(heard, partition, answer.positions[i]!);
-      if (holder !== this.self && answer.strayMark !== undefined) this.#strays.hear(holder, answer.strayMark);
+      if (holder !== this.self) this.#strays.hear(holder, answer.strayMark);
       return answer;
     };
   }

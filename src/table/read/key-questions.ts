@@ -1,7 +1,7 @@
 import { BitacoraError } from '../../runtime/errors.ts';
 import { bestOf } from '../../store/copies.ts';
 import type { KeyCopy, StoredValue } from '../../store/store.ts';
-import { type HolderAnswer, type HolderSubject, heldKeysMax, type Reading, type SentQuestion } from '../peers.ts';
+import { type HolderAnswer, type HolderQuestion, type HolderSubject, heldKeysMax, type Reading } from '../peers.ts';
 import { sliceEnd } from '../slices.ts';
 import { ValueRoom } from './value-room.ts';
 
@@ -9,7 +9,7 @@ import { ValueRoom } from './value-room.ts';
  * Sends a request to one holder. `what` has the members that are specific to the request, such as keys or a range. The
  * function adds the topic, the partitions and the consistency.
  */
-export type Send = (what: HolderSubject & Partial<SentQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
+export type Send = (what: HolderSubject & Partial<HolderQuestion>) => Promise<HolderAnswer | BitacoraError | undefined>;
 
 /** One node's copies of some keys. */
 export interface AnsweredKeys {

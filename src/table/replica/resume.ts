@@ -117,7 +117,7 @@ export function snapshotCoverage(coverage: string | undefined, settings: readonl
  */
 export function narrowedTo(placement: Placement, { header, summary }: Described): Described | undefined {
   const [text = '', ...settings] = header.coverage?.split(' and ') ?? [];
-  const then = Shard.ofCoverage(text);
+  const then = partitionsIn(text);
   if (placement.isWhole || then === undefined || text === placement.coverage) return undefined;
   if (header.positions.some((_, partition) => placement.holds(partition) && !then.holds(partition))) return undefined;
   const read = (numbers: readonly number[], unread: number): number[] =>
@@ -131,6 +131,16 @@ export function narrowedTo(placement: Placement, { header, summary }: Described)
     },
     summary: { ...summary, knownTo: read(summary.knownTo, 0), leaderEpochs: read(summary.leaderEpochs, -1) },
   };
+}
+
+/** Tells which partitions a snapshot with this `coverage` has. Returns undefined unless the text describes a shard. */
+function partitionsIn(coverage: string): Pick<Shard, 'holds'> | undefined {
+  const found = /^SHARD=(\d{1,4})\/(\d{1,4}), REPLICAS=(\d{1,4})(, BITACORA_PLACEMENT=stable)?$/.exec(coverage);
+  const shard = found && Shard.checked(Number(found[1]), Number(found[2]), Number(found[3]));
+  if (!shard || found[4] !== undefined) return shard ?? undefined;
+  // Releases up to 0.6.0 named no placement if they gave partition p to node p mod `total` and the nodes after it.
+  const { index, total, replicas } = shard;
+  return { holds: (partition) => (index - (partition % total) + total) % total < replicas };
 }
 
 /** Returns a refusal if the snapshot's records may have been decoded with other schemas than `now` would use. */

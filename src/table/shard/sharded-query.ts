@@ -1,14 +1,10 @@
 import { awaitKeySchema, awaitRowSchemas } from '../../formats/documents/documents.ts';
-import { rootOf } from '../../formats/documents/path.ts';
-import { type Document, documentOf, openBrace } from '../../formats/json/bytes.ts';
-import { withoutOuter } from '../../query/expr.ts';
 import { Order, type Place } from '../../query/order.ts';
 import { queryLimitMax } from '../../query/query.ts';
 import { BitacoraError, hasCode } from '../../runtime/errors.ts';
 import { paced } from '../../runtime/turns.ts';
 import type { StoredValue } from '../../store/store.ts';
 import type { Deadline, Timed } from '../consistency.ts';
-import { partialSum } from '../execute/held-answers.ts';
 import { pageBytesMax, type QueryEntry, type QueryResult } from '../execute/result.ts';
 import { RowMatcher } from '../execute/row-matcher.ts';
 import { GroupSink } from '../execute/sinks/groups.ts';
@@ -20,7 +16,7 @@ import type { HeldMatches } from '../peers.ts';
 import type { Table } from '../table.ts';
 import type { ViewedQuery } from '../view.ts';
 import { mergePages, type ShardParts } from './sharded-reads.ts';
-import { OlderNodeError, type Question, type Share, ShareQuestions, sortOf } from './share-questions.ts';
+import { type Question, type Share, ShareQuestions, sortOf } from './share-questions.ts';
 
 /** A key whose row may match. The key may have a newer record that does not match, outside `partitions`. */
 interface Candidate {
@@ -59,9 +55,7 @@ export async function queryShards(
       if (query.grouping === undefined) return await (query.isCount ? attempt().count() : attempt().page());
       return await table.working.merging.run(first.deadline, (fits) => attempt().groups(fits), query.user);
     } catch (error) {
-      // An older node cannot leave stray keys out, so try again without the list of stray keys.
-      if (error instanceof OlderNodeError && strays?.size) lists = listsMax;
-      else if (error !== otherStrays) throw error;
+      if (error !== otherStrays) throw error;
     }
   }
 }
@@ -191,33 +185,25 @@ class ShardedQuery {
   async #mergeGroups(sink: GroupSink, fits: Fits): Promise<boolean> {
     let heldBytes = 0;
     let isHolding = true;
-    const holds = ({ groups1 = [] }: HeldMatches): boolean => {
-      for (const { length } of groups1) heldBytes += length;
+    const holds = ({ groups = [] }: HeldMatches): boolean => {
+      for (const { length } of groups) heldBytes += length;
       isHolding &&= fits(heldBytes);
       return isHolding;
     };
     let shares: readonly HeldMatches[];
     try {
-      const { json, hasRanges } = sink.groups.grouping;
-      const question = { count: true, addsItems: true, except: this.#strayKeys } as const;
-      shares = await this.#ask({ ...question, [hasRanges ? 'rangeGroup' : 'group']: json }, holds);
+      shares = await this.#ask({ group: sink.groups.grouping.json, except: this.#strayKeys }, holds);
       if (!isHolding) return false;
     } finally {
       // The request is over, so make the callback `holds` above discard the groups of any further answer. A slow node
       // may still answer after another node has answered in its place, and its groups would only take memory.
       isHolding = false;
     }
-    const hasSkippedItems = ({ addsItems, passedOver }: HeldMatches): boolean =>
-      !addsItems &&
-      sink.groups.grouping.values.some(
-        ({ path }, i) => path?.name.includes('.') && passedOver?.[i]?.includes('arrays'),
-      );
-    if (shares.some(hasSkippedItems)) throw partialSum();
     for (const [member, kinds] of sink.groups.passedOver.entries()) {
       for (const kind of shares.flatMap(({ passedOver }) => passedOver?.[member] ?? [])) kinds.add(kind);
     }
     const pace = paced();
-    for (const state of shares.flatMap(({ groups1 }) => groups1!)) {
+    for (const state of shares.flatMap(({ groups }) => groups!)) {
       sink.groups.merge(state);
       if (!fits(heldBytes + sink.bytes)) return false;
       await pace();
@@ -277,11 +263,7 @@ class ShardedQuery {
   async #match(values: readonly [Candidate, StoredValue][], sink: Pick<Sink<unknown>, 'add' | 'paths'>): Promise<void> {
     const { format } = this.#table;
     const { filter } = this.#query;
-    const { acceptsOlderNodes } = this.#questions;
-    const query = acceptsOlderNodes ? { ...this.#query, filter: filter.changed(withoutOuter) } : this.#query;
-    const add: typeof sink.add = (id, document, row) =>
-      sink.add(id, acceptsOlderNodes ? onlyFields(document) : document, row);
-    const matcher = new RowMatcher(query, format, format.value, { paths: sink.paths, add });
+    const matcher = new RowMatcher(this.#query, format, format.value, sink);
     const readsKey = [...filter.fields.map(({ path }) => path), ...sink.paths].some((path) => path.readsKey);
     const pace = paced();
     for (const [i, [{ key }, value]] of values.entries()) {
@@ -351,14 +333,6 @@ export function firstEntries(entries: QueryEntry[], limit: number): QueryEntry[]
     bytes += entries[count]![0].length + entries[count]![1].latin1.length;
   }
   return entries.slice(0, count);
-}
-
-/**
- * Returns the row as queries before release 0.5.0 saw it: without its key, and as `{}` if its value is not an object.
- */
-function onlyFields(document: Document): Document {
-  const { bytes, start } = rootOf(document);
-  return bytes[start] === openBrace ? { ...document, key: undefined } : documentOf('{}');
 }
 
 function tooSlow(timeoutMs: number): BitacoraError {

@@ -5,7 +5,7 @@ import { gatherKeys } from '../keys/gathered-keys.ts';
 import type { WatchedRows } from '../keys/row-watch.ts';
 import type { ReserveValues } from '../memory/page-memory.ts';
 import type { Holder, Peeked, PeekedMany, Reading } from '../peers.ts';
-import { mayBeTorn } from '../read/batch-reads.ts';
+import { mayBeTorn, refusingTorn } from '../read/batch-reads.ts';
 import { notCaughtUp } from '../read/lookup.ts';
 import type { Scan } from '../read/scan.ts';
 import { ValueRoom } from '../read/value-room.ts';
@@ -143,7 +143,7 @@ export class ShardedTable extends Table {
     const consistency = (await reserve?.(keys)?.then(() => timed({ ...asked, deadline: undefined }, this))) ?? asked;
     const isBatch = this.batches.isBatch(keys.length);
     const readings = await this.readPortion(keys, consistency, valueBytesMax, isBatch);
-    return isBatch ? this.batches.refusingTorn(readings) : readings;
+    return isBatch ? refusingTorn(readings) : readings;
   }
 
   /**
@@ -262,8 +262,8 @@ export class ShardedTable extends Table {
     const { keys, after } = request;
     const { placement, replica } = this.#own;
     const home = 'key' in keys ? this.#homesOf(keys.key).find((each) => !placement.holds(each)) : undefined;
-    // Earlier releases let the Avro port watch a key locally, at a holder of its home. Such a local watch continues
-    // from its position. A new one still begins if a watch of all partitions is not possible.
+    // If a watch of all partitions is not possible, a holder of the key's home watches the key locally. Such a local
+    // watch continues from its position.
     const isOwnKey = 'key' in keys && rows === undefined && home === undefined && this.isPartitionerFollowed;
     const isOwnWatch = isOwnKey && typeof after !== 'string' && replica.changes.positions.isOwnName(after.topic);
     if (request.hasAllParts && !isOwnWatch) {

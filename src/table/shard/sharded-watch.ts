@@ -28,7 +28,6 @@ import { copiesOf, latestChanges } from './latest-changes.ts';
 import { PositionPoll } from './position-poll.ts';
 import { SentAhead } from './sent-ahead.ts';
 import type { ShardParts } from './sharded-reads.ts';
-import { OlderNodeError } from './share-questions.ts';
 import { narrowedTo, partsOf } from './watch-parts.ts';
 
 const noPrefix = { prefix: Buffer.alloc(0) };
@@ -235,18 +234,14 @@ export class ShardedWatch {
       });
       return shares.map(({ partitions, answer }) => {
         const before = { partitions, position: part.position && narrowedTo(part as WatchPart, partitions) };
-        if (!(answer instanceof BitacoraError) && answer.changes !== undefined) {
-          return { before, answer: { ...answer, changes: answer.changes } };
-        }
+        if (!(answer instanceof BitacoraError)) return { before, answer: { ...answer, changes: answer.changes! } };
         // A watch of one key continues even if other partitions are unavailable. Its position in those stays the same.
         const isNeeded = onlyHome === undefined || partitions.includes(onlyHome);
         if (!isNeeded && before.position !== undefined && !hasCode(answer, 'position_gone')) {
           const changes = { items: [], position: formatWatchPosition(before.position), isCurrent: true };
           return { before, answer: { keys: [], copies: [], changes } };
         }
-        orThrow(answer);
-        const detail = `The node with partition ${partitions[0]} is too old for a watch of all parts. Upgrade it.`;
-        throw new OlderNodeError('partition_unavailable', detail);
+        throw answer;
       });
     };
     return (await Promise.all(parts.map(askPart))).flat();

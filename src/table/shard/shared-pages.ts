@@ -47,7 +47,7 @@ export class SharedPages {
     const paths = [...filter.fields, ...order.fields].map(({ path }) => path);
     const isSmall = limit <= limitMax && filter.json.length <= filterLengthMax && view.prefixes.length <= prefixesMax;
     if (level !== 'local' || query.grouping !== undefined || query.isCount || !isSmall) return undefined;
-    if (!this.#isExact || table.staleMs !== undefined || paths.some((path) => path.readsKeyOrValue)) return undefined;
+    if (!this.#isExact || table.staleMs !== undefined) return undefined;
     const unpinned = query.pinned === undefined ? query : { ...query, pinned: undefined };
     // Try once more in the next turn, because other queries may have used up the time of this one.
     const own = table.queryHereAtOnce(unpinned) ?? (await nextQueryTurn().then(() => table.queryHereAtOnce(unpinned)));
@@ -60,10 +60,10 @@ export class SharedPages {
       limit,
       after: query.after && order.format(query.after),
       until: own.after && order.format(own.after),
-      types: comparingText(table.format, paths, false),
+      types: comparingText(table.format, paths),
     });
     const shares = (await round.shares).map(({ partitions, answer }) => ({ partitions, answer: orThrow(answer) }));
-    for (const { answer } of shares) age?.note(answer.ageMs ?? 0);
+    for (const { answer } of shares) age?.note(answer.ageMs);
     return this.#isExact ? joined(query, own, shares, at) : undefined;
   }
 

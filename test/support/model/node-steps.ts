@@ -95,8 +95,8 @@ const readsBesideBatches: Step = {
       while (isWriting) {
         type Values = { values: { value?: { n: number }; code?: string }[] };
         const { values } = await world.cluster.doors(number).ok<Values>('POST', '/rpc/batch', { body: { keys } });
-        // A strict node refuses while compaction has overtaken it.
-        if (world.hasStrictAtomicReads && values.some(({ code }) => code === 'not_caught_up')) continue;
+        // A node refuses while compaction has overtaken it.
+        if (values.some(({ code }) => code === 'not_caught_up')) continue;
         const isAnswered = values.every(({ code }) => code === undefined || code === 'key_not_found');
         if (!isAnswered) throw new Error(`node ${number} answers ${JSON.stringify(values)}`);
         // Compare only the number of the write, because the rows may have different versions of the schema.

@@ -77,7 +77,6 @@ export class World {
   moreRelations: object | undefined;
   /** The prefix by which Redis keys may name the model's table. It is empty if the nodes take no prefixes. */
   readonly redisPrefix: string;
-  readonly hasStrictAtomicReads: boolean;
   readonly #name: string;
   readonly #topics: Topic[] = [];
   readonly #sideTopics: Topic[] = [];
@@ -91,7 +90,6 @@ export class World {
     this.random = new Random(seed);
     this.#name = `model-${seed}`;
     this.redisPrefix = scenario.include || (scenario.file && seed % 2 === 1) ? 'rows:' : '';
-    this.hasStrictAtomicReads = seed % 2 === 0;
     this.keys = keyKinds[scenario.keys](scenario.versions);
     // `keepFields` drops the field that the second version adds.
     this.values = valueKinds[scenario.values](scenario.keep ? 2 : scenario.versions);
@@ -128,7 +126,6 @@ export class World {
         ...this.environment,
         ...indexes,
         READ_THREADS: String(scenario.threads),
-        BITACORA_STRICT_ATOMIC_READS: String(this.hasStrictAtomicReads),
       },
       rights: scenario.tokens ? rights : undefined,
       logins: hasViews(scenario) ? { issuer: stage.issuer, users: { viewer, viewerElsewhere } } : undefined,

@@ -117,7 +117,6 @@ export interface NodeOptions {
   peers?: readonly string[];
   peerTimeoutMs?: number;
   missLookup?: MissLookupPolicy;
-  strictAtomicReads?: boolean;
   maxAgeMs?: number;
   share?: Share;
   /** Whether the node keeps its keys in order; `unfinished`: it would, and comes to no end. `on` by default. */
@@ -181,7 +180,6 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
     ordered: orderedIndex !== 'off',
     peers: cluster,
     missLookup: options.missLookup ?? 'always',
-    strictAtomicReads: options.strictAtomicReads,
     maxAgeMs: options.maxAgeMs,
     share: options.share,
     ...(options.memory !== undefined && { memory: options.memory }),

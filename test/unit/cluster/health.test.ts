@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { parseHealth } from '../../../src/cluster/health.ts';
 import { askHealth } from '../../../src/cluster/peer.ts';
 import { PeerHttp, PeerRequestError, urlOf } from '../../../src/cluster/peer-http.ts';
+import { protocol } from '../../../src/cluster/protocol.ts';
 import { systemClock } from '../../../src/runtime/clock.ts';
 import { withoutAge } from '../../support/clients/ages.ts';
 import { answerText, ScriptedPeer } from '../../support/fakes/scripted-peer.ts';
@@ -16,6 +17,7 @@ const good = {
   lagMs: 3,
   partitions: [{ table: 't', partition: 0, position: 4, end: 5, lag: 1 }],
   splitKeys: 2,
+  writeProtocol: protocol,
 };
 const parsed = {
   node: 'n:1',
@@ -31,8 +33,8 @@ const parsed = {
   tables: new Set(['t']),
   byTopic: new Map([['t', [{ partition: 0, position: 4, end: 5, lag: 1 }]]]),
   shard: undefined,
-  areHomesKept: false,
-  protocol: undefined,
+  hasShard: false,
+  protocol,
 };
 const parse = (value: unknown) => parseHealth(JSON.stringify(value));
 
@@ -50,15 +52,19 @@ describe('what a node says of itself', () => {
   });
 
   it('names the part of each table that it keeps', () => {
-    const { shard, areHomesKept } = parse({ ...good, shard: '1/3', replicas: 2, keysAtHome: true })!;
-    expect({ ...shard }).to.deep.equal({ index: 1, total: 3, replicas: 2, rule: 'modulo' });
-    expect(areHomesKept).to.equal(true);
+    const { shard } = parse({ ...good, shard: '1/3', replicas: 2 })!;
+    expect({ ...shard }).to.deep.equal({ index: 1, total: 3, replicas: 2 });
     for (const bad of ['3/3', '1', '-1/3', '1/3/3', 1, null, {}, '9999999/9999999']) {
       expect(parse({ ...good, shard: bad, replicas: 2 }), JSON.stringify(bad)).to.equal(undefined);
     }
     for (const bad of [undefined, -1, '2', 1.5]) {
       expect(parse({ ...good, shard: '1/3', replicas: bad }), String(bad)).to.equal(undefined);
     }
+  });
+
+  it('leaves the partitions of a node of another protocol unknown', () => {
+    const health = parse({ ...good, writeProtocol: protocol - 1, shard: '1/3', replicas: 0 });
+    expect(health).to.include({ hasShard: true, shard: undefined });
   });
 
   for (const field of ['node', 'instance', 'state', 'lagMs', 'partitions', 'splitKeys']) {

@@ -27,6 +27,9 @@ const copy = { ...version, isTombstone: false, isLive: true };
 const answer: HolderAnswer = {
   partitions: 6,
   positions: [3, 7],
+  ageMs: 5,
+  dropped: 0,
+  strayMark: '',
   keys: [key],
   after: key,
   copies: [
@@ -60,11 +63,6 @@ describe('what nodes ask each other about keys', () => {
     const after = Buffer.alloc(0);
     const body = encodeHeld({ ...answer, after });
     expect(parseHeld({ status: 200, headers, body }, question)).to.deep.include({ after });
-  });
-
-  it('has no time limit if it comes from an earlier release', () => {
-    const { timeoutMs: _, ...old } = jsonOf(encodeQuestion(question));
-    expect(parseQuestion(old)).to.deep.equal({ ...question, timeoutMs: undefined });
   });
 
   it('is refused if no node would ask it', () => {
@@ -116,6 +114,9 @@ describe('what nodes ask each other about keys', () => {
       ],
       keys: [[1], Array(501).fill('YQ=='), 'x'],
       after: [1, {}],
+      ageMs: [null, -1],
+      dropped: [null],
+      strayMark: [null, 1],
     };
     for (const [name, values] of Object.entries(bad)) {
       for (const each of values) {
@@ -131,12 +132,12 @@ describe('what nodes ask each other about keys', () => {
     }
   });
 
-  it('says that a node is too old if it refuses a filter', () => {
+  it('says that the settings differ if a holder refuses a valid filter', () => {
     const body = Buffer.from('{"code":"parameter_invalid","detail":"There is no operator \\"$search\\"."}');
     const query = { where: '{"$search":"a"}', prefixes: [] };
     const error = parseHeld({ status: 400, headers, body }, { ...question, kind: 'query', query }) as BitacoraError;
-    expect(error.code).to.equal('partition_unavailable');
-    expect(error.detail).to.match(/too old.*Upgrade it.*\$search/);
+    expect(error.code).to.equal('topic_unusable');
+    expect(error.detail).to.match(/differ in its settings.*\$search/);
   });
 
   it('may be answered by an error that says that columns are being built', () => {

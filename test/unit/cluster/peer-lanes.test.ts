@@ -6,12 +6,12 @@ import { expect } from 'chai';
 import { encodeHeld } from '../../../src/cluster/holder-calls.ts';
 import { Peer } from '../../../src/cluster/peer.ts';
 import type { BitacoraError } from '../../../src/runtime/errors.ts';
-import type { SentQuestion } from '../../../src/table/peers.ts';
+import type { HolderQuestion } from '../../../src/table/peers.ts';
 import { FakeClock } from '../../support/fakes/fake-clock.ts';
 import { until } from '../../support/until.ts';
 
 const connections = 32;
-const lookup: SentQuestion = {
+const lookup: HolderQuestion = {
   kind: 'keys',
   topic: 'c/t',
   partitions: [0],
@@ -20,13 +20,16 @@ const lookup: SentQuestion = {
   timeoutMs: 5_000,
   consistency: { level: 'local' },
 };
-const query: SentQuestion = { ...lookup, kind: 'query', keys: [], query: { where: '{}', prefixes: [] } };
+const query: HolderQuestion = { ...lookup, kind: 'query', keys: [], query: { where: '{}', prefixes: [] } };
 const held = encodeHeld({
   partitions: 1,
   positions: [0],
   copies: [[]],
   keys: [],
   after: undefined,
+  ageMs: 0,
+  dropped: 0,
+  strayMark: '',
 });
 
 describe('a peer whose connections are all taken by slow requests', () => {
@@ -72,13 +75,13 @@ describe('a peer whose connections are all taken by slow requests', () => {
   });
 
   /** Takes all connections, and returns the outcome of the first request. */
-  async function fill(question: SentQuestion): Promise<{ readonly sent: Promise<unknown> }> {
+  async function fill(question: HolderQuestion): Promise<{ readonly sent: Promise<unknown> }> {
     const answers = Array.from({ length: connections }, () => peer.hold(question));
     await until(() => slow.length === connections);
     return { sent: answers[0]! };
   }
 
-  for (const [kind, question] of Object.entries<SentQuestion>({
+  for (const [kind, question] of Object.entries<HolderQuestion>({
     queries: query,
     scans: { ...lookup, kind: 'range', keys: [], range: { limit: 1 } },
     batches: { ...lookup, keys: Array(100).fill(Buffer.from('k')) },

@@ -1,10 +1,9 @@
 import { expect } from 'chai';
-import { Shard } from '../../../src/table/placement.ts';
 import { stableHoldersOf } from '../../../src/table/stable-holders.ts';
 
 const upTo = (count: number) => Array.from({ length: count }, (_, i) => i);
 
-describe('the placement stable', () => {
+describe('the placement of partitions', () => {
   it('moves partitions only to an added node', () => {
     for (const replicas of [1, 2, 3]) {
       for (let total = replicas; total < 20; total += 1) {
@@ -28,14 +27,7 @@ describe('the placement stable', () => {
     }
   });
 
-  it('equals modulo on three nodes with two copies, as the manual says', () => {
-    for (const index of upTo(3)) {
-      const [stable, modulo] = [new Shard(index, 3, 2, 'stable'), new Shard(index, 3, 2)];
-      expect(upTo(6_000).filter((p) => stable.holds(p) !== modulo.holds(p))).to.deep.equal([]);
-    }
-  });
-
-  it('never changes, because nodes of all releases must agree', () => {
+  it('never changes, because snapshots rely on it', () => {
     expect(upTo(8).map((partition) => stableHoldersOf(partition, 5, 2).join(''))).to.deep.equal([
       '01',
       '23',

@@ -79,6 +79,9 @@ describe('the answer of a holder', () => {
       copies: [],
       keys: [],
       after: undefined,
+      ageMs: 0,
+      dropped: 0,
+      strayMark: '',
     });
     const consistency = { level: 'local' } as const;
     const question = {

@@ -5,7 +5,7 @@ import { UsageError, type ValuesOf } from '../../../runtime/options/read-options
 import { withCommas } from '../../../runtime/with-commas.ts';
 import type { CliContext } from '../../command.ts';
 import { withFixedTimes, zoneFlag } from '../../moments.ts';
-import { NodeError, type NodeRequest, nodeFlags, olderNode, openResponse } from '../../node-request.ts';
+import { NodeError, type NodeRequest, nodeFlags, openResponse } from '../../node-request.ts';
 import { linesOf } from '../../node-stream.ts';
 import { memberOf } from '../../print/entry-text.ts';
 import { withFlags } from '../../print/gaps.ts';
@@ -68,14 +68,11 @@ export function limitOf({ limit, json }: RangeFlags): number {
   return limit ?? (json ? 1_000_000_000 : 10);
 }
 
-/** Sends a request about the past, and says so if the node is too old for it. */
+/** Sends a request about the past, and names the flags in place of the parameters that the node refuses. */
 export function openPast(flags: ValuesOf<typeof nodeFlags>, request: NodeRequest): Promise<Response> {
   return openResponse(flags, request).catch((error: unknown) => {
     if (!(error instanceof NodeError)) throw error;
-    if (error.code === 'path_not_found') throw olderNode(flags, 'past', error);
-    if (error.code === 'parameter_unknown' && request.body) throw olderNode(flags, '--fields or --only', error);
-    // A node of 0.4.0 names its parameters only in the message.
-    const { parameters = ['since', 'until', 'asOf'] }: ErrorFacts = error.problem ?? {};
+    const { parameters = [] }: ErrorFacts = error.problem ?? {};
     const asFlags = withFlags(error.message, parameters);
     throw error.code === 'parameter_invalid' && asFlags !== error.message ? new UsageError(asFlags) : error;
   });

@@ -1,10 +1,10 @@
 import { printable } from '../../../runtime/terminal-text.ts';
 import type { CliContext } from '../../command.ts';
-import { NodeError, olderNode } from '../../node-request.ts';
+import { NodeError } from '../../node-request.ts';
 import { NodeStream } from '../../node-stream.ts';
 import { memberCells } from '../../print/cells.ts';
 import { printableJson } from '../../print/escapes.ts';
-import { cutLists, cutNotes, explainInclude } from '../includes.ts';
+import { cutLists, cutNotes } from '../includes.ts';
 import type { QueryFlags } from './flags.ts';
 import { type LiveView, ResultLog, ResultScreen } from './live-view.ts';
 import { answerOf, notesOn, type Question } from './question.ts';
@@ -47,10 +47,6 @@ export async function printLive(flags: QueryFlags, question: Question, context: 
         await warn(`bitacora: ${detail} The node tries again.`);
       }
     }
-  } catch (error) {
-    throw error instanceof NodeError && error.code === 'path_not_found'
-      ? olderNode(flags, 'live results', error)
-      : explainInclude(flags, error);
   } finally {
     view.close();
   }

@@ -1,9 +1,9 @@
 import { setTimeout } from 'node:timers/promises';
 import { isBuildingColumns } from '../../../query/hints/building-columns.ts';
 import type { CliContext } from '../../command.ts';
-import { askNode, NodeError, olderNode } from '../../node-request.ts';
+import { askNode, NodeError } from '../../node-request.ts';
 import { printableJson } from '../../print/escapes.ts';
-import { cutLists, cutNotes, explainInclude } from '../includes.ts';
+import { cutLists, cutNotes } from '../includes.ts';
 import type { QueryFlags } from './flags.ts';
 import { type Answer, answerOf, notesOn, type Question, workNote } from './question.ts';
 import { csvOf, printCsv, tableOf } from './result-text.ts';
@@ -28,7 +28,7 @@ export async function printOnce(flags: QueryFlags, question: Question, context: 
   let page: Answer | undefined;
   do {
     const after = page?.after;
-    page = answerOf(question, await ask(flags, question, question.body(found, { after }), note));
+    page = answerOf(question, await ask(flags, question.body(found, { after }), note));
     const wanted = page.items.slice(0, limit - found);
     if (!flags.json) kept.push(...wanted);
     else if (kind === 'count') await output.line(`{"count":${wanted[0]}}`);
@@ -62,28 +62,14 @@ export async function printKept(
   }
 }
 
-async function ask(
-  flags: QueryFlags,
-  question: Question,
-  body: string,
-  note: CliContext['note'],
-  attempt = 1,
-): Promise<string> {
-  const { kind } = question;
+async function ask(flags: QueryFlags, body: string, note: CliContext['note'], attempt = 1): Promise<string> {
   const headers = { 'content-type': 'application/json' };
   try {
     return await askNode(flags, { method: 'POST', path: '/query', query: {}, headers, body: Buffer.from(body) });
   } catch (error) {
-    if (!(error instanceof NodeError)) throw error;
-    if (isBuildingColumns(error) && attempt < attemptsMax) {
-      if (attempt === 1) {
-        note('The node is reading these fields into columns, which makes later queries fast. Waiting …');
-      }
-      await setTimeout(retryMs);
-      return ask(flags, question, body, note, attempt + 1);
-    }
-    if (error.code === 'path_not_found') throw olderNode(flags, 'queries', error);
-    if (error.code === 'parameter_unknown' && kind === 'groups') throw olderNode(flags, 'groups', error);
-    throw explainInclude(flags, error);
+    if (!(error instanceof NodeError && isBuildingColumns(error)) || attempt >= attemptsMax) throw error;
+    if (attempt === 1) note('The node is reading these fields into columns, which makes later queries fast. Waiting …');
+    await setTimeout(retryMs);
+    return ask(flags, body, note, attempt + 1);
   }
 }

@@ -167,15 +167,8 @@ export function notesOn({ hints, hasNotJson, completeSince }: Answer): string[] 
 
 export function hintLine({ code, message, remedy }: Hint): string {
   if (code === 'conditions_joined') return `${printable(message)} Write --where before each condition.`;
-  const { where, reason } = remedy ?? (code === 'search_misses' ? remedyOfOlderNode(message) : {});
-  return printable(
-    where === undefined ? message : `${reason} Use ${typedFlag('where', where)} in place of the search.`,
-  );
-}
-
-/** A node of 0.4.0 has the remedy only in its message. */
-function remedyOfOlderNode(message: string): { where?: string; reason?: string } {
-  return /^(?<reason>.*?) Use the filter (?<where>\{.*\})\.$/s.exec(message)?.groups ?? {};
+  if (remedy === undefined) return printable(message);
+  return printable(`${remedy.reason} Use ${typedFlag('where', remedy.where)} in place of the search.`);
 }
 
 /** Returns a note on how many rows the node examined for all pages, and with which index. */

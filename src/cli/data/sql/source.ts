@@ -1,5 +1,5 @@
 import { FatalError, rootMessage } from '../../../runtime/errors.ts';
-import { askNode, NodeError, olderNode, openResponse } from '../../node-request.ts';
+import { askNode, NodeError, openResponse } from '../../node-request.ts';
 import type { SqlFlags } from './flags.ts';
 
 /**
@@ -39,7 +39,6 @@ export function nodeSource({ node, token, param, zone }: SqlFlags): Source {
   const flags = { node, token, table: undefined, json: false };
   const fail = (error: unknown): never => {
     if (!(error instanceof NodeError)) throw error;
-    if (error.code === 'path_not_found') throw olderNode(flags, 'SQL', error);
     const isStatementFault = /^sql_(invalid|unsupported|limit_exceeded)$/.test(error.code ?? '');
     throw isStatementFault ? new StatementError(error.problem as Problem) : error;
   };

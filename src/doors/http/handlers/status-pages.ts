@@ -271,12 +271,7 @@ function partsOf({ tables: { announced }, cluster: { shard } }: ApiContext) {
     building: isBuilding || undefined,
   });
   const held = Object.fromEntries(announced.map((table) => [table.topic, heldOf(table)]));
-  if (shard === undefined) return { held };
-  // With the rule `stable`, report 0 `replicas`, so that nodes before 0.6.0 assume that this node keeps nothing. Those
-  // nodes know only the rule `modulo`.
-  const copies =
-    shard.rule === 'stable' ? { replicas: 0, stableReplicas: shard.replicas } : { replicas: shard.replicas };
-  return { held, shard: String(shard), ...copies, keysAtHome: announced.every((table) => table.areHomesKept) };
+  return shard === undefined ? { held } : { held, shard: String(shard), replicas: shard.replicas };
 }
 
 /**

@@ -177,10 +177,8 @@ describe('the report of bitacora doctor', () => {
     );
   });
 
-  it('says that a node is too old, or that another one cannot reach it', () => {
-    expect(problems('cannot be reached')[0]).to.equal(
-      'Node b:1 does not tell its settings. → Upgrade it: its version is older than this command.',
-    );
+  it('says that a node does not tell its settings, or that another one cannot reach it', () => {
+    expect(problems('cannot be reached')[0]).to.equal('Node b:1 does not tell its settings. → Run this command again.');
     expect(problems({ peers: { known: 1, reachable: 0 } })[0]).to.match(/^Node b:1 can reach only 0 of 1 other node/);
   });
 });

@@ -3,11 +3,9 @@ import type { Findings, NodeCopies, NodeState } from '../../../../src/cli/operat
 import { parseCopies } from '../../../../src/cli/operate/status-copies.ts';
 import { parseTroubles } from '../../../../src/cli/operate/status-nodes.ts';
 import { clusterProblems, problemsOf, reportText } from '../../../../src/cli/operate/status-report.ts';
-import { parseTables } from '../../../../src/cli/operate/status-swaps.ts';
 import type { Health } from '../../../../src/cluster/health.ts';
 import type { BrokerState, PartitionState } from '../../../../src/kafka/cluster-state.ts';
 import type { TopicCopy } from '../../../../src/node/copies.ts';
-import { troubleTable } from '../../../../src/runtime/troubles.ts';
 import { Shard } from '../../../../src/table/placement.ts';
 
 const brokers = [1, 2, 3].map((id): BrokerState => ({ id, address: `kafka${id}:19092`, state: 'responding' }));
@@ -33,7 +31,7 @@ function node(id: string, health: Partial<Health> | string = {}): NodeState {
     tables: new Set(['prices']),
     partitions: [],
     shard: undefined,
-    areHomesKept: true,
+    hasShard: false,
   };
   return { id, health: typeof health === 'string' ? health : { ...whole, ...health }, heardMs: 12_000 };
 }
@@ -42,12 +40,8 @@ function node(id: string, health: Partial<Health> | string = {}): NodeState {
 function proving(id: string, copy: Partial<TopicCopy> = {}, health: Partial<Health> = {}, peers = 0): NodeState {
   const current = { topic: 'prices', ready: true, ageMs: 900, lookUp: 'ok', partitions: at(7, 900) };
   const copies = { ageMaxMs: 5_000, peers, afterEndsMs: 3_000, topics: [{ ...current, ...copy }] };
-  return { ...older(id, health), copies };
-}
-
-/** A node of 0.5.0. */
-function older(id: string, health: Partial<Health> = {}): NodeState {
-  return { ...node(id, health), firstTopic: 'prices', served: [{ table: 'prices', topic: 'prices' }], troubles: [] };
+  const served = [{ table: 'prices', topic: 'prices' }];
+  return { ...node(id, health), firstTopic: 'prices', served, troubles: [], copies };
 }
 
 /** The partitions of a copy, of which the last has this position and age. */
@@ -122,7 +116,6 @@ node2:8082  ready       0  1 s`);
     const gaps: [Partial<Findings>, string][] = [
       [{ nodes: [] }, 'No node was found'],
       [{ nodes: [unlisted], ends: new Map() }, 'The tables of node a:1 were not checked'],
-      [{ nodes: [proving('a:1', {}, shard(0), 1), older('b:1', shard(1))] }, 'of node b:1 were not checked'],
       [{ nodes: [{ ...proving('a:1', {}, shard(0), 1), firstTopic: undefined }] }, 'Node a:1 works with 1 more node'],
       [{ ends: new Map([['prices', 'it is forbidden']]) }, 'topic "prices" were not counted: it is forbidden'],
     ];
@@ -131,7 +124,7 @@ node2:8082  ready       0  1 s`);
         .to.match(/^No problem was found in 3 brokers.*, but not everything could be checked/)
         .and.include(note);
     }
-    expect(problems({ nodes: [older('b:1', shard(1))] })[0]).to.match(/prices 0, 2\. → .* SHARD=0\/2\.$/);
+    expect(problems({ nodes: [proving('b:1', {}, shard(1))] })[0]).to.match(/prices 0, 2\. → .* SHARD=0\/2\.$/);
   });
 
   it('takes only well-formed copies from a node', () => {
@@ -188,23 +181,17 @@ node2:8082  ready       0  1 s`);
     expect(problems({ controllers: undefined })).to.deep.equal([]);
   });
 
-  it('passes on the reason of a node without a list of troubles, and advises an abort only if a partition is blocked', () => {
-    const page = { tables: { prices: {} }, partitions: [{ table: 'prices', partition: 0, blocked: 2 }] };
-    const nodes = [
-      node('a:1', { ready: false, state: 'catching-up', reason: 'it has read 40% of the topic' }),
-      {
-        ...node('b:1', { reason: 'an open transaction hides what was written' }),
-        served: parseTables(JSON.stringify(page)),
-      },
-      node('c:1', { node: 'd:1' }),
-      node('e:1', { reason: 'large: the topic does not fit into memory' }),
-    ];
-    expect(problems({ nodes })).to.deep.equal([
-      `Node a:1 is not ready: it has read 40% of the topic. → ${troubleTable.catching_up.advice}`,
-      `Node b:1 reports: an open transaction hides what was written. → ${troubleTable.transaction_open.advice}`,
+  it('names a node at whose address another one responds', () => {
+    expect(problems({ nodes: [node('c:1', { node: 'd:1' })] })).to.deep.equal([
       'At the address of node c:1, node d:1 responds. → Set NODENAME and API_PORT of node c:1 so that they lead to it.',
-      'Node e:1 reports: large: the topic does not fit into memory. → Fix the reason. The node’s log says more.',
     ]);
+  });
+
+  it('names a node of another protocol, and does not count its copies', () => {
+    const nodes = [proving('a:1'), proving('b:1', {}, { protocol: 5 })];
+    expect(problems({ nodes })).to.have.length(1);
+    expect(problems({ nodes })[0]).to.match(/^Node b:1 runs a release with protocol 5, .* docs\/UPGRADING.md\.$/);
+    expect(report({ ...well, nodes })).to.match(/^prices .* 1$/m);
   });
 
   it('shows the troubles that a node lists, also those of a later version, and a warning as a note', () => {
@@ -240,10 +227,8 @@ node2:8082  ready       0  1 s`);
       .and.include('\na:1   ready       0');
   });
 
-  it('names a ready node that Kafka does not respond to', () => {
+  it('marks a ready node that Kafka does not respond to', () => {
     const nodes = [node('node1:8082'), node('node2:8082', { logAnswers: false })];
-    expect(problems({ nodes })).to.have.length(1);
-    expect(problems({ nodes })[0]).to.match(/^Kafka does not respond to node node2:8082, so its writes fail/);
     expect(report({ ...well, nodes })).to.match(/^node1:8082 +ready .*\nnode2:8082 +NO KAFKA /m);
   });
 

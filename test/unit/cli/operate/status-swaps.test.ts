@@ -3,11 +3,20 @@ import type { NodeState } from '../../../../src/cli/operate/findings.ts';
 import { problemsOf, reportText } from '../../../../src/cli/operate/status-report.ts';
 import { parseTables } from '../../../../src/cli/operate/status-swaps.ts';
 import { parseHealth } from '../../../../src/cluster/health.ts';
+import { protocol } from '../../../../src/cluster/protocol.ts';
 
 /** A node of the cluster `firstTopic` that serves the table "prices" from `topic`. */
 function node(id: string, topic: string, swap?: object, firstTopic = 'shop'): NodeState {
   const swaps = swap && [{ table: 'prices', topic: 'new', ...swap }];
-  const well = { status: 'ready', node: id, instance: 'i', state: 'serving', lagMs: 0, splitKeys: 0 };
+  const well = {
+    status: 'ready',
+    node: id,
+    instance: 'i',
+    state: 'serving',
+    lagMs: 0,
+    splitKeys: 0,
+    writeProtocol: protocol,
+  };
   const text = JSON.stringify({ ...well, partitions: [], tables: { prices: { topic } }, swaps });
   return { id, health: parseHealth(text)!, heardMs: 0, firstTopic, served: parseTables(text) };
 }
@@ -24,7 +33,7 @@ describe('swaps in bitacora status', () => {
       node('b:1', 'old', { state: 'reading' }),
       node('c:1', 'old', { state: 'waiting', reason: 'its file has the old topic' }),
     );
-    expect(text).to.match(/^No problem was found/);
+    expect(text).to.match(/^All is well/);
     expect(text.split('\n').slice(-5)).to.deep.equal([
       'Table "prices" is switching to topic "new". Nodes that have switched: 1 of 3. It takes no writes meanwhile.',
       'NODE SERVES TOPIC SWAP',
@@ -32,11 +41,6 @@ describe('swaps in bitacora status', () => {
       'b:1 old reading',
       'c:1 old waiting: its file has the old topic',
     ]);
-  });
-
-  it('are a problem when they fail', () => {
-    const text = report(node('a:1', 'old', { state: 'failed', reason: 'no memory' }));
-    expect(text).to.include('✗ Node a:1 cannot switch table "prices" to topic "new": no memory.');
   });
 
   it('are not taken from the tables of another cluster', () => {

@@ -58,7 +58,7 @@ describe('records that a node skips', () => {
       /^ ✗ Table "test" is empty .* skipped 3 records without a key .*rows: records.* primary key/,
     );
     await append(1, Buffer.from('k'));
-    expect(await status()).to.match(/^No problem was found.* Note: Node \S+ has skipped 3 records without a key/);
+    expect(await status()).to.match(/^All is well.* Note: Node \S+ has skipped 3 records without a key/);
   });
 
   it('are no problem if the table is empty because its keys were deleted', async () => {
@@ -67,7 +67,7 @@ describe('records that a node skips', () => {
     await append(1, Buffer.from('k'));
     expect((await ask(node, 'DELETE', '/rpc?key=k')).status).to.equal(200);
     await until(() => node.table.rowCount === 0);
-    expect(await status()).to.match(/^No problem was found.* Note: Node \S+ has skipped/);
+    expect(await status()).to.match(/^All is well.* Note: Node \S+ has skipped/);
   });
 
   it('are a problem with SHARD only if no node has a key', () => {

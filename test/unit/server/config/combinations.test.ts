@@ -42,7 +42,7 @@ describe('API_HOST, ACCESS_FILE and ALLOW_ANONYMOUS', () => {
 describe('SHARD and REPLICAS', () => {
   it('give each partition to two nodes by default, if there are two', () => {
     expect(configOf({}).shard).to.equal(undefined);
-    expect({ ...configOf({ SHARD: '1/3' }).shard }).to.deep.equal({ index: 1, total: 3, replicas: 2, rule: 'modulo' });
+    expect({ ...configOf({ SHARD: '1/3' }).shard }).to.deep.equal({ index: 1, total: 3, replicas: 2 });
     expect(configOf({ SHARD: '0/1' }).shard!.replicas).to.equal(1);
     expect(configOf({ SHARD: '0/3', REPLICAS: '3' }).shard!.replicas).to.equal(3);
   });

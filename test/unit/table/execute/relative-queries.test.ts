@@ -109,15 +109,4 @@ describe('groups by time and relative constants with SHARD', () => {
       expect((await page(table, { group: byHour })).hints.map(({ code }) => code)).to.deep.equal(['not_a_time']);
     });
   }
-
-  it('say that a node is too old if it ignores the new members of a question', async () => {
-    const table = await start('murmur2');
-    const old = nodes[1]!.table;
-    const hold = old.hold.bind(old);
-    const unknown = { nowMs: undefined, rangeGroup: undefined };
-    old.hold = (asked) => hold(asked.kind === 'query' ? { ...asked, query: { ...asked.query, ...unknown } } : asked);
-    for (const texts of [{ where: lastHour }, { where: lastHour, count: true }, { group: byHour }]) {
-      expect(String(await page(table, texts).catch((error: unknown) => error))).to.include('too old for this query');
-    }
-  });
 });

@@ -135,16 +135,13 @@ describe('a read of several keys, beside atomic batches', () => {
       expect(client.received.match(/old|new/g)).to.deep.equal(['new', 'new', 'new', 'old', 'new']);
     });
 
-    for (const strictAtomicReads of [false, true]) {
-      it(`${strictAtomicReads ? 'refuses' : 'still takes'} a value from a peer that is catching up too`, async () => {
-        commit({ x: '1', y: '1', z: '1' });
-        logs[1].holdAfter(2);
-        const peer = await start(1);
-        await reaches(peer, 6);
-        const node = await behind([peer], { strictAtomicReads });
-        await expectAtEachDoor(node, { same: 'old', b: strictAtomicReads ? refused : 'new' });
-      });
-    }
+    it('refuses a value from a peer that is catching up too', async () => {
+      commit({ x: '1', y: '1', z: '1' });
+      logs[1].holdAfter(2);
+      const peer = await start(1);
+      await reaches(peer, 6);
+      await expectAtEachDoor(await behind([peer]), { same: 'old', b: refused });
+    });
 
     it('takes nothing from a peer that has records beyond the end of the topic', async () => {
       const peer = await ready(1);
@@ -154,7 +151,7 @@ describe('a read of several keys, beside atomic batches', () => {
         await peer.table.reach(linearizable);
         return hold(question);
       };
-      const node = await behind([peer], { strictAtomicReads: true });
+      const node = await behind([peer]);
       expect(await readMany(node, ['a', 'b'])).to.deep.equal(['old', refused]);
     });
 
@@ -193,7 +190,7 @@ describe('a read of several keys, beside atomic batches', () => {
       const peer = await ready(1);
       logs[0].batchRecords = 1;
       logs[0].holdAfter(keys.length - 1);
-      const node = await start(0, { strictAtomicReads: true }, [peer]);
+      const node = await start(0, {}, [peer]);
       await reaches(node, keys.length - 1);
       const hold = peer.table.hold.bind(peer.table);
       peer.table.hold = (question) => hold(question).finally(write);
@@ -205,7 +202,7 @@ describe('a read of several keys, beside atomic batches', () => {
   it('takes the first of two values of the largest size from a peer', async () => {
     const size = 22 * 2 ** 20;
     commit(allTo(['a', 'b'], 'x'.repeat(size)));
-    const options = { valueBytesMax: size, strictAtomicReads: true };
+    const options = { valueBytesMax: size };
     const peer = await ready(1, options);
     logs[0].holdAfter(0);
     const { table } = await start(0, options, [peer]);
@@ -317,7 +314,7 @@ describe('a read of several keys, beside atomic batches', () => {
     it('asks a peer for the last portion of a view too, although it has only one key', async () => {
       const large = named(5);
       const peer = await ready(1);
-      const node = await torn({ strictAtomicReads: true }, [peer]);
+      const node = await torn({}, [peer]);
       commit(allTo(large, JSON.stringify({ text: 'x'.repeat(1_000_000) })), { to: [logs[0], logs[1]] });
       commit({ a: JSON.stringify({ n: 4, text: 'x'.repeat(1_000_000) }) });
       await reaches(peer, 11);
@@ -350,7 +347,7 @@ describe('a read of several keys, beside atomic batches', () => {
     });
 
     it('refuses no read of a view, because a refusal could tell hidden rows from missing ones', async () => {
-      const readings = await viewAt(await torn({ strictAtomicReads: true })).getMany(bytesOf(['a', 'b']), local, 1_000);
+      const readings = await viewAt(await torn({})).getMany(bytesOf(['a', 'b']), local, 1_000);
       expect(readings.map(({ reading }) => orThrow(reading).found?.offset)).to.deep.equal([0, 3]);
     });
 
@@ -376,12 +373,12 @@ describe('a read of several keys, beside atomic batches', () => {
       });
     }
 
-    it('still answers from memory if it may ask no peer', async () => {
-      await expectAtEachDoor(await torn({ missLookup: 'never' }, [await ready(1)]), { a: '1', b: '2' });
+    it('refuses if it may ask no peer', async () => {
+      await expectAtEachDoor(await torn({ missLookup: 'never' }, [await ready(1)]), { a: refused, b: refused });
     });
 
-    it('refuses instead with BITACORA_STRICT_ATOMIC_READS, until the node has read on', async () => {
-      const node = await torn({ strictAtomicReads: true });
+    it('refuses without a peer, until the node has read on', async () => {
+      const node = await torn({});
       await expectAtEachDoor(node, { a: refused, b: refused });
       await expectAtEachDoor(node, { a: '1' });
       logs[0].release();
@@ -434,8 +431,8 @@ describe('a read of several keys, beside atomic batches', () => {
       await expectAtEachDoor(node, allTo(keys.slice(0, 200), String(round)));
     });
 
-    it('refuses with BITACORA_STRICT_ATOMIC_READS, until the node has read those batches', async () => {
-      const node = await resumed({ strictAtomicReads: true });
+    it('refuses without a peer, until the node has read those batches', async () => {
+      const node = await resumed({});
       await expectAtEachDoor(node, allTo(keys.slice(0, 200), refused));
       logs[0].release();
       await reaches(node, round * keys.length);
@@ -492,7 +489,7 @@ describe('a read of several keys, beside atomic batches', () => {
     async function readBeside(busy: readonly string[], asked: readonly string[], where?: string) {
       n = 0;
       commit(allTo(keys, row(n)));
-      const node = await ready(0, { strictAtomicReads: true });
+      const node = await ready(0);
       const reads = viewAt(node, where);
       Reflect.set(reads, 'fetch', async () => {
         commit(allTo(busy, row(++n)));

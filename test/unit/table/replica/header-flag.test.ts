@@ -52,12 +52,13 @@ describe('whether a value has headers', () => {
     expect(flagsOf(store, 'foreign')).to.deep.equal([false]);
   });
 
-  it('reaches a node that keeps another part of the table, and is true if the other node does not say', () => {
+  it('reaches a node that keeps another part of the table', () => {
     const store = testStore();
     apply(store, { a: [['traceparent', one]], b: [] });
     const keys = [Buffer.from('a'), Buffer.from('b')];
     const copies = keys.map((key) => store.copies(key, 0, true));
-    const body = encodeHeld({ partitions: 2, positions: [2], copies, keys: [], after: undefined });
+    const state = { partitions: 2, positions: [2], ageMs: 0, dropped: 0, strayMark: '' };
+    const body = encodeHeld({ ...state, copies, keys: [], after: undefined });
     const question = {
       kind: 'keys' as const,
       topic: 't',
@@ -72,7 +73,6 @@ describe('whether a value has headers', () => {
         ([copy]) => copy!.found!.hasHeaders,
       );
     expect(flagsIn(body)).to.deep.equal([true, false]);
-    expect(flagsIn(Buffer.from(body.toString().replace(/null,(true|false)]/g, 'null]')))).to.deep.equal([true, true]);
   });
 
   describe('after a snapshot', () => {

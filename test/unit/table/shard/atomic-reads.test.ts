@@ -21,8 +21,8 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
   let outsider: ShardNode;
   let holders: ShardNode[];
 
-  async function start(strictAtomicReads: boolean): Promise<void> {
-    ({ topic, nodes } = await shardNodes(3, { partitions, settings: { strictAtomicReads } }));
+  async function start(): Promise<void> {
+    ({ topic, nodes } = await shardNodes(3, { partitions }));
     outsider = nodes.find(({ shard }) => !shard.holds(0))!;
     holders = nodes.filter((node) => node !== outsider);
   }
@@ -61,7 +61,7 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
     ['10 MB of values', 20, 500_000],
   ] as const) {
     it(`takes ${what} from one moment of their holder`, async () => {
-      await start(true);
+      await start();
       const keys = keysOf(count);
       let round = 0;
       const write = () => commit(keys, String(++round).padEnd(padding));
@@ -72,8 +72,8 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
     });
   }
 
-  it('refuses keys that need several requests while their partition changes, with the strict setting', async () => {
-    await start(true);
+  it('refuses keys that need several requests while their partition changes', async () => {
+    await start();
     const keys = keysOf(20, 60_000);
     await commit(keys, '1');
     const read = async () => [...new Set(shown(await outsider.table.readMany(keys, local, 1_000)))];
@@ -84,7 +84,7 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
   });
 
   it('reads a view at one moment, although its rows are fetched in portions', async () => {
-    await start(true);
+    await start();
     const keys = keysOf(12);
     const row = (n: number) => JSON.stringify({ n, hidden: 'x'.repeat(900_000) });
     await commit(keys, row(0));
@@ -98,7 +98,7 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
   });
 
   it('checks the portions of a view at no holder that is behind the one that sent them', async () => {
-    await start(true);
+    await start();
     const keys = keysOf(7);
     const [lagging, current] = holders as [ShardNode, ShardNode];
     await commit(keys, JSON.stringify({ n: 0, hidden: 'x'.repeat(900_000) }));
@@ -116,7 +116,7 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
   });
 
   it('takes a later portion of a view from a holder that is behind, if no other answers any more', async () => {
-    await start(false);
+    await start();
     const keys = keysOf(14);
     const [leaving, lagging] = holders as [ShardNode, ShardNode];
     await commit(keys, JSON.stringify({ n: 0, hidden: 'x'.repeat(900_000) }));
@@ -145,7 +145,7 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
   });
 
   it('keeps the rows of an earlier portion, hidden or not, if their holders fail before the check', async () => {
-    await start(false);
+    await start();
     const [shownKey, hiddenKey, missingKey] = keysOf(3) as [Buffer, Buffer, Buffer];
     await commit([shownKey], '{"n":0}');
     await commit([hiddenKey], '{"n":1}');
@@ -207,7 +207,7 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
 
     for (const which of [0, 1]) {
       it(`asks the other holder, if it is holder ${which}`, async () => {
-        await start(false);
+        await start();
         await tear([holders[which]!]);
         for (const node of nodes) expect(await readAt(node)).to.deep.equal([['3', '2'], '3\r\n2']);
       });
@@ -227,23 +227,17 @@ describe('a read of several keys of a divided table, beside atomic batches', () 
     }
 
     it('asks the other holder for each portion of a view', async () => {
-      await start(true);
+      await start();
       expect(await readInTwoPortions([holders[0]!])).to.deep.equal([6, 7]);
     });
 
-    it('answers the portions of a view if all holders are in that state, even with the strict setting', async () => {
-      await start(true);
+    it('answers the portions of a view if all holders are in that state', async () => {
+      await start();
       expect(await readInTwoPortions(holders)).to.deep.equal([6, 3]);
     });
 
-    it('still answers if all holders are in that state', async () => {
-      await start(false);
-      await tear(holders);
-      for (const node of nodes) expect(await readAt(node)).to.deep.equal([['1', '2'], '1\r\n2']);
-    });
-
-    it('refuses then with the strict setting, but not a single key', async () => {
-      await start(true);
+    it('refuses a batch if all holders are in that state, but not a single key', async () => {
+      await start();
       await tear(holders);
       for (const node of nodes) {
         expect(await readAt(node)).to.deep.equal([['not_caught_up', 'not_caught_up'], '-LOADING']);

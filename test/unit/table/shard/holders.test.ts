@@ -8,7 +8,16 @@ import { Holders, type HoldersOptions } from '../../../../src/table/read/holders
 import { strayMarks } from '../../../../src/table/stray-keys.ts';
 import { FakeClock } from '../../../support/fakes/fake-clock.ts';
 
-const empty: HolderAnswer = { partitions: 1, positions: [0], copies: [], keys: [], after: undefined };
+const empty: HolderAnswer = {
+  partitions: 1,
+  positions: [0],
+  copies: [],
+  keys: [],
+  after: undefined,
+  ageMs: 0,
+  dropped: 0,
+  strayMark: '',
+};
 const tooSlow = new BitacoraError('query_too_slow', 'Add an index.');
 const lost = new BitacoraError('position_unknown', 'Start a new session.');
 const never = new Promise<never>(() => {});
@@ -43,7 +52,7 @@ describe('a query for a partition that two other nodes keep', () => {
       }),
     );
     const holders = new Holders({
-      placement: new Shard(0, 1, 0),
+      placement: new Shard(1, 2, 1),
       readTimeoutMs: 5_000,
       clock,
       peers: { timeoutMs: 250, holders: () => nodes },
@@ -86,7 +95,7 @@ describe('a holder that says that partition 0 ends at offset 3', () => {
 
   /** Returns the `Holders` of a node that has written up to `written` in the partitions 0 and 1, and a way to read. */
   function nodeWith(written: number, hold: () => Promise<unknown>) {
-    const holder = { id: 'node', placement: new Shard(0, 1, 1), hold };
+    const holder = { id: 'node', placement: new Shard(0, 1, 1), strayMark: '', hold };
     const holders = new Holders({
       placement: { holds: () => false },
       readTimeoutMs: 5_000,
@@ -118,7 +127,7 @@ describe('a holder that says that partition 0 ends at offset 3', () => {
   for (const [name, written, session, ends, outcome, after] of cases) {
     it(`leaves the node requiring ${after} if it refuses ${name}`, async () => {
       const answers = [lostAt(ends)];
-      const { read, required } = nodeWith(written, async () => answers.pop() ?? { positions: [3] });
+      const { read, required } = nodeWith(written, async () => answers.pop() ?? { ...empty, positions: [3] });
       expect([await read(session), required()]).to.deep.equal([outcome, after]);
     });
   }

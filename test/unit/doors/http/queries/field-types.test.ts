@@ -248,12 +248,5 @@ describe('the setting types', () => {
       );
     expect(await count(typed, { at: { $gt: 0 } })).to.equal(2);
     for (const table of [typed, other]) expect(await count(table, { price: 10 })).to.include('differ in "types"');
-    // An older node does not repeat the types of the question.
-    const hold = other!.hold.bind(other);
-    other!.hold = async (question) => {
-      const answer = await hold(question);
-      return { ...answer, matches: answer.matches && { ...answer.matches, types: undefined } };
-    };
-    expect(await count(typed, { at: { $gt: 0 } })).to.include('too old');
   });
 });
